@@ -24,6 +24,10 @@ impl ReservedPort {
             Type::STREAM,
             Some(Protocol::TCP),
         )?;
+        // Some versions of Linux remember that a port was bound with SO_REUSEADDR, and then let others bind it too.
+        if socket.bind(&address.into()).is_ok() {
+            return Ok(ReservedPort(socket));
+        }
         // Ignores connections of a former listener in state TIME_WAIT.
         socket.set_reuse_address(true)?;
         socket.bind(&address.into())?;
