@@ -7,6 +7,8 @@
 //! {"process":3,"type":"ok","f":"write","key":"r","value":4,"time":9000}
 //! ```
 //!
+//! If the times contradict the order of the lines, the times decide. So the files of several clients can be joined.
+//!
 //! Jepsen's EDN is accepted, too. A process is a client; it runs one operation at a time. The operation completes with
 //! one of three events:
 //!
@@ -254,16 +256,18 @@ pub(super) struct HistoryBuilder {
     /// Lets equal values share their text.
     texts: HashMap<String, JsonText>,
     events: usize,
-    /// The latest time at which an operation was invoked that has completed since.
-    latest_start: u64,
-    /// The value of `latest_start` when each pending operation was invoked, by process.
-    earlier_starts: HashMap<String, u64>,
+    /// The time of the last event of each process, and the latest of all.
+    times: HashMap<String, u64>,
+    latest: u64,
+    is_unsorted: bool,
+    lacks_time: bool,
 }
 
 impl HistoryBuilder {
     pub(super) fn add(&mut self, event: Event) -> Result<(), String> {
         let position = self.events;
         self.events += 1;
+        self.check_time(&event)?;
         match event.event_type {
             EventType::Invoke => self.invoke(position, event),
             EventType::Ok | EventType::Fail | EventType::Info => self.complete(position, event),
@@ -286,8 +290,6 @@ impl HistoryBuilder {
         }
         self.pending
             .insert(event.process.clone(), self.history.operations.len());
-        self.earlier_starts
-            .insert(event.process.clone(), self.latest_start);
         self.history.operations.push(Operation {
             process: event.process,
             key,
@@ -308,7 +310,6 @@ impl HistoryBuilder {
                 event.process
             ));
         };
-        self.check_time(pending, &event)?;
         let is_read = self.history.operations[pending].call == Call::Read;
         let read_value = is_read.then(|| self.text(&event.value));
         let operation = &mut self.history.operations[pending];
@@ -336,18 +337,30 @@ impl HistoryBuilder {
         Ok(())
     }
 
-    /// Checks that times do not contradict the order of the lines, as they do in files that were joined in a wrong
-    /// order. Threads that write one file may swap lines of concurrent operations, which is harmless.
-    fn check_time(&mut self, pending: usize, event: &Event) -> Result<(), String> {
-        let earlier_start = self.earlier_starts.remove(&event.process);
-        let started = self.history.operations[pending].invoked_at.unwrap_or(0);
-        self.latest_start = self.latest_start.max(started);
-        match (event.time, earlier_start) {
-            (Some(time), Some(start)) if time < start => Err(format!(
-                "this operation completed at time {time}, but follows one that was invoked later, at {start}, and had completed; sort the events by time"
-            )),
-            _ => Ok(()),
+    /// Notices events that are not in the order of their times, and checks that their times can order them.
+    fn check_time(&mut self, event: &Event) -> Result<(), String> {
+        match event.time {
+            // An operation with an unknown outcome never ends, so this time orders nothing.
+            _ if event.event_type == EventType::Info => {}
+            None => self.lacks_time = true,
+            Some(time) => {
+                let before = self.times.insert(event.process.clone(), time);
+                if let Some(before) = before.filter(|before| *before > time) {
+                    return Err(format!(
+                        "the time of process {} goes back from {before} to {time}; sort the events by time",
+                        event.process
+                    ));
+                }
+                self.is_unsorted |= time < self.latest;
+                self.latest = self.latest.max(time);
+            }
         }
+        if self.is_unsorted && self.lacks_time {
+            let message = "the events are not in the order of their times, and some have no time; \
+                give each event a time, or none";
+            return Err(message.to_owned());
+        }
+        Ok(())
     }
 
     fn call(&mut self, event: &Event) -> Result<Call, String> {
@@ -383,9 +396,38 @@ impl HistoryBuilder {
         text
     }
 
-    pub(super) fn finish(self) -> History {
+    pub(super) fn finish(mut self) -> History {
+        if self.is_unsorted {
+            sort_by_time(&mut self.history.operations);
+        }
         self.history
     }
+}
+
+/// Gives all events the positions that their times demand. At equal times invocations come first, which makes the
+/// operations concurrent; but the events of one process keep their order.
+fn sort_by_time(operations: &mut [Operation]) {
+    let mut events = Vec::new();
+    // The time of the last completion of each process, and how many of its operations completed at this time.
+    let mut completed: HashMap<&str, (Option<u64>, usize)> = HashMap::new();
+    for (index, operation) in operations.iter().enumerate() {
+        let last = completed.entry(&operation.process).or_default();
+        let turn = |time| if last.0 == time { last.1 } else { 0 };
+        let (invoked, returned) = (operation.invoked_at, operation.returned_at);
+        events.push((invoked, turn(invoked), false, index));
+        if operation.returned.is_some() {
+            events.push((returned, turn(returned), true, index));
+            *last = (returned, turn(returned) + 1);
+        }
+    }
+    events.sort_unstable();
+    for (position, (_, _, is_completion, index)) in events.into_iter().enumerate() {
+        match is_completion {
+            true => operations[index].returned = Some(position),
+            false => operations[index].invoked = position,
+        }
+    }
+    operations.sort_by_key(|operation| operation.invoked);
 }
 
 /// A JSON value in which no object has a duplicate key. `serde_json` would silently keep the last one.
@@ -513,25 +555,38 @@ mod tests {
         assert!(error(&INVOKE.replace("write", "cas")).contains("[expected, new]"));
     }
 
+    /// Returns the lines of reads, each given by its process and the times of its invocation and completion.
+    fn reads(reads: &[(u32, u32, u32)]) -> String {
+        let lines = reads.iter().flat_map(|(process, invoked, completed)| {
+            [("invoke", invoked), ("ok", completed)].map(|(event_type, time)| {
+                format!(r#"{{"process":{process},"type":"{event_type}","f":"read","time":{time}}}"#)
+            })
+        });
+        lines.collect::<Vec<_>>().join("\n")
+    }
+
     #[test]
-    fn order_of_lines_must_not_contradict_their_times() {
-        let event = |process: u32, event_type: &str, time: u32| {
-            format!(r#"{{"process":{process},"type":"{event_type}","f":"read","time":{time}}}"#)
+    fn times_order_the_events_of_joined_files() {
+        let order = |operations: &[(u32, u32, u32)]| -> Vec<String> {
+            let history = History::from_json_lines(&reads(operations)).unwrap();
+            let span =
+                |o: &Operation| format!("{}: {}-{}", o.process, o.invoked, o.returned.unwrap());
+            history.operations.iter().map(span).collect()
         };
-        let read = |events: &[String]| History::from_json_lines(&events.join("\n"));
-        let (first, second) = (
-            [event(0, "invoke", 10), event(0, "ok", 20)],
-            [event(1, "invoke", 30), event(1, "ok", 40)],
-        );
-        assert!(read(&[first.clone(), second.clone()].concat()).is_ok());
-        let error = read(&[second.clone(), first.clone()].concat()).unwrap_err();
-        assert_eq!(error.line, 4);
-        assert!(error.message.contains("sort the events"), "{error}");
-        // Concurrent operations can be listed in any order.
-        let [invoke, ok] = first;
-        let [later, end] = second;
-        let concurrent = [later, invoke, end, ok];
-        assert!(read(&concurrent).is_ok());
+        assert_eq!(order(&[(1, 30, 40), (2, 10, 20)]), ["2: 0-1", "1: 2-3"]);
+        assert_eq!(order(&[(1, 10, 40), (2, 20, 30)]), ["1: 0-3", "2: 1-2"]);
+        // Equal times order the operations of one process only.
+        assert_eq!(order(&[(1, 20, 30), (2, 10, 20)]), ["2: 0-2", "1: 1-3"]);
+        let instant = order(&[(1, 20, 20), (1, 20, 20), (2, 5, 9)]);
+        assert_eq!(instant, ["2: 0-1", "1: 2-3", "1: 4-5"]);
+    }
+
+    #[test]
+    fn times_that_cannot_order_the_events_are_rejected() {
+        let backwards = error(&reads(&[(1, 30, 40), (1, 10, 20)]));
+        assert!(backwards.contains("line 3: the time of process 1 goes back"));
+        let incomplete = [&reads(&[(1, 30, 40), (2, 10, 20)]), INVOKE].join("\n");
+        assert!(error(&incomplete).contains("some have no time"));
     }
 
     #[test]
