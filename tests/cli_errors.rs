@@ -417,3 +417,16 @@ fn second_cluster_with_the_same_name_does_not_change_the_first_log() {
     );
     assert_eq!(files_after, files_before);
 }
+
+#[test]
+fn hints_for_separate_nodes_repeat_their_addresses() {
+    let up = Up::start(&["--raft"]);
+    let peers = up.url(1);
+    up.says(&["kill", "node-1"]);
+    let failed = up.run(&["get", "k", "--peers", &peers]).assert().code(1);
+    let message = String::from_utf8_lossy(&failed.get_output().stderr).into_owned();
+    assert!(
+        message.contains(&format!("cluster status --peers {peers}")),
+        "{message}"
+    );
+}

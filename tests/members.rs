@@ -168,7 +168,10 @@ fn removal_is_refused_if_it_would_leave_no_majority() {
     });
     let refused = up.run(&["remove", "node-2"]).assert();
     let message = String::from_utf8_lossy(&refused.code(1).get_output().stderr).into_owned();
-    assert!(message.contains("revive node-3 first"), "{message}");
+    assert!(
+        message.contains("revive, resume or reconnect node-3 first"),
+        "{message}"
+    );
     up.says(&["put", "k", "v"]);
     // Without a leader, the commands fail instead of waiting forever.
     up.says(&["kill", "node-2"]);
@@ -327,7 +330,10 @@ fn members_do_not_change_if_a_dead_node_would_be_needed_for_the_majority() {
     // The leader has heard node-3 a moment ago, so it may still count it.
     for change in [&["remove", "node-2"][..], &["add"]] {
         let message = fails(&up, change);
-        assert!(message.contains("revive node-3 first"), "{message}");
+        assert!(
+            message.contains("revive, resume or reconnect node-3 first"),
+            "{message}"
+        );
     }
     up.says(&["put", "k", "v", "--retry"]);
 }

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use clap::error::ErrorKind;
 
 use crate::cli::args::GlobalArgs;
-use crate::cli::command_line::with_cluster_name;
+use crate::cli::command_line::{CommandLine, with_cluster_name};
 use crate::cli::report::UNKNOWN;
 use crate::text::{clean, for_terminal, safe_json};
 use crate::wire::control::{ErrorBody, ErrorDetail};
@@ -130,6 +130,21 @@ impl CliError {
     pub(super) fn for_cluster(self, global: &GlobalArgs) -> CliError {
         let hint = self.hint.map(|hint| with_cluster_name(&hint, global));
         CliError { hint, ..self }
+    }
+
+    /// Adapts the hint to nodes that run as separate processes, if `peers` names any.
+    pub(super) fn for_peers(self, peers: &[String]) -> CliError {
+        let Some(hint) = self.hint.as_ref().filter(|_| !peers.is_empty()) else {
+            return self;
+        };
+        let hint = match hint.contains("cluster revive") {
+            true => "to restart it, repeat its command: cluster node …".to_owned(),
+            false => {
+                let status = CommandLine::new("status").option("peers", peers.join(","));
+                hint.replace("cluster status", &status.to_string())
+            }
+        };
+        self.hint(hint)
     }
 
     pub(super) fn into_message(self) -> String {

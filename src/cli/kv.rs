@@ -49,7 +49,7 @@ pub(super) struct Put {
     #[arg(long, conflicts_with = "if_version")]
     if_absent: bool,
     #[command(flatten)]
-    write: Write,
+    pub(super) write: Write,
 }
 
 /// Delete a key
@@ -62,11 +62,11 @@ pub(super) struct Delete {
     #[arg(allow_hyphen_values = true)]
     key: String,
     #[command(flatten)]
-    write: Write,
+    pub(super) write: Write,
 }
 
 #[derive(Args)]
-struct Write {
+pub(super) struct Write {
     /// Send the write only to this node: its name, leader or follower; fail if the node refuses
     #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(target::candidates))]
     to: Option<String>,
@@ -83,7 +83,7 @@ struct Write {
     #[arg(long, value_name = "KEY")]
     idempotency_key: Option<String>,
     #[command(flatten)]
-    peers: Peers,
+    pub(super) peers: Peers,
 }
 
 enum WriteRequest<'a> {
@@ -376,7 +376,7 @@ pub(super) struct Get {
     #[arg(long)]
     only_version: bool,
     #[command(flatten)]
-    peers: Peers,
+    pub(super) peers: Peers,
 }
 
 #[derive(Serialize)]
@@ -486,7 +486,7 @@ pub(super) struct Keys {
     #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(target::candidates))]
     from: Option<String>,
     #[command(flatten)]
-    peers: Peers,
+    pub(super) peers: Peers,
 }
 
 pub(super) async fn keys(args: &Keys, global: &GlobalArgs) -> Result<(), CliError> {

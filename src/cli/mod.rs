@@ -126,7 +126,24 @@ pub fn main() -> ExitCode {
     cli.global.choose_colour();
     match run(&cli) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(error) => error.for_cluster(&cli.global).print(cli.global.json),
+        Err(error) => error
+            .for_peers(cli.command.peers())
+            .for_cluster(&cli.global)
+            .print(cli.global.json),
+    }
+}
+
+impl Command {
+    /// Returns the values of `--peers`, which hints must repeat.
+    fn peers(&self) -> &[String] {
+        match self {
+            Command::Put(put) => &put.write.peers.peers,
+            Command::Delete(delete) => &delete.write.peers.peers,
+            Command::Get(get) => &get.peers.peers,
+            Command::Keys(keys) => &keys.peers.peers,
+            Command::Wait(wait) => &wait.peers.peers,
+            _ => &[],
+        }
     }
 }
 

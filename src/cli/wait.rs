@@ -36,7 +36,7 @@ pub(super) struct Wait {
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration)]
     timeout: Duration,
     #[command(flatten)]
-    peers: Peers,
+    pub(super) peers: Peers,
 }
 
 #[derive(Debug, Clone, PartialEq)]

@@ -405,7 +405,8 @@ impl Node {
         let next = self.members.with_voter(learner);
         let silent = join_ids(&missing_voters(&next, Some(learner), answers)?);
         Some(format!(
-            "no answer from {silent}, and nothing could be written without {learner}: revive {silent} first"
+            "no answer from {silent}, and nothing could be written without {learner}: \
+            revive, resume or reconnect {silent} first"
         ))
     }
 
@@ -507,7 +508,8 @@ fn missing_voters(
 fn removal_obstacle(id: &NodeId, silent: &[NodeId]) -> String {
     let silent = join_ids(silent);
     format!(
-        "without {id} those that answer would be no majority, and nothing could be written: revive {silent} first"
+        "without {id} the nodes that answer would be no majority, and nothing could be written: \
+        revive, resume or reconnect {silent} first"
     )
 }
 
