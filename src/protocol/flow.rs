@@ -8,6 +8,9 @@
 //!
 //! An overdue response does not mean that the message is lost: the link may be slow. So the leader does not send
 //! megabytes again after a timeout. It sends an empty message after them, and the response tells what has arrived.
+//!
+//! A follower rejects a message that has overtaken another one. On a link with jitter, most of a burst is wasted in this
+//! way. So after a rejection the leader *paces* its messages for a while: it spreads them over the round trip.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -28,6 +31,9 @@ const MOST_DOUBLINGS: u32 = 4;
 
 /// How many abandoned messages are remembered. Late responses to them still measure the link.
 const REMEMBERED: usize = 16;
+
+/// How many messages are paced after a rejection.
+const PACED: u32 = 64;
 
 /// Limits that are the same for all followers.
 #[derive(Debug, Clone, Copy)]
@@ -87,6 +93,8 @@ pub(crate) struct FlowControl {
     pub(crate) waits_since: Time,
     /// How many timeouts have passed since the last response.
     pub(crate) timeouts: u32,
+    /// How many more messages are paced.
+    pub(crate) paced: u32,
 }
 
 impl FlowControl {
@@ -129,21 +137,23 @@ impl FlowControl {
     /// Returns when the next message may leave. `None`: not before a response.
     ///
     /// The first few messages may always leave. Further ones are spread over the round trip. So new entries leave soon
-    /// on a long link, and leave together on a fast one. A message that is full gains nothing by waiting. `waiting` is
-    /// the number of bytes that the next messages will carry.
+    /// on a long link, and leave together on a fast one. A message that is full waits only if it is paced. `waiting`
+    /// is the number of bytes that the next messages will carry.
     pub(super) fn next_turn(&self, now: Time, limits: &FlowLimits, waiting: usize) -> Option<Time> {
         let count = self.awaited().count();
-        let spacing = match count < limits.unanswered {
-            true => limits.pause,
-            false => {
-                let is_answered = self.timeouts == 0 && !self.is_overdue(now, limits);
-                let is_open = self.bytes() < FlowControl::window_at(self.level(), limits);
-                let is_full = waiting >= self.message_bytes(limits);
-                (is_answered && is_open).then(|| match is_full {
-                    true => limits.pause,
-                    false => self.spacing(limits),
-                })?
-            }
+        let is_among_first = count < limits.unanswered;
+        let is_answered = || self.timeouts == 0 && !self.is_overdue(now, limits);
+        let is_open = || self.bytes() < FlowControl::window_at(self.level(), limits);
+        if !(is_among_first || (is_answered() && is_open())) {
+            return None;
+        }
+        let is_spread = match waiting >= self.message_bytes(limits) {
+            true => self.paced > 0 && count > 0,
+            false => !is_among_first,
+        };
+        let spacing = match is_spread {
+            true => self.spacing(limits),
+            false => limits.pause,
         };
         Some(self.last_sent.map_or(Time::ZERO, |sent| sent + spacing))
     }
@@ -160,6 +170,7 @@ impl FlowControl {
             self.waits_since = now;
         }
         self.last_sent = Some(now);
+        self.paced = self.paced.saturating_sub(1);
         self.in_flight.push_back(InFlight {
             seq,
             sent: now,
@@ -284,6 +295,7 @@ impl FlowControl {
         if self.bytes() * 2 >= FlowControl::window_at(self.level(), limits) {
             self.change_level(-1);
         }
+        self.paced = PACED;
         self.give_up();
     }
 }

@@ -116,17 +116,17 @@ impl Node {
         if self.has_all_voters || self.cluster.is_none() || !self.config.mode.is_linearizable() {
             return;
         }
+        if self.log.last().is_none() && !self.recovering {
+            self.recovering = true;
+            self.persist(WalOp::Recovering(true));
+            self.report(Event::Wiped);
+            if matches!(self.state, RoleState::Candidate(_)) {
+                self.await_leader(now);
+            }
+        }
+        // This comes last: a node that crashed between the two records would otherwise vote without data.
         self.has_all_voters = true;
         self.persist_cluster();
-        if self.log.last().is_some() || self.recovering {
-            return;
-        }
-        self.recovering = true;
-        self.persist(WalOp::Recovering(true));
-        self.report(Event::Wiped);
-        if matches!(self.state, RoleState::Candidate(_)) {
-            self.await_leader(now);
-        }
     }
 
     /// Returns whether this node still lacks the data of its cluster.

@@ -561,7 +561,7 @@ impl Node {
         self.persist(WalOp::HardState(HardState { term, vote }));
     }
 
-    pub(super) fn header(&self, seq: u64) -> Header {
+    pub(super) fn header(&self, to: &NodeId, seq: u64) -> Header {
         Header {
             term: self.term,
             leader: self.leader.clone(),
@@ -569,7 +569,7 @@ impl Node {
             seq,
             data: Some(self.data()),
             cluster: self.cluster,
-            expects_data: false,
+            expects_data: self.has_all_voters && self.members.is_voter(to),
         }
     }
 
@@ -612,10 +612,7 @@ impl Node {
     }
 
     pub(super) fn send_numbered(&mut self, to: NodeId, seq: u64, body: Body) {
-        let header = Header {
-            expects_data: self.has_all_voters && self.members.is_voter(&to),
-            ..self.header(seq)
-        };
+        let header = self.header(&to, seq);
         self.out.messages.push((to, Message { header, body }));
     }
 

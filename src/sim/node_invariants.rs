@@ -678,9 +678,17 @@ impl World {
         {
             return;
         }
+        // In `bully`, a node that was replaced again and again lets the others lead for a while.
+        let defers = |other: &NodeIndex| {
+            let replica = self.replica(*other);
+            replica
+                .node
+                .as_ref()
+                .is_some_and(|node| node.defers(replica.clock.time(then)))
+        };
         let better = self
             .node_indices()
-            .filter(comes_first)
+            .filter(|other| comes_first(other) && !defers(other))
             .find(|other| self.replica(*other).is_healthy());
         if let Some(better) = better {
             let what = format!(

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::event::Event;
-use cluster::protocol::{Input, WriteOp};
+use cluster::protocol::{Input, Node, WriteOp};
+use cluster::storage::Disk;
 use cluster::storage::memory::MemoryDisk;
 use cluster::types::{Config, DiskId, Election, Mode, NodeId, Replication};
 use cluster::value::Value;
@@ -252,19 +253,22 @@ fn write_without_second_node(had_met: bool) -> World {
 
 #[test]
 fn voter_that_lost_its_disk_unnoticed_elects_no_node_without_a_committed_write() {
-    let [first, second, third] = [1, 2, 3].map(NodeId::nth);
-    let mut world = write_without_second_node(true);
-    world.members.get_mut(&third).expect("a member").disk = MemoryDisk::new(DiskId(900));
-    world.start(&second, false);
-    world.start(&third, false);
-    world.advance(30 * SECOND);
-    assert_eq!(leader(&world), None);
-    world.start(&first, false);
-    world.advance(5 * SECOND);
-    assert_eq!(leader(&world), Some(first));
-    for (id, node) in world.alive() {
-        assert!(node.store().get("new").is_some(), "{id}");
-        assert!(!node.is_recovering(), "{id}");
+    // Either node can be the first to ask for votes.
+    for asks_first in [false, true] {
+        let [first, second, third] = [1, 2, 3].map(NodeId::nth);
+        let mut world = write_without_second_node(true);
+        world.members.get_mut(&third).expect("a member").disk = MemoryDisk::new(DiskId(900));
+        world.start(&second, asks_first);
+        world.start(&third, false);
+        world.advance(30 * SECOND);
+        assert_eq!(leader(&world), None);
+        world.start(&first, false);
+        world.advance(5 * SECOND);
+        assert_eq!(leader(&world), Some(first));
+        for (id, node) in world.alive() {
+            assert!(node.store().get("new").is_some(), "{id}");
+            assert!(!node.is_recovering(), "{id}");
+        }
     }
 }
 
@@ -305,4 +309,30 @@ fn voter_that_starts_late_for_the_first_time_votes() {
     world.start(&NodeId::nth(2), false);
     world.advance(5 * SECOND);
     assert!(leader(&world).is_some());
+}
+
+#[test]
+fn voter_that_crashes_while_it_notices_the_loss_of_its_disk_notices_it_again() {
+    let [second, third] = [2, 3].map(NodeId::nth);
+    let mut world = write_without_second_node(true);
+    world.members.get_mut(&third).expect("a member").disk = MemoryDisk::new(DiskId(900));
+    world.holding = true;
+    world.start(&second, false);
+    world.advance(SECOND);
+    world.start(&third, false);
+    let request = world.wire.iter().find(|envelope| envelope.to == third);
+    let message = request.expect("a request for a vote").message.clone();
+    let input = Input::Message {
+        from: second,
+        message,
+    };
+    let mut node = world.members[&third].node.clone().expect("it runs");
+    let records = node.step(world.now, input.clone()).persist;
+    for written in 0..=records.len() {
+        let mut disk = MemoryDisk::new(DiskId(900));
+        disk.persist(&records[..written]);
+        let mut restarted = Node::new(node.config().clone(), disk.recover().expect("a disk"), 1);
+        restarted.step(world.now, input.clone());
+        assert!(restarted.is_recovering(), "after {written} of {records:?}");
+    }
 }

@@ -308,7 +308,7 @@ impl Node {
         // A candidate for a pre-vote or in `bully` does not adopt the term before it wins.
         let header = Header {
             term,
-            ..self.header(NO_SEQ)
+            ..self.header(&voter, NO_SEQ)
         };
         self.out.messages.push((voter, Message { header, body }));
     }

@@ -334,6 +334,8 @@ impl FileDisk {
                         .log_record(&LogRecord::Recovering(*recovering));
                 }
                 WalOp::Cluster(cluster) => {
+                    // Records reach the disk in their order, although this one goes to another file.
+                    self.flush()?;
                     self.meta.cluster = Some(cluster.id);
                     self.meta.has_all_voters = cluster.has_all_voters;
                     self.save_meta()?;

@@ -258,6 +258,8 @@ impl Node {
             last_sent,
             waits_since,
             timeouts,
+            // Only full messages are paced, and the few writes of a search fill none.
+            paced: _,
         } = flow;
         let limits = self.flow_limits();
         let mut span = |span: Duration| sketch.number(span.as_nanos() as u64);
