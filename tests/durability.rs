@@ -848,3 +848,81 @@ fn kept_directory_under_the_name_of_another_node_starts_no_new_cluster() {
     let advice = format!("mv {} {}", wrong.display(), right.display());
     assert!(message.contains(&advice), "{message}");
 }
+
+/// Ends a cluster with `down` or with `kill -9`.
+fn end(mut up: Up, is_crash: bool) {
+    if is_crash {
+        return crash(up);
+    }
+    up.says(&["down"]);
+    assert_eq!(up.ended(), Some(0));
+}
+
+#[test]
+fn mode_in_which_a_write_was_made_decides_whether_it_is_lost() {
+    for (before, after, lost) in [("async", "sync", 1), ("quorum", "async", 0)] {
+        for is_crash in [false, true] {
+            let (_directory, data) = directory();
+            let up = Up::start(&["--replication", before, "--data-dir", &data]);
+            up.says(&["kill", "node-2", "node-3"]);
+            // Only `async` acknowledges this write.
+            up.run(&["put", "alone", "1"]).assert().code(1 - lost);
+            up.says(&["kill", "node-1"]);
+            up.says(&["revive", "node-2", "node-3", "--wait"]);
+            up.says(&["put", "later", "1", "--retry"]);
+            end(up, is_crash);
+            let up = Up::start(&["--replication", after, "--data-dir", &data]);
+            up.says(&["wait", "equal"]);
+            assert_eq!(up.says(&["keys"]), "later");
+            let count = &up.json(&["lost", "--json"])["count"];
+            assert_eq!(count, lost, "{before} to {after}, crash: {is_crash}");
+        }
+    }
+}
+
+#[test]
+fn writes_on_disks_that_vanish_with_their_marks_between_two_runs_are_reported() {
+    for (is_crash, report) in [
+        (false, "✗ 2 acknowledged writes are lost"),
+        (true, "! perhaps lost"),
+    ] {
+        let (_directory, data) = directory();
+        let up = Up::start(&["--raft", "--data-dir", &data]);
+        up.says(&["kill", "node-3", "--wait"]);
+        for key in ["a", "b"] {
+            up.says(&["put", key, "1", "--retry"]);
+        }
+        end(up, is_crash);
+        for node in ["node-1", "node-2"] {
+            fs::remove_dir_all(format!("{data}/{node}")).expect("a directory");
+            fs::remove_file(format!("{data}/{node}.synced")).expect("a mark");
+        }
+        let up = Up::spawn(support::Home::new(), &["--data-dir", &data]);
+        up.await_state();
+        let lost = up.says(&["lost"]);
+        assert!(lost.contains(report), "{lost}");
+    }
+}
+
+#[test]
+fn older_copy_of_one_raft_node_and_its_mark_costs_no_write_at_the_next_start() {
+    let (_directory, data) = directory();
+    let up = Up::start(&["--raft", "--data-dir", &data]);
+    up.says(&["put", "old", "1", "--retry"]);
+    up.says(&["wait", "equal"]);
+    up.says(&["kill", "node-1", "node-2"]);
+    let mut copy = contents(Path::new(&data));
+    copy.retain(|path, _| path.to_string_lossy().contains("/node-2"));
+    up.says(&["revive", "node-2", "--wait"]);
+    up.says(&["transfer", "node-3"]);
+    up.says(&["put", "new", "1", "--retry"]);
+    crash(up);
+    for (path, content) in copy {
+        fs::write(path, content).expect("to restore");
+    }
+    let up = Up::start(&["--data-dir", &data, "--election-timeout", "10s"]);
+    assert_eq!(
+        up.says(&["get", "new", "--consistency", "linearizable"]),
+        "1"
+    );
+}

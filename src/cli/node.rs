@@ -206,7 +206,7 @@ pub(super) async fn run(node: &Node, global: &GlobalArgs) -> Result<(), CliError
     let members = config.members.clone();
     events
         .acknowledged()
-        .set_mode(config.mode, config.members.iter().count());
+        .set_mode(config.mode, last, config.members.iter().count());
     if let Some(was) = last.filter(|was| *was != config.mode) {
         let (was, is) = (was.to_string(), config.mode.to_string());
         events.add(Some(node.id.clone()), Event::OtherMode { was, is });

@@ -4,16 +4,22 @@
 //! A node that discards entries cannot detect this alone. It does not know which writes were acknowledged to clients,
 //! and another node, perhaps a dead one, may still hold the entries. So the process that runs the nodes tracks both.
 //! Most entries are acknowledged, so a few ranges of indexes for each leader term are enough.
+//!
+//! A cluster with a data directory saves both when it stops ([`SavedTracker`]), so its next run counts exactly, whatever
+//! happened to the disks or the mode in between. After a crash the acknowledgements are unknown. Applied entries then
+//! count as acknowledged if the mode of the earlier run allows that.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
 
+use serde::{Deserialize, Serialize};
+
 use crate::event::{EntryRange, KEYS_NAMED, Loss, LostWrite};
 use crate::protocol::log::{held_upto, is_in, last_common_index, ranges};
 use crate::protocol::{LeaderEpoch, Node};
 use crate::runtime::loss_causes::{AcknowledgedWrite, LossCauses, RecentWrites};
-use crate::types::{EntryId, Incarnation, Index, Mode, NodeId, Replication, Term};
+use crate::types::{ClusterId, EntryId, Incarnation, Index, Mode, NodeId, Replication, Term};
 use crate::wire::control::{GoneEntries, LostTotals, MissingWrites};
 use crate::wire::lost::Cause;
 
@@ -25,10 +31,11 @@ const MAX_RANGES: usize = 200_000;
 pub struct AcknowledgedEntries(Mutex<Tracker>);
 
 /// The log on the disk of a node.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct HeldLog {
     history: Arc<Vec<LeaderEpoch>>,
     last: Index,
+    #[serde(skip)]
     is_running: bool,
 }
 
@@ -72,6 +79,20 @@ impl EntrySet {
             self.count -= 1;
         }
         self.count += usize::from(ranges.insert(first, last).is_none());
+    }
+
+    fn iter(&self) -> impl Iterator<Item = EntryRange> {
+        self.ranges
+            .iter()
+            .flat_map(|((term, leader, incarnation), ranges)| {
+                ranges.iter().map(|(first, last)| EntryRange {
+                    term: *term,
+                    leader: leader.clone(),
+                    incarnation: *incarnation,
+                    first: *first,
+                    last: *last,
+                })
+            })
     }
 
     fn contains(&self, entry: &EntryId) -> bool {
@@ -130,7 +151,7 @@ fn origin(range: &EntryRange) -> (Term, NodeId, Incarnation) {
 
 #[derive(Debug, Default)]
 struct Tracker {
-    /// Leaders elected in this process. All their acknowledged entries are known.
+    /// Leaders whose acknowledged entries are all known: those of this process, and of earlier ones that saved them.
     known_terms: BTreeSet<(Term, NodeId)>,
     /// The acknowledged entries that are not lost.
     acknowledged: EntrySet,
@@ -139,15 +160,47 @@ struct Tracker {
     /// Names lost writes if no node can.
     recent: RecentWrites,
     logs: BTreeMap<NodeId, HeldLog>,
-    /// Whether a write is acknowledged only once every node holds it (mode `sync`).
-    needs_all: bool,
-    /// In `raft` with commits: how many nodes hold each acknowledged write.
-    quorum: Option<usize>,
-    /// The last entries of disks that were lost before their nodes ran in this process.
-    lost_disks: BTreeMap<NodeId, Index>,
+    /// The log of each node when it first started in this process.
+    inherited: BTreeMap<NodeId, HeldLog>,
+    /// The mode in which the inherited entries were written.
+    earlier_mode: Mode,
+    mode: Mode,
+    nodes: usize,
+    /// The disks that were lost before their nodes ran in this process, with their last entries if these are known.
+    lost_disks: BTreeMap<NodeId, Option<Index>>,
+}
+
+/// What the next run of a cluster must know to count lost writes exactly.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SavedTracker {
+    pub cluster: ClusterId,
+    known_terms: BTreeSet<(Term, NodeId)>,
+    acknowledged: Vec<EntryRange>,
+    logs: BTreeMap<NodeId, HeldLog>,
 }
 
 impl AcknowledgedEntries {
+    pub fn save(&self, cluster: ClusterId) -> SavedTracker {
+        let state = self.lock();
+        SavedTracker {
+            cluster,
+            known_terms: state.known_terms.clone(),
+            acknowledged: state.acknowledged.iter().collect(),
+            logs: state.logs.clone(),
+        }
+    }
+
+    /// Continues where an earlier run stopped. Each of `nodes` counts as dead, with the log that it had, until it starts.
+    pub fn restore(&self, mut saved: SavedTracker, nodes: &[NodeId]) {
+        let mut state = self.lock();
+        saved.logs.retain(|id, _| nodes.contains(id));
+        (state.known_terms, state.logs) = (saved.known_terms, saved.logs);
+        for range in &saved.acknowledged {
+            state.acknowledged.insert(range);
+        }
+    }
+
     /// Records that a node of this process leads `term`.
     pub fn add_leader_term(&self, term: Term, leader: &NodeId) {
         let known = &mut self.lock().known_terms;
@@ -166,30 +219,34 @@ impl AcknowledgedEntries {
         }
     }
 
-    pub fn set_mode(&self, mode: Mode, nodes: usize) {
+    /// `earlier`: the mode in which the disks were last used, if there are any.
+    pub fn set_mode(&self, mode: Mode, earlier: Option<Mode>, nodes: usize) {
         let mut state = self.lock();
-        state.needs_all = mode.replication == Replication::Sync;
-        state.quorum = mode.is_linearizable().then_some(nodes / 2 + 1);
+        (state.mode, state.earlier_mode) = (mode, earlier.unwrap_or(mode));
+        state.nodes = nodes;
     }
 
     /// Records that the disk of `node` is gone, and that its log had ended at `last`. If the node ran in this process,
     /// its entries are known exactly, and [`record_log`](Self::record_log) finds those that are lost.
-    pub fn add_lost_disk(&self, node: &NodeId, last: Index) {
+    pub fn add_lost_disk(&self, node: &NodeId, last: Option<Index>) {
         let mut state = self.lock();
-        if !state.logs.contains_key(node) {
+        if !state.inherited.contains_key(node) {
+            let last = last.or(state.logs.get(node).map(|log| log.last));
             state.lost_disks.insert(node.clone(), last);
         }
     }
 
-    /// Whether any node has a log with entries.
+    /// Whether any node that could read its disk has a log with entries.
     pub fn has_entries(&self) -> bool {
-        self.lock().logs.values().any(|log| log.last > 0)
+        let state = self.lock();
+        let mut logs = state.logs.iter();
+        logs.any(|(id, log)| log.last > 0 && state.inherited.contains_key(id))
     }
 
     /// Returns the index of the last entry of `node` that may have been acknowledged.
     ///
-    /// An entry may have been acknowledged although the node does not know that it is committed. If the leader of the
-    /// last entry ran in this process, its acknowledgements are known and every entry is checked against them.
+    /// An entry may have been acknowledged although the node does not know that it is committed. If the
+    /// acknowledgements of the last entry's leader are known, every entry is checked against them.
     /// Otherwise, in raft, only applied entries count, because a majority holds whatever was acknowledged.
     pub fn last_maybe_acknowledged(&self, node: &Node) -> Index {
         let last = node.log().last();
@@ -201,7 +258,7 @@ impl AcknowledgedEntries {
         }
     }
 
-    /// Whether the leader that wrote `entry` ran in this process, so that all its acknowledgements are known.
+    /// Whether all acknowledgements of the leader that wrote `entry` are known.
     fn knows_leader_of(&self, entry: &EntryId) -> bool {
         let leader_term = (entry.term, entry.leader.clone());
         self.lock().known_terms.contains(&leader_term)
@@ -224,6 +281,9 @@ impl AcknowledgedEntries {
         };
         let discarded = ranges(&log.history, common + 1, log.last);
         (log.history, log.last) = (history.clone(), last);
+        if !state.inherited.contains_key(node) {
+            state.inherited.insert(node.clone(), log.clone());
+        }
         let mut found = Vec::new();
         if state.lost.count > 0 {
             let new = ranges(history, common + 1, last);
@@ -305,32 +365,43 @@ impl Tracker {
         lost
     }
 
+    /// Returns the inherited logs of the nodes that kept their disks.
+    fn kept_logs(&self) -> impl Iterator<Item = &HeldLog> {
+        let logs = self.inherited.iter();
+        let kept = logs.filter(|(id, _)| !self.lost_disks.contains_key(*id));
+        kept.map(|(_, log)| log)
+    }
+
+    /// Whether the mode in which an applied entry was written allows that it was acknowledged. `is_replaced`: the present
+    /// leader lacks the entry.
+    fn may_be_acknowledged(&self, entry: &EntryId, is_replaced: bool) -> bool {
+        let holds = |log: &HeldLog| is_in(&log.history, log.last, entry);
+        let mode = match self.kept_logs().any(holds) {
+            true => self.earlier_mode,
+            false => self.mode,
+        };
+        match mode.replication {
+            Replication::Sync => !is_replaced,
+            // In mode `async`, a node also applies the inherited entries that no majority had.
+            Replication::Quorum if !self.mode.waits_for_commit() => {
+                2 * self.kept_logs().filter(|log| !holds(log)).count() < self.nodes
+            }
+            Replication::Quorum | Replication::Async => true,
+        }
+    }
+
     fn gone_with_disks(&self) -> Option<GoneEntries> {
-        let is_kept = |(id, _): &(&NodeId, &HeldLog)| !self.lost_disks.contains_key(*id);
-        let kept: Vec<&HeldLog> = self
-            .logs
-            .iter()
-            .filter(is_kept)
-            .map(|(_, log)| log)
-            .collect();
+        let kept = self.kept_logs().count();
         // Every acknowledged write is on at least one of these disks.
-        let is_complete = match self.quorum {
-            _ if self.needs_all => !kept.is_empty(),
-            Some(quorum) => kept.len() >= quorum,
-            None => false,
+        let is_complete = match self.earlier_mode.replication {
+            Replication::Sync => kept > 0,
+            _ => self.earlier_mode.is_linearizable() && 2 * kept > self.nodes,
         };
-        // The lost disks held nothing that leaders of this process wrote.
-        let is_new = |epoch: &&LeaderEpoch| {
-            let leader_term = (epoch.term, epoch.leader.clone());
-            self.known_terms.contains(&leader_term)
-        };
-        let old_end = |log: &&HeldLog| match log.history.iter().find(is_new) {
-            Some(epoch) => epoch.first - 1,
-            None => log.last,
-        };
-        let end = kept.iter().map(old_end).max().unwrap_or(0);
-        let longer = self.lost_disks.iter().filter(|(_, last)| **last > end);
-        let last = longer.clone().map(|(_, last)| *last).max()?;
+        let end = self.kept_logs().map(|log| log.last).max().unwrap_or(0);
+        let longer = self.lost_disks.iter();
+        let longer = longer.filter(|(_, last)| last.is_none_or(|last| last > end));
+        let lasts = longer.clone().map(|(_, last)| *last);
+        let last = lasts.reduce(|one, other| Some(one?.max(other?)))?;
         (!is_complete).then(|| GoneEntries {
             first: end + 1,
             last,
@@ -408,24 +479,26 @@ impl LossCounter {
             state.known_terms.contains(&leader_term)
         };
         let (known, others): (Vec<_>, Vec<_>) = loss.entries.iter().partition(is_known);
-        // In mode `sync`, a write was not acknowledged if another node lacks it.
-        let was_never_acknowledged = state.needs_all && loss.to.is_some();
-        let is_assumed_acknowledged = was_applied && !was_never_acknowledged;
+        let is_replaced = loss.to.is_some();
         let mut writes = loss.writes;
         let mut deletes = 0;
         writes.retain(|write| match &write.entry {
             Some(entry) if known.iter().any(|range| range.contains(entry)) => state.is_lost(entry),
             Some(entry) => {
-                // The leader did not run in this process, so its acknowledgements are unknown. Applied entries count as
-                // acknowledged.
-                if is_assumed_acknowledged && self.is_new(write) {
+                // The acknowledgements of this leader are unknown.
+                if was_applied
+                    && state.may_be_acknowledged(entry, is_replaced)
+                    && self.is_new(write)
+                {
                     state.add(entry);
                 }
                 state.is_lost(entry)
             }
             None => {
-                let is_all_known = others.is_empty() && !known.is_empty();
-                let is_new = is_assumed_acknowledged && !is_all_known && self.is_new(write);
+                let may_be = |range: &&EntryRange| {
+                    state.may_be_acknowledged(&range.first_entry(), is_replaced)
+                };
+                let is_new = was_applied && others.iter().any(may_be) && self.is_new(write);
                 deletes += u64::from(is_new);
                 is_new
             }
@@ -648,13 +721,13 @@ mod tests {
     #[test]
     fn entries_that_only_lost_disks_held_are_gone_unless_a_majority_has_its_disks() {
         let acknowledged = AcknowledgedEntries::default();
-        acknowledged.set_mode(Mode::RAFT, 3);
+        acknowledged.set_mode(Mode::RAFT, None, 3);
         record_log(&acknowledged, 3, 10);
-        acknowledged.add_lost_disk(&NodeId::nth(1), 21);
-        acknowledged.add_lost_disk(&NodeId::nth(2), 10);
+        acknowledged.add_lost_disk(&NodeId::nth(1), Some(21));
+        acknowledged.add_lost_disk(&NodeId::nth(2), Some(10));
         let gone = GoneEntries {
             first: 11,
-            last: 21,
+            last: Some(21),
             nodes: vec![NodeId::nth(1)],
         };
         assert_eq!(acknowledged.gone_with_disks(), Some(gone.clone()));
@@ -674,8 +747,8 @@ mod tests {
         assert_eq!(acknowledged.gone_with_disks(), Some(gone));
         // A majority kept its disks, so the entries that only the lost disk held were never acknowledged.
         let acknowledged = AcknowledgedEntries::default();
-        acknowledged.set_mode(Mode::RAFT, 3);
-        acknowledged.add_lost_disk(&NodeId::nth(1), 21);
+        acknowledged.set_mode(Mode::RAFT, None, 3);
+        acknowledged.add_lost_disk(&NodeId::nth(1), Some(21));
         record_log(&acknowledged, 2, 20);
         record_log(&acknowledged, 3, 20);
         assert_eq!(acknowledged.gone_with_disks(), None);

@@ -22,7 +22,7 @@ use crate::runtime::events::EventLog;
 use crate::runtime::faults::FaultRegistry;
 use crate::runtime::layout::ClusterLayout;
 use crate::runtime::net::Network;
-use crate::runtime::node_task;
+use crate::runtime::node_task::{self, RunningNode};
 use crate::runtime::pause::NodePause;
 use crate::runtime::setup::{EventSink, NodeContext, NodeSetup, PeerUrls};
 use crate::runtime::slot::{Slot, SlotState, recover_disk, timestamp};
@@ -30,7 +30,7 @@ use crate::runtime::sockets::{ReservedPort, port_taken};
 use crate::server::Connections;
 use crate::storage::DiskError;
 use crate::storage::disk_faults::DiskFaults;
-use crate::types::{ClusterId, Config, Members, Mode, NodeId};
+use crate::types::{ClusterId, Config, Election, Members, Mode, NodeId};
 use crate::wire::control::{ClusterInfo, EventRecord, LostTotals, ModeInfo, NodeAddress};
 use crate::wire::faults::{ActiveFault, FaultRequest, HealRequest, Healed};
 use crate::wire::lost::LostWrites;
@@ -74,7 +74,10 @@ impl Cluster {
         let client_limit = descriptors::reserve(count, options.data_dir.is_some())?;
         let mut rng = Rng::new(random_seed()?);
         let events = Arc::new(EventLog::default());
-        events.acknowledged().set_mode(options.mode, count);
+        let earlier_mode = layout.mode.as_ref().and_then(|mode| mode.parse().ok());
+        events
+            .acknowledged()
+            .set_mode(options.mode, earlier_mode, count);
         let info = info(&options, rng.draw());
         let identity = layout.cluster.unwrap_or_else(|| rng.id());
         let cluster = Arc::new_cyclic(|weak_self| Cluster {
@@ -112,6 +115,7 @@ impl Cluster {
         // Ports are reserved before disks are created. Otherwise a failed boot would leave some disks behind, and the
         // next boot would take the others for lost.
         let ports = ports.collect::<Result<Vec<_>, BootError>>()?;
+        cluster.restore_acknowledged(&layout.nodes);
         for (id, (reserved, address)) in layout.nodes.iter().zip(ports) {
             let is_lost = layout.missing_disks.contains(id);
             let disk = cluster.new_disk(id, is_lost)?;
@@ -163,11 +167,8 @@ impl Cluster {
             let cannot_start = true;
             self.report(Some(id.clone()), Event::DiskFailed { why, cannot_start });
         }
-        for (_, slot) in &slots {
-            if let SlotState::Running(node) = &*slot.state.lock().await {
-                node.start(true).await;
-            }
-        }
+        self.forget_saved_acknowledged();
+        self.start_elections().await;
         if layout.is_restored && are_all_readable {
             // The user chose the kept disks, so the cluster need not wait for others. If a node does not confirm that it
             // votes, `status` says what to do.
@@ -176,6 +177,28 @@ impl Cluster {
             }
         }
         Ok(())
+    }
+
+    /// Lets the nodes elect their first leader. In `raft`, the nodes with the newest log go first. A majority without them
+    /// could elect a leader that lacks writes: with `async`, or if a directory was replaced by an older copy.
+    async fn start_elections(&self) {
+        let last_entry = |node: &RunningNode| {
+            node.view().read(|view| {
+                view.status
+                    .last
+                    .as_ref()
+                    .map(|last| (last.term, last.index))
+            })
+        };
+        let slots = self.slots();
+        let lasts = join_all(slots.iter().map(|(_, slot)| slot.with_node(last_entry))).await;
+        let newest = lasts.iter().max();
+        for ((_, slot), last) in slots.iter().zip(&lasts) {
+            let goes_first = self.mode().election != Election::Raft || Some(last) == newest;
+            if let SlotState::Running(node) = &*slot.state.lock().await {
+                node.start(goes_first).await;
+            }
+        }
     }
 
     /// Starts a killed node on its disk and port. If that fails, the node stays dead and keeps its disk.
@@ -286,6 +309,7 @@ impl Cluster {
             }
         }))
         .await;
+        self.save_acknowledged();
     }
 
     pub(super) fn weak_self(&self) -> Weak<Cluster> {

@@ -62,7 +62,7 @@ impl DirectoryDisk {
         self.had_disk |= !matches!(before, Ok(None));
         let before = before?;
         let is_lost = before.is_none() && self.had_disk;
-        let held = files::last_synced_entry(&self.path).filter(|_| is_lost);
+        let held = files::last_synced_entry(&self.path);
         let mode = cluster.mode().to_string();
         let fresh = Meta {
             format: FORMAT,
@@ -82,9 +82,9 @@ impl DirectoryDisk {
             Io::with_faults(cluster.disk_faults(&self.id)),
         )?;
         self.had_disk = true;
-        if let Some(last) = held {
+        if is_lost {
             let acknowledged = &cluster.context.acknowledged;
-            acknowledged.add_lost_disk(&self.id, last);
+            acknowledged.add_lost_disk(&self.id, held);
         }
         if is_lost && reports {
             cluster.report(Some(self.id.clone()), Event::Wiped);

@@ -9,12 +9,13 @@ use crate::engine::Engine;
 use crate::event::{Event, Loss};
 use crate::faults::{DiskDamage, UNBREAKABLE};
 use crate::protocol::{DurableState, Node, Snapshot, find_lost_writes};
+use crate::runtime::acknowledged::SavedTracker;
 use crate::runtime::cluster::Cluster;
 use crate::runtime::directory::DirectoryDisk;
 use crate::runtime::slot::LogSummary;
 use crate::storage::disk_faults::{DiskFaults, FaultyDisk};
 use crate::storage::memory::MemoryDisk;
-use crate::storage::meta::{NodeList, write_node_list};
+use crate::storage::meta::{self, NodeList, write_node_list};
 use crate::storage::{Disk, DiskError};
 use crate::types::{DiskId, NodeId};
 
@@ -41,6 +42,29 @@ impl Cluster {
             cluster: Some(self.identity),
         };
         write_node_list(directory, &node_list)
+    }
+
+    /// Tells the next run which writes were acknowledged. If that fails, it counts lost writes as it does after a crash.
+    pub(super) fn save_acknowledged(&self) {
+        if let Some(directory) = &self.options().data_dir {
+            let saved = self.context.acknowledged.save(self.identity);
+            let _ = meta::write_acknowledged(directory, &saved);
+        }
+    }
+
+    pub(super) fn restore_acknowledged(&self, nodes: &[NodeId]) {
+        let directory = self.options().data_dir.as_deref();
+        let saved: Option<SavedTracker> = directory.and_then(meta::read_acknowledged);
+        if let Some(saved) = saved.filter(|saved| saved.cluster == self.identity) {
+            self.context.acknowledged.restore(saved, nodes);
+        }
+    }
+
+    /// Keeps the run after a crash from counting the same losses again.
+    pub(super) fn forget_saved_acknowledged(&self) {
+        if let Some(directory) = &self.options().data_dir {
+            let _ = meta::remove_acknowledged(directory);
+        }
     }
 
     /// Returns the faults of the disk of `id`, in memory or in files.

@@ -1,9 +1,11 @@
-//! The metadata of data directories: `meta.json` for each node, `nodes.json` for all of them, and the lock.
+//! The metadata of data directories: `meta.json` for each node, `nodes.json` and `acknowledged.json` for
+//! all of them, and the lock.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, TryLockError};
 use std::path::Path;
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::storage::DiskError;
@@ -188,6 +190,23 @@ fn read_node_list(directory: &Path) -> Result<Option<NodeList>, DiskError> {
         position: 0,
         what: what.into(),
     })
+}
+
+/// Stores which writes a cluster has acknowledged, when it stops.
+pub fn write_acknowledged(directory: &Path, state: &impl Serialize) -> Result<(), DiskError> {
+    write_atomically(&Io::default(), directory, "acknowledged", &sealed(state))
+}
+
+/// Returns what [`write_acknowledged`] stored. An unreadable file is no error: a crash leaves none either.
+pub fn read_acknowledged<T: DeserializeOwned>(directory: &Path) -> Option<T> {
+    let text = fs::read(directory.join("acknowledged.json")).ok()?;
+    let is_intact = verify_checksum(&text) == Ok(true);
+    serde_json::from_slice(&text).ok().filter(|_| is_intact)
+}
+
+/// Removes what [`write_acknowledged`] stored, because it is out of date once the nodes run.
+pub fn remove_acknowledged(directory: &Path) -> Result<(), DiskError> {
+    Io::default().remove(&directory.join("acknowledged.json"))
 }
 
 /// Writes a JSON file under another name and renames it, so that a crash leaves either the old file or the new one.

@@ -242,13 +242,19 @@ fn lag(status: &ClusterStatus, row: &NodeRow) -> String {
 /// Reports entries that only lost disks held, and how to use a disk that the user kept.
 pub fn gone_entries(gone: &GoneEntries) -> String {
     let nodes: Vec<String> = gone.nodes.iter().map(|id| clean(id.as_str())).collect();
+    let (first, nodes) = (gone.first, nodes.join(", "));
+    let what = match gone.last {
+        Some(last) => format!(
+            "✗ lost: log positions {first} to {last}, which may hold acknowledged writes: only the lost disks \
+            of {nodes} had them"
+        ),
+        None => format!(
+            "! perhaps lost: the lost disks of {nodes} may have held acknowledged writes from log position {first} on"
+        ),
+    };
     format!(
-        "✗ lost: log positions {} to {}, which may hold acknowledged writes: only the lost disks \
-        of {} had them; to go back to a directory DIR that you kept of a node NODE, and give up \
-        all later writes: cluster down; mkdir old; mv DIR old/NODE; cluster up --data-dir old",
-        gone.first,
-        gone.last,
-        nodes.join(", "),
+        "{what}; to go back to a directory DIR that you kept of a node NODE, and give up \
+        all later writes: cluster down; mkdir old; mv DIR old/NODE; cluster up --data-dir old"
     )
 }
 

@@ -242,7 +242,8 @@ pub struct LostTotals {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GoneEntries {
     pub first: Index,
-    pub last: Index,
+    /// `None`: nothing tells where these logs ended.
+    pub last: Option<Index>,
     /// The nodes whose disks held the last of them.
     pub nodes: Vec<NodeId>,
 }
