@@ -32,6 +32,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The most events that are read at once.
 const MAX_EVENTS: usize = 500;
 
+/// The most causes of lost writes in a view.
+const MAX_CAUSES: usize = 10;
+
 /// How many updates may wait for a slow page. It then has to connect again.
 const MAX_WAITING: usize = 100;
 
@@ -123,8 +126,10 @@ async fn collect(recorder: &Recorder) {
 async fn record(engine: &impl Engine, recorder: &Recorder) {
     let mut seq = 0;
     let mut failed_disks = BTreeMap::new();
+    let mut cluster = ClusterView::default();
     loop {
-        recorder.set_cluster(view(engine, &failed_disks));
+        cluster = view(engine, &failed_disks, cluster);
+        recorder.set_cluster(cluster.clone());
         let poll = Instant::now() + POLL_INTERVAL;
         let mut has_changed = false;
         while !has_changed && timeout_at(poll, engine.wait_for_event(seq)).await.is_ok() {
@@ -155,8 +160,18 @@ async fn record(engine: &impl Engine, recorder: &Recorder) {
 }
 
 /// `failed_disks` says why the disks of nodes failed. Such a node runs, but takes no part.
-fn view(engine: &impl Engine, failed_disks: &BTreeMap<NodeId, String>) -> ClusterView {
+fn view(
+    engine: &impl Engine,
+    failed_disks: &BTreeMap<NodeId, String>,
+    before: ClusterView,
+) -> ClusterView {
     let lost = engine.lost_writes();
+    // An explanation reads thousands of writes, so it is made only after a loss.
+    let mut causes = match lost.count == before.lost {
+        true => before.causes,
+        false => engine.explain_losses(None).causes,
+    };
+    causes.truncate(MAX_CAUSES);
     let nodes = engine.desired_states().into_iter();
     let node_entry = |desired: DesiredState| {
         let failed_disk = failed_disks.get(&desired.id).cloned();
@@ -167,6 +182,7 @@ fn view(engine: &impl Engine, failed_disks: &BTreeMap<NodeId, String>) -> Cluste
         faults: engine.faults(),
         lost: lost.count,
         missing: lost.missing.map_or(0, |missing| missing.count),
+        causes,
     }
 }
 

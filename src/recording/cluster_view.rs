@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::types::NodeId;
 use crate::wire::control::NodeState;
 use crate::wire::faults::ActiveFault;
+use crate::wire::lost::CauseSummary;
 
 /// The nodes, the faults, and how much is lost.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -17,6 +18,9 @@ pub struct ClusterView {
     pub lost: u64,
     /// How many acknowledged writes only dead nodes hold.
     pub missing: u64,
+    /// The most frequent causes of lost writes. A simulated run tells them in its story instead.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub causes: Vec<CauseSummary>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -52,7 +52,7 @@ pub use writes::{WriteCounters, WriteCounts};
 
 use inputs::Inputs;
 use node_view::{Changes, micros};
-use tape::Tape;
+use tape::{Excerpt, Tape};
 use traffic::{Batches, Inbox, Layer, PortOperation};
 
 /// The version of the format. Fields may be added under the same version.
@@ -305,7 +305,7 @@ impl Recording {
         self.with_traffic(self.tape.after(at), at)
     }
 
-    fn with_traffic(&self, lines: Vec<u8>, at: u64) -> Records {
+    fn with_traffic(&self, lines: Excerpt, at: u64) -> Records {
         Records {
             lines,
             messages: self.messages.after(at),
@@ -327,7 +327,7 @@ impl Recording {
 /// more.
 #[derive(Debug)]
 pub struct Records {
-    lines: Vec<u8>,
+    lines: Excerpt,
     messages: Batches<RecordedMessage>,
     operations: Batches<PortOperation>,
 }
@@ -335,7 +335,7 @@ pub struct Records {
 impl Records {
     /// Returns the records as lines of JSON.
     pub fn into_lines(self) -> Vec<u8> {
-        let mut lines = self.lines;
+        let mut lines = self.lines.to_vec();
         let operations = self.operations.iter().flat_map(|batch| batch.records());
         let messages = self.messages.iter().flat_map(|batch| batch.records());
         for (at, record) in operations.chain(messages) {

@@ -1,6 +1,7 @@
 //! The latest records as lines of JSON, in a bounded number of bytes.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 /// The shortest time between two lines with the full state, in microseconds.
 const SEGMENT_TIME: u64 = 1_000_000;
@@ -20,7 +21,8 @@ pub(super) struct Tape {
 
 #[derive(Debug, Default)]
 struct Segment {
-    lines: Vec<u8>,
+    /// Shared with readers, which copy it after they have released the recording.
+    lines: Arc<Vec<u8>>,
     /// The time of each record, and where its line ends.
     ends: Vec<(u64, usize)>,
 }
@@ -34,11 +36,21 @@ impl Segment {
         self.lines.capacity() + self.ends.capacity() * size_of::<(u64, usize)>()
     }
 
-    /// Returns the lines of the records after `at`.
-    fn after(&self, at: u64) -> &[u8] {
+    /// Returns where the first record after `at` begins.
+    fn start_after(&self, at: u64) -> usize {
         let known = self.ends.partition_point(|(time, _)| *time <= at);
-        let start = known.checked_sub(1).map_or(0, |last| self.ends[last].1);
-        &self.lines[start..]
+        known.checked_sub(1).map_or(0, |last| self.ends[last].1)
+    }
+}
+
+/// Lines of a tape that are not copied yet: segments, each with the position from which it counts.
+#[derive(Debug)]
+pub(super) struct Excerpt(Vec<(Arc<Vec<u8>>, usize)>);
+
+impl Excerpt {
+    pub(super) fn to_vec(&self) -> Vec<u8> {
+        let parts = self.0.iter().map(|(lines, start)| &lines[*start..]);
+        parts.collect::<Vec<_>>().concat()
     }
 }
 
@@ -92,7 +104,7 @@ impl Tape {
     /// Begins a segment with a record of the full state, and drops the oldest segments that no longer fit.
     pub(super) fn push_full_state(&mut self, at: u64, line: &[u8]) {
         if let Some(full) = self.segments.back_mut() {
-            full.lines.shrink_to_fit();
+            Arc::make_mut(&mut full.lines).shrink_to_fit();
             full.ends.shrink_to_fit();
             self.full_size += full.size();
         }
@@ -106,8 +118,9 @@ impl Tape {
         let Some(segment) = self.segments.back_mut() else {
             return;
         };
-        segment.lines.extend_from_slice(line);
-        segment.lines.push(b'\n');
+        let lines = Arc::make_mut(&mut segment.lines);
+        lines.extend_from_slice(line);
+        lines.push(b'\n');
         segment.ends.push((at, segment.lines.len()));
         while self.segments.len() > 1 && self.size() > self.limit {
             let oldest = self.segments.pop_front();
@@ -116,19 +129,18 @@ impl Tape {
     }
 
     /// Returns all records from the last full state before `at` on.
-    pub(super) fn from(&self, at: u64) -> Vec<u8> {
+    pub(super) fn from(&self, at: u64) -> Excerpt {
         let later = self.segments.partition_point(|one| one.first() <= at);
         let segments = self.segments.iter().skip(later.saturating_sub(1));
-        let lines: Vec<&[u8]> = segments.map(|one| &one.lines[..]).collect();
-        lines.concat()
+        Excerpt(segments.map(|one| (one.lines.clone(), 0)).collect())
     }
 
     /// Returns the records after `at`. If some of them were dropped, the first one is a full state.
-    pub(super) fn after(&self, at: u64) -> Vec<u8> {
+    pub(super) fn after(&self, at: u64) -> Excerpt {
         let older = self.segments.partition_point(|one| one.first() <= at);
         let segments = self.segments.iter().skip(older.saturating_sub(1));
-        let lines: Vec<&[u8]> = segments.map(|one| one.after(at)).collect();
-        lines.concat()
+        let parts = segments.map(|one| (one.lines.clone(), one.start_after(at)));
+        Excerpt(parts.collect())
     }
 }
 
@@ -150,8 +162,8 @@ mod tests {
         tape
     }
 
-    fn times(lines: &[u8]) -> Vec<u64> {
-        let text = std::str::from_utf8(lines).expect("text");
+    fn times(lines: &Excerpt) -> Vec<u64> {
+        let text = String::from_utf8(lines.to_vec()).expect("text");
         let numbers = text.lines().map(|line| line.parse().expect("a number"));
         numbers.collect()
     }

@@ -271,7 +271,7 @@ impl RunRecorder {
             nodes: self.states.iter().map(entry).collect(),
             faults: self.faults.iter().map(|(_, fault)| fault.clone()).collect(),
             lost: self.lost,
-            missing: 0,
+            ..ClusterView::default()
         }
     }
 }

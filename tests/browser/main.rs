@@ -92,13 +92,14 @@ fn lost_write_is_counted_and_explained() {
         "Lose all copies",
         "Write",
         "Kill the leader",
-        "Write again",
-        "Revive it",
-        "Heal",
+        "Heal and revive it",
     ];
     experiment(&page, "Lost write", &steps);
     page.await_one("status", "✗ 1 acknowledged write lost");
     page.await_text("LOST 1 acknowledged write: x (the log of node-2 replaced it; loss-1 kept");
+    page.click("button", "Why?");
+    page.await_one("heading", "Why the writes were lost");
+    page.await_text("): loss-1 kept the writes of node-1 from the next leader");
     page.close();
 }
 
@@ -211,5 +212,55 @@ fn saved_page_needs_no_server() {
     let requests =
         page.script("return performance.getEntriesByType('resource').map(({ name }) => name)");
     assert_eq!(requests, serde_json::json!([]));
+    page.close();
+}
+
+#[test]
+fn user_jumps_from_election_to_election_and_reads_the_timeline_as_a_table() {
+    let (up, page) = live();
+    up.says(&["kill", "node-1", "--wait"]);
+    up.says(&["kill", "node-2", "--wait"]);
+    page.await_one("heading", "node-3 leads term 3");
+    page.press("slider", "Moment", HOME);
+    page.press("combobox", "Kind of event", "el");
+    for n in 1..=3 {
+        page.click("button", "Next");
+        page.await_one("heading", &format!("node-{n} leads term {n}"));
+    }
+    page.click("button", "Next");
+    page.await_one("status", "the recording has no later election");
+    page.click("button", "Table");
+    page.await_text("killed in term 2");
+    page.close();
+}
+
+#[test]
+fn second_half_of_a_double_click_does_not_revive_the_killed_node() {
+    let (_up, page) = live();
+    page.click("button", "node-3, term 1, FOLLOWER");
+    page.click("button", "Kill and wipe");
+    page.await_one("button", "Revive");
+    let result = page.script(
+        "document.querySelector('#choices button').dispatchEvent(new MouseEvent('click', { detail: 2 }));
+         return document.getElementById('result').textContent;",
+    );
+    assert!(
+        result.as_str().expect("text").starts_with("Kill"),
+        "{result}"
+    );
+    page.close();
+}
+
+#[test]
+fn fresh_read_does_not_count_as_a_stale_read() {
+    let (_up, page) = live();
+    page.click("button", "Stale read");
+    page.click("button", "Read it there");
+    page.await_one("status", "a read can be stale only after a write");
+    page.click("button", "Write");
+    page.await_one("button", "node-3, term 1, FOLLOWER, 1 entry");
+    page.await_one("button", "node-1, term 1, LEADER, 1 entry");
+    page.click("button", "Read it there");
+    page.await_one("status", "this is no stale read");
     page.close();
 }

@@ -26,7 +26,7 @@ const ELEMENT: &str = "element-6066-11e4-a52e-4f735466cecf";
 const FIND: &str = r#"
 const [role, name] = arguments;
 const isFound = (one) => one.computedRole === role && (one.computedName || one.textContent).startsWith(name);
-const found = [...document.querySelectorAll("button, h1, h2, [role]")].filter(isFound);
+const found = [...document.querySelectorAll("button, select, h1, h2, [role]")].filter(isFound);
 return found.length === 1 ? found[0] : null;
 "#;
 

@@ -58,3 +58,31 @@ fn write_on_a_wiped_disk_is_lost_because_of_the_disk() {
     let because = "1 write: the disk of node-1, which alone held the writes, was wiped";
     assert!(causes.contains(because), "{causes}");
 }
+
+#[test]
+fn write_is_kept_if_the_run_is_repeated_without_the_fault_that_lost_names() {
+    let faults = [
+        ("duplicate-1", "link from node-1 --duplicate 50%"),
+        ("loss-1", "link from node-1 --only replicate --loss 100%"),
+        ("delay-1", "link node-2 node-3 --delay 5ms"),
+    ];
+    let play = |left_out: &str| {
+        let up = Up::start(&[]);
+        for (_, command) in faults.iter().filter(|(name, _)| *name != left_out) {
+            up.says(&command.split(' ').collect::<Vec<_>>());
+        }
+        up.says(&["put", "x", "1"]);
+        if !left_out.is_empty() {
+            up.says(&["wait", "equal"]);
+        }
+        up.says(&["kill", "node-1", "--wait"]);
+        up.says(&["revive", "node-1", "--wait"]);
+        up.says(&["wait", "equal"]);
+        up.json(&["lost", "--json"])
+    };
+    let lost = play("");
+    let named = lost["causes"][0]["cause"]["name"]
+        .as_str()
+        .expect("a fault");
+    assert_eq!(play(named)["count"], 0);
+}

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use cluster::sim::plan::PlanStep;
 use cluster::sim::{Expect, SHORT, Shrunk, generate_plan, run, shrink};
 use cluster::views::story::{SentenceKind, story, tell};
 
@@ -155,4 +156,40 @@ fn raft_async_loses_acknowledged_writes() {
 #[test]
 fn sync_is_unavailable_with_one_dead_node() {
     assert_found("raft + sync", Expect::Available, "availability");
+}
+
+#[test]
+fn shrunk_run_keeps_its_write_without_the_one_fault_that_its_story_names() {
+    let options = options(mode("lowest-id + async"), 4, Expect::NoLostAcks);
+    let is_fault = |step: &PlanStep| matches!(step, PlanStep::Fault { .. });
+    let plans = (0..200).map(|seed| Arc::new(generate_plan(&options, seed)));
+    let shrunk = plans.filter_map(|plan| shrink(&plan, SHORT, &AtomicBool::new(false)));
+    let single = shrunk.filter(|shrunk| {
+        shrunk
+            .plan
+            .steps
+            .iter()
+            .filter(|timed| is_fault(&timed.step))
+            .count()
+            == 1
+    });
+    let single: Vec<Shrunk> = single.take(3).collect();
+    assert_eq!(single.len(), 3);
+    for Shrunk { plan, .. } in single {
+        let mut without = (*plan).clone();
+        let sentences = tell(&plan, &trace_events(&plan));
+        let named = sentences
+            .iter()
+            .find(|sentence| sentence.tone == SentenceKind::Fault);
+        let at = named.expect("the story names a fault").at;
+        without
+            .steps
+            .retain(|timed| !is_fault(&timed.step) || timed.at * 1000 != at);
+        assert_eq!(
+            run(&Arc::new(without), None).violation,
+            None,
+            "seed {}",
+            plan.seed
+        );
+    }
 }

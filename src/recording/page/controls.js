@@ -5,9 +5,21 @@ function quoted(word) {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }
 
+/** Stands between the words of two commands. */
+const THEN = "\0";
+
 function commandLine(cluster, ...words) {
+  const end = words.indexOf(THEN);
+  if (end >= 0) return `${commandLine(cluster, ...words.slice(0, end))}; ${commandLine(cluster, ...words.slice(end + 1))}`;
   const name = cluster && cluster !== "default" ? ["--cluster", cluster] : [];
   return ["cluster", ...words, ...name].map(quoted).join(" ");
+}
+
+const REPAIR = ["heal", THEN, "revive", "all"];
+
+async function repair() {
+  await post("/api/heal", {});
+  await reviveAll();
 }
 
 /** Revives the nodes that are dead now. They may have been alive when the page drew the button. */
@@ -134,8 +146,10 @@ class Controls {
   row([label, words, request], info, progress) {
     const command = commandLine(info.name, ...words);
     const mark = progress === null ? "" : progress < 0 ? "✓ " : progress === 0 ? "▸ " : "";
+    // The second half of a double click would hit the button that has replaced this one: "Revive" after "Kill".
+    const click = (event) => event.detail < 2 && perform(label, request);
     const button = request
-      ? html("button", { type: "button", class: "do", click: () => perform(label, request) }, mark + label)
+      ? html("button", { type: "button", class: "do", click }, mark + label)
       : html("span", { class: "do" }, mark + label);
     return html(
       "li",

@@ -13,10 +13,13 @@ async function write(state, id, key, value) {
   return { note: `${id} acknowledged ${key} = ${value}` };
 }
 
-async function read(state, id, key) {
+/** Reads on a node, and fails unless its answer is older than `written`. */
+async function readStale(state, id, key, written) {
   const node = state.cluster.nodes.find((one) => one.id === id);
-  const answer = await ask(node, "GET", key, "?consistency=local");
-  return { note: `${id} answers: ${answer.text}` };
+  const { status, text } = await ask(node, "GET", key, "?consistency=local");
+  const isStale = status === 404 || (status === 200 && JSON.parse(text).value !== written);
+  if (!isStale) throw new Refusal(`this is no stale read: ${id} answers ${text}`, "start afresh");
+  return { note: `${id} answers: ${text}` };
 }
 
 /** Returns whether two logs have different entries at one index. */
@@ -46,7 +49,7 @@ function splitBrain(start, latest) {
     { label: "Two nodes lead", words: ["status"], request: null, isDone: (state) => state.leaders().length > 1 },
     {
       label: "Write on each side",
-      words: ["put", "x", "left", "--to", first],
+      words: ["put", "x", "left", "--to", first, THEN, "put", "x", "right"],
       request: async () => {
         await write(latest(), first, "x", "left");
         return write(latest(), other(), "x", "right");
@@ -63,6 +66,7 @@ function staleRead(start, latest) {
   const follower = start.cluster.nodes.map((node) => node.id).findLast((id) => start.condition(id) === "follower") ?? leader;
   const value = `new-${lastIndex(start.views.get(leader)) + 1}`;
   const isBehind = (state) => lastIndex(state.views.get(follower)) < lastIndex(state.views.get(leader));
+  const isWritten = (state) => Boolean(state.views.get(leader)?.log.entries.some((entry) => entry.key === "x" && entry.value === `"${value}"`));
   let isRead = false;
   return [
     {
@@ -71,12 +75,13 @@ function staleRead(start, latest) {
       request: loseCopies(leader, follower),
       isDone: (state) => linkFault(state.cluster.faults, leader, follower) !== "",
     },
-    { label: "Write", words: ["put", "x", value], request: () => write(latest(), leader, "x", value), isDone: isBehind },
+    { label: "Write", words: ["put", "x", value], request: () => write(latest(), leader, "x", value), isDone: isWritten },
     {
       label: "Read it there",
       words: ["get", "x", "--from", follower],
       request: async () => {
-        const answer = await read(latest(), follower, "x");
+        if (!isWritten(latest())) throw new Refusal("a read can be stale only after a write", "do the steps in their order");
+        const answer = await readStale(latest(), follower, "x", value);
         isRead = true;
         return answer;
       },
@@ -111,19 +116,7 @@ function lostWrite(start, latest) {
       request: () => post(`/api/nodes/${leader}/kill`),
       isDone: (state) => state.leaders().some((id) => id !== leader),
     },
-    {
-      label: "Write again",
-      words: ["put", "x", "kept"],
-      request: () => write(latest(), latest().leaders()[0], "x", "kept"),
-      isDone: (state) => state.leaders().some((id) => id !== leader && last(state, id) >= last(start, id) + 1),
-    },
-    {
-      label: "Revive it",
-      words: ["revive", leader],
-      request: () => post(`/api/nodes/${leader}/revive`),
-      isDone: (state) => state.cluster.lost > lost,
-    },
-    { ...heal, isDone: (state) => state.cluster.faults.length === 0 },
+    { label: "Heal and revive it", words: REPAIR, request: repair, isDone: (state) => state.cluster.lost > lost },
   ];
 }
 

@@ -6,6 +6,11 @@ const COLOURS = 6;
 /** With more nodes, the rows are lower and the cells wider. */
 const MAX_HIGH_ROWS = 3;
 
+/** Many nodes get fewer columns, because the browser needs time for each cell. */
+const MAX_CELLS = 300;
+
+const MAX_KEY = 10;
+
 function entryText(entry) {
   const { op, key, value } = entry;
   if (op === "put") return `${key} = ${value}`;
@@ -15,8 +20,11 @@ function entryText(entry) {
 
 /** Returns the two lines of a cell: the key, and its value without the quotes of a string. */
 function cellText({ op, key = "", value = "" }) {
-  if (op === "put") return [key, value.replace(/^"(.*?)"?$/s, "$1")];
-  if (op === "delete") return [key, "deleted"];
+  // Long keys often share their beginning, and would leave no room for the value.
+  const letters = [...key];
+  const name = letters.length > MAX_KEY ? `…${letters.slice(-3).join("")}` : key;
+  if (op === "put") return [name, value.replace(/^"(.*?)"?$/s, "$1")];
+  if (op === "delete") return [name, "deleted"];
   return op === "noop" ? ["new", "leader"] : [value, "members"];
 }
 
@@ -35,8 +43,8 @@ class Logs {
     const views = state.cluster.nodes.map((node) => state.views.get(node.id));
     const isCompact = views.length > MAX_HIGH_ROWS;
     this.table.classList.toggle("compact", isCompact);
-    this.table.classList.toggle("long", views.length > MAX_CAPTIONED);
-    const room = Math.max(3, Math.floor((this.size.width - 96) / (isCompact ? 103 : 74)));
+    const fitting = Math.min((this.size.width - 96) / (isCompact ? 103 : 74), MAX_CELLS / views.length);
+    const room = Math.max(3, Math.floor(fitting));
     const last = Math.max(1, ...views.map(lastIndex));
     const first = Math.max(1, last - room + 1);
     const indexes = Array.from({ length: Math.min(room, last - first + 1) }, (_, at) => first + at);

@@ -6,7 +6,6 @@ const PAST = 1800;
 /** The page shows the cluster this much late, so that an update has arrived before it is due. */
 const DELAY = 80_000;
 
-const FRAME = 30;
 const RETRY = 1000;
 
 /** How long the slow motion of an election lasts, and how long the page offers it, in milliseconds. */
@@ -14,6 +13,13 @@ const REPLAY = 10_000;
 const OFFER = 20_000;
 
 const MAX_LISTED = 60;
+
+/** The list has at most this many operations, and none that follows as many within `BURST` microseconds. */
+const MAX_OPERATIONS = 20;
+const BURST = 2e6;
+
+/** The events to which the user can jump, by their kind. */
+const LANDMARKS = { election: ["leader"], fault: ["killed", "crashed"], loss: ["lost"] };
 
 /** The text of the recording in a saved page; null in the live page. */
 const saved = byId("recording");
@@ -65,13 +71,26 @@ function select(ids, isAdded) {
   }
 }
 
-/** Shows the event before or after the present moment. */
+/** Returns the times of all events of a kind, in order. */
+function timesOf(kind) {
+  const { told, events, faults, verdict } = recording;
+  if (kind === "event") return told.map((one) => one.t);
+  if (kind === "violation") return verdict?.at ? [verdict.at] : [];
+  const times = events.filter((one) => LANDMARKS[kind].includes(one.event)).map((one) => one.t);
+  if (kind === "fault") times.push(...faults.map((one) => one.from));
+  return times.sort((one, other) => one - other);
+}
+
+/** Shows the event of the chosen kind before or after the moment that is shown. */
 function step(direction) {
   const t = moment ?? present();
-  const events = recording.told;
-  const at = direction > 0 ? firstWhere(events, (one) => one.t > t) : firstWhere(events, (one) => one.t >= t) - 1;
-  if (events[at]) show(events[at].t);
-  else if (direction > 0) show(null);
+  const kind = byId("kind").value;
+  const times = timesOf(kind);
+  const found = direction > 0 ? times.find((one) => one > t) : times.findLast((one) => one < t);
+  endReplay();
+  if (found !== undefined) moment = Math.max(found, recording.first);
+  else if (direction > 0 && kind === "event") show(null);
+  else report(`the recording has no ${direction > 0 ? "later" : "earlier"} ${kind}`);
 }
 
 /** Returns the last election: from what caused it until its leader was known. */
@@ -143,9 +162,30 @@ function drawHeader(state, t) {
   });
 }
 
+let drawnCauses = "";
+
+/** Groups the lost writes by cause, as `cluster lost` does. @param {State} state */
+function drawLosses(state) {
+  const { lost, causes = [] } = state.cluster;
+  const key = JSON.stringify([lost, causes]);
+  if (key === drawnCauses) return;
+  drawnCauses = key;
+  byId("why").hidden = causes.length === 0;
+  const clock = (time) => recording.clock((Date.parse(time) - recording.header.startedAt) * 1000, 0);
+  const rows = causes.map(({ count, because, first, last }) => {
+    const period = [...new Set([first, last].map(clock))].join(" to ");
+    return html("li", {}, html("b", {}, plural(count, "write")), ` (${period}): ${because}`);
+  });
+  const rest = causes.reduce((left, { count }) => left - count, lost);
+  if (rest > 0) rows.push(html("li", {}, `${plural(rest, "write")} for other or unknown causes`));
+  byId("causes").replaceChildren(...rows);
+  setText(byId("lost-command"), commandLine(recording.header.cluster.name, "lost", "KEY"));
+}
+
 /** Draws what only the live page has. */
 function drawControls(info) {
   set(byId("live"), { "aria-pressed": moment === null });
+  set(byId("afresh"), { title: commandLine(info.name, ...REPAIR) });
   document.body.classList.toggle("gone", !isConnected);
   const election = recording.events.findLast((one) => one.event === "leader");
   byId("replay").hidden = Boolean(replay) || !election || present() - election.t > OFFER * 1000;
@@ -173,11 +213,9 @@ function beginGuide(name) {
   }
 }
 
-/** Heals all faults and revives all nodes. */
-async function startAfresh() {
+function startAfresh() {
   guide = null;
-  await post("/api/heal", {});
-  await reviveAll();
+  return repair();
 }
 
 let listed = "";
@@ -186,7 +224,10 @@ let listed = "";
 function latestOperations(t) {
   const { operations } = recording.run;
   const end = recording.verdict ? 0 : firstWhere(operations, (one) => one.invoked > t);
-  return operations.slice(Math.max(0, end - MAX_LISTED / 3), end).map(({ invoked, node, text, outcome }) => ({ t: invoked, event: `operation ${outcome}`, node, text }));
+  const first = Math.max(0, end - MAX_OPERATIONS);
+  // Under load, operations would push every election and fault out of sight. The diagram of messages has them.
+  const isAlone = ({ invoked }, at) => invoked - (operations[first + at - MAX_OPERATIONS]?.invoked ?? -Infinity) > BURST;
+  return operations.slice(first, end).filter(isAlone).map(({ invoked, node, text, outcome }) => ({ t: invoked, event: `operation ${outcome}`, node, text }));
 }
 
 /** Lists what happened up to `t`, the latest first. An event that repeats itself is listed once. */
@@ -231,41 +272,64 @@ function eventRow({ t, event, node, text, count }) {
   return html("li", { class: event }, button);
 }
 
-let drawn = 0;
-
 /** The width of the visible time, unless the user zooms. */
 let usualSpan = timeline.span;
 
 let isPlaced = false;
 
-let isLogsTurn = false;
-
-function frame(time) {
-  requestAnimationFrame(frame);
-  if (!recording.header || recording.segments.length === 0 || time - drawn < FRAME) return;
-  drawn = time;
-  if (!isPlaced) followAddress();
-  isPlaced = true;
-  recording.order();
-  playReplay();
-  const t = moment ?? present();
-  const state = recording.at(t);
-  const info = recording.header.cluster;
-  const known = recording.latest.cluster.nodes.map((node) => node.id);
-  selected = selected.filter((id) => known.includes(id));
+/** @param {State} state */
+function drawRing(state, t) {
+  const { electionTimeoutMs, mode } = recording.header.cluster;
   // A raft node waits up to twice the election timeout.
-  const timeout = info.electionTimeoutMs * 1000 * (info.mode.election === "raft" ? 2 : 1);
-  // While the cluster runs on, the two expensive parts take turns: short frames matter more than thirty a second.
-  const isLive = moment === null;
-  isLogsTurn = !isLogsTurn;
-  if (!isLive || !isLogsTurn) timeline.draw(present(), moment);
-  if (!isLive || isLogsTurn) logs.draw(state);
-  ring.draw(state, t, selected, timeout);
+  ring.draw(state, t, selected, electionTimeoutMs * 1000 * (mode.election === "raft" ? 2 : 1));
+}
+
+/** @param {State} state */
+function drawTexts(state, t) {
   diagram.draw(saved ? t : moment, selected);
   drawHeader(state, t);
   drawEvents(t);
+  drawLosses(state);
   if (summary) summary.draw(state);
-  else drawControls(info);
+  else drawControls(recording.header.cluster);
+}
+
+/** The parts of the page, each with the milliseconds between two of its drawings while the cluster runs on. */
+const parts = [
+  { pause: 40, due: 0, draw: drawRing },
+  { pause: 60, due: 0, draw: drawTexts },
+  { pause: 100, due: 0, draw: () => timeline.draw(present(), moment) },
+  { pause: 250, due: 0, draw: (state) => logs.draw(state) },
+];
+
+/** What the user had chosen in the last frame. */
+let drawnChoice = "";
+
+/** Returns the parts to draw. All of them answer the user at once; otherwise they take turns, which keeps frames short. */
+function dueParts(time) {
+  const choice = `${moment} ${selected} ${timeline.span}`;
+  const isNew = choice !== drawnChoice;
+  drawnChoice = choice;
+  const next = parts.reduce((one, other) => (other.due < one.due ? other : one));
+  return isNew ? parts : next.due <= time ? [next] : [];
+}
+
+function frame(time) {
+  requestAnimationFrame(frame);
+  if (!recording.header || recording.segments.length === 0) return;
+  if (!isPlaced) followAddress();
+  isPlaced = true;
+  playReplay();
+  const { entries } = recording.latest;
+  selected = selected.filter((id) => entries.has(id));
+  const t = moment ?? present();
+  // Many nodes take long to draw, and must leave the browser time for clicks.
+  const slowdown = Math.max(1, entries.size / 25);
+  for (const part of dueParts(time)) {
+    recording.order();
+    part.draw(recording.at(t), t);
+    part.due = time + part.pause * slowdown;
+  }
   if (!replay) writeAddress({ at: moment, span: timeline.span === usualSpan ? null : timeline.span, nodes: selected });
 }
 
@@ -339,6 +403,7 @@ async function follow() {
 
 byId("earlier").addEventListener("click", () => step(-1));
 byId("later").addEventListener("click", () => step(1));
+byId("as-table").addEventListener("click", () => byId("periods").replaceChildren(...timeline.rows()));
 byId("wider").addEventListener("click", () => timeline.zoom(2));
 byId("closer").addEventListener("click", () => timeline.zoom(0.5));
 byId("timeline").addEventListener("keydown", (event) => {

@@ -22,7 +22,8 @@ const AROUND = 200;
  * @typedef {{name: string, what: string, kind: string, struck: string[], links?: {from: string, to: string}[], cut?: boolean,
  *   delayMs?: number, jitterMs?: number, loss?: number}} Fault
  * @typedef {{id: string, url: string, state: string}} NodeEntry
- * @typedef {{nodes: NodeEntry[], faults: Fault[], lost: number, missing: number}} Cluster
+ * @typedef {{because: string, count: number, first: string, last: string}} Cause
+ * @typedef {{nodes: NodeEntry[], faults: Fault[], lost: number, missing: number, causes?: Cause[]}} Cluster
  */
 
 /** Returns a new view with the changes of a record. */
@@ -107,6 +108,14 @@ function isSameEntry(one, other) {
   return one.term === other.term && one.leader === other.leader && one.boot === other.boot;
 }
 
+/** Sorts items by their field `time`. The first `sorted` are in order already, and most of them stay untouched. */
+function sortFrom(items, sorted, time) {
+  const added = items.splice(sorted);
+  const earliest = added.reduce((least, one) => Math.min(least, one[time]), Infinity);
+  const later = items.splice(firstWhere(items, (one) => one[time] > earliest));
+  for (const one of later.concat(added).sort((a, b) => a[time] - b[time])) items.push(one);
+}
+
 /** Everything the page knows of the past. */
 class Recording {
   /** @type {any} */
@@ -131,6 +140,9 @@ class Recording {
   run = { size: 0, messages: [], operations: [], clients: [], marks: [], story: [], heartbeats: { sent: [], lost: [] } };
   /** The size of `run` when it was last in order. */
   ordered = 0;
+  /** How many of the first messages and of the first operations are in order. */
+  sorted = new WeakMap();
+  clients = new Set();
   /** The last result of `around`. @type {any} */
   part = { key: "" };
   /** The result of a finished run. @type {any} */
@@ -176,12 +188,14 @@ class Recording {
       this.verdict = verdict;
       // The clients of the run recorded them, too.
       run.operations = run.operations.filter((one) => !one.node);
+      this.clients = new Set(run.operations.map((one) => one.client));
     } else if (message) run.messages.push(message);
     else if (operation) run.operations.push({ client: `at ${operation.node}`, ...operation });
     else if (mark) run.marks.push(mark);
     else if (sentence) run.story.push({ t: sentence.at, event: sentence.about, text: sentence.text });
     else if (heartbeats) run.heartbeats = heartbeats;
     else return false;
+    if (operation) this.clients.add(run.operations.at(-1).client);
     run.size += 1;
     return true;
   }
@@ -192,10 +206,13 @@ class Recording {
     if (this.ordered === run.size) return;
     this.ordered = run.size;
     const most = this.verdict ? Infinity : MAX_TRAFFIC;
-    const latest = (items, time) => items.sort((one, other) => one[time] - other[time]).slice(-most);
-    run.messages = latest(run.messages, "sent");
-    run.operations = latest(run.operations, "invoked");
-    run.clients = [...new Set(run.operations.map((one) => one.client))].sort((one, other) => one.localeCompare(other, "en", { numeric: true }));
+    for (const [items, time] of [[run.messages, "sent"], [run.operations, "invoked"]]) {
+      sortFrom(items, this.sorted.get(items) ?? 0, time);
+      // Dropping moves all items, so it waits until it is worth it.
+      if (items.length > 1.1 * most) items.splice(0, items.length - most);
+      this.sorted.set(items, items.length);
+    }
+    if (run.clients.length !== this.clients.size) run.clients = [...this.clients].sort((one, other) => one.localeCompare(other, "en", { numeric: true }));
   }
 
   /** Returns what the diagram shows: all of a finished run, otherwise what happened around a moment. */

@@ -3,6 +3,8 @@
 /** With more nodes, each is drawn small and without a caption. */
 const MAX_CAPTIONED = 9;
 
+const MAX_LINKS = 200;
+
 /** The height of a crown, and of the two lines below a node. */
 const CROWN = 34;
 const CAPTION = 46;
@@ -37,7 +39,7 @@ function places(count, width, height) {
   const isCaptioned = count <= MAX_CAPTIONED;
   const room = Math.min(width / 11, height / 7);
   const radius = isCaptioned ? Math.max(24, Math.min(count <= 5 ? 52 : 36, room)) : Math.max(3, Math.min(20, (width + height) / count / 1.8));
-  const [above, below] = isCaptioned ? [radius + CROWN, radius + CAPTION] : [radius + 16, radius + 16];
+  const [above, below] = isCaptioned ? [radius + CROWN, radius + CAPTION] : [radius + 24, radius + 16];
   const side = isCaptioned ? Math.max(radius + 16, 78) : radius + 16;
   const rx = Math.min(width / 2 - side, height);
   const unit = isCaptioned ? unitPoints(count) : spread(count, rx / Math.max(1, height / 2 - above));
@@ -76,6 +78,8 @@ function describeLinks(faults) {
 
 class Ring {
   places = { radius: 0, centres: [[0, 0]] };
+  /** The node on which a drag began. A drag to another node selects their link. */
+  dragged = "";
 
   /** @param {(ids: string[], isAdded: boolean) => void} select */
   constructor(parent, select) {
@@ -89,6 +93,7 @@ class Ring {
       this.nodes,
     );
     parent.append(this.drawing);
+    addEventListener("pointerup", () => (this.dragged = ""));
     this.size = new Size(parent);
     /** @type {Map<string, any>} */
     this.drawn = new Map();
@@ -143,6 +148,8 @@ class Ring {
         role: "button",
         tabindex: at === 0 ? 0 : -1,
         click: (event) => this.select([id], event.shiftKey || event.ctrlKey || event.metaKey),
+        pointerdown: () => (this.dragged = id),
+        pointerup: () => this.dragged && this.dragged !== id && this.select([this.dragged, id], false),
         keydown: (event) => this.move(event, at, ids),
       },
       title,
@@ -224,7 +231,10 @@ class Ring {
     const key = JSON.stringify(links);
     if (key === this.linkKey) return;
     this.linkKey = key;
-    this.links.replaceChildren(...links.map((link) => this.createLink(link, ids)));
+    // A partition of a hundred nodes cuts thousands of links. A sample shows the same picture.
+    const stride = Math.ceil(links.length / MAX_LINKS);
+    const shown = links.filter((link, at) => link.leads || link.isSelected || at % stride === 0);
+    this.links.replaceChildren(...shown.map((link) => this.createLink(link, ids)));
   }
 
   createLink({ a, b, faults, leads, isSelected }, ids) {

@@ -82,7 +82,7 @@ class Timeline {
     const lane = Math.max(1.2, Math.min(24, 105 / Math.max(1, ids.length)));
     const { clients } = this.recording.run;
     const below = AXIS + 18 + lane * ids.length + 4;
-    const client = Math.max(1, Math.min(8, 48 / Math.max(1, clients.length)));
+    const client = Math.min(8, 24 / Math.max(1, clients.length));
     const operations = clients.length > 0 ? client * clients.length + LATENCY + 12 : 0;
     // Only the ports of live nodes count writes.
     const writes = this.recording.writes.length > 0 || clients.length === 0 ? 20 : 0;
@@ -104,6 +104,29 @@ class Timeline {
     pen.lineTo(x + 6, AXIS - 10);
     pen.lineTo(x, AXIS - 2);
     pen.fill();
+  }
+
+  /** Returns what the canvas shows as rows of a table, for people who cannot see it. */
+  rows() {
+    const { recording, end } = this;
+    const start = Math.max(recording.first, end - this.span);
+    const periods = [];
+    for (const [id, lane] of recording.lanes) {
+      for (const [at, { t, condition, term }] of lane.entries()) periods.push([id, t, lane[at + 1]?.t ?? end, `${condition} in term ${term}`]);
+    }
+    for (const { name, what, from, to } of recording.faults) periods.push(["faults", from, to ?? end, `${name}: ${what}`]);
+    for (const { t, event, text } of recording.events) if (event === "lost") periods.push(["losses", t, t, text]);
+    const operations = recording.run.operations.filter(({ invoked }) => invoked >= start && invoked <= end);
+    for (const outcome of ["done", "refused", "unknown"]) {
+      const times = operations.filter((one) => one.outcome === outcome).map(({ invoked, ended }) => (ended ?? end) - invoked);
+      const slowest = duration(times.reduce((one, other) => Math.max(one, other), 0));
+      if (times.length > 0) periods.push(["clients", start, end, `${plural(times.length, "recorded operation")} ${outcome}, slowest ${slowest}`]);
+    }
+    const visible = periods.filter(([, from, to]) => to >= start && from <= end);
+    return visible.map(([lane, from, to, what]) => {
+      const cells = [recording.clock(from), recording.clock(to), what].map((text) => html("td", {}, text));
+      return html("tr", {}, html("th", { scope: "row" }, lane), ...cells);
+    });
   }
 
   resize(height) {
@@ -227,7 +250,7 @@ class Timeline {
     const lanes = new Map(clients.map((name, at) => [name, { y: y + at * height, drawn: 0 }]));
     const start = this.end - this.span;
     const part = this.span / 120;
-    const usual = Math.min(operations.length > 500 ? 2 : 4, height);
+    const usual = Math.max(1, Math.min(operations.length > 500 ? 2 : 4, height));
     /** @type {Map<number, number[]>} */
     const bins = new Map();
     this.text("clients", GUTTER - 10, y + (clients.length * height) / 2, colours.soft, undefined, "right");
