@@ -740,7 +740,7 @@ fn user_learns_what_is_gone_with_a_majority_of_the_logs_and_can_go_back_to_a_kep
     let refused = up.run(&["revive", "node-1"]).assert().code(1);
     let refused = String::from_utf8_lossy(&refused.get_output().stderr).into_owned();
     let alone = format!("{data}-node-1");
-    let advice = format!("mkdir {alone}; mv {} {alone}", place("node-1").display());
+    let advice = format!("mkdir {alone} && mv {} {alone}", place("node-1").display());
     assert!(refused.contains(&advice), "{refused}");
     up.says(&["down"]);
     assert_eq!(up.ended(), Some(0));
@@ -798,6 +798,9 @@ fn kept_directory_of_any_node_can_be_started_alone_in_every_mode() {
         let up = Up::start(&[&["--data-dir", &data], flags].concat());
         let mode = up.json(&["status", "--json"])["mode"].clone();
         let is_old = |up: &Up| {
+            await_that("all nodes vote", || {
+                !up.says(&["status"]).contains("recovering")
+            });
             up.run(&["wait", "equal"]).assert().success();
             assert_eq!(up.says(&["keys"]), "old", "{node} {flags:?}");
             assert_eq!(up.json(&["status", "--json"])["mode"], mode);
@@ -925,4 +928,96 @@ fn older_copy_of_one_raft_node_and_its_mark_costs_no_write_at_the_next_start() {
         up.says(&["get", "new", "--consistency", "linearizable"]),
         "1"
     );
+}
+
+/// Runs commands that must succeed.
+fn run_all(up: &Up, commands: &str) {
+    for command in commands.split("; ") {
+        up.says(&command.split(' ').collect::<Vec<_>>());
+    }
+}
+
+#[test]
+fn members_that_raft_added_count_in_the_other_elections() {
+    for election in ["lowest-id", "bully"] {
+        let (_directory, data) = directory();
+        let up = Up::start(&["--raft", "--nodes", "1", "--data-dir", &data]);
+        run_all(&up, "add; add; kill node-1 --wait; put a 1 --retry");
+        end(up, false);
+        let up = Up::start(&[
+            "--data-dir",
+            &data,
+            "--election",
+            election,
+            "--replication",
+            "sync",
+        ]);
+        run_all(
+            &up,
+            "wait equal; get a; kill all; kill node-1 --wipe; revive node-1",
+        );
+        up.run(&["put", "alone", "1", "--timeout", "1s"])
+            .assert()
+            .code(1);
+        run_all(&up, "revive all --wait; wait equal; get a");
+    }
+}
+
+#[test]
+fn kept_directory_can_be_started_alone_after_the_members_have_changed() {
+    let (directory, data) = directory();
+    let up = Up::start(&["--raft", "--data-dir", &data]);
+    run_all(
+        &up,
+        "put a 1 --retry; add; add; wait equal; remove node-1; remove node-2; wait equal",
+    );
+    end(up, false);
+    for node in ["node-1", "node-3", "node-5"] {
+        let files = fs::read_dir(&data).expect("a directory").flatten();
+        let mut disks = files.filter(|file| file.path().is_dir());
+        let kept = disks.find(|disk| disk.file_name().to_string_lossy().starts_with(node));
+        let old = directory.path().join(node);
+        fs::create_dir(&old).expect("a directory");
+        fs::rename(kept.expect("its disk").path(), old.join(node)).expect("to move");
+        let up = Up::start(&["--data-dir", old.to_str().expect("text")]);
+        run_all(&up, "put b 1 --retry; wait equal; get a");
+    }
+}
+
+#[test]
+fn cluster_whose_first_members_were_removed_can_start_again_without_any_disk() {
+    let up = Up::start(&["--raft"]);
+    run_all(
+        &up,
+        "add; add; remove node-1; remove node-2; kill all --wipe; revive all --bootstrap --wait",
+    );
+    run_all(&up, "put a 1 --retry; wait equal");
+}
+
+#[test]
+fn disk_that_missed_a_change_of_mode_does_not_undo_it() {
+    let (_directory, data) = directory();
+    end(Up::start(&["--data-dir", &data]), false);
+    let meta = Path::new(&data).join("node-1/meta.json");
+    let old = fs::read(&meta).expect("a file");
+    end(Up::start(&["--raft", "--data-dir", &data]), false);
+    fs::write(&meta, old).expect("to restore");
+    let up = Up::start(&["--data-dir", &data]);
+    assert_eq!(up.json(&["status", "--json"])["mode"]["election"], "raft");
+}
+
+#[test]
+fn lost_disk_with_a_shorter_but_different_log_is_reported() {
+    for (is_crash, report) in [(false, "✗ 1 acknowledged write"), (true, "! perhaps lost")] {
+        let (_directory, data) = directory();
+        let up = Up::start(&["--data-dir", &data]);
+        run_all(
+            &up,
+            "partition node-1 --wait; put a 1 --to node-1; put b 1; put c 1",
+        );
+        end(up, is_crash);
+        fs::remove_dir_all(format!("{data}/node-1")).expect("a directory");
+        let lost = Up::start(&["--data-dir", &data]).says(&["lost"]);
+        assert!(lost.contains(report), "{lost}");
+    }
 }

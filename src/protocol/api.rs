@@ -73,6 +73,11 @@ pub enum Input {
         /// The latest members that any node knows. The lost disk may have been the only place where this node had them.
         members: Arc<Members>,
     },
+    /// An operator replaces the members without a majority, because the log names nodes that do not exist any more. This
+    /// node must have the newest log that is left.
+    ForceMembers {
+        members: Members,
+    },
 }
 
 impl Input {

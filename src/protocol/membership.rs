@@ -121,9 +121,9 @@ impl Node {
     /// Puts the newest members in the log into force, committed or not (§4.1).
     pub(super) fn update_members(&mut self) {
         let named = self.log.members_upto(self.log.last_index());
-        let members = match named {
+        // In the other elections a node with an old log can lead, and would bring back the members of that time.
+        let members = match named.filter(|_| self.config.mode.election == Election::Raft) {
             Some(members) => Arc::new(members.clone()),
-            // No entry names members: the first ones are in force.
             None => self.config.members.clone(),
         };
         if members != self.members {
@@ -239,6 +239,13 @@ impl Node {
         self.schedule_appends(now);
         self.advance_commit();
         self.advance_membership_change(now);
+    }
+
+    /// Appends `members` in a term of their own. This log is then the newest one, so the next leader has the entry.
+    pub(super) fn force_members(&mut self, now: Time, members: Members) {
+        self.adopt_higher_term(now, self.term + 1);
+        self.vote_for(&self.config.id.clone());
+        self.propose_members(members);
     }
 
     fn propose_members(&mut self, members: Members) -> Index {

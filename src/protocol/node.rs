@@ -215,6 +215,7 @@ impl Node {
             }
             Input::TransferLeadership { request, to } => self.transfer(now, request, to),
             Input::ForceVoter { members } => self.force_voter(&members),
+            Input::ForceMembers { members } => self.force_members(now, members),
         }
         self.choose_cluster_id();
         self.check_all_voters_joined();

@@ -445,10 +445,7 @@ impl Node {
         let index = self.log.last_index();
         (self.applied, self.commit, self.snapshot_at) = (index, index, index);
         self.store_epoch += 1;
-        self.members = match &snapshot.members {
-            Some(members) => Arc::new(members.clone()),
-            None => self.config.members.clone(),
-        };
+        self.update_members();
         self.persist(WalOp::InstallSnapshot(Box::new(snapshot)));
     }
 }

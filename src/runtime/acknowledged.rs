@@ -19,7 +19,7 @@ use crate::event::{EntryRange, KEYS_NAMED, Loss, LostWrite};
 use crate::protocol::log::{held_upto, is_in, last_common_index, ranges};
 use crate::protocol::{LeaderEpoch, Node};
 use crate::runtime::loss_causes::{AcknowledgedWrite, LossCauses, RecentWrites};
-use crate::types::{ClusterId, EntryId, Incarnation, Index, Mode, NodeId, Replication, Term};
+use crate::types::{EntryId, Incarnation, Index, Mode, NodeId, Replication, Term};
 use crate::wire::control::{GoneEntries, LostTotals, MissingWrites};
 use crate::wire::lost::Cause;
 
@@ -166,25 +166,31 @@ struct Tracker {
     earlier_mode: Mode,
     mode: Mode,
     nodes: usize,
-    /// The disks that were lost before their nodes ran in this process, with their last entries if these are known.
-    lost_disks: BTreeMap<NodeId, Option<Index>>,
+    /// The disks that were lost before their nodes ran in this process.
+    lost_disks: BTreeMap<NodeId, LostDisk>,
+}
+
+#[derive(Debug)]
+struct LostDisk {
+    /// Where its log ended, if that is known.
+    last: Option<Index>,
+    /// Whether the last run saved its log and the acknowledgements at its end, so that its lost writes are counted.
+    is_counted: bool,
 }
 
 /// What the next run of a cluster must know to count lost writes exactly.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SavedTracker {
-    pub cluster: ClusterId,
     known_terms: BTreeSet<(Term, NodeId)>,
     acknowledged: Vec<EntryRange>,
     logs: BTreeMap<NodeId, HeldLog>,
 }
 
 impl AcknowledgedEntries {
-    pub fn save(&self, cluster: ClusterId) -> SavedTracker {
+    pub fn save(&self) -> SavedTracker {
         let state = self.lock();
         SavedTracker {
-            cluster,
             known_terms: state.known_terms.clone(),
             acknowledged: state.acknowledged.iter().collect(),
             logs: state.logs.clone(),
@@ -231,8 +237,17 @@ impl AcknowledgedEntries {
     pub fn add_lost_disk(&self, node: &NodeId, last: Option<Index>) {
         let mut state = self.lock();
         if !state.inherited.contains_key(node) {
-            let last = last.or(state.logs.get(node).map(|log| log.last));
-            state.lost_disks.insert(node.clone(), last);
+            let saved = state.logs.get(node);
+            let is_known = |epoch: &LeaderEpoch| {
+                state
+                    .known_terms
+                    .contains(&(epoch.term, epoch.leader.clone()))
+            };
+            let disk = LostDisk {
+                last: last.or(saved.map(|log| log.last)),
+                is_counted: saved.is_some_and(|log| log.history.last().is_none_or(is_known)),
+            };
+            state.lost_disks.insert(node.clone(), disk);
         }
     }
 
@@ -397,15 +412,39 @@ impl Tracker {
             Replication::Sync => kept > 0,
             _ => self.earlier_mode.is_linearizable() && 2 * kept > self.nodes,
         };
+        if is_complete {
+            return None;
+        }
+        self.gone_after_kept_logs()
+            .or_else(|| self.gone_beside_kept_logs())
+    }
+
+    fn gone_after_kept_logs(&self) -> Option<GoneEntries> {
         let end = self.kept_logs().map(|log| log.last).max().unwrap_or(0);
         let longer = self.lost_disks.iter();
-        let longer = longer.filter(|(_, last)| last.is_none_or(|last| last > end));
-        let lasts = longer.clone().map(|(_, last)| *last);
-        let last = lasts.reduce(|one, other| Some(one?.max(other?)))?;
-        (!is_complete).then(|| GoneEntries {
+        let longer = longer.filter(|(_, disk)| disk.last.is_none_or(|last| last > end));
+        let lasts = longer.clone().map(|(_, disk)| disk.last);
+        Some(GoneEntries {
             first: end + 1,
-            last,
+            last: lasts.reduce(|one, other| Some(one?.max(other?)))?,
             nodes: longer.map(|(id, _)| id.clone()).collect(),
+        })
+    }
+
+    /// From the first change of leaders on, a lost log can have held other entries than the kept ones.
+    fn gone_beside_kept_logs(&self) -> Option<GoneEntries> {
+        let epochs = self.kept_logs().flat_map(|log| log.history.iter());
+        let first = epochs
+            .filter(|epoch| epoch.term > 1)
+            .map(|epoch| epoch.first)
+            .min()?;
+        let disks = self.lost_disks.iter();
+        let doubtful = disks.filter(|(_, disk)| !disk.is_counted && disk.last >= Some(first));
+        let nodes: Vec<NodeId> = doubtful.map(|(id, _)| id.clone()).collect();
+        (!nodes.is_empty()).then_some(GoneEntries {
+            first,
+            last: None,
+            nodes,
         })
     }
 

@@ -80,6 +80,11 @@ impl Cluster {
             .set_mode(options.mode, earlier_mode, count);
         let info = info(&options, rng.draw());
         let identity = layout.cluster.unwrap_or_else(|| rng.id());
+        // Only `raft` reads changes of members from the log.
+        let members = match options.mode.election {
+            Election::Raft => layout.members.clone(),
+            Election::LowestId | Election::Bully => layout.nodes.clone(),
+        };
         let cluster = Arc::new_cyclic(|weak_self| Cluster {
             context: NodeContext {
                 clock: Clock::start(),
@@ -101,7 +106,7 @@ impl Cluster {
             options,
             events,
             slots: SyncMutex::default(),
-            members: Arc::new(Members::new(layout.members.clone())),
+            members: Arc::new(Members::new(members)),
             booting: AtomicUsize::new(count),
             highest_number: AtomicUsize::new(layout.highest_number),
             identity,
@@ -168,14 +173,10 @@ impl Cluster {
             self.report(Some(id.clone()), Event::DiskFailed { why, cannot_start });
         }
         self.forget_saved_acknowledged();
-        self.start_elections().await;
         if layout.is_restored && are_all_readable {
-            // The user chose the kept disks, so the cluster need not wait for others. If a node does not confirm that it
-            // votes, `status` says what to do.
-            for id in &layout.missing_disks {
-                let _ = self.force_voter(&Caller::default(), id, false).await;
-            }
+            self.restore_from_kept_disks(&layout.missing_disks).await;
         }
+        self.start_elections().await;
         Ok(())
     }
 

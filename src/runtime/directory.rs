@@ -233,7 +233,7 @@ pub(super) fn recovery_advice(cluster: &Cluster, id: &NodeId, error: &DiskError)
             format!(
                 "nothing was changed; to go on with the newer data: move {directory} away, and type: cluster \
                 revive {id} --wait{flag}; to go back to this copy, and give up what was written since: cluster \
-                down{flag}; mkdir {alone}; mv {directory} {alone}; cluster up --data-dir {alone}{flag}",
+                down{flag}; mkdir {alone} && mv {directory} {alone} && cluster up --data-dir {alone}{flag}",
                 directory = directory.display()
             )
         }

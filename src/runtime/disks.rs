@@ -9,7 +9,6 @@ use crate::engine::Engine;
 use crate::event::{Event, Loss};
 use crate::faults::{DiskDamage, UNBREAKABLE};
 use crate::protocol::{DurableState, Node, Snapshot, find_lost_writes};
-use crate::runtime::acknowledged::SavedTracker;
 use crate::runtime::cluster::Cluster;
 use crate::runtime::directory::DirectoryDisk;
 use crate::runtime::slot::LogSummary;
@@ -40,6 +39,7 @@ impl Cluster {
             nodes,
             highest,
             cluster: Some(self.identity),
+            mode: Some(self.mode().to_string()),
         };
         write_node_list(directory, &node_list)
     }
@@ -47,15 +47,14 @@ impl Cluster {
     /// Tells the next run which writes were acknowledged. If that fails, it counts lost writes as it does after a crash.
     pub(super) fn save_acknowledged(&self) {
         if let Some(directory) = &self.options().data_dir {
-            let saved = self.context.acknowledged.save(self.identity);
+            let saved = self.context.acknowledged.save();
             let _ = meta::write_acknowledged(directory, &saved);
         }
     }
 
     pub(super) fn restore_acknowledged(&self, nodes: &[NodeId]) {
         let directory = self.options().data_dir.as_deref();
-        let saved: Option<SavedTracker> = directory.and_then(meta::read_acknowledged);
-        if let Some(saved) = saved.filter(|saved| saved.cluster == self.identity) {
+        if let Some(saved) = directory.and_then(meta::read_acknowledged) {
             self.context.acknowledged.restore(saved, nodes);
         }
     }

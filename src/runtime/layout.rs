@@ -23,7 +23,7 @@ pub struct ClusterLayout {
     pub highest_number: usize,
     /// The cluster that the disks belong to.
     pub cluster: Option<ClusterId>,
-    /// The mode in which the disks were last used, if they agree.
+    /// The mode in which the disks were last used, if that is known.
     pub mode: Option<String>,
 }
 
@@ -128,6 +128,7 @@ mod tests {
             nodes: ids(&[1, 3, 4, 6]),
             highest: 7,
             cluster: None,
+            mode: None,
         };
         let found = DataDirectory {
             node_list: Some(node_list),

@@ -188,18 +188,17 @@ impl Cluster {
             changed: was_started,
             untrusted: None,
         };
-        let mut states = Vec::new();
-        for (other, slot) in self.slots() {
-            // The node may hold its lock while it starts on a slow disk.
-            let _fast_disk = self.suspend_slow_disk(&other);
-            states.extend(self.recovery_state(&other, &slot).await);
-        }
+        let states = self.recovery_states().await;
         let is_recovering = |state: &RecoveryState| state.id == *id && state.is_recovering;
         if !states.iter().any(is_recovering) {
             return Ok(revived);
         }
-        let latest = states.iter().max_by_key(|state| state.last);
-        let members = latest.map_or_else(|| self.members.clone(), |latest| latest.members.clone());
+        let latest = states
+            .iter()
+            .max_by_key(|state| (state.last, state.id == *id));
+        let present = latest.and_then(|latest| self.present_members(latest));
+        let known = latest.map_or(&self.members, |latest| &latest.members);
+        let members = present.clone().map_or_else(|| known.clone(), Arc::new);
         let intact = states
             .iter()
             .filter(|state| !state.is_recovering && members.is_voter(&state.id));
@@ -218,6 +217,11 @@ impl Cluster {
             let why = format!("{id} is paused; first type: cluster resume {id}");
             return Err(EngineError::Refused(why));
         }
+        if let Some((latest, present)) = latest.zip(present) {
+            caller
+                .wait_for(self.force_members(&latest.id, present))
+                .await??;
+        }
         let _fast_disk = self.suspend_slow_disk(id);
         let force = |node: &RunningNode| node.force_voter(members.clone());
         if let Some(voting) = self.slot(id)?.with_node(force).await {
@@ -229,6 +233,54 @@ impl Cluster {
             revived.changed = true;
         }
         Ok(revived)
+    }
+
+    /// Returns the nodes of this process if the newest log names other members. The disks that knew of the last changes
+    /// are lost then, or the user has restored a single disk.
+    fn present_members(&self, latest: &RecoveryState) -> Option<Members> {
+        let (ids, named) = (self.ids(), &latest.members);
+        let are_same = named.is_voter(&latest.id)
+            && named.voters.iter().all(|id| ids.contains(id))
+            && ids.iter().all(|id| named.contains(id));
+        (!are_same).then(|| Members::new(ids))
+    }
+
+    async fn force_members(&self, id: &NodeId, members: Members) -> Result<(), EngineError> {
+        let _fast_disk = self.suspend_slow_disk(id);
+        let force = |node: &RunningNode| node.force_members(members);
+        if !self.is_paused(id)
+            && let Some(stored) = self.slot(id)?.with_node(force).await
+            && stored.await
+        {
+            return Ok(());
+        }
+        Err(EngineError::Refused(format!(
+            "{id} has the newest data and does not run; first type: cluster heal; cluster revive {id}"
+        )))
+    }
+
+    /// Makes a cluster of the disks that the user has put into a new data directory, and the empty nodes `missing`. If a
+    /// step fails, `status` says what to do.
+    pub(super) async fn restore_from_kept_disks(&self, missing: &[NodeId]) {
+        let states = self.recovery_states().await;
+        if let Some(latest) = states.iter().max_by_key(|state| state.last)
+            && let Some(present) = self.present_members(latest)
+        {
+            let _ = self.force_members(&latest.id, present).await;
+        }
+        for id in missing {
+            let _ = self.force_voter(&Caller::default(), id, false).await;
+        }
+    }
+
+    async fn recovery_states(&self) -> Vec<RecoveryState> {
+        let mut states = Vec::new();
+        for (id, slot) in self.slots() {
+            // The node may hold its lock while it starts on a slow disk.
+            let _fast_disk = self.suspend_slow_disk(&id);
+            states.extend(self.recovery_state(&id, &slot).await);
+        }
+        states
     }
 
     /// Returns what `id` has on its disk, whether it is running or dead; `None` if the disk cannot be read.

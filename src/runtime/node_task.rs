@@ -165,13 +165,20 @@ impl RunningNode {
     /// Makes a node vote whose disk was lost. Completes once the node's view shows this, and returns whether its disk
     /// has stored it. `members` are the latest that any node knows.
     pub fn force_voter(&self, members: Arc<Members>) -> impl Future<Output = bool> + use<> {
+        self.force(Input::ForceVoter { members })
+    }
+
+    /// Replaces the members without a majority. Completes like [`RunningNode::force_voter`].
+    pub fn force_members(&self, members: Members) -> impl Future<Output = bool> + use<> {
+        self.force(Input::ForceMembers { members })
+    }
+
+    fn force(&self, input: Input) -> impl Future<Output = bool> + use<> {
         let inbox = self.inbox();
         async move {
             let (reply_to, done) = oneshot::channel();
             // Sending fails only if the node has stopped.
-            let _ = inbox
-                .send(TaskInput::ForceVoter { members, reply_to })
-                .await;
+            let _ = inbox.send(TaskInput::Force { input, reply_to }).await;
             matches!(done.await, Ok(PeerReply::Success(_)))
         }
     }
@@ -261,9 +268,9 @@ pub(super) enum TaskInput {
         to: Option<NodeId>,
         reply_to: oneshot::Sender<Reply>,
     },
-    /// Makes the node vote although its disk was lost.
-    ForceVoter {
-        members: Arc<Members>,
+    /// An operator's decision after the loss of disks. The reply says that it is stored.
+    Force {
+        input: Input,
         reply_to: oneshot::Sender<PeerReply>,
     },
     /// A message that a peer posted.
@@ -319,7 +326,7 @@ fn reject(input: TaskInput) {
             let reason = "the disk of this node failed".to_owned();
             drop(reply_to.send(Reply::Unavailable { reason }));
         }
-        TaskInput::PeerRequest { reply_to, .. } | TaskInput::ForceVoter { reply_to, .. } => {
+        TaskInput::PeerRequest { reply_to, .. } | TaskInput::Force { reply_to, .. } => {
             drop(reply_to.send(PeerReply::DiskFailed))
         }
         TaskInput::Start { .. }
@@ -535,8 +542,8 @@ impl NodeTask {
                 let input = Input::TransferLeadership { request, to };
                 self.step(now, input, None, batch);
             }
-            TaskInput::ForceVoter { members, reply_to } => {
-                self.step(now, Input::ForceVoter { members }, Some(reply_to), batch);
+            TaskInput::Force { input, reply_to } => {
+                self.step(now, input, Some(reply_to), batch);
             }
             TaskInput::PeerRequest {
                 from,

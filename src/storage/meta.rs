@@ -148,9 +148,9 @@ pub struct DataDirectory {
     pub members: BTreeSet<NodeId>,
     /// The content of `nodes.json`. It also lists nodes whose disks are gone.
     pub node_list: Option<NodeList>,
-    /// The mode in which the disks were last used, if it is the same for all.
+    /// The mode in which the disks were last used, if that is known.
     pub mode: Option<String>,
-    /// The cluster that most disks belong to.
+    /// The cluster that `nodes.json` names, if a disk belongs to it; otherwise that of most disks.
     pub cluster: Option<ClusterId>,
     /// Whether any node has a log. Before that, a missing disk only means that the first start was interrupted.
     pub has_begun: bool,
@@ -166,6 +166,9 @@ pub struct NodeList {
     /// The identity of the cluster, for nodes that get a new disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<ClusterId>,
+    /// The mode of the last run. The disk of a node that did not start in it names an earlier one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mode: Option<String>,
 }
 
 pub fn write_node_list(directory: &Path, node_list: &NodeList) -> Result<(), DiskError> {
@@ -277,7 +280,7 @@ pub fn scan_data_directory(directory: &Path) -> Result<DataDirectory, DiskError>
     let listed = found.node_list.as_ref().and_then(|list| list.cluster);
     let most_common = clusters
         .into_iter()
-        .max_by_key(|(id, disks)| (*disks, Some(*id) == listed));
+        .max_by_key(|(id, disks)| (Some(*id) == listed, *disks));
     found.cluster = most_common.map(|(id, _)| id).or(listed);
     let is_node = |name: &str| {
         name.strip_prefix("node-")
@@ -287,7 +290,10 @@ pub fn scan_data_directory(directory: &Path) -> Result<DataDirectory, DiskError>
     found
         .nodes
         .extend(unreadable.flat_map(|name| NodeId::new(name)));
-    found.mode = modes.pop_first().filter(|_| modes.is_empty());
+    found.mode = match modes.len() {
+        1 => modes.pop_first(),
+        _ => found.node_list.as_ref().and_then(|list| list.mode.clone()),
+    };
     found.nodes.sort();
     found.removed.sort();
     Ok(found)
@@ -319,6 +325,7 @@ mod tests {
             nodes: vec![NodeId::nth(1), NodeId::nth(2)],
             highest: 2,
             cluster: Some(7),
+            mode: None,
         };
         write_node_list(directory.path(), &node_list).unwrap();
         let whole = fs::read(&path).unwrap();

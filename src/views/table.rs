@@ -254,7 +254,7 @@ pub fn gone_entries(gone: &GoneEntries) -> String {
     };
     format!(
         "{what}; to go back to a directory DIR that you kept of a node NODE, and give up \
-        all later writes: cluster down; mkdir old; mv DIR old/NODE; cluster up --data-dir old"
+        all later writes: cluster down; mkdir old && mv DIR old/NODE && cluster up --data-dir old"
     )
 }
 

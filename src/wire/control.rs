@@ -242,7 +242,7 @@ pub struct LostTotals {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GoneEntries {
     pub first: Index,
-    /// `None`: nothing tells where these logs ended.
+    /// `None`: it is not known whether these disks held entries that the others lack.
     pub last: Option<Index>,
     /// The nodes whose disks held the last of them.
     pub nodes: Vec<NodeId>,
