@@ -1021,3 +1021,28 @@ fn lost_disk_with_a_shorter_but_different_log_is_reported() {
         assert!(lost.contains(report), "{lost}");
     }
 }
+
+#[test]
+fn node_that_led_terms_alone_and_missed_the_change_to_raft_erases_no_committed_write() {
+    let (directory, data) = directory();
+    let up = Up::start(&["--data-dir", &data]);
+    up.says(&["kill", "node-2", "node-3"]);
+    for _ in 0..4 {
+        run_all(
+            &up,
+            "kill node-1; revive node-1 --wait; put alone 1 --retry",
+        );
+    }
+    end(up, false);
+    let (meta, away) = (
+        Path::new(&data).join("node-1/meta.json"),
+        directory.path().join("away"),
+    );
+    fs::rename(&meta, &away).expect("to move");
+    let up = Up::start(&["--raft", "--data-dir", &data]);
+    up.says(&["put", "committed", "1", "--retry"]);
+    end(up, false);
+    fs::rename(&away, &meta).expect("to move");
+    let up = Up::start(&["--data-dir", &data]);
+    run_all(&up, "wait equal; get committed --consistency linearizable");
+}

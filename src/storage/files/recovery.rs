@@ -13,7 +13,17 @@ use crate::storage::frame::{ALL, Frames, Next};
 use crate::storage::io::{Io, failed};
 use crate::storage::meta::{FORMAT, write_meta};
 use crate::storage::{DiskError, snapshot};
-use crate::types::{Index, TERM_LIMIT, index_of};
+use crate::types::{Index, Mode, TERM_LIMIT, Term, index_of};
+
+/// How many terms a node skips when its cluster leaves `lowest-id`. A node that is absent now may have led terms of which
+/// no other node knows. Its entries must not look newer than those that a majority commits from now on.
+const SKIPPED_TERMS: Term = 1000;
+
+fn votes(mode: &str) -> bool {
+    mode.parse()
+        .ok()
+        .is_none_or(|mode: Mode| mode.elects_by_vote())
+}
 
 impl FileDisk {
     /// Reads the snapshot and the logs, truncates a torn end, and reopens the last log. Changes nothing else before all
@@ -101,6 +111,11 @@ impl FileDisk {
             state.commit.min(last)
         };
         let has_changed = std::mem::replace(&mut state.commit, commit) != commit;
+        let begins_to_vote = !votes(&self.stored_meta.mode) && votes(&self.meta.mode);
+        if begins_to_vote {
+            state.hard_state.term = (state.hard_state.term + SKIPPED_TERMS).min(TERM_LIMIT - 1);
+            state.hard_state.vote = None;
+        }
         self.hard_state = state.hard_state.clone();
         (self.recovering, self.commit, self.last) = (state.recovering, commit, last);
         if let Some(ClosedLog { number, length, .. }) = logs.pop() {
@@ -122,7 +137,11 @@ impl FileDisk {
         if has_changed {
             self.unsynced.log_record(&LogRecord::Commit(commit));
         }
-        if has_changed && was_applied {
+        if begins_to_vote {
+            self.unsynced
+                .log_record(&LogRecord::HardState(self.hard_state.clone()));
+        }
+        if begins_to_vote || (has_changed && was_applied) {
             self.flush()?;
         }
         self.save_meta()?;
