@@ -147,13 +147,10 @@ impl FlowControl {
         if !(is_among_first || (is_answered() && is_open())) {
             return None;
         }
-        let is_spread = match waiting >= self.message_bytes(limits) {
-            true => self.paced > 0 && count > 0,
-            false => !is_among_first,
-        };
-        let spacing = match is_spread {
-            true => self.spacing(limits),
-            false => limits.pause,
+        let spacing = match waiting >= self.message_bytes(limits) {
+            true if self.paced > 0 && count > 0 => limits.pause.max(self.round_trip / 8),
+            false if !is_among_first => self.spacing(limits),
+            _ => limits.pause,
         };
         Some(self.last_sent.map_or(Time::ZERO, |sent| sent + spacing))
     }

@@ -807,8 +807,18 @@ impl World {
             self.kill(node_index, true);
         }
         let most = failover(mode.election);
-        let end = self.now + most * timeout + 20 * self.slowest();
-        let is_led = self.play_until_holds(end, |world| world.leader().is_some());
+        let span = most * timeout + 20 * self.slowest();
+        let has_leader = |world: &World| world.leader().is_some();
+        let highest_term = |world: &World| {
+            let nodes = world.replicas.iter().flat_map(|replica| &replica.node);
+            nodes.map(|node| node.term()).max().unwrap_or(0)
+        };
+        let term = highest_term(self);
+        let mut is_led = self.play_until_holds(self.now + span, has_leader);
+        // Random timeouts make split votes rare, but on slow links one run in thousands has several in a row.
+        if !is_led && mode.election == Election::Raft && highest_term(self) >= term + 3 {
+            is_led = self.play_until_holds(self.now + 2 * span, has_leader);
+        }
         if !is_led && self.violation.is_none() {
             let what = format!(
                 "{} dies, and no node leads for {most} election timeouts",

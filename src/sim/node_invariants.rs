@@ -678,13 +678,14 @@ impl World {
         {
             return;
         }
-        // In `bully`, a node that was replaced again and again lets the others lead for a while.
+        // They do so until they meet a leader, however long that takes. And in `bully`, a node that was replaced again
+        // and again lets the others lead for a while.
         let defers = |other: &NodeIndex| {
             let replica = self.replica(*other);
             replica
                 .node
                 .as_ref()
-                .is_some_and(|node| node.defers(replica.clock.time(then)))
+                .is_some_and(|node| node.ranks_by_log || node.defers(replica.clock.time(then)))
         };
         let better = self
             .node_indices()
