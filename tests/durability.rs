@@ -924,6 +924,7 @@ fn older_copy_of_one_raft_node_and_its_mark_costs_no_write_at_the_next_start() {
         fs::write(path, content).expect("to restore");
     }
     let up = Up::start(&["--data-dir", &data, "--election-timeout", "10s"]);
+    up.says(&["wait", "node-2=follower"]);
     assert_eq!(
         up.says(&["get", "new", "--consistency", "linearizable"]),
         "1"
@@ -979,7 +980,15 @@ fn kept_directory_can_be_started_alone_after_the_members_have_changed() {
         let old = directory.path().join(node);
         fs::create_dir(&old).expect("a directory");
         fs::rename(kept.expect("its disk").path(), old.join(node)).expect("to move");
-        let up = Up::start(&["--data-dir", old.to_str().expect("text")]);
+        let old = old.to_str().expect("text");
+        if node == "node-3" {
+            let up = Up::start(&["--election", "bully", "--data-dir", old]);
+            await_that("all nodes have recovered", || {
+                !up.says(&["status"]).contains("recovering")
+            });
+            end(up, false);
+        }
+        let up = Up::start(&["--raft", "--data-dir", old]);
         run_all(&up, "put b 1 --retry; wait equal; get a");
     }
 }
@@ -1024,7 +1033,7 @@ fn lost_disk_with_a_shorter_but_different_log_is_reported() {
 
 #[test]
 fn node_that_led_terms_alone_and_missed_the_change_to_raft_erases_no_committed_write() {
-    let (directory, data) = directory();
+    let (_directory, data) = directory();
     let up = Up::start(&["--data-dir", &data]);
     up.says(&["kill", "node-2", "node-3"]);
     for _ in 0..4 {
@@ -1034,15 +1043,52 @@ fn node_that_led_terms_alone_and_missed_the_change_to_raft_erases_no_committed_w
         );
     }
     end(up, false);
-    let (meta, away) = (
-        Path::new(&data).join("node-1/meta.json"),
-        directory.path().join("away"),
-    );
-    fs::rename(&meta, &away).expect("to move");
+    let mut copy = contents(Path::new(&data));
+    copy.retain(|path, _| path.to_string_lossy().contains("/node-1"));
+    let place = Path::new(&data).join("node-1");
+    fs::remove_file(place.join("meta.json")).expect("a file");
+    assert!(refused(&data, &["--raft"]).contains("cannot change the mode"));
+    fs::remove_dir_all(&place).expect("a directory");
     let up = Up::start(&["--raft", "--data-dir", &data]);
     up.says(&["put", "committed", "1", "--retry"]);
     end(up, false);
-    fs::rename(&away, &meta).expect("to move");
+    for (path, content) in copy {
+        fs::write(path, content).expect("to restore");
+    }
     let up = Up::start(&["--data-dir", &data]);
-    run_all(&up, "wait equal; get committed --consistency linearizable");
+    run_all(
+        &up,
+        "wait node-1=follower equal; get committed --consistency linearizable",
+    );
+}
+
+#[test]
+fn lost_disk_without_an_acknowledged_write_of_its_own_is_no_loss() {
+    let (_directory, data) = directory();
+    let up = Up::start(&["--replication", "quorum", "--data-dir", &data]);
+    up.says(&["kill", "node-2", "node-3"]);
+    up.run(&["put", "unknown", "1"]).assert().code(1);
+    end(up, false);
+    fs::remove_dir_all(format!("{data}/node-1")).expect("a directory");
+    let lost = Up::start(&["--data-dir", &data]).says(&["lost"]);
+    assert!(lost.starts_with('✓'), "{lost}");
+}
+
+#[test]
+fn cluster_that_lost_all_directories_keeps_its_nodes_and_mode_and_reports_the_loss() {
+    let (_directory, data) = directory();
+    let up = Up::start(&["--raft", "--nodes", "2", "--data-dir", &data]);
+    up.says(&["put", "a", "1", "--retry"]);
+    crash(up);
+    for node in ["node-1", "node-2"] {
+        fs::remove_dir_all(format!("{data}/{node}")).expect("a directory");
+    }
+    let up = Up::spawn(support::Home::new(), &["--data-dir", &data]);
+    up.await_state();
+    run_all(&up, "revive all --bootstrap --wait; put b 1 --retry");
+    let status = up.says(&["status"]);
+    assert!(
+        status.contains("2 of 2 up, raft") && status.contains("✗ lost"),
+        "{status}"
+    );
 }

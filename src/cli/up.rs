@@ -93,13 +93,13 @@ impl Up {
         let found = self.data_dir.as_deref().map(ClusterLayout::from_disk);
         // An unreadable directory is reported when the nodes open it.
         let found = found.and_then(|found| found.ok().flatten());
-        let mode = found.as_ref().and_then(|found| found.mode.as_ref());
+        let mode = found.as_ref().and_then(|found| found.mode);
         let count = match (self.nodes, &found) {
             (Some(nodes), _) => nodes.into(),
             (None, Some(found)) => found.nodes.len(),
             (None, None) => 3,
         };
-        (count, mode.and_then(|mode| mode.parse().ok()))
+        (count, mode)
     }
 
     pub(super) fn options(&self, global: &GlobalArgs) -> Result<ClusterOptions, CliError> {
@@ -456,7 +456,8 @@ pub(super) fn registry_error(error: RegistryError) -> CliError {
     let message = error.to_string();
     match error {
         RegistryError::Running { .. } => CliError::new("name-taken", message)
-            .hint("stop that one: cluster down; or give this one another name: --cluster NAME"),
+            .hint("stop that one: cluster down; or give this one another name and free ports: \
+                --cluster NAME --port 0 --control-port 0"),
         RegistryError::Untrusted {
             path,
             why: UnsafeReason::Mode(_),
@@ -486,6 +487,9 @@ pub(super) fn boot_error(error: BootError) -> CliError {
             .hint(format!("raise the limit: ulimit -n {}", few.needed)),
         BootError::MemberMismatch { .. } => CliError::new("other-members", message)
             .hint("leave --nodes out to start the existing nodes, or choose another --data-dir"),
+        BootError::ModeChange { .. } => CliError::new("damaged", message).hint(
+            "start the cluster without mode options, and repair that node as cluster status says; then change the mode",
+        ),
         BootError::Disk(error) => disk_failure(&error),
         BootError::Random(_) => CliError::new("system", message),
     }

@@ -5,9 +5,9 @@
 //! and another node, perhaps a dead one, may still hold the entries. So the process that runs the nodes tracks both.
 //! Most entries are acknowledged, so a few ranges of indexes for each leader term are enough.
 //!
-//! A cluster with a data directory saves both when it stops ([`SavedTracker`]), so its next run counts exactly, whatever
-//! happened to the disks or the mode in between. After a crash the acknowledgements are unknown. Applied entries then
-//! count as acknowledged if the mode of the earlier run allows that.
+//! When a cluster with a data directory stops, it saves these ranges and where each log ends ([`SavedTracker`]). So its
+//! next run counts exactly, even if disks were removed or the mode has changed. After a crash the acknowledgements are
+//! unknown. Applied entries then count as acknowledged if the mode of the earlier run allows that.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -192,7 +192,8 @@ impl AcknowledgedEntries {
         let state = self.lock();
         SavedTracker {
             known_terms: state.known_terms.clone(),
-            acknowledged: state.acknowledged.iter().collect(),
+            // Lost writes can come back with a disk, and be lost again.
+            acknowledged: state.acknowledged.iter().chain(state.lost.iter()).collect(),
             logs: state.logs.clone(),
         }
     }
@@ -203,6 +204,7 @@ impl AcknowledgedEntries {
         saved.logs.retain(|id, _| nodes.contains(id));
         (state.known_terms, state.logs) = (saved.known_terms, saved.logs);
         for range in &saved.acknowledged {
+            state.acknowledged.take(range);
             state.acknowledged.insert(range);
         }
     }
@@ -412,7 +414,8 @@ impl Tracker {
             Replication::Sync => kept > 0,
             _ => self.earlier_mode.is_linearizable() && 2 * kept > self.nodes,
         };
-        if is_complete {
+        let are_counted = self.lost_disks.values().all(|disk| disk.is_counted);
+        if is_complete || (are_counted && self.lost.count == 0) {
             return None;
         }
         self.gone_after_kept_logs()
@@ -431,7 +434,7 @@ impl Tracker {
         })
     }
 
-    /// From the first change of leaders on, a lost log can have held other entries than the kept ones.
+    /// Logs can diverge when the leader changes, so even a shorter lost log may have held entries that the others lack.
     fn gone_beside_kept_logs(&self) -> Option<GoneEntries> {
         let epochs = self.kept_logs().flat_map(|log| log.history.iter());
         let first = epochs

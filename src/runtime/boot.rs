@@ -97,6 +97,12 @@ pub enum BootError {
         found: String,
         wanted: usize,
     },
+    #[error("cannot change the mode from {was} while the disk of {node} cannot be read: {source}")]
+    ModeChange {
+        was: Mode,
+        node: NodeId,
+        source: DiskError,
+    },
     #[error("the system gives no random numbers: {0}")]
     Random(String),
 }

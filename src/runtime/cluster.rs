@@ -74,10 +74,9 @@ impl Cluster {
         let client_limit = descriptors::reserve(count, options.data_dir.is_some())?;
         let mut rng = Rng::new(random_seed()?);
         let events = Arc::new(EventLog::default());
-        let earlier_mode = layout.mode.as_ref().and_then(|mode| mode.parse().ok());
         events
             .acknowledged()
-            .set_mode(options.mode, earlier_mode, count);
+            .set_mode(options.mode, layout.mode, count);
         let info = info(&options, rng.draw());
         let identity = layout.cluster.unwrap_or_else(|| rng.id());
         // Only `raft` reads changes of members from the log.
@@ -173,8 +172,19 @@ impl Cluster {
             self.report(Some(id.clone()), Event::DiskFailed { why, cannot_start });
         }
         self.forget_saved_acknowledged();
-        if layout.is_restored && are_all_readable {
-            self.restore_from_kept_disks(&layout.missing_disks).await;
+        let is_restored = layout.is_restored && are_all_readable;
+        let had_fixed_members = layout
+            .mode
+            .is_some_and(|was| was.election != Election::Raft);
+        if is_restored || had_fixed_members {
+            self.adopt_present_members().await;
+        }
+        if is_restored {
+            // The user chose the kept disks, so the cluster need not wait for others. If a node does not confirm that it
+            // votes, `status` says what to do.
+            for id in &layout.missing_disks {
+                let _ = self.force_voter(&Caller::default(), id, false).await;
+            }
         }
         self.start_elections().await;
         Ok(())

@@ -5,9 +5,9 @@ use std::path::Path;
 
 use crate::runtime::boot::{BootError, ClusterOptions};
 use crate::storage::DiskError;
-use crate::storage::files::last_synced_entry;
+use crate::storage::files::{self, last_synced_entry};
 use crate::storage::meta::{self, DataDirectory};
-use crate::types::{ClusterId, NodeId};
+use crate::types::{ClusterId, Mode, NodeId};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ClusterLayout {
@@ -24,7 +24,7 @@ pub struct ClusterLayout {
     /// The cluster that the disks belong to.
     pub cluster: Option<ClusterId>,
     /// The mode in which the disks were last used, if that is known.
-    pub mode: Option<String>,
+    pub mode: Option<Mode>,
 }
 
 impl ClusterLayout {
@@ -48,27 +48,51 @@ impl ClusterLayout {
                 .max()
                 .unwrap_or(0),
             cluster: found.cluster,
-            mode: found.mode.clone(),
+            mode: found.mode.as_ref().and_then(|mode| mode.parse().ok()),
             nodes: nodes.into_iter().collect(),
             members,
         }
     }
 
-    /// Reads the layout from `directory`. Returns `None` if it holds no disk.
+    /// Reads the layout from `directory`. Returns `None` if it holds no disk, nor the mark of a lost one.
     pub fn from_disk(directory: &Path) -> Result<Option<ClusterLayout>, DiskError> {
-        let found = meta::scan_data_directory(directory)?;
-        let members = found.members.iter().filter(|id| !id.is_address());
-        let members: Vec<NodeId> = members.cloned().collect();
-        if found.nodes.is_empty() {
+        let mut found = meta::scan_data_directory(directory)?;
+        let was_here = |id: &NodeId| last_synced_entry(&directory.join(id.as_str())).is_some();
+        let listed = found.node_list.iter().flat_map(|list| &list.nodes);
+        if found.nodes.is_empty() && !listed.clone().any(was_here) {
             return Ok(None);
         }
-        let layout = ClusterLayout::new(members, &found);
-        let was_here = |id: &NodeId| last_synced_entry(&directory.join(id.as_str())).is_some();
+        if found.members.is_empty() {
+            // Every disk is lost or unreadable. It is still the same cluster, with its nodes and its mode.
+            found.members = listed.cloned().collect();
+            found.has_begun = true;
+        }
+        let members = found.members.iter().filter(|id| !id.is_address());
+        let layout = ClusterLayout::new(members.cloned().collect(), &found);
         let is_restored = found.node_list.is_none() && !layout.missing_disks.iter().any(was_here);
         Ok(Some(ClusterLayout {
             is_restored,
             ..layout
         }))
+    }
+
+    /// Lets the mode change on all disks or on none. A node that missed the change would bring entries back that were
+    /// written under other rules.
+    fn check_mode_change(&self, options: &ClusterOptions) -> Result<(), BootError> {
+        let was = self.mode.filter(|was| *was != options.mode);
+        let (Some(was), Some(directory)) = (was, &options.data_dir) else {
+            return Ok(());
+        };
+        self.nodes.iter().try_for_each(|node| {
+            files::verify(&directory.join(node.as_str())).map_err(|source| match source {
+                DiskError::InUse { .. } => BootError::Disk(source),
+                _ => BootError::ModeChange {
+                    was,
+                    node: node.clone(),
+                    source,
+                },
+            })
+        })
     }
 
     /// Returns the nodes in the data directory if there are any, otherwise as many new nodes as requested.
@@ -86,7 +110,7 @@ impl ClusterLayout {
                     wanted,
                 })
             }
-            (Some(layout), _) => Ok(layout),
+            (Some(layout), _) => layout.check_mode_change(options).map(|()| layout),
             (None, wanted) => {
                 let members = (1..=wanted.unwrap_or(3)).map(NodeId::nth).collect();
                 Ok(ClusterLayout::new(members, &DataDirectory::default()))

@@ -259,17 +259,16 @@ impl Cluster {
         )))
     }
 
-    /// Makes a cluster of the disks that the user has put into a new data directory, and the empty nodes `missing`. If a
-    /// step fails, `status` says what to do.
-    pub(super) async fn restore_from_kept_disks(&self, missing: &[NodeId]) {
+    /// Makes the nodes of this process the members in `raft`, whatever the logs say.
+    pub(super) async fn adopt_present_members(&self) {
+        if self.mode().election != Election::Raft {
+            return;
+        }
         let states = self.recovery_states().await;
         if let Some(latest) = states.iter().max_by_key(|state| state.last)
             && let Some(present) = self.present_members(latest)
         {
             let _ = self.force_members(&latest.id, present).await;
-        }
-        for id in missing {
-            let _ = self.force_voter(&Caller::default(), id, false).await;
         }
     }
 

@@ -202,6 +202,8 @@ pub fn write_acknowledged(directory: &Path, state: &impl Serialize) -> Result<()
 
 /// Returns what [`write_acknowledged`] stored. An unreadable file is no error: a crash leaves none either.
 pub fn read_acknowledged<T: DeserializeOwned>(directory: &Path) -> Option<T> {
+    // Without its list of nodes, the directory starts a new cluster.
+    read_node_list(directory).ok()??;
     let text = fs::read(directory.join("acknowledged.json")).ok()?;
     let is_intact = verify_checksum(&text) == Ok(true);
     serde_json::from_slice(&text).ok().filter(|_| is_intact)
@@ -264,6 +266,10 @@ pub fn scan_data_directory(directory: &Path) -> Result<DataDirectory, DiskError>
                     found: meta.id.to_string(),
                     wanted: name,
                 });
+            }
+            Ok(None) if has_log(&entry.path()) => {
+                found.has_begun = true;
+                unreadable.push(name);
             }
             Ok(None) => {}
         }

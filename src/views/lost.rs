@@ -19,7 +19,8 @@ pub fn causes(lost: &LostWrites) -> String {
         "acknowledged write is",
         "acknowledged writes are",
     );
-    let mut text = format!("✗ {writes} lost: no node holds them any more\n");
+    let them = if lost.count == 1 { "it" } else { "them" };
+    let mut text = format!("✗ {writes} lost: no node holds {them} any more\n");
     for summary in &lost.causes {
         let caused = lost
             .writes

@@ -243,19 +243,17 @@ fn lag(status: &ClusterStatus, row: &NodeRow) -> String {
 pub fn gone_entries(gone: &GoneEntries) -> String {
     let nodes: Vec<String> = gone.nodes.iter().map(|id| clean(id.as_str())).collect();
     let (first, nodes) = (gone.first, nodes.join(", "));
-    let what = match gone.last {
+    match gone.last {
         Some(last) => format!(
             "✗ lost: log positions {first} to {last}, which may hold acknowledged writes: only the lost disks \
-            of {nodes} had them"
+            of {nodes} had them; to go back to a directory DIR that you kept of a node NODE, and give up \
+            all later writes: cluster down; mkdir old && mv DIR old/NODE && cluster up --data-dir old"
         ),
         None => format!(
-            "! perhaps lost: the lost disks of {nodes} may have held acknowledged writes from log position {first} on"
+            "! perhaps lost: from log position {first} on, the lost disks of {nodes} may have held \
+            acknowledged writes that no other node has"
         ),
-    };
-    format!(
-        "{what}; to go back to a directory DIR that you kept of a node NODE, and give up \
-        all later writes: cluster down; mkdir old && mv DIR old/NODE && cluster up --data-dir old"
-    )
+    }
 }
 
 /// Reports the acknowledged writes that are lost, and those that exist only on dead nodes.

@@ -134,6 +134,26 @@ pub fn last_synced_entry(directory: &Path) -> Option<Index> {
     Mark::new(directory).read().map(|(_, synced)| synced.last)
 }
 
+/// Reads the disk in `directory`, if there is one, and leaves it in the mode that it has.
+pub fn verify(directory: &Path) -> Result<(), DiskError> {
+    match read_meta(directory)? {
+        Some(meta) => FileDisk::open(directory, meta, Io::default())?
+            .recover()
+            .map(drop),
+        None if directory.exists() && is_used(directory)? => Err(missing_meta(directory)),
+        None => Ok(()),
+    }
+}
+
+/// `meta.json` is written before any other file, so a crash cannot be the reason.
+fn missing_meta(directory: &Path) -> DiskError {
+    DiskError::Damaged {
+        path: directory.join("meta.json"),
+        position: 0,
+        what: "it is missing, although there are other files of a node".into(),
+    }
+}
+
 /// Returns the cluster of the data in `directory`, which should belong to `wanted`. Either may be unknown.
 fn same_cluster(
     directory: &Path,
@@ -175,14 +195,7 @@ impl FileDisk {
                 mode: fresh.mode,
                 ..meta
             },
-            // `meta.json` is written before any other file, so a crash cannot be the reason.
-            None if is_used(directory)? => {
-                return Err(DiskError::Damaged {
-                    path: directory.join("meta.json"),
-                    position: 0,
-                    what: "it is missing, although there are other files of a node".into(),
-                });
-            }
+            None if is_used(directory)? => return Err(missing_meta(directory)),
             None => {
                 // The first start creates the log. From then on, a missing log is an error.
                 let fresh = Meta {

@@ -15,8 +15,8 @@ use crate::storage::meta::{FORMAT, write_meta};
 use crate::storage::{DiskError, snapshot};
 use crate::types::{Index, Mode, TERM_LIMIT, Term, index_of};
 
-/// How many terms a node skips when its cluster leaves `lowest-id`. A node that is absent now may have led terms of which
-/// no other node knows. Its entries must not look newer than those that a majority commits from now on.
+/// How many terms a node skips when its cluster leaves `lowest-id`. An absent node may have led terms that the
+/// others never saw. Its entries must not look newer than those that a majority commits from now on.
 const SKIPPED_TERMS: Term = 1000;
 
 fn votes(mode: &str) -> bool {
