@@ -407,17 +407,25 @@ impl HistoryBuilder {
 /// Gives all events the positions that their times demand. At equal times invocations come first, which makes the
 /// operations concurrent; but the events of one process keep their order.
 fn sort_by_time(operations: &mut [Operation]) {
-    let mut events = Vec::new();
-    // The time of the last completion of each process, and how many of its operations completed at this time.
-    let mut completed: HashMap<&str, (Option<u64>, usize)> = HashMap::new();
+    // The time, the turn among events at this time, whether the event is a completion, and the operation.
+    let mut events: Vec<(Option<u64>, usize, bool, usize)> = Vec::new();
+    // For each process: where its last completion is in `events`, and the turn of that operation.
+    let mut completed: HashMap<&str, (usize, usize)> = HashMap::new();
     for (index, operation) in operations.iter().enumerate() {
-        let last = completed.entry(&operation.process).or_default();
-        let turn = |time| if last.0 == time { last.1 } else { 0 };
         let (invoked, returned) = (operation.invoked_at, operation.returned_at);
-        events.push((invoked, turn(invoked), false, index));
+        let mut turn = 0;
+        if let Some(&(last, its_turn)) = completed.get(operation.process.as_str())
+            && events[last].0 == invoked
+        {
+            // This completion cannot wait for all invocations at its time, because one of them must follow it.
+            events[last].1 = its_turn;
+            turn = its_turn + 1;
+        }
+        events.push((invoked, turn, false, index));
         if operation.returned.is_some() {
-            events.push((returned, turn(returned), true, index));
-            *last = (returned, turn(returned) + 1);
+            let turn = if returned == invoked { turn } else { 0 };
+            completed.insert(&operation.process, (events.len(), turn));
+            events.push((returned, usize::MAX, true, index));
         }
     }
     events.sort_unstable();
@@ -577,6 +585,8 @@ mod tests {
         assert_eq!(order(&[(1, 10, 40), (2, 20, 30)]), ["1: 0-3", "2: 1-2"]);
         // Equal times order the operations of one process only.
         assert_eq!(order(&[(1, 20, 30), (2, 10, 20)]), ["2: 0-2", "1: 1-3"]);
+        let chained = order(&[(1, 10, 20), (2, 5, 20), (2, 20, 30)]);
+        assert_eq!(chained, ["2: 0-2", "1: 1-4", "2: 3-5"]);
         let instant = order(&[(1, 20, 20), (1, 20, 20), (2, 5, 9)]);
         assert_eq!(instant, ["2: 0-1", "1: 2-3", "1: 4-5"]);
     }

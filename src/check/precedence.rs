@@ -574,7 +574,7 @@ fn order_later_changes(graph: &mut PrecedenceGraph, read: &ReadNode, changes: &[
 /// Detects keys that wait for each other. The search cannot complete an order that has led there.
 ///
 /// A value that operations still have to observe, and that no operation can write again, must stay until all of them
-/// have observed it. If one of them must come after a change of another key, this key waits for that one. Keys that
+/// have observed it. If a reader of key A must come after a change of key B, then A waits for B. Keys that
 /// wait for each other in a cycle can never change. Detecting this at once spares the search all orders of the
 /// unrelated operations that it could still append.
 pub(super) struct DeadlockDetector {

@@ -5,9 +5,8 @@
 //! a value that only grows has grown past one that must still be read.
 //!
 //! [`UsefulStates`] restricts indeterminate operations. Each may take effect at any time or never, so trying them
-//! everywhere would multiply the orders. The search orders one only directly before an operation that depends on it:
-//! every order that explains the history can be changed into such an order, by delaying or removing indeterminate
-//! operations.
+//! everywhere would multiply the orders. The search places such an operation only directly before one that needs its
+//! effect. That loses no solution: anywhere else, the operation can be delayed or left out.
 
 use std::collections::{BTreeMap, BTreeSet};
 
