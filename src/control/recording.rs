@@ -146,6 +146,11 @@ async fn record(engine: &impl Engine, recorder: &Recorder) {
                         _ => {}
                     }
                 }
+                // A page that jumps to a loss must show it as counted.
+                if matches!(record.event, Event::Lost(_)) {
+                    cluster = view(engine, &failed_disks, cluster);
+                    recorder.set_cluster(cluster.clone());
+                }
                 // Views show replicated entries, and there are many such events.
                 if !matches!(record.event, Event::Replicated { .. }) {
                     recorder.add_event(&record);

@@ -186,6 +186,11 @@ pub fn expected_effect(fault: &Fault) -> &'static str {
             "a follower that does not hear the leader starts an election; \
             with raft and bully it needs the votes of a majority"
         }
+        Fault::Links { fault, only, .. }
+            if fault.loss == 1000 && is_only(only, &[MessageClass::Replicate]) =>
+        {
+            "followers behind these links still hear their leader, but get none of its new writes"
+        }
         Fault::Links { fault, .. } if fault.loss > 0 => {
             "lost messages are sent again: followers lag, and elections may start without need"
         }
@@ -196,7 +201,8 @@ pub fn expected_effect(fault: &Fault) -> &'static str {
             "clients notice nothing: a message that arrives twice or late is applied once"
         }
         Fault::Links { .. } => {
-            "followers lag by that time: reads from them are stale, and writes that wait for followers take longer"
+            "on links of the leader, followers lag by that time: reads from them are stale, \
+            and writes that wait for followers take longer"
         }
         Fault::Partition { .. } | Fault::Split { .. } => {
             "with raft and bully only a majority has a leader; with lowest-id \

@@ -159,6 +159,7 @@ impl RunRecorder {
             TraceEventKind::Reported(event) => {
                 if let Event::Lost(loss) = &event {
                     self.lost += loss.count;
+                    self.recording.set_cluster(time, self.cluster());
                 }
                 self.report(time, node, event);
             }

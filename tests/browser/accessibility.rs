@@ -39,7 +39,7 @@ fn live_page_is_accessible() {
     let (_up, page) = live();
     check(&page);
     page.click("button", "Lost write");
-    page.click("button", "▸ Lose all copies");
+    page.click("button", "▸ Stop all copying");
     page.click("button", "▸ Write");
     page.await_one("button", "▸ Kill the leader");
     check(&page);

@@ -47,8 +47,7 @@ fn nodes_chosen_by_keyboard_are_partitioned_until_the_fault_is_healed() {
     page.click("button", "Partition");
     page.await_one("heading", "2 leaders: node-3 and node-1");
     page.await_one("button", "node-1, term 1, OLD LEADER");
-    page.press("button", "node-3, term 2, LEADER", ENTER);
-    page.press("button", "node-3, term 2, LEADER", ENTER);
+    page.click("button", "Back");
     page.click("button", "Heal all faults");
     page.await_one("button", "node-1, term 2, FOLLOWER");
     page.await_one("heading", "node-3 leads term 2");
@@ -76,10 +75,10 @@ fn follower_without_the_copy_answers_with_the_old_value() {
         page.await_one("button", &format!("{node}, 1 entry"));
     }
     page.click("button", "Stale read");
-    page.click("button", "▸ Lose its copies");
+    page.click("button", "▸ Stop copying to one");
     page.click("button", "▸ Write");
     page.click("button", "▸ Read it there");
-    page.await_one("status", r#"node-3 answers: {"key":"x","value":1,"#);
+    page.await_one("status", "stale: node-3 answers x = 1,");
     page.click("button", "▸ Heal");
     page.await_one("heading", "Stale read: seen");
     page.close();
@@ -89,7 +88,7 @@ fn follower_without_the_copy_answers_with_the_old_value() {
 fn lost_write_is_counted_and_explained() {
     let (_up, page) = live();
     let steps = [
-        "Lose all copies",
+        "Stop all copying",
         "Write",
         "Kill the leader",
         "Heal and revive it",
@@ -100,6 +99,7 @@ fn lost_write_is_counted_and_explained() {
     page.click("button", "Why?");
     page.await_one("heading", "Why the writes were lost");
     page.await_text("): loss-1 kept the writes of node-1 from the next leader");
+    page.await_text("cluster lost x");
     page.close();
 }
 
@@ -130,7 +130,7 @@ fn timeline_covers_no_button_in_a_low_window() {
            const top = document.elementFromPoint(x + width / 2, y + height / 2);
            return top !== null && !button.contains(top);
          };
-         const buttons = document.querySelectorAll('#panel button, #data button');
+         const buttons = document.querySelectorAll('#panel button:not([hidden]), #data button');
          return [...buttons].filter(isCovered).map((one) => one.textContent);",
     );
     assert_eq!(covered, serde_json::json!([]));

@@ -84,5 +84,6 @@ fn write_is_kept_if_the_run_is_repeated_without_the_fault_that_lost_names() {
     let named = lost["causes"][0]["cause"]["name"]
         .as_str()
         .expect("a fault");
+    assert_eq!(named, "loss-1");
     assert_eq!(play(named)["count"], 0);
 }

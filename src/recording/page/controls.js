@@ -122,6 +122,7 @@ class Controls {
     this.parent = parent;
     this.title = title;
     this.key = "";
+    this.clicked = "";
   }
 
   /** Shows the steps of the experiment, or what can be done to the selected nodes. */
@@ -138,7 +139,8 @@ class Controls {
     setText(this.title, done === all.length ? `${title}: seen` : title);
     const focused = [...this.parent.children].findIndex((row) => row.contains(document.activeElement));
     const rows = all.map((one, at) => this.row(one, info, done === null ? null : Math.sign(at - done)));
-    this.parent.replaceChildren(...rows);
+    const lesson = done === all.length ? [html("li", { class: "lesson" }, LESSONS[title])] : [];
+    this.parent.replaceChildren(...rows, ...lesson);
     if (focused >= 0) rows[Math.min(focused, rows.length - 1)]?.querySelector("button").focus();
   }
 
@@ -147,7 +149,11 @@ class Controls {
     const command = commandLine(info.name, ...words);
     const mark = progress === null ? "" : progress < 0 ? "✓ " : progress === 0 ? "▸ " : "";
     // The second half of a double click would hit the button that has replaced this one: "Revive" after "Kill".
-    const click = (event) => event.detail < 2 && perform(label, request);
+    const click = (event) => {
+      if (event.detail > 1 && label !== this.clicked) return;
+      this.clicked = label;
+      perform(label, request);
+    };
     const button = request
       ? html("button", { type: "button", class: "do", click }, mark + label)
       : html("span", { class: "do" }, mark + label);
@@ -232,6 +238,9 @@ class Data {
       const answer = await ask(target, method, name, query, sent);
       const sentence = this.describe(verb, id, name, sent, answer);
       report(`${sentence} (${answer.time.toFixed(0)} ms)`, answer.status >= 400);
+      // The next write gets another value, so that a stale or lost one can be told from it.
+      if (sent === value.value && /^\d{1,9}$/.test(value.value)) value.value = Number(sent) + 1;
+      this.showCommand();
     } catch (error) {
       report(error.message, true);
     }

@@ -142,7 +142,7 @@ function usualDelay(messages) {
 function foldText(passed, sent, lost) {
   if (sent === 0) return `${duration(passed)} in which nothing happens`;
   const inVain = lost > 0 ? `${lost.toLocaleString("en")} of them in vain, ` : "";
-  return `${duration(passed)}: ${sent.toLocaleString("en")} heartbeats and answers, ${inVain}nothing else`;
+  return `${duration(passed)}: ${plural(sent, "heartbeat or answer", "heartbeats and answers")}, ${inVain}nothing else`;
 }
 
 /** Returns `c5` for `client 5`, and `@2` for the port of `node-2`. */

@@ -19,7 +19,8 @@ async function readStale(state, id, key, written) {
   const { status, text } = await ask(node, "GET", key, "?consistency=local");
   const isStale = status === 404 || (status === 200 && JSON.parse(text).value !== written);
   if (!isStale) throw new Refusal(`this is no stale read: ${id} answers ${text}`, "start afresh");
-  return { note: `${id} answers: ${text}` };
+  const old = status === 404 ? `that ${key} does not exist` : `${key} = ${JSON.stringify(JSON.parse(text).value)}`;
+  return { note: `stale: ${id} answers ${old}, although the leader acknowledged ${written}` };
 }
 
 /** Returns whether two logs have different entries at one index. */
@@ -51,8 +52,9 @@ function splitBrain(start, latest) {
       label: "Write on each side",
       words: ["put", "x", "left", "--to", first, THEN, "put", "x", "right"],
       request: async () => {
-        await write(latest(), first, "x", "left");
-        return write(latest(), other(), "x", "right");
+        const left = await write(latest(), first, "x", "left");
+        const right = await write(latest(), other(), "x", "right");
+        return { note: `${left.note}, and ${right.note}` };
       },
       isDone: (state) => differ(state.views.get(first), state.views.get(other())),
     },
@@ -70,7 +72,7 @@ function staleRead(start, latest) {
   let isRead = false;
   return [
     {
-      label: "Lose its copies",
+      label: "Stop copying to one",
       words: ["link", leader, follower, "--only", "replicate", "--loss", "100%"],
       request: loseCopies(leader, follower),
       isDone: (state) => linkFault(state.cluster.faults, leader, follower) !== "",
@@ -99,7 +101,7 @@ function lostWrite(start, latest) {
   const last = (state, id) => lastIndex(state.views.get(id));
   return [
     {
-      label: "Lose all copies",
+      label: "Stop all copying",
       words: ["link", "from", leader, "--only", "replicate", "--loss", "100%"],
       request: loseCopies(leader, "all"),
       isDone: (state) => others.every((id) => linkFault(state.cluster.faults, leader, id) !== ""),
@@ -121,6 +123,12 @@ function lostWrite(start, latest) {
 }
 
 const GUIDES = { "Split brain": splitBrain, "Stale read": staleRead, "Lost write": lostWrite };
+
+const LESSONS = {
+  "Split brain": "Both leaders acknowledged a write, and only that of the higher term survived. With --raft, a minority cannot write.",
+  "Stale read": "A follower answers from its own copy, however old. With --raft, a linearizable read is never stale.",
+  "Lost write": "The leader acknowledged the write before any follower had it. With --raft, it waits for a majority.",
+};
 
 /** An experiment that the user has begun. */
 class Guide {

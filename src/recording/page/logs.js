@@ -9,6 +9,9 @@ const MAX_HIGH_ROWS = 3;
 /** Many nodes get fewer columns, because the browser needs time for each cell. */
 const MAX_CELLS = 300;
 
+/** How many entries of each log a view has. Those that it lacks among the last ones are in the snapshot. */
+const TAIL = 20;
+
 const MAX_KEY = 10;
 
 function entryText(entry) {
@@ -43,7 +46,7 @@ class Logs {
     const views = state.cluster.nodes.map((node) => state.views.get(node.id));
     const isCompact = views.length > MAX_HIGH_ROWS;
     this.table.classList.toggle("compact", isCompact);
-    const fitting = Math.min((this.size.width - 96) / (isCompact ? 103 : 74), MAX_CELLS / views.length);
+    const fitting = Math.min((this.size.width - 96) / (isCompact ? 103 : 74), MAX_CELLS / views.length, TAIL);
     const room = Math.max(3, Math.floor(fitting));
     const last = Math.max(1, ...views.map(lastIndex));
     const first = Math.max(1, last - room + 1);
@@ -114,7 +117,7 @@ function fillCell(element, cell) {
     for (const [at, part] of [...box.children].entries()) setText(part, texts[at] ?? "");
   };
   if (!cell) return fill(false, false);
-  if (cell.isOld) return fill("old", "in the snapshot, or before the recorded end of the log", "", "…");
+  if (cell.isOld) return fill("old", "in the snapshot, or before the recorded end of the log", "", "snapshot");
   const classes = ["entry", `c${cell.colour}`];
   if (!cell.isCommitted) classes.push("open");
   if (cell.isOther) classes.push("other");

@@ -8,13 +8,12 @@ const DELAY = 80_000;
 
 const RETRY = 1000;
 
-/** How long the slow motion of an election lasts, and how long the page offers it, in milliseconds. */
+/** How long the slow motion of an election lasts, in milliseconds. */
 const REPLAY = 10_000;
-const OFFER = 20_000;
 
 const MAX_LISTED = 60;
 
-/** The list has at most this many operations, and none that follows as many within `BURST` microseconds. */
+/** The list has at most this many operations. It hides one if this many others began in the `BURST` microseconds before it. */
 const MAX_OPERATIONS = 20;
 const BURST = 2e6;
 
@@ -132,7 +131,7 @@ function playReplay() {
 function headline(state) {
   if (saved && recording.latest.views.size === 0) return "The nodes were not recorded";
   const leaders = state.leaders();
-  if (leaders.length > 1) return `${leaders.length} leaders: ${leaders.join(" and ")}`;
+  if (leaders.length > 1) return `${leaders.length} leaders: ${leaders.slice(0, -1).join(", ")} and ${leaders.at(-1)}`;
   if (leaders.length === 1) return `${leaders[0]} leads term ${state.term(leaders[0])}`;
   const candidates = state.cluster.nodes.filter((node) => state.condition(node.id) === "candidate");
   return candidates.length > 0 ? "No leader: an election is under way" : "No leader";
@@ -152,7 +151,7 @@ function drawHeader(state, t) {
   const isLive = moment === null && !saved;
   const time = recording.clock(t);
   const when = saved ? time : isLive ? "live" : `${time}, ${duration(present() - t)} ago`;
-  setText(byId("moment"), !isLive ? when : isConnected ? "" : "the cluster does not answer");
+  setText(byId("moment"), !isLive ? time : isConnected ? "" : "the cluster does not answer");
   document.body.classList.toggle("past", !isLive && !saved);
   set(timeline.canvas, {
     "aria-valuemin": Math.round(recording.first / 1000),
@@ -165,9 +164,10 @@ function drawHeader(state, t) {
 let drawnCauses = "";
 
 /** Groups the lost writes by cause, as `cluster lost` does. @param {State} state */
-function drawLosses(state) {
+function drawLosses(state, t) {
   const { lost, causes = [] } = state.cluster;
-  const key = JSON.stringify([lost, causes]);
+  const latest = recording.events.filter((one) => one.event === "lost" && one.t <= t).slice(-3).reverse();
+  const key = JSON.stringify([lost, causes, latest[0]?.t]);
   if (key === drawnCauses) return;
   drawnCauses = key;
   byId("why").hidden = causes.length === 0;
@@ -179,7 +179,8 @@ function drawLosses(state) {
   const rest = causes.reduce((left, { count }) => left - count, lost);
   if (rest > 0) rows.push(html("li", {}, `${plural(rest, "write")} for other or unknown causes`));
   byId("causes").replaceChildren(...rows);
-  setText(byId("lost-command"), commandLine(recording.header.cluster.name, "lost", "KEY"));
+  setText(byId("lost-command"), commandLine(recording.header.cluster.name, "lost", latest[0]?.writes?.[0]?.key ?? "KEY"));
+  byId("latest-losses").replaceChildren(...latest.map(eventRow));
 }
 
 /** Draws what only the live page has. */
@@ -188,7 +189,9 @@ function drawControls(info) {
   set(byId("afresh"), { title: commandLine(info.name, ...REPAIR) });
   document.body.classList.toggle("gone", !isConnected);
   const election = recording.events.findLast((one) => one.event === "leader");
-  byId("replay").hidden = Boolean(replay) || !election || present() - election.t > OFFER * 1000;
+  byId("replay").hidden = Boolean(replay) || !election;
+  byId("unselect").hidden = selected.length === 0;
+  byId("how-to-select").hidden = selected.length > 1;
   guide?.advance();
   controls?.draw(recording.latest, selected, info, guide);
   drawGuides(info.mode);
@@ -289,7 +292,7 @@ function drawTexts(state, t) {
   diagram.draw(saved ? t : moment, selected);
   drawHeader(state, t);
   drawEvents(t);
-  drawLosses(state);
+  drawLosses(state, t);
   if (summary) summary.draw(state);
   else drawControls(recording.header.cluster);
 }
@@ -403,6 +406,8 @@ async function follow() {
 
 byId("earlier").addEventListener("click", () => step(-1));
 byId("later").addEventListener("click", () => step(1));
+byId("latest-losses").addEventListener("click", () => byId("why-lost").hidePopover());
+ring.drawing.addEventListener("pointerdown", (event) => event.target === ring.drawing && select([], false));
 byId("as-table").addEventListener("click", () => byId("periods").replaceChildren(...timeline.rows()));
 byId("wider").addEventListener("click", () => timeline.zoom(2));
 byId("closer").addEventListener("click", () => timeline.zoom(0.5));
@@ -445,6 +450,7 @@ if (saved) {
 } else {
   for (const button of byId("guides").querySelectorAll("[value]")) button.addEventListener("click", () => beginGuide(button.value));
   byId("afresh").addEventListener("click", () => perform("Start afresh", startAfresh));
+  byId("unselect").addEventListener("click", () => select([], false));
   byId("live").addEventListener("click", () => show(null));
   byId("replay").addEventListener("click", startReplay);
   takeToken();

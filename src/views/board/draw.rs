@@ -146,7 +146,12 @@ fn summary(board: &Board, mut canvas: Canvas) {
         .nodes
         .iter()
         .filter(|node| node.state == NodeState::Up);
-    let count = format!(" {} of {} up", up.count(), cluster.nodes.len());
+    let when = if board.disconnected.is_some() {
+        "last seen: "
+    } else {
+        ""
+    };
+    let count = format!(" {when}{} of {} up", up.count(), cluster.nodes.len());
     let mut spans = vec![Span::styled(count, BOLD)];
     let mut add = |text: String, style| {
         spans.extend([Span::raw("   "), Span::styled(text, style)]);
