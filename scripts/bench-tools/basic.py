@@ -102,6 +102,20 @@ def get(options):
     up.end(), end(child)
 
 
+def recording(options):
+    def rate(*flags):
+        up = Up(3, *flags)
+        leader = up.settle()
+        # The first seconds fill the recording.
+        wrk(leader, "PUT", 1000, 2)
+        found = wrk(leader, "PUT", 1000, options.seconds)
+        up.end()
+        return found
+
+    found = pairs(rate, lambda: rate("--record", "0"), options.pairs)
+    compare("recording", "PUT/s at the leader, 3 nodes, with the default recording", found, 0.95, "`--record 0`")
+
+
 def failover(options):
     up, times = Up(), []
     timeout = up.ask("GET", "/api/info")["electionTimeoutMs"]
