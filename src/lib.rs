@@ -62,19 +62,23 @@
 //!
 //! 1. `cli/kill.rs` asks the control server (`control/mod.rs`), which knows the cluster only as an `Engine`
 //!    (`engine.rs`). `runtime/cluster.rs` implements that.
-//! 2. `runtime/lifecycle.rs` ends the node's tasks, and keeps its disk and port in its slot (`runtime/slot.rs`).
+//! 2. `kill_node` in `runtime/lifecycle.rs` ends the node's tasks, and keeps its disk and port in its slot
+//!    (`runtime/slot.rs`).
 //! 3. The other nodes hear no heartbeats. When the election timeout of one has passed, `tick` in `protocol/node.rs`
 //!    starts an election (`protocol/election/mod.rs`).
 //! 4. The winner runs `become_leader` in `protocol/leader.rs`, and its heartbeats make the others follow it
 //!    (`accept_leader` in `protocol/node.rs`).
+//!
+//! `protocol/README.md` ends with a table from questions, such as why a leader steps down, to functions.
 //!
 //! # Where to add things
 //!
 //! - **A fault**: see [`Fault`](faults::Fault).
 //! - **A column of `cluster status`**: the protocol reports it in [`Status`](protocol::Status), or the host in the
 //!   node's view (`runtime/view.rs`). `runtime/http/reads.rs` copies it to [`NodeDetail`](wire::data::NodeDetail), the
-//!   JSON of `GET /status`; its field needs `#[serde(default)]`, because older nodes do not send it. `views/table.rs`
-//!   has the columns, and `runtime/http/README.md` describes the JSON.
+//!   JSON of `GET /status`; its field needs `#[serde(default)]`, because older nodes do not send it.
+//!   `client/cluster_status.rs` joins the answers to rows and derives values such as `lag`. `views/table.rs` has the
+//!   columns, and `runtime/http/README.md` describes the JSON.
 //! - **A command**: a file in `cli`, a variant of `Command` in `cli/mod.rs`, its group in `cli/help.rs`, and a row in
 //!   the main README.
 #[cfg(windows)]

@@ -49,7 +49,7 @@ pub enum WalOp {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KnownCluster {
     pub id: ClusterId,
-    /// Whether every voter has stored entries of this cluster. From then on, a voter without any has lost its disk.
+    /// Whether every voter has stored entries of this cluster. If so, a voter with an empty log has lost its disk.
     pub has_all_voters: bool,
 }
 

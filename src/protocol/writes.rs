@@ -116,7 +116,7 @@ impl Node {
         else {
             return None;
         };
-        // The entry must store the idempotency key.
+        // A write with an idempotency key needs an entry even if it changes nothing: a retry must get the same answer.
         if preconditions
             .as_ref()
             .is_some_and(|preconditions| preconditions.idempotency_key.is_some())

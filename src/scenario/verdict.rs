@@ -13,7 +13,7 @@ pub struct ScenarioOutcome {
     pub verdict: Verdict,
     pub losses: Losses,
     pub measures: Measures,
-    /// What differs from the scenario, if anything.
+    /// The step whose expectation was not met, if any.
     pub failed: Option<StepFailure>,
     /// Why the run cannot be judged, if so.
     pub undecided: Option<String>,

@@ -3,7 +3,7 @@
 use crate::sim::model_check::Invariant;
 use crate::types::{Election, Mode, RaftOptions};
 
-/// The highest possible bound of any step.
+/// The most timeouts, crashes or writes that a search can allow. A state counts each kind in five bits.
 pub const MOST: u32 = 31;
 
 pub const MOST_NODES: usize = 5;

@@ -187,7 +187,7 @@ impl StateContext<'_> {
         }
     }
 
-    /// Returns the effect of a step; `None`: it can never have one.
+    /// Returns the transition that `moved` causes; `None` if it changes nothing or the bounds forbid it.
     pub(super) fn step(&mut self, moved: Move) -> Option<Transition> {
         let spent = self.state.spent;
         match moved {
