@@ -41,7 +41,7 @@ class Logs {
     this.key = "";
   }
 
-  /** @param {State} state */
+  /** Returns whether anything has changed. @param {State} state */
   draw(state) {
     const views = state.cluster.nodes.map((node) => state.views.get(node.id));
     const isCompact = views.length > MAX_HIGH_ROWS;
@@ -54,12 +54,13 @@ class Logs {
     const reference = this.reference(state);
     const rows = state.cluster.nodes.map((node, at) => this.row(state, node.id, views[at], indexes, reference));
     const key = JSON.stringify([indexes, rows]);
-    if (key === this.key) return;
+    if (key === this.key) return false;
     this.key = key;
     resize(this.head, indexes.length + 1, () => html("th", { scope: "col" }, html("div")));
     for (const [at, index] of indexes.entries()) setText(this.head.children[at + 1].firstChild, String(index));
     resize(this.body, rows.length, () => html("tr", {}, html("th", { scope: "row" })));
     for (const [at, row] of rows.entries()) this.fillRow(this.body.children[at], row);
+    return true;
   }
 
   /** Returns the log with which the others are compared: that of the leader with the highest term. @param {State} state */

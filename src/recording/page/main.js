@@ -302,7 +302,14 @@ const parts = [
   { pause: 40, due: 0, draw: drawRing },
   { pause: 60, due: 0, draw: drawTexts },
   { pause: 100, due: 0, draw: () => timeline.draw(present(), moment) },
-  { pause: 250, due: 0, draw: (state) => logs.draw(state) },
+  {
+    pause: 100,
+    due: 0,
+    draw(state) {
+      // A single write appears soon. Logs that change all the time stand still long enough to be read.
+      this.pause = logs.draw(state) ? 500 : 100;
+    },
+  },
 ];
 
 /** What the user had chosen in the last frame. */
