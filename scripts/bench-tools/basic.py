@@ -103,17 +103,14 @@ def get(options):
 
 
 def recording(options):
-    def rate(*flags):
-        up = Up(3, *flags)
-        leader = up.settle()
-        # The first seconds fill the recording.
-        wrk(leader, "PUT", 1000, 2)
-        found = wrk(leader, "PUT", 1000, options.seconds)
-        up.end()
-        return found
-
-    found = pairs(rate, lambda: rate("--record", "0"), options.pairs)
+    """The cost is smaller than the noise of a shared machine, so many short runs alternate."""
+    ours, other = Up(), Up(3, "--record", "0")
+    a, b = ours.settle(), other.settle()
+    # The first seconds fill the recording.
+    wrk(a, "PUT", 1000, 3), wrk(b, "PUT", 1000, 3)
+    found = pairs(lambda: wrk(a, "PUT", 1000, 1), lambda: wrk(b, "PUT", 1000, 1), 8 * options.pairs)
     compare("recording", "PUT/s at the leader, 3 nodes, with the default recording", found, 0.95, "`--record 0`")
+    ours.end(), other.end()
 
 
 def failover(options):
