@@ -95,6 +95,11 @@ impl Node {
         self.members.is_voter(&self.config.id)
     }
 
+    /// Returns whether this node leads, and begins a change as soon as enough voters have responded.
+    pub(crate) fn has_requested_change(&self) -> bool {
+        matches!(&self.state, RoleState::Leader(leader) if leader.requested_change.is_some())
+    }
+
     /// Returns all voters except this node.
     pub(super) fn other_voters(&self) -> impl Iterator<Item = &NodeId> {
         self.members

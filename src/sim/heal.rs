@@ -103,13 +103,15 @@ impl World {
         (quorum.len() == majority).then_some(quorum)
     }
 
-    /// Whether any node has other members than at the start. The change may be uncommitted.
+    /// Whether any node has other members than at the start. The change may be uncommitted, or about to begin.
     fn is_changing_members(&self) -> bool {
         let mut nodes = self
             .replicas
             .iter()
             .filter_map(|replica| replica.node.as_ref());
-        nodes.any(|node| node.members().voters.len() != self.plan.nodes)
+        nodes.any(|node| {
+            node.members().voters.len() != self.plan.nodes || node.has_requested_change()
+        })
     }
 
     pub(super) fn end_faults(&mut self) {
