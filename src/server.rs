@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::future::{Future, poll_fn};
 use std::io::{self, IoSlice};
 use std::mem::MaybeUninit;
+use std::net::Shutdown;
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -27,7 +28,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::{Instant, Sleep, sleep};
+use tokio::time::{Instant, Sleep, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 /// The time in which a client must send the head of a request, and then each [`BODY_PIECE`] of its body.
@@ -42,6 +43,9 @@ pub const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The longest head of a request, in bytes. A longer one gets an error response without a body.
 pub const MAX_HEAD: usize = 128 << 10;
+
+/// How long a client may send nothing before the server stops reading the rest of a refused request.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The pause after a failed `accept`, which usually means that there are no free file descriptors.
 const ACCEPT_RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -211,14 +215,32 @@ impl ClientConnection {
             .half_close(true)
             .serve_connection(TokioIo::new(socket), service);
         let mut connection = pin!(connection);
-        if let Some(finish) = finish {
-            tokio::select! {
-                _ = connection.as_mut() => return,
-                () = finish.cancelled() => connection.as_mut().graceful_shutdown(),
+        let served = match &finish {
+            Some(finish) => finish.run_until_cancelled(connection.as_mut()).await,
+            None => Some(connection.as_mut().await),
+        };
+        match served {
+            None => {
+                connection.as_mut().graceful_shutdown();
+                let _ = connection.await;
             }
+            // Errors of a client are not errors of the server. Only a head that cannot be parsed gets a response.
+            Some(Err(error)) if !error.is_parse() => {}
+            Some(_) => drop(timeout(READ_TIMEOUT, self.drain()).await),
         }
-        // Errors of a client are not errors of the server.
-        let _ = connection.await;
+    }
+
+    /// Ends the sending direction, and discards what the client still sends (RFC 9112, §9.6). A socket that closes with
+    /// unread data resets the connection, and the client would lose the response that refuses its request.
+    async fn drain(&self) {
+        let _ = SockRef::from(&*self.stream()).shutdown(Shutdown::Write);
+        let mut bytes = vec![0; BODY_PIECE];
+        let mut read = |context: &mut Context<'_>| {
+            let mut buffer = ReadBuf::new(&mut bytes);
+            let read = Pin::new(&mut *self.stream()).poll_read(context, &mut buffer);
+            read.map_ok(|()| buffer.filled().len())
+        };
+        while let Ok(Ok(1..)) = timeout(DRAIN_TIMEOUT, poll_fn(&mut read)).await {}
     }
 
     /// Completes when the connection must end, because another client needs its place or the server stops.

@@ -178,7 +178,7 @@ fn aliases_work_and_wrong_commands_hint_at_the_right_ones() {
     assert!(last.contains("killed"), "{last}");
 
     for (line, code, hint) in [
-        ("link all --loss 0.1", 2, "write 0.1% or 10%"),
+        ("link all --loss 101", 2, "between 0% and 100%"),
         ("down node-1", 3, "cluster kill node-1"),
         ("rm node-1", 1, "cluster remove node-1"),
         ("get a --from boss", 1, "leader, follower"),

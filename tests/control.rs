@@ -62,7 +62,106 @@ fn changes_need_the_token_and_reads_do_not() {
         assert!(answer.contains("x-cluster-version"), "{answer}");
     }
     assert_eq!(request(&up, "GET", "/api/nothing", "").0, 404);
-    assert_eq!(request(&up, "GET", "/api/down", "").0, 404);
+}
+
+#[test]
+fn refusals_name_the_allowed_methods_and_the_scheme() {
+    let up = Up::start(&[]);
+    for (method, path, status, header) in [
+        ("GET", "/api/down", 405, "allow: POST"),
+        ("DELETE", "/api/faults", 405, "allow: GET,HEAD,POST"),
+        ("POST", "/api/down", 401, "www-authenticate: Bearer"),
+        ("POST", "/api/session", 401, "www-authenticate: Bearer"),
+    ] {
+        let answer = request(&up, method, path, "");
+        assert!(
+            answer.0 == status && answer.1.contains(header),
+            "{answer:?}"
+        );
+    }
+}
+
+/// Sends a request with the token, checks the status, and returns the body.
+fn call(up: &Up, method: &str, path: &str, status: u16) -> serde_json::Value {
+    let bearer = format!("Authorization: bearer {}\r\n", control(up).1);
+    let (given, answer) = request(up, method, path, &bearer);
+    assert_eq!(given, status, "{path}: {answer}");
+    serde_json::from_str(answer.split_once("\r\n\r\n").expect("a body").1).expect("JSON")
+}
+
+#[test]
+fn routes_of_nodes_take_roles() {
+    let up = Up::start(&[]);
+    let node =
+        |path, status| call(&up, "POST", &format!("/api/nodes/{path}"), status)["node"].take();
+    node("all/kill", 400);
+    node("all/pause", 400);
+    node("random/revive", 409);
+    node("leader/resume", 409);
+    let paused = node("follower/pause", 200);
+    assert_ne!(paused, "node-1");
+    assert_eq!(node("follower/resume", 200), paused);
+    assert_eq!(node("leader/kill", 200), "node-1");
+    node("leader/revive", 400);
+    assert_eq!(node("random/revive", 200), "node-1");
+}
+
+#[test]
+fn changes_of_members_take_roles() {
+    let up = Up::start(&["--raft", "--nodes", "5"]);
+    let leader = || {
+        up.says(&["put", "k", "1", "--retry"]);
+        up.json(&["wait", "leader", "equal", "--json"])["leader"].take()
+    };
+    assert_ne!(
+        leader(),
+        up.json(&["transfer", "follower", "--json"])["leader"]
+    );
+    assert_ne!(
+        leader(),
+        call(&up, "POST", "/api/transfer?to=follower", 200)["leader"]
+    );
+    assert_eq!(leader(), up.json(&["remove", "leader", "--json"])["node"]);
+    assert_ne!(
+        leader(),
+        call(&up, "POST", "/api/members/follower/remove", 200)["node"]
+    );
+    assert_eq!(
+        up.json(&["get", "k", "--from", "random", "--json"])["value"],
+        1
+    );
+}
+
+#[test]
+fn messages_are_listed_by_number_from_a_restart_until_its_end() {
+    let up = Up::start(&["--replication", "sync"]);
+    let list = |from: u64| call(&up, "GET", &format!("/api/messages?from={from}"), 200);
+    let appends = |label: &str| {
+        let noted = list(0)["noted"].as_array().expect("a list").clone();
+        noted
+            .iter()
+            .filter(|one| one["kind"] == "append" && one["label"] == label)
+            .count()
+    };
+    up.says(&["put", "old", "1"]);
+    await_that("the first write is listed", || appends("old=1") >= 2);
+    call(&up, "POST", "/api/messages", 400);
+    assert_eq!(
+        call(&up, "POST", "/api/messages?seconds=600", 200)["seconds"],
+        600
+    );
+    up.says(&["put", "new", "2"]);
+    await_that("the second write is listed", || appends("new=2") >= 2);
+    assert_eq!(appends("old=1"), 0);
+    let all = list(0);
+    assert_eq!(all["noted"][0]["number"], 0);
+    assert_eq!(all["noted"][1], list(1)["noted"][0]);
+    assert_eq!(all["forgotten"], 0);
+    assert!(all["counted"]["others"].as_u64() >= Some(4));
+    assert_eq!(list(u64::MAX)["noted"], serde_json::json!([]));
+    call(&up, "POST", "/api/messages?seconds=0", 200);
+    up.says(&["put", "late", "3"]);
+    assert_eq!(list(0)["noted"], serde_json::json!([]));
 }
 
 #[test]

@@ -18,6 +18,7 @@ use crate::store::Condition;
 use crate::types::EntryId;
 use crate::value::{Key, Value};
 use crate::wire::data::Consistency;
+use crate::wire::outcome::Outcome;
 
 /// Time after which a client stops retrying an operation.
 pub const OPERATION_TIMEOUT: Duration = Duration::from_secs(3);
@@ -147,36 +148,31 @@ impl Client {
             ..RecordedOperation::new(self.process, key, call, reading, now)
         });
         let end = now + OPERATION_TIMEOUT.as_micros() as Micros;
-        let (mut may_be_applied, mut tries) = (false, 0);
-        loop {
+        let (mut outcome, mut tries) = (Outcome::NotDone, 0);
+        let last = loop {
             let result = match reading {
                 Some(reading) => self.read(key, reading, tries).await,
                 None => self.write(key, &kind, idempotency_key.clone()).await,
             };
             tries += 1;
+            if reading.is_none() {
+                outcome = outcome.followed_by(result.outcome());
+            }
             match &result {
                 OperationResult::NotLeader(_)
                 | OperationResult::Refused(_)
                 | OperationResult::Unreachable => self.find_leader(&result).await,
-                OperationResult::Unknown(_) => {
-                    may_be_applied |= reading.is_none();
-                    self.hint += 1;
-                }
-                // The precondition may fail because an earlier attempt was applied.
-                OperationResult::PreconditionFailed if may_be_applied => {
-                    return self.complete(number, due, &unknown_outcome());
-                }
-                _ => return self.complete(number, due, &result),
+                OperationResult::Unknown(_) => self.hint += 1,
+                _ => break result,
             }
-            let may_repeat = !may_be_applied || idempotency_key.is_some();
+            let may_repeat = outcome == Outcome::NotDone || idempotency_key.is_some();
             if !may_repeat || self.driver.now() > end {
-                let last = if may_be_applied {
-                    unknown_outcome()
-                } else {
-                    result
-                };
-                return self.complete(number, due, &last);
+                break result;
             }
+        };
+        match outcome {
+            Outcome::Unknown => self.complete(number, due, &unknown_outcome()),
+            Outcome::Done | Outcome::NotDone => self.complete(number, due, &last),
         }
     }
 

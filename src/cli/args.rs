@@ -61,24 +61,20 @@ pub(super) fn duration(text: &str) -> Result<Duration, String> {
     }
 }
 
-/// Parses a percentage, such as `10%` or `0.5%`. The sign is required, because `0.1` could also mean a probability.
+/// Parses a percentage, such as `10%` or `0.5%`. A number without the sign is a percentage too. It gets a note, because
+/// the user may have meant `0.1` as a probability.
 pub(super) fn percent(text: &str) -> Result<f64, String> {
-    let number = |text: &str| text.trim().parse::<f64>().ok().filter(|n| n.is_finite());
-    let Some(percent) = text.trim().strip_suffix('%').and_then(number) else {
-        return Err(match number(text) {
-            Some(fraction) if fraction > 0.0 && fraction < 1.0 => {
-                // Rounded, so that 0.07 becomes 7 and not 7.000000000000001.
-                let percentage = (fraction * 1e8).round() / 1e6;
-                format!("it needs a unit: write {fraction}% or {percentage}%")
-            }
-            Some(number) => format!("it needs a unit: write {number}%"),
-            None => "write it as 10% or 0.5%".to_owned(),
-        });
-    };
-    match (0.0..=100.0).contains(&percent) {
-        true => Ok(percent),
-        false => Err("it must be between 0% and 100%".to_owned()),
+    let number = text.trim().trim_end_matches('%').trim();
+    let percent: f64 = number.parse().map_err(|_| "write it as 10% or 0.5%")?;
+    if !(0.0..=100.0).contains(&percent) {
+        return Err("it must be between 0% and 100%".to_owned());
     }
+    if !text.contains('%') {
+        crate::cli::out::warn(&format!(
+            "note: {number} has no unit, and is read as {percent}%"
+        ));
+    }
+    Ok(percent)
 }
 
 /// Parses a size from 1 byte to 32 MiB, such as `65536`, `64KiB` or `1MiB`.

@@ -8,7 +8,7 @@ use clap_complete::engine::ArgValueCandidates;
 use tokio::time::{Instant, sleep};
 
 use crate::cli::args::{GlobalArgs, duration, percent};
-use crate::cli::command_line::add_cluster_name;
+use crate::cli::command_line::{CommandLine, add_cluster_name};
 use crate::cli::error::CliError;
 use crate::cli::kill::wait_until_settled;
 use crate::cli::out;
@@ -95,22 +95,26 @@ impl Partition {
     }
 
     /// Several names without a slash form one group. The user may have wanted to separate them, so a note says how.
-    fn note(&self) -> Option<String> {
+    fn note(&self, global: &GlobalArgs) -> Option<String> {
         let text = self.groups.join(",");
         let names: Vec<&str> = text.split(',').map(str::trim).collect();
         let is_one_group = names.len() > 1 && !text.contains('/');
         is_one_group.then(|| {
+            let words = names.iter().flat_map(|name| ["/", name]).skip(1);
             format!(
-                "{} are one group, against the rest; to separate them from each other: cluster partition {}",
+                "{} are one group, against the rest; to separate them from each other: {}",
                 names.join(" and "),
-                names.join(" / ")
+                words.fold(
+                    CommandLine::for_cluster(global, "partition"),
+                    CommandLine::arg
+                )
             )
         })
     }
 }
 
 pub(super) async fn partition(args: &Partition, global: &GlobalArgs) -> Result<(), CliError> {
-    let (fault, note) = (args.fault()?, args.note());
+    let (fault, note) = (args.fault()?, args.note(global));
     inject_with_note(fault, "partition", note, &args.duration, global).await
 }
 
@@ -329,10 +333,7 @@ pub(super) struct Resume {
 async fn paused_by_role(role: &Target, running: &RunningCluster) -> Result<Vec<NodeId>, CliError> {
     let faults = running.control.faults().await;
     let faults = faults.map_err(|error| running.to_error(error))?;
-    let pauses = faults.into_iter().filter(|fault| {
-        matches!(fault.fault, Fault::Pause { .. })
-            && fault.roles.iter().any(|resolved| resolved.role == *role)
-    });
+    let pauses = faults.into_iter().filter(|fault| fault.pauses_as(role));
     let paused: Vec<NodeId> = pauses.flat_map(|fault| fault.affected_nodes).collect();
     match paused.is_empty() {
         false => Ok(paused),
@@ -758,7 +759,11 @@ async fn wait_after_fault(
     while last_change.elapsed() < quiet_time {
         if Instant::now() > deadline {
             let waited = humantime::format_duration(waiting.timeout);
-            let message = format!("the cluster has not settled within {waited}");
+            let quiet_time = humantime::format_duration(quiet_time);
+            let message = format!(
+                "the fault was injected, but the cluster has not settled within {waited}: \
+                --wait needs {quiet_time} in which no node changes its leader"
+            );
             return Err(CliError::new("timeout", message).hint("see: cluster watch"));
         }
         let events = running.control.events(seq, false).await.map_err(to_error)?;
@@ -793,16 +798,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn chance_without_unit_is_refused() {
+    fn chance_is_a_percentage_with_or_without_the_sign() {
         assert_eq!(chance("10%"), Ok(100));
         assert_eq!(chance("0.5 %"), Ok(5));
-        for wrong in ["101%", "-1%", "0%", "much", "NaN%", "10"] {
+        for wrong in ["101%", "-1%", "0%", "much", "NaN%", "101"] {
             assert!(chance(wrong).is_err(), "{wrong}");
         }
-        let message = chance("0.1").expect_err("it could be 0.1% or 10%");
-        assert!(
-            message.contains("0.1%") && message.contains("10%"),
-            "{message}"
-        );
+        assert_eq!((chance("10"), chance("0.1")), (Ok(100), Ok(1)));
     }
 }

@@ -2,6 +2,7 @@
 //! says so if its outcome is unknown.
 
 use std::io::Read;
+use std::ops::ControlFlow;
 use std::time::Duration;
 
 use clap::Args;
@@ -10,17 +11,19 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use crate::cli::args::{GlobalArgs, duration};
+use crate::cli::command_line::CommandLine;
 use crate::cli::error::CliError;
 use crate::cli::leader_finder::{self, LeaderFinder, NodeAnswers};
 use crate::cli::out;
 use crate::cli::target::{self, NODE_TIMEOUT, Peers};
-use crate::client::data::{DataClient, RequestError, WriteOptions, WriteOutcome};
+use crate::client::data::{DataClient, RequestError, WriteOptions, WriteOutcome, outcome_of};
 use crate::server::{BODY_PIECE, READ_TIMEOUT};
 use crate::text::{clean, clean_lines, format_number, safe_json};
 use crate::types::NodeId;
-use crate::value::{Key, MAX_KEY, Value};
+use crate::value::{InvalidValue, Key, MAX_KEY, Value};
 use crate::wire::control::NodeAddress;
 use crate::wire::data::Consistency;
+use crate::wire::outcome::Outcome;
 
 /// Set a key
 ///
@@ -67,7 +70,7 @@ pub(super) struct Delete {
 
 #[derive(Args)]
 pub(super) struct Write {
-    /// Send the write only to this node: its name, leader or follower; fail if the node refuses
+    /// Send the write only to this node: its name, leader, follower or random; fail if the node refuses
     #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(target::candidates))]
     to: Option<String>,
     /// How long to look for a leader and to wait for its answer
@@ -192,10 +195,14 @@ fn value(args: &Put) -> Result<Value, CliError> {
             .read_to_end(&mut text)
             .map_err(|error| CliError::system("cannot read stdin", &error))?;
     }
-    if !args.string
-        && let Ok(value) = Value::parse(&text)
-    {
-        return Ok(value);
+    if !args.string {
+        match Value::parse(&text) {
+            Ok(value) => return Ok(value),
+            Err(InvalidValue::Syntax(_)) => {}
+            Err(why) => out::warn(&format!(
+                "warning: the value is taken as a string, not as JSON: {why}; --string avoids this warning"
+            )),
+        }
     }
     let text = String::from_utf8(text)
         .map_err(|_| CliError::new("invalid-value", "the value is not UTF-8"))?;
@@ -207,105 +214,211 @@ fn value(args: &Put) -> Result<Value, CliError> {
     Ok(Value::string(text))
 }
 
+/// Returns the node that acknowledged the write, and its answer.
 async fn write(
     args: &Write,
     global: &GlobalArgs,
     request: WriteRequest<'_>,
 ) -> Result<(NodeId, String), CliError> {
     let nodes = target::nodes(global, &args.peers).await?;
-    // A large value may take long over a slow link.
-    let send_timeout = READ_TIMEOUT * (request.size() / BODY_PIECE) as u32;
-    let client = target::data_client(args.timeout.min(NODE_TIMEOUT + send_timeout))?;
-    let deadline = Instant::now() + args.timeout;
-    let only = match &args.to {
-        Some(name) => Some(leader_finder::named(&nodes, name).await?),
-        None => None,
+    let mut writer = Writer {
+        args,
+        global,
+        nodes: &nodes,
+        options: args.options(&request)?,
+        request,
+        outcome: Outcome::NotDone,
+        why_unknown: String::new(),
     };
-    let mut leader_finder = LeaderFinder::new(&nodes, only.as_ref());
-    let options = WriteOptions {
-        if_absent: matches!(
-            request,
-            WriteRequest::Put {
-                if_absent: true,
-                ..
-            }
-        ),
-        ..args.options()?
-    };
-    let mut last_refusal = "no node answers".to_owned();
-    loop {
-        let timeout = args.timeout.min(NODE_TIMEOUT);
-        let Some(node) = leader_finder.next_node(timeout).await? else {
-            return Err(target::no_answer_error(global, &args.peers)
-                .await
-                .context("not written"));
+    // An error describes only the last attempt, so every error passes here.
+    writer.run().await.map_err(|error| match writer.outcome {
+        Outcome::Unknown => writer.outcome_unknown(),
+        Outcome::Done | Outcome::NotDone => error,
+    })
+}
+
+/// The attempts of one write.
+struct Writer<'a> {
+    args: &'a Write,
+    global: &'a GlobalArgs,
+    nodes: &'a [NodeAddress],
+    request: WriteRequest<'a>,
+    options: WriteOptions,
+    /// The outcome of all attempts together.
+    outcome: Outcome,
+    why_unknown: String,
+}
+
+/// Why an attempt failed that another one may follow.
+struct FailedAttempt {
+    code: &'static str,
+    why: String,
+    /// The leader that the node named.
+    leader: Option<String>,
+}
+
+impl Writer<'_> {
+    async fn run(&mut self) -> Result<(NodeId, String), CliError> {
+        let (args, global) = (self.args, self.global);
+        // A large value may take long over a slow link.
+        let send_timeout = READ_TIMEOUT * (self.request.size() / BODY_PIECE) as u32;
+        let client = target::data_client(args.timeout.min(NODE_TIMEOUT + send_timeout))?;
+        let deadline = Instant::now() + args.timeout;
+        let only = match &args.to {
+            Some(name) => Some(leader_finder::named(self.nodes, name).await?),
+            None => None,
         };
-        out::detail(global, &format!("asking {} at {}", node.id, node.url));
-        match request.send(&client, &node.url, &options).await {
-            Ok(WriteOutcome::Applied { body, .. }) => return Ok((node.id, body)),
+        let mut finder = LeaderFinder::new(self.nodes, only.as_ref());
+        let mut last_refusal = "no node answers".to_owned();
+        while let Some(node) = finder.next_node(args.timeout.min(NODE_TIMEOUT)).await? {
+            let failed = match self.attempt(&client, &node).await? {
+                ControlFlow::Break(answer) => return Ok((node.id, answer)),
+                ControlFlow::Continue(failed) => failed,
+            };
+            if only.is_some() || (self.outcome == Outcome::Unknown && !args.retry) {
+                return Err(self.not_written(CliError::new(failed.code, failed.why)));
+            }
+            // The answer of a running node explains more than a dead node does.
+            if failed.code != "refused" {
+                last_refusal = failed.why;
+            }
+            if Instant::now() >= deadline {
+                return Err(self.no_leader(&last_refusal).await);
+            }
+            finder.rejected(failed.leader.as_deref());
+            finder.pause().await;
+        }
+        Err(self.not_written(target::no_answer_error(global, &args.peers).await))
+    }
+
+    /// Sends the write once. Breaks with the acknowledgement, and fails if another attempt would not help.
+    async fn attempt(
+        &mut self,
+        client: &DataClient,
+        NodeAddress { id, url }: &NodeAddress,
+    ) -> Result<ControlFlow<String, FailedAttempt>, CliError> {
+        out::detail(self.global, &format!("asking {id} at {url}"));
+        let result = self.request.send(client, url, &self.options).await;
+        self.outcome = self.outcome.followed_by(outcome_of(&result));
+        let failed =
+            |code, why, leader| Ok(ControlFlow::Continue(FailedAttempt { code, why, leader }));
+        match result {
+            Ok(WriteOutcome::Applied { body, .. }) => Ok(ControlFlow::Break(body)),
             Ok(WriteOutcome::PreconditionFailed(version)) => {
-                return Err(precondition_failed(request.key(), version.as_deref()));
+                Err(precondition_failed(self.request.key(), version.as_deref()))
             }
-            Ok(WriteOutcome::NoSuchKey) => {
-                let (key, error) = (request.key(), no_such_key(request.key(), &node.id));
-                let is_node = nodes.iter().any(|node| node.id.as_str() == key.as_str());
-                return Err(match is_node {
-                    true => error.hint(format!(
-                        "to remove the node: cluster remove {}",
-                        key.as_str()
-                    )),
-                    false => error,
-                });
-            }
-            Ok(WriteOutcome::Rejected(status, body)) => {
-                let message = format!("{} refused the write ({status}): {}", node.id, clean(&body));
-                return Err(CliError::new("rejected", message));
-            }
+            Ok(WriteOutcome::NoSuchKey) => Err(self.nothing_to_delete(id)),
+            Ok(WriteOutcome::Rejected(status, body)) => Err(rejected(id, status, &body)),
             Ok(WriteOutcome::NotLeader { role, leader }) => {
-                last_refusal = match &leader {
-                    Some(leader) => format!("{} is a {role}; {leader} leads", node.id),
-                    None => format!("{} is a {role} and knows no leader", node.id),
+                let why = match &leader {
+                    Some(leader) => format!("{id} is a {role}; {leader} leads"),
+                    None => format!("{id} is a {role} and knows no leader"),
                 };
-                if only.is_some() {
-                    let message = format!("not written: {last_refusal}");
-                    return Err(CliError::new("not-leader", message));
-                }
-                leader_finder.rejected(leader.as_deref());
+                failed("not-leader", why, leader)
             }
             Err(RequestError::ConnectionRefused) => {
-                if only.is_some() {
-                    let message = format!(
-                        "not written: {} is dead, its port refuses connections",
-                        node.id
-                    );
-                    return Err(CliError::new("refused", message));
-                }
-                leader_finder.rejected(None);
+                let why = format!("{id} is dead, its port refuses connections");
+                failed("refused", why, None)
             }
-            // The write had no effect, and this node will hardly accept it soon: try another one.
             Err(RequestError::Unavailable(why)) => {
-                last_refusal = format!("{}: {why}", node.id);
-                leader_finder.rejected(None);
-            }
-            Err(RequestError::OutcomeUnknown(_)) if args.retry && only.is_none() => {
-                leader_finder.rejected(None)
+                failed("unavailable", format!("{id}: {why}"), None)
             }
             Err(RequestError::OutcomeUnknown(why) | RequestError::UnexpectedResponse(why)) => {
-                return Err(outcome_unknown(request.key(), &node.id, &why));
+                self.why_unknown = format!("{id} took the request and {why}");
+                failed("outcome-unknown", why, None)
             }
         }
-        if Instant::now() >= deadline {
-            let waited = humantime::format_duration(args.timeout);
-            let message = format!("not written: no leader within {waited} ({last_refusal})");
-            let remedy = target::remedy(global, &args.peers).await;
-            return Err(CliError::new("no-leader", message).hint(remedy));
+    }
+
+    fn not_written(&self, error: CliError) -> CliError {
+        error.context(match self.args.idempotency_key {
+            Some(_) => "not written by this command (an earlier one with this idempotency key may take effect)",
+            None => "not written",
+        })
+    }
+
+    async fn no_leader(&self, last_refusal: &str) -> CliError {
+        let waited = humantime::format_duration(self.args.timeout);
+        let message = format!("no leader within {waited} ({last_refusal})");
+        let remedy = target::remedy(self.global, &self.args.peers).await;
+        self.not_written(CliError::new("no-leader", message).hint(remedy))
+    }
+
+    fn nothing_to_delete(&self, node: &NodeId) -> CliError {
+        let key = self.request.key();
+        let error = no_such_key(key, node);
+        if self
+            .nodes
+            .iter()
+            .all(|node| node.id.as_str() != key.as_str())
+        {
+            return error;
         }
-        leader_finder.pause().await;
+        let remove = CommandLine::for_cluster(self.global, "remove").arg(key.as_str());
+        error.hint(format!("to remove the node: {remove}"))
+    }
+
+    fn outcome_unknown(&self) -> CliError {
+        let (key, why) = (self.request.key().as_str(), &self.why_unknown);
+        let mut message = format!(
+            "outcome unknown: {why}; the write of {key:?} may have taken effect, or may still do so"
+        );
+        let mut hint = format!(
+            "once there is a leader, read the key (with raft, add --consistency linearizable): {}",
+            self.get_command(key)
+        );
+        if let Some(idempotency_key) = &self.options.idempotency_key {
+            message += &format!("; its idempotency key is {idempotency_key}");
+            // A key of the user's own is in the command already.
+            hint += &match self.args.idempotency_key {
+                Some(_) => "\n  or repeat this command".to_owned(),
+                None => {
+                    format!("\n  or repeat this command with --idempotency-key {idempotency_key}")
+                }
+            };
+        }
+        CliError::new("outcome-unknown", message).hint(hint)
+    }
+
+    /// Returns the command that reads `key` from the same nodes.
+    fn get_command(&self, key: &str) -> CommandLine {
+        let peers = self.args.peers.peers.join(",");
+        let mut get = CommandLine::for_cluster(self.global, "get")
+            .option_unless_default("peers", &*peers, "");
+        if key.starts_with('-') {
+            get = get.arg("--");
+        }
+        get.arg(key)
+    }
+}
+
+fn rejected(node: &NodeId, status: u16, body: &str) -> CliError {
+    let message = format!(
+        "not written: {node} refused the write ({status}): {}",
+        clean(body)
+    );
+    let error = CliError::new("rejected", message);
+    match status {
+        413 => error.hint("the limit is in bytes: write a smaller value, or start the nodes with a larger --max-value"),
+        _ => error,
+    }
+}
+
+/// Checks that the value of `flag` can be sent as an HTTP header.
+fn check_header(flag: &str, value: Option<&str>) -> Result<(), CliError> {
+    match value {
+        Some(value) if http::HeaderValue::from_str(value).is_err() => {
+            let message = format!("not written: {flag} {value:?} contains a control character");
+            Err(CliError::new("rejected", message).hint("use printable ASCII characters"))
+        }
+        _ => Ok(()),
     }
 }
 
 impl Write {
-    fn options(&self) -> Result<WriteOptions, CliError> {
+    fn options(&self, request: &WriteRequest) -> Result<WriteOptions, CliError> {
+        check_header("--if-version", self.if_version.as_deref())?;
+        check_header("--idempotency-key", self.idempotency_key.as_deref())?;
         let random_key = match self.retry {
             true => {
                 let number = getrandom::u64()
@@ -316,7 +429,7 @@ impl Write {
         };
         Ok(WriteOptions {
             if_version: self.if_version.clone(),
-            if_absent: false,
+            if_absent: matches!(request, WriteRequest::Put { if_absent, .. } if *if_absent),
             idempotency_key: self.idempotency_key.clone().or(random_key),
         })
     }
@@ -338,19 +451,6 @@ fn no_such_key(key: &Key, node: &NodeId) -> CliError {
     )
 }
 
-fn outcome_unknown(key: &Key, node: &NodeId, why: &str) -> CliError {
-    let message = format!(
-        "outcome unknown: {node} took the request and {why}; the \
-        write of {:?} may have taken effect, or may still do so",
-        key.as_str()
-    );
-    CliError::new("outcome-unknown", message)
-        .hint(format!(
-            "once there is a leader, read the key: cluster get {} (with raft, add --consistency linearizable)",
-            key.as_str()
-        ))
-}
-
 /// Read a key
 ///
 /// The command reads from the leader. If there is none, it reads from the node with the latest data, and says so.
@@ -366,7 +466,7 @@ pub(super) struct Get {
     /// Name of the key
     #[arg(allow_hyphen_values = true)]
     key: String,
-    /// Read the copy of this node: its name, leader or follower
+    /// Read the copy of this node: its name, leader, follower or random
     #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(target::candidates))]
     from: Option<String>,
     /// How up to date the value must be
@@ -463,7 +563,10 @@ fn request_failed(node: &NodeId, error: &RequestError) -> CliError {
             "refused",
             format!("{node} is dead, its port refuses connections"),
         )
-        .hint(format!("to restart it: cluster revive {node}")),
+        .hint(format!(
+            "to restart it: {}",
+            CommandLine::new("revive").arg(node)
+        )),
         RequestError::Unavailable(why) => CliError::new("unavailable", format!("{node}: {why}"))
             .hint("see: cluster status; to read the node's own copy, leave --consistency out"),
         RequestError::OutcomeUnknown(why) => CliError::new("silent", format!("{node}: {why}")),
@@ -482,7 +585,7 @@ pub(super) struct Keys {
     /// List only keys that begin with this text
     #[arg(allow_hyphen_values = true, default_value = "")]
     prefix: String,
-    /// List the keys of this node: its name, leader or follower
+    /// List the keys of this node: its name, leader, follower or random
     #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(target::candidates))]
     from: Option<String>,
     #[command(flatten)]

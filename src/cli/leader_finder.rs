@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::cli::error::CliError;
 use crate::cli::target::{self, NODE_TIMEOUT, unknown_node};
 use crate::client::data::RequestError;
+use crate::faults::target::Target;
 use crate::types::{Index, Role, Term};
 use crate::wire::control::NodeAddress;
 use crate::wire::data::NodeStatus;
@@ -25,6 +26,9 @@ const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long to wait for more answers after that of a leader. A partition can cause two leaders. The one with the
 /// greatest term should then be found every time: an older one may be unable to commit anything.
 const LEADER_GRACE: Duration = Duration::from_millis(100);
+
+/// The hint where a command takes one node.
+pub(super) const ROLES_HINT: &str = "or write a role: leader, follower, random";
 
 pub(super) struct LeaderFinder<'a> {
     nodes: &'a [NodeAddress],
@@ -80,26 +84,27 @@ impl<'a> LeaderFinder<'a> {
     }
 }
 
-/// Finds a node by its name, its URL, or the role `leader` or `follower`.
+/// Finds a node by its name, its URL, or the role `leader`, `follower` or `random`.
 pub(super) async fn named(nodes: &[NodeAddress], name: &str) -> Result<NodeAddress, CliError> {
     let mut all = nodes.iter();
     if let Some(node) = all.find(|node| node.id.as_str() == name || node.url == name) {
         return Ok(node.clone());
     }
-    if !matches!(name, "leader" | "follower") {
-        return Err(unknown_node(name, nodes.iter().map(|node| &node.id))
-            .hint("or write a role: leader, follower"));
-    }
-    let found = match name {
-        "leader" => NodeAnswers::query(nodes, NODE_TIMEOUT)
+    let found = match Target::role(name) {
+        Some(Target::Leader) => NodeAnswers::query(nodes, NODE_TIMEOUT)
             .await?
             .leader
             .map(|(node, _)| node),
-        _ => follower(nodes).await?,
+        Some(Target::Follower) => follower(nodes).await?,
+        Some(Target::Random) => NodeAnswers::query(nodes, NODE_TIMEOUT).await?.random(),
+        _ => return Err(unknown_node(name, nodes.iter().map(|node| &node.id)).hint(ROLES_HINT)),
     };
     found.ok_or_else(|| {
-        CliError::new("no-such-node", format!("no node that answers is a {name}"))
-            .hint("see: cluster status")
+        let message = match name {
+            "random" => "no node answers".to_owned(),
+            role => format!("no node that answers is a {role}"),
+        };
+        CliError::new("no-such-node", message).hint("see: cluster status")
     })
 }
 
@@ -127,11 +132,19 @@ pub(super) struct NodeAnswers {
     pub(super) leader: Option<(NodeAddress, NodeStatus)>,
     /// All other nodes that answer. The status is missing if a node's answer cannot be read.
     pub(super) responding: Vec<(NodeAddress, Option<NodeStatus>)>,
-    /// Whether a node took the request but did not answer.
+    /// Whether a node neither answered nor refused the connection.
     pub(super) has_silent_node: bool,
 }
 
 impl NodeAnswers {
+    /// Returns one of the nodes that answer.
+    fn random(self) -> Option<NodeAddress> {
+        let others = self.responding.into_iter().map(|(node, _)| node);
+        let mut nodes: Vec<_> = others.chain(self.leader.map(|(node, _)| node)).collect();
+        let position = (getrandom::u32().unwrap_or_default() as usize).checked_rem(nodes.len())?;
+        Some(nodes.swap_remove(position))
+    }
+
     /// Returns the node with the most complete data among those that answer and do not lead.
     pub(super) fn most_complete(self) -> Option<(NodeAddress, NodeStatus)> {
         let answers = self.responding.into_iter();
@@ -178,11 +191,11 @@ impl NodeAnswers {
                     result.leader = Some((node, status));
                 }
                 Ok(status) => result.responding.push((node, Some(status))),
-                Err(RequestError::UnexpectedResponse(_) | RequestError::Unavailable(_)) => {
-                    result.responding.push((node, None))
-                }
+                Err(RequestError::UnexpectedResponse(_)) => result.responding.push((node, None)),
                 Err(RequestError::ConnectionRefused) => {}
-                Err(RequestError::OutcomeUnknown(_)) => result.has_silent_node = true,
+                Err(RequestError::OutcomeUnknown(_) | RequestError::Unavailable(_)) => {
+                    result.has_silent_node = true
+                }
             }
         }
         Ok(result)

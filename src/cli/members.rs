@@ -5,8 +5,11 @@ use clap_complete::engine::ArgValueCandidates;
 
 use crate::cli::args::GlobalArgs;
 use crate::cli::error::CliError;
-use crate::cli::target::find_node;
+use crate::cli::leader_finder::ROLES_HINT;
+use crate::cli::target::{RunningCluster, find_node};
 use crate::cli::{out, target};
+use crate::faults::target::Target;
+use crate::types::NodeId;
 
 /// Add a node (raft)
 ///
@@ -23,9 +26,9 @@ pub(super) struct Add {}
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster remove node-3
-  cluster remove node-1 && cluster wait leader")]
+  cluster remove leader && cluster wait leader")]
 pub(super) struct Remove {
-    /// Name of the node to remove
+    /// The node to remove: its name, leader, follower or random
     #[arg(value_name = "NODE", add = ArgValueCandidates::new(target::candidates))]
     node: String,
 }
@@ -38,7 +41,7 @@ pub(super) struct Remove {
   cluster transfer
   cluster transfer node-3")]
 pub(super) struct Transfer {
-    /// Name of the new leader [default: the follower with the most complete log]
+    /// The new leader: its name, follower or random [default: the follower with the most complete log]
     #[arg(value_name = "NODE", add = ArgValueCandidates::new(target::candidates))]
     node: Option<String>,
 }
@@ -55,7 +58,7 @@ pub(super) async fn add(_: &Add, global: &GlobalArgs) -> Result<(), CliError> {
 
 pub(super) async fn remove(args: &Remove, global: &GlobalArgs) -> Result<(), CliError> {
     let running = target::find_running(global)?;
-    let node = find_node(&args.node, &running.state.nodes)?;
+    let node = resolve_node(&args.node, &running).await?;
     let removed = running.control.remove(&node).await;
     let removed = removed.map_err(|error| running.to_error(error))?;
     match global.json {
@@ -67,7 +70,7 @@ pub(super) async fn remove(args: &Remove, global: &GlobalArgs) -> Result<(), Cli
 pub(super) async fn transfer(args: &Transfer, global: &GlobalArgs) -> Result<(), CliError> {
     let running = target::find_running(global)?;
     let to = match &args.node {
-        Some(name) => Some(find_node(name, &running.state.nodes)?),
+        Some(name) => Some(resolve_node(name, &running).await?),
         None => None,
     };
     let transferred = running.control.transfer(to.as_ref()).await;
@@ -76,4 +79,16 @@ pub(super) async fn transfer(args: &Transfer, global: &GlobalArgs) -> Result<(),
         true => out::print_json(&transferred),
         false => out::print(&format!("{} leads", transferred.leader)),
     }
+}
+
+/// Returns the node that a name or a role means now.
+pub(super) async fn resolve_node(name: &str, running: &RunningCluster) -> Result<NodeId, CliError> {
+    let Some(role) = Target::role(name) else {
+        return find_node(name, &running.state.nodes).map_err(|error| error.hint(ROLES_HINT));
+    };
+    let seed = getrandom::u64().unwrap_or_default();
+    let node = running.status().await?.resolve(&role, seed);
+    node.map_err(|error| {
+        CliError::new("no-such-node", error.to_string()).hint("see: cluster status")
+    })
 }

@@ -48,7 +48,7 @@ pub enum ControlError {
     Unreachable,
     /// No answer came in time.
     TimedOut,
-    /// The server returned an error.
+    /// The server returned an error, or the outcome of a change is unknown (code `outcome-unknown`).
     Rejected(ErrorDetail),
     /// The answer is not from a control server, or from one of another version.
     UnexpectedResponse(String),
@@ -204,11 +204,15 @@ impl ControlClient {
                 }
             }
         };
-        tokio::select! {
+        let answer = tokio::select! {
             biased;
             answer = answer => answer,
             () = silence => Err(ControlError::TimedOut),
-        }
+        };
+        answer.map_err(|error| match error {
+            ControlError::TimedOut => unanswered_change(),
+            error => error,
+        })
     }
 
     async fn ping(&self) -> Result<(), ControlError> {
@@ -314,6 +318,17 @@ impl ControlClient {
             Err(_) => Err(ControlError::UnexpectedResponse(body)),
         }
     }
+}
+
+/// Returns the error for a change that was sent and got no answer.
+fn unanswered_change() -> ControlError {
+    let message = "outcome unknown: the cluster took the request and does not answer; the change may have \
+        taken effect, or may still do so";
+    ControlError::Rejected(ErrorDetail {
+        code: "outcome-unknown".to_owned(),
+        message: message.to_owned(),
+        hint: Some("see: cluster status".to_owned()),
+    })
 }
 
 /// Where to begin in a recording.

@@ -10,6 +10,7 @@ use crate::wire::data::{
     Consistency, ENTRY_HEADER, FailedResponse, NodeStatus, NotLeaderResponse, OBSERVER_HEADER,
     ReadResponse,
 };
+use crate::wire::outcome::Outcome;
 
 /// The longest time for reading a value. Without any data, the read timeout ends the request much earlier.
 const MAX_READ_TIME: Duration = Duration::from_secs(3600);
@@ -25,7 +26,7 @@ pub enum RequestError {
     ConnectionRefused,
     /// The request may have been carried out, or may still be.
     OutcomeUnknown(String),
-    /// The node cannot answer and says why. Nothing was changed.
+    /// The node cannot answer and says why, or the request could not be sent. Nothing was changed.
     Unavailable(String),
     /// The answer does not belong to the course chapter's API.
     UnexpectedResponse(String),
@@ -99,7 +100,8 @@ impl DataClient {
             .no_proxy()
             .timeout(timeout)
             .read_timeout(timeout)
-            .connect_timeout(timeout)
+            // This timeout must end first, because only its error proves that nothing was sent.
+            .connect_timeout(timeout - timeout / 10)
             .pool_max_idle_per_host(1)
             .pool_idle_timeout(Duration::from_secs(2))
             .tcp_nodelay(true)
@@ -167,39 +169,54 @@ impl DataClient {
     }
 }
 
+/// Returns whether one attempt of a write took effect.
+pub(crate) fn outcome_of(attempt: &Result<WriteOutcome, RequestError>) -> Outcome {
+    match attempt {
+        Ok(WriteOutcome::Applied { .. }) => Outcome::Done,
+        Ok(_) | Err(RequestError::ConnectionRefused | RequestError::Unavailable(_)) => {
+            Outcome::NotDone
+        }
+        Err(RequestError::OutcomeUnknown(_) | RequestError::UnexpectedResponse(_)) => {
+            Outcome::Unknown
+        }
+    }
+}
+
 async fn send_write(request: RequestBuilder) -> Result<WriteOutcome, RequestError> {
     let response = send(request).await?;
     let (status, version) = (response.status(), version(&response));
-    let body = text(response).await?;
-    Ok(match status {
-        StatusCode::OK => WriteOutcome::Applied { body, version },
-        StatusCode::NOT_FOUND => WriteOutcome::NoSuchKey,
-        StatusCode::PRECONDITION_FAILED => WriteOutcome::PreconditionFailed(version),
-        StatusCode::GATEWAY_TIMEOUT => {
-            let answer: Result<FailedResponse, _> = serde_json::from_str(&body);
-            let reason = answer.map_or_else(|_| shorten(&body), |answer| answer.reason);
-            return Err(RequestError::OutcomeUnknown(format!(
-                "it answered that the outcome is unknown: {reason}"
-            )));
+    let body = text(response).await;
+    match (Outcome::of_status(status), status) {
+        (Outcome::Done, _) => Ok(WriteOutcome::Applied {
+            body: body?,
+            version,
+        }),
+        (Outcome::Unknown, _) => Err(unknown(status, &body?)),
+        (Outcome::NotDone, StatusCode::NOT_FOUND) => Ok(WriteOutcome::NoSuchKey),
+        (Outcome::NotDone, StatusCode::PRECONDITION_FAILED) => {
+            Ok(WriteOutcome::PreconditionFailed(version))
         }
-        StatusCode::SERVICE_UNAVAILABLE => {
-            let answer: NotLeaderResponse =
-                serde_json::from_str(&body).map_err(|_| unavailable(&body))?;
-            let leader = Some(answer.leader_id).filter(|leader| leader != "Unknown");
-            WriteOutcome::NotLeader {
-                role: answer.current_role,
-                leader,
-            }
+        (Outcome::NotDone, StatusCode::SERVICE_UNAVAILABLE) => not_leader(&body?),
+        (Outcome::NotDone, _) => {
+            let message = shorten(&body.unwrap_or_default());
+            Ok(WriteOutcome::Rejected(status.as_u16(), message))
         }
-        status if status.is_client_error() => {
-            WriteOutcome::Rejected(status.as_u16(), shorten(&body))
-        }
-        _ => {
-            return Err(RequestError::OutcomeUnknown(format!(
-                "it answered {status}: {}",
-                shorten(&body)
-            )));
-        }
+    }
+}
+
+/// Reads the body of a 503. One that is not a node's proves nothing: a proxy may have passed the write on.
+fn not_leader(body: &str) -> Result<WriteOutcome, RequestError> {
+    let answer: NotLeaderResponse = serde_json::from_str(body).map_err(|_| unavailable(body))?;
+    Ok(WriteOutcome::NotLeader {
+        role: answer.current_role,
+        leader: Some(answer.leader_id).filter(|leader| leader != "Unknown"),
+    })
+}
+
+fn unknown(status: StatusCode, body: &str) -> RequestError {
+    RequestError::OutcomeUnknown(match serde_json::from_str::<FailedResponse>(body) {
+        Ok(answer) => format!("it answered that the outcome is unknown: {}", answer.reason),
+        Err(_) => format!("it answered {status}: {}", shorten(body)),
     })
 }
 
@@ -212,14 +229,16 @@ async fn text(response: Response) -> Result<String, RequestError> {
 }
 
 fn request_error(error: reqwest::Error) -> RequestError {
-    match error.is_connect() && !error.is_timeout() {
-        true => RequestError::ConnectionRefused,
-        false if error.is_timeout() => {
-            RequestError::OutcomeUnknown("no answer came in time".to_owned())
+    let not_sent = |why| RequestError::Unavailable(format!("the request was not sent: {why}"));
+    let unknown = |why: &str| RequestError::OutcomeUnknown(why.to_owned());
+    match Outcome::of_error(&error) {
+        Outcome::NotDone if error.is_builder() => not_sent("its URL or a header is invalid"),
+        Outcome::NotDone if error.is_timeout() => {
+            not_sent("the port accepted no connection in time")
         }
-        false => {
-            RequestError::OutcomeUnknown("the connection broke before an answer came".to_owned())
-        }
+        Outcome::NotDone => RequestError::ConnectionRefused,
+        _ if error.is_timeout() => unknown("no answer came in time"),
+        _ => unknown("the connection broke before an answer came"),
     }
 }
 
@@ -267,4 +286,42 @@ pub(super) fn encode_key(key: &Key) -> String {
         }
     }
     path
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::{TcpListener, TcpSocket};
+
+    use super::*;
+
+    /// Returns a port that never accepts, with the shortest queue of connections.
+    fn silent_port() -> TcpListener {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        socket.listen(0).unwrap()
+    }
+
+    async fn delete(port: &TcpListener, options: &WriteOptions) -> Outcome {
+        let url = format!("http://{}", port.local_addr().unwrap());
+        let client = DataClient::new(Duration::from_secs(1)).unwrap();
+        outcome_of(&client.delete(&url, &Key::new("k"), options).await)
+    }
+
+    #[tokio::test]
+    async fn write_with_an_invalid_header_is_not_done() {
+        let options = WriteOptions {
+            idempotency_key: Some("a\nb".to_owned()),
+            ..WriteOptions::default()
+        };
+        assert_eq!(delete(&silent_port(), &options).await, Outcome::NotDone);
+    }
+
+    // Linux queues one connection, and ignores the next.
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn timeout_is_unknown_only_after_the_connection_was_made() {
+        let (port, options) = (silent_port(), WriteOptions::default());
+        assert_eq!(delete(&port, &options).await, Outcome::Unknown);
+        assert_eq!(delete(&port, &options).await, Outcome::NotDone);
+    }
 }

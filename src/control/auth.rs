@@ -8,7 +8,7 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
-use http::{Method, StatusCode, header};
+use http::{HeaderValue, Method, StatusCode, header};
 use http_body_util::{BodyExt, Limited};
 
 use crate::control::{ControlState, error_response, json};
@@ -77,8 +77,18 @@ pub(super) async fn redeem_ticket<E: Engine>(
         return json(StatusCode::OK, &Session { token });
     }
     let message = "this ticket was used already, or is too old".to_owned();
-    let hint = Some("open the page again: cluster open".to_owned());
-    error_response(StatusCode::UNAUTHORIZED, "unauthorized", message, hint)
+    unauthorized(message, "open the page again: cluster open")
+}
+
+/// Returns a 401, which must name a scheme (RFC 9110, §15.5.2).
+fn unauthorized(message: String, hint: &str) -> Response {
+    let hint = Some(hint.to_owned());
+    let mut response = error_response(StatusCode::UNAUTHORIZED, "unauthorized", message, hint);
+    let challenge = HeaderValue::from_static("Bearer realm=\"cluster\"");
+    response
+        .headers_mut()
+        .insert(header::WWW_AUTHENTICATE, challenge);
+    response
 }
 
 /// The Host headers that the server at this address accepts.
@@ -125,12 +135,7 @@ pub(super) async fn authorize<E: Engine>(
     if changes && !has_token(&request, &shared.access.token) {
         let message = "a request that changes the cluster needs its token".to_owned();
         let hint = "send `Authorization: Bearer TOKEN`, with the token in the state file";
-        return error_response(
-            StatusCode::UNAUTHORIZED,
-            "unauthorized",
-            message,
-            Some(hint.to_owned()),
-        );
+        return unauthorized(message, hint);
     }
     if !changes {
         return next.run(request).await;
@@ -160,9 +165,12 @@ fn has_token(request: &Request, token: &str) -> bool {
     let given = request
         .headers()
         .get(header::AUTHORIZATION)
-        .map(|given| given.as_bytes());
-    let given = given.and_then(|given| given.strip_prefix(b"Bearer "));
-    given.is_some_and(|given| is_equal_in_constant_time(given, token.as_bytes()))
+        .and_then(|given| given.to_str().ok()?.split_once(' '));
+    // The case of a scheme does not matter (RFC 9110, §11.1).
+    given.is_some_and(|(scheme, given)| {
+        scheme.eq_ignore_ascii_case("Bearer")
+            && is_equal_in_constant_time(given.trim_start().as_bytes(), token.as_bytes())
+    })
 }
 
 /// Compares in constant time, so that the duration reveals nothing about the token.

@@ -7,11 +7,12 @@ use axum::extract::{Path, State};
 use axum::response::Response;
 use http::StatusCode;
 
-use crate::control::{ControlState, change_node, error_response, json, run_change};
+use crate::control::{ControlState, change_node, error_response, json, roles, run_change};
 use crate::engine::{Engine, EngineError};
 use crate::faults::Fault;
+use crate::faults::target::Target;
 use crate::types::NodeId;
-use crate::wire::control::NodeState;
+use crate::wire::control::{NodeChanged, NodeState};
 use crate::wire::faults::{FaultList, FaultRequest, HealRequest, InjectedFaults};
 
 pub(super) async fn list<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
@@ -60,6 +61,9 @@ pub(super) async fn pause<E: Engine>(
     State(shared): State<Arc<ControlState<E>>>,
     Path(name): Path<String>,
 ) -> Response {
+    if let Some(role) = Target::role(&name).filter(|role| !role.is_group()) {
+        return pause_role(&shared, role).await;
+    }
     let pause = |engine: Arc<E>, caller, id: NodeId| async move {
         if pause_of(&*engine, &id).is_some() {
             return Ok((false, None));
@@ -69,7 +73,31 @@ pub(super) async fn pause<E: Engine>(
         engine.inject(&caller, request).await?;
         Ok((true, None))
     };
-    change_node(&shared, "pause", &name, NodeState::Paused, pause).await
+    let node = roles::running(&shared, &name).await;
+    change_node(&shared, "pause", node, NodeState::Paused, pause).await
+}
+
+/// Leaves the role to the engine. The fault then records it, and `resume` finds the node by it.
+async fn pause_role<E: Engine>(shared: &Arc<ControlState<E>>, role: Target) -> Response {
+    run_change(
+        shared,
+        format!("pause {role}"),
+        |shared, caller| async move {
+            let request = FaultRequest::new(Fault::Pause { nodes: vec![role] }, "");
+            let faults = shared.engine.inject(&caller, request).await?;
+            let node = faults
+                .into_iter()
+                .flat_map(|fault| fault.affected_nodes)
+                .next();
+            Ok(NodeChanged {
+                node: node.ok_or_else(|| EngineError::Refused("no node was paused".to_owned()))?,
+                changed: true,
+                state: NodeState::Paused,
+                note: None,
+            })
+        },
+    )
+    .await
 }
 
 pub(super) async fn resume<E: Engine>(
@@ -95,7 +123,8 @@ pub(super) async fn resume<E: Engine>(
         engine.heal(&caller, request).await?;
         Ok((true, None))
     };
-    change_node(&shared, "resume", &name, NodeState::Up, resume).await
+    let node = roles::paused(&*shared.engine, &name);
+    change_node(&shared, "resume", node, NodeState::Up, resume).await
 }
 
 /// Returns the name of the fault that pauses `id`, if there is one.

@@ -5,9 +5,8 @@ use std::sync::Arc;
 use axum::extract::{Path, RawQuery, State};
 use axum::response::Response;
 
-use crate::control::{ControlState, run_change, unknown_node};
+use crate::control::{ControlState, engine_error, query_text, roles, run_change};
 use crate::engine::Engine;
-use crate::types::NodeId;
 use crate::wire::control::{LeadershipTransferred, NodeRemoved};
 
 pub(super) async fn add<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
@@ -24,8 +23,9 @@ pub(super) async fn remove<E: Engine>(
     State(shared): State<Arc<ControlState<E>>>,
     Path(name): Path<String>,
 ) -> Response {
-    let Ok(node) = NodeId::new(&name) else {
-        return unknown_node(&shared, &name);
+    let node = match roles::running(&shared, &name).await {
+        Ok(node) => node,
+        Err(error) => return engine_error(&shared, &error),
     };
     run_change(
         &shared,
@@ -43,11 +43,12 @@ pub(super) async fn transfer<E: Engine>(
     State(shared): State<Arc<ControlState<E>>>,
     RawQuery(query): RawQuery,
 ) -> Response {
-    let name = query.as_deref().and_then(|query| query.strip_prefix("to="));
-    let to = match name.map(NodeId::new) {
+    let to = match query_text(query.as_deref(), "to") {
         None => None,
-        Some(Ok(id)) => Some(id),
-        Some(Err(_)) => return unknown_node(&shared, name.unwrap_or_default()),
+        Some(name) => match roles::running(&shared, name).await {
+            Ok(node) => Some(node),
+            Err(error) => return engine_error(&shared, &error),
+        },
     };
     let target = to.as_ref().map(|to| format!(" {to}")).unwrap_or_default();
     run_change(

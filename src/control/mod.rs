@@ -1,4 +1,4 @@
-//! The control server of a cluster. It offers everything that the commands do as JSON over HTTP, and events as
+//! The control server of a cluster. It offers the status, faults and changes of members as JSON over HTTP, and events as
 //! server-sent events.
 //!
 //! It listens on loopback, where every local program may read. Changes require the token from the state file. The
@@ -9,7 +9,9 @@
 mod auth;
 mod faults;
 mod members;
+mod messages;
 mod recording;
+mod roles;
 mod stream;
 
 use std::future::Future;
@@ -23,7 +25,7 @@ use axum::extract::{Path, RawQuery, State};
 use axum::middleware;
 use axum::response::Response;
 use axum::routing::{get, post};
-use http::{StatusCode, header};
+use http::{Method, StatusCode, header};
 use serde::Serialize;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -42,8 +44,8 @@ use crate::server::{ClientConnection, Connections};
 use crate::task;
 use crate::types::NodeId;
 use crate::wire::control::{
-    ClusterInfoBrief, ErrorBody, ErrorDetail, NodeChanged, NodeState, VERSION_HEADER,
-    parse_damage_query,
+    ClusterInfoBrief, ClusterStatus, ErrorBody, ErrorDetail, NodeChanged, NodeState,
+    VERSION_HEADER, parse_damage_query,
 };
 
 /// How long to wait for the status of a node.
@@ -67,6 +69,7 @@ pub(crate) struct ControlState<E> {
     hosts: AllowedHosts,
     tickets: Tickets,
     feed: Feed,
+    listing: messages::Listing,
     down: CancellationToken,
     stop: CancellationToken,
 }
@@ -89,6 +92,7 @@ pub async fn serve<E: Engine>(
         hosts,
         tickets: Tickets::default(),
         feed: Feed::default(),
+        listing: messages::Listing::default(),
         down,
         stop: stop.clone(),
     });
@@ -149,11 +153,14 @@ fn router<E: Engine>(shared: Arc<ControlState<E>>) -> Router {
         .route("/api/heal", post(faults::heal::<E>))
         .route("/api/members", post(members::add::<E>))
         .route("/api/members/{id}/remove", post(members::remove::<E>))
-        .route("/api/messages", get(message_counts::<E>))
+        .route(
+            "/api/messages",
+            get(messages::list::<E>).post(messages::restart::<E>),
+        )
         .route("/api/transfer", post(members::transfer::<E>))
         .route("/api/down", post(down::<E>))
         .fallback(unknown_route)
-        .method_not_allowed_fallback(unknown_route)
+        .method_not_allowed_fallback(wrong_method)
         .layer(middleware::from_fn_with_state(
             shared.clone(),
             auth::authorize::<E>,
@@ -161,15 +168,15 @@ fn router<E: Engine>(shared: Arc<ControlState<E>>) -> Router {
         .with_state(shared)
 }
 
-async fn message_counts<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
-    json(StatusCode::OK, &shared.engine.message_counts())
-}
-
 async fn info<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
     json(StatusCode::OK, &shared.engine.info())
 }
 
 async fn status<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
+    json(StatusCode::OK, &query_status(&shared).await)
+}
+
+async fn query_status<E: Engine>(shared: &ControlState<E>) -> ClusterStatus {
     let info = shared.engine.info();
     // Read before the rows, so that a client that follows events from this number misses no change.
     let last_event = shared.engine.last_event();
@@ -186,7 +193,7 @@ async fn status<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Respon
         cluster_status::summarize(brief, rows, shared.engine.lost_writes(), last_event);
     status.faults = shared.engine.faults();
     status.recording = shared.engine.recorder().map(Recorder::reach);
-    json(StatusCode::OK, &status)
+    status
 }
 
 async fn lost<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
@@ -215,7 +222,7 @@ async fn kill<E: Engine>(
     change_node(
         &shared,
         "kill",
-        &name,
+        roles::running(&shared, &name).await,
         NodeState::Killed,
         move |engine, caller, id| async move {
             let changed = engine.kill(&caller, &id, damage).await?;
@@ -234,7 +241,7 @@ async fn revive<E: Engine>(
     change_node(
         &shared,
         "revive",
-        &name,
+        roles::dead(&shared, &name).await,
         NodeState::Up,
         move |engine, caller, id| async move {
             let revived = engine.revive(&caller, &id, force_voter).await?;
@@ -244,19 +251,20 @@ async fn revive<E: Engine>(
     .await
 }
 
-/// Changes the node `name`. `perform` returns whether anything changed, and a note for the client.
+/// Changes `node`, if the request selects one. `perform` returns whether anything changed, and a note for the client.
 async fn change_node<E: Engine, F>(
     shared: &Arc<ControlState<E>>,
     verb: &str,
-    name: &str,
+    node: Result<NodeId, EngineError>,
     state: NodeState,
     perform: impl FnOnce(Arc<E>, Caller, NodeId) -> F,
 ) -> Response
 where
     F: Future<Output = Result<(bool, Option<String>), EngineError>> + Send + 'static,
 {
-    let Ok(node) = NodeId::new(name) else {
-        return unknown_node(shared, name);
+    let node = match node {
+        Ok(node) => node,
+        Err(error) => return engine_error(shared, &error),
     };
     run_change(shared, format!("{verb} {node}"), |shared, caller| {
         let changing = perform(shared.engine.clone(), caller, node.clone());
@@ -344,13 +352,29 @@ async fn down<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response
     json(StatusCode::OK, &Stopping { stopping: true })
 }
 
-fn query_number(query: Option<&str>, name: &str) -> Option<u64> {
+fn query_text<'a>(query: Option<&'a str>, name: &str) -> Option<&'a str> {
     let mut pairs = query?.split('&').filter_map(|pair| pair.split_once('='));
-    pairs.find(|(key, _)| *key == name)?.1.parse().ok()
+    Some(pairs.find(|(key, _)| *key == name)?.1)
+}
+
+fn query_number(query: Option<&str>, name: &str) -> Option<u64> {
+    query_text(query, name)?.parse().ok()
+}
+
+/// The router adds the `Allow` header.
+async fn wrong_method(method: Method) -> Response {
+    let message = format!("this route does not take {method}");
+    let hint = Some("use a method that the Allow header lists".to_owned());
+    error_response(
+        StatusCode::METHOD_NOT_ALLOWED,
+        "wrong-method",
+        message,
+        hint,
+    )
 }
 
 async fn unknown_route() -> Response {
-    let message = "unknown route or method".to_owned();
+    let message = "unknown route".to_owned();
     let hint = "the README of the control API lists the routes".to_owned();
     error_response(StatusCode::NOT_FOUND, "unknown-route", message, Some(hint))
 }
@@ -425,6 +449,7 @@ mod tests {
             hosts: AllowedHosts::of(([127, 0, 0, 1], 0).into()),
             tickets: Tickets::default(),
             feed: Feed::default(),
+            listing: messages::Listing::default(),
             down: CancellationToken::new(),
             stop: CancellationToken::new(),
         });

@@ -225,9 +225,7 @@ pub(super) async fn stream<E: Engine>(
     RawQuery(query): RawQuery,
 ) -> Response {
     let Some(recorder) = shared.engine.recorder() else {
-        let message = "this cluster records nothing".to_owned();
-        let hint = Some("start one with a recording: cluster up --record 64MiB".to_owned());
-        return error_response(StatusCode::NOT_FOUND, "no-recording", message, hint);
+        return no_recording();
     };
     recorder.collect();
     let query = query.as_deref();
@@ -265,4 +263,10 @@ pub(super) async fn stream<E: Engine>(
         .header(VERSION_HEADER, env!("CARGO_PKG_VERSION"))
         .body(body)
         .expect("constant headers are valid")
+}
+
+pub(super) fn no_recording() -> Response {
+    let message = "this cluster records nothing".to_owned();
+    let hint = Some("start one with a recording: cluster up --record 64MiB".to_owned());
+    error_response(StatusCode::NOT_FOUND, "no-recording", message, hint)
 }

@@ -9,6 +9,7 @@ use crate::store::Condition;
 use crate::types::{EntryId, NodeId};
 use crate::value::{Key, Value};
 use crate::wire::data::Consistency;
+use crate::wire::outcome::Outcome;
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum OperationKind {
@@ -31,6 +32,19 @@ pub(crate) enum OperationResult {
 }
 
 impl OperationResult {
+    /// Returns whether this attempt took effect.
+    pub(crate) fn outcome(&self) -> Outcome {
+        match self {
+            OperationResult::Value(_) | OperationResult::Applied(_) => Outcome::Done,
+            OperationResult::Unknown(_) => Outcome::Unknown,
+            OperationResult::NotFound
+            | OperationResult::PreconditionFailed
+            | OperationResult::NotLeader(_)
+            | OperationResult::Refused(_)
+            | OperationResult::Unreachable => Outcome::NotDone,
+        }
+    }
+
     /// Returns how the operation ended in the history, or `None` if it had no effect and the client learned nothing.
     pub(crate) fn completion(&self, is_read: bool) -> Option<Completion> {
         match self {

@@ -87,11 +87,7 @@ impl LiveDriver {
                 let version = tag.as_deref().and_then(EntryId::from_etag);
                 (value, version)
             })),
-            Err(RequestError::Unavailable(why)) => OperationResult::Refused(why),
-            Err(RequestError::ConnectionRefused) => OperationResult::Unreachable,
-            Err(RequestError::OutcomeUnknown(why) | RequestError::UnexpectedResponse(why)) => {
-                OperationResult::Unknown(why)
-            }
+            Err(error) => failed(error),
         }
     }
 
@@ -126,7 +122,10 @@ impl LiveDriver {
                 self.client.put(&url, key, value, &options).await
             }
             OperationKind::Delete => {
-                let options = WriteOptions::default();
+                let options = WriteOptions {
+                    idempotency_key,
+                    ..WriteOptions::default()
+                };
                 self.client.delete(&url, key, &options).await
             }
         };
@@ -142,11 +141,17 @@ impl LiveDriver {
             Ok(WriteOutcome::Rejected(status, why)) => {
                 OperationResult::Refused(format!("{status}: {why}"))
             }
-            Err(RequestError::Unavailable(why)) => OperationResult::Refused(why),
-            Err(RequestError::ConnectionRefused) => OperationResult::Unreachable,
-            Err(RequestError::OutcomeUnknown(why) | RequestError::UnexpectedResponse(why)) => {
-                OperationResult::Unknown(why)
-            }
+            Err(error) => failed(error),
+        }
+    }
+}
+
+fn failed(error: RequestError) -> OperationResult {
+    match error {
+        RequestError::Unavailable(why) => OperationResult::Refused(why),
+        RequestError::ConnectionRefused => OperationResult::Unreachable,
+        RequestError::OutcomeUnknown(why) | RequestError::UnexpectedResponse(why) => {
+            OperationResult::Unknown(why)
         }
     }
 }

@@ -14,6 +14,7 @@
 
 mod cluster_view;
 mod inputs;
+pub(crate) mod message_list;
 mod node_recorder;
 mod node_view;
 pub mod page;
@@ -65,6 +66,7 @@ pub struct Recording {
     limit: usize,
     tape: Tape,
     messages: Layer<RecordedMessage>,
+    left_out_messages: u64,
     operations: Layer<PortOperation>,
     /// They take what the others leave, and are dropped first.
     inputs: Inputs,
@@ -124,6 +126,7 @@ impl Recording {
             limit,
             tape: Tape::new(limit / 2),
             messages: Layer::default(),
+            left_out_messages: 0,
             operations: Layer::default(),
             inputs: Inputs::default(),
             nodes: BTreeMap::new(),
@@ -237,6 +240,7 @@ impl Recording {
         (messages, omitted_messages): (Vec<RecordedMessage>, u64),
         (operations, omitted_operations): (Vec<PortOperation>, u64),
     ) {
+        self.left_out_messages += omitted_messages;
         if omitted_messages + omitted_operations > 0 {
             let left_out = NewContent::LeftOut {
                 messages: omitted_messages,

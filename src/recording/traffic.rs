@@ -5,6 +5,7 @@
 //! counted.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::time::Duration;
@@ -20,6 +21,7 @@ use crate::types::{EntryId, NodeId, Time};
 use crate::value::{Key, Value};
 use crate::wire::data::ENTRY_HEADER;
 use crate::wire::messages::{DeliveryStatus, describe_excerpt, label};
+use crate::wire::outcome::Outcome;
 
 /// The interval between two collections of what waits in the inboxes.
 pub const COLLECTION_INTERVAL: Duration = Duration::from_millis(100);
@@ -101,6 +103,8 @@ pub(super) struct Layer<T> {
     size: usize,
     /// Nothing that was recorded after this time was dropped.
     first: u64,
+    /// The numbers of the items that are kept. The first item ever added has the number 0.
+    numbers: Range<u64>,
 }
 
 /// Batches that a reader shares with the recording.
@@ -110,7 +114,7 @@ pub(super) type Batches<T> = Vec<Arc<Batch<T>>>;
 pub(super) struct Batch<T> {
     /// When the items were collected.
     at: u64,
-    items: Vec<T>,
+    pub(super) items: Vec<T>,
     size: usize,
 }
 
@@ -127,6 +131,7 @@ impl<T> Default for Layer<T> {
             batches: VecDeque::new(),
             size: 0,
             first: 0,
+            numbers: 0..0,
         }
     }
 }
@@ -140,16 +145,26 @@ impl<T: Item> Layer<T> {
         self.first
     }
 
+    pub(super) fn numbers(&self) -> Range<u64> {
+        self.numbers.clone()
+    }
+
+    pub(super) fn all(&self) -> Batches<T> {
+        self.batches.iter().cloned().collect()
+    }
+
     /// Adds items that were collected at `at`, and drops the oldest ones so that all take at most `limit` bytes.
     pub(super) fn add(&mut self, at: u64, items: Vec<T>, limit: usize) {
         let size = size_of::<Batch<T>>() + items.iter().map(Item::size).sum::<usize>();
         self.size += size;
+        self.numbers.end += items.len() as u64;
         self.batches.push_back(Arc::new(Batch { at, items, size }));
         while self.size > limit
             && let Some(oldest) = self.batches.pop_front()
         {
             self.size -= oldest.size;
             self.first = oldest.at;
+            self.numbers.start += oldest.items.len() as u64;
         }
     }
 
@@ -163,12 +178,12 @@ impl<T: Item> Layer<T> {
 /// A message between nodes, with the beginning of its entries. Times are those of the recording.
 #[derive(Debug)]
 pub struct SentMessage {
-    from: NodeId,
-    to: NodeId,
-    message: Message,
+    pub(super) from: NodeId,
+    pub(super) to: NodeId,
+    pub(super) message: Message,
     /// How many entries or items `message` lacks.
-    omitted: usize,
-    sent: Time,
+    pub(super) omitted: usize,
+    pub(super) sent: Time,
 }
 
 /// What became of a message, or of a duplicate of it.
@@ -307,16 +322,19 @@ impl PortOperation {
         let version = version.and_then(|tag| EntryId::from_etag(tag.trim_matches('"')));
         let version = version.map_or(String::new(), |version| format!(", version {version:?}"));
         let is_read = !matches!(self.method, Method::PUT | Method::DELETE);
-        match (self.status, &self.value) {
-            (None, _) => ("unknown", "? no answer".to_owned()),
-            (Some(StatusCode::GATEWAY_TIMEOUT), _) => ("unknown", "? unknown".to_owned()),
-            (Some(StatusCode::OK), Some(value)) if is_read => {
+        let Some(status) = self.status else {
+            return ("unknown", "? no answer".to_owned());
+        };
+        let is_absent = status == StatusCode::NOT_FOUND;
+        match (Outcome::of_status(status), &self.value) {
+            (Outcome::Unknown, _) => ("unknown", "? unknown".to_owned()),
+            (Outcome::Done, Some(value)) if is_read => {
                 ("done", format!("→ {}{version}", value.as_str()))
             }
-            (Some(StatusCode::OK), _) => ("done", format!("✓{version}")),
-            (Some(StatusCode::NOT_FOUND), _) if is_read => ("done", "→ nothing".to_owned()),
-            (Some(StatusCode::NOT_FOUND), _) => ("refused", "✗ no such key".to_owned()),
-            (Some(status), _) => ("refused", format!("✗ refused ({})", status.as_u16())),
+            (Outcome::Done, _) => ("done", format!("✓{version}")),
+            (Outcome::NotDone, _) if is_absent && is_read => ("done", "→ nothing".to_owned()),
+            (Outcome::NotDone, _) if is_absent => ("refused", "✗ no such key".to_owned()),
+            (Outcome::NotDone, _) => ("refused", format!("✗ refused ({})", status.as_u16())),
         }
     }
 }

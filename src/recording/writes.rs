@@ -6,6 +6,8 @@ use std::time::Duration;
 use http::StatusCode;
 use serde::{Deserialize, Serialize};
 
+use crate::wire::outcome::Outcome;
+
 /// The answers since the last [`take`](WriteCounters::take). Atomic, so that requests wait for no lock.
 #[derive(Debug, Default)]
 pub struct WriteCounters {
@@ -29,10 +31,10 @@ pub struct WriteCounts {
 
 impl WriteCounters {
     pub fn add(&self, answer: StatusCode, time: Duration) {
-        let counter = match answer {
-            StatusCode::OK => &self.acknowledged,
-            StatusCode::GATEWAY_TIMEOUT => &self.unknown,
-            _ => &self.refused,
+        let counter = match Outcome::of_status(answer) {
+            Outcome::Done => &self.acknowledged,
+            Outcome::NotDone => &self.refused,
+            Outcome::Unknown => &self.unknown,
         };
         counter.fetch_add(1, Ordering::Relaxed);
         let micros = time.as_micros().min(u64::MAX.into()) as u64;

@@ -6,4 +6,6 @@ pub mod data;
 pub mod faults;
 pub mod lost;
 pub mod messages;
+pub(crate) mod outcome;
 pub mod peer;
+pub(crate) mod roles;

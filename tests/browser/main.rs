@@ -55,6 +55,43 @@ fn nodes_chosen_by_keyboard_are_partitioned_until_the_fault_is_healed() {
 }
 
 #[test]
+fn write_that_may_have_happened_is_not_called_refused() {
+    let up = Up::start(&["--replication", "sync", "--write-timeout", "100ms"]);
+    let page = Page::open(&up.says(&["open", "--print"]));
+    up.says(&["kill", "node-3"]);
+    page.await_one("button", "node-3, term 1, KILLED");
+    let put = |node: &str, expected: &str| {
+        page.script(&format!(
+            "document.querySelector('[name=node]').value = '{node}';"
+        ));
+        page.click("button", "Put");
+        page.await_one("status", expected);
+    };
+    put("node-1", "outcome unknown: node-1 answered");
+    put("node-2", "node-2 refused: Not the leader");
+    put("node-3", "not written: node-3 is dead");
+    // This is how a browser reports a reset connection.
+    page.script("window.fetch = () => Promise.reject(new TypeError('Failed to fetch'));");
+    put("node-1", "outcome unknown: the connection to node-1 failed");
+    page.close();
+}
+
+#[test]
+fn copied_command_keeps_texts_apart_from_flags_and_the_shell() {
+    let (_up, page) = live();
+    let command = page.script(
+        "const { form } = document.querySelector('[name=key]');
+         form.elements.key.value = '--json';
+         form.elements.value.value = 'a b$(echo hi)';
+         form.elements.node.value = 'node-1';
+         form.dispatchEvent(new Event('input'));
+         return document.getElementById('data-command').textContent;",
+    );
+    assert_eq!(command, "cluster put --to node-1 -- --json 'a b$(echo hi)'");
+    page.close();
+}
+
+#[test]
 fn split_brain_is_seen() {
     let (_up, page) = live();
     let steps = ["Isolate the leader", "Write on each side", "Heal"];

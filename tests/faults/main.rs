@@ -9,6 +9,7 @@ mod healing;
 mod links;
 mod losses;
 mod nodes;
+mod outcomes;
 mod partitions;
 mod refusals;
 

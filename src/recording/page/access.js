@@ -10,6 +10,25 @@ class Refusal extends Error {
   }
 }
 
+/**
+ * Returns what the status of a response proves. The server puts its rules into the page.
+ * @param {number} status
+ * @returns {"done" | "not done" | "unknown"}
+ */
+function outcomeOf(status) {
+  const { done, notDone } = JSON.parse(byId("outcomes").getAttribute("content"));
+  if (done.includes(status)) return "done";
+  return notDone.includes(status) ? "not done" : "unknown";
+}
+
+/**
+ * Returns the error for a change that may have happened.
+ * @param {string} why
+ */
+function outcomeUnknown(why) {
+  return new Error(`outcome unknown: ${why}; the change may have taken effect, or may still do so`);
+}
+
 /** Takes the secret out of the address, where it would be seen on a projector and stay in the browser's history. */
 async function adoptToken() {
   const given = new URLSearchParams(location.hash.slice(1));
@@ -35,9 +54,10 @@ async function post(path, body) {
     throw new Refusal("this page may only look", "to change the cluster from here, open it with: cluster open");
   }
   const headers = { authorization: `Bearer ${sessionStorage.getItem(TOKEN)}` };
-  const response = await fetch(path, { method: "POST", headers, body: body && JSON.stringify(body) });
-  const answer = await response.json();
-  if (response.ok) return answer;
+  const response = await fetch(path, { method: "POST", headers, body: body && JSON.stringify(body) }).catch(() => null);
+  const answer = await response?.json().catch(() => null);
+  if (!response || !answer) throw outcomeUnknown("the control server did not answer");
+  if (outcomeOf(response.status) === "done") return answer;
   if (response.status === 401) {
     sessionStorage.removeItem(TOKEN);
     throw new Refusal("this page belongs to an earlier run of the cluster", "open it again: cluster open");
@@ -45,23 +65,53 @@ async function post(path, body) {
   throw new Refusal(answer.error.message, answer.error.hint);
 }
 
-/** Sends a request of a client to a node, on the node's own port. */
+/** Sends a request of a client to a node, on the node's own port. Fails if the outcome of a write is unknown. */
 async function ask(node, method, key, query, body) {
   // Browsers take these for directories, even if they are encoded.
   if (key === "." || key === "..") throw new Refusal(`${key} cannot be a key: in a URL it means a directory`);
   // A node that listens on every address is reached where this page is.
   const url = node.url.replace("//0.0.0.0:", `//${location.hostname}:`);
   const path = `${url}/key/${encodeURIComponent(key)}${query}`;
-  const began = performance.now();
-  let response;
-  try {
-    response = await fetch(path, { method, body, signal: AbortSignal.timeout(5000) });
-  } catch (error) {
-    const isSilent = error.name === "TimeoutError";
-    throw new Refusal(isSilent ? `${node.id} did not answer within 5 s` : `${node.id} refused the connection`);
+  const isWrite = method !== "GET";
+  // A browser does not tell a refused connection from a broken one. So no write is sent to a node that is dead.
+  if (isWrite && ["killed", "down"].includes(node.state)) {
+    await exchange(`${url}/status?keys=no`, "GET").catch(() => {
+      throw new Refusal(`not written: ${node.id} is dead`);
+    });
   }
+  const answer = await exchange(path, method, body).catch((error) => {
+    const why = error.name === "TimeoutError" ? `${node.id} did not answer within 5 s` : `the connection to ${node.id} failed`;
+    throw isWrite ? outcomeUnknown(why) : new Error(why);
+  });
+  if (isWrite && outcomeOf(answer.status) === "unknown") {
+    throw outcomeUnknown(`${node.id} answered: ${fieldsOf(answer.text).reason ?? answer.text}`);
+  }
+  return answer;
+}
+
+/**
+ * Sends a request, and reads the whole response.
+ * @param {string} url
+ * @param {string} method
+ * @param {string} [body]
+ */
+async function exchange(url, method, body) {
+  const began = performance.now();
+  const response = await fetch(url, { method, body, signal: AbortSignal.timeout(5000) });
   const time = performance.now() - began;
   return { status: response.status, text: await response.text(), time };
+}
+
+/**
+ * Returns the fields of a node's answer, or none if it is not JSON.
+ * @param {string} text
+ */
+function fieldsOf(text) {
+  try {
+    return JSON.parse(text, exactNumbers);
+  } catch {
+    return {};
+  }
 }
 
 /**

@@ -2,17 +2,27 @@
 
 /** Quotes a word for a shell. */
 function quoted(word) {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+  return /^(?!=)[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }
 
 /** Stands between the words of two commands. */
 const THEN = "\0";
 
+/**
+ * Returns a command for a shell. A list among the words holds the user's texts, which must not be taken for flags.
+ * @param {string} cluster
+ * @param {...(string | string[])} words
+ * @returns {string}
+ */
 function commandLine(cluster, ...words) {
   const end = words.indexOf(THEN);
   if (end >= 0) return `${commandLine(cluster, ...words.slice(0, end))}; ${commandLine(cluster, ...words.slice(end + 1))}`;
   const name = cluster && cluster !== "default" ? ["--cluster", cluster] : [];
-  return ["cluster", ...words, ...name].map(quoted).join(" ");
+  const texts = words.filter((word) => Array.isArray(word)).flat();
+  const ordered = texts.some((text) => text.startsWith("-"))
+    ? [...words.filter((word) => !Array.isArray(word)), ...name, "--", ...texts]
+    : [...words.flat(), ...name];
+  return ["cluster", ...ordered].map(quoted).join(" ");
 }
 
 const REPAIR = ["heal", THEN, "revive", "all"];
@@ -217,7 +227,9 @@ class Data {
   showCommand(verb = this.verb) {
     this.verb = verb;
     const { key, value, node, consistency } = this.fields;
-    const words = [verb, key.value, ...(verb === "put" ? [value.value] : [])];
+    // The command would read the value `-` from its standard input.
+    const text = value.value === "-" ? jsonText("-") : value.value;
+    const words = [verb, verb === "put" ? [key.value, text] : [key.value]];
     if (node.value) words.push(verb === "get" ? "--from" : "--to", node.value);
     if (verb === "get" && consistency.value !== "local") words.push("--consistency", consistency.value);
     setText(byId("data-command"), commandLine(this.info.name, ...words));
@@ -238,24 +250,18 @@ class Data {
       const answer = await ask(target, method, name, query, sent);
       const sentence = this.describe(verb, id, name, sent, answer);
       report(`${sentence} (${answer.time.toFixed(0)} ms)`, answer.status >= 400);
-      // The next write gets another value, so that a stale or lost one can be told from it.
-      if (sent === value.value && /^\d{1,9}$/.test(value.value)) value.value = Number(sent) + 1;
-      this.showCommand();
     } catch (error) {
       report(error.message, true);
     }
+    // The next write gets another value, so that a stale, lost or unknown one can be told from it.
+    if (sent === value.value && /^\d{1,9}$/.test(value.value)) value.value = Number(sent) + 1;
+    this.showCommand();
   }
 
   describe(verb, id, key, sent, { status, text }) {
-    /** @type {any} */
-    let answer = {};
-    try {
-      answer = JSON.parse(text, exactNumbers);
-    } catch {
-      // A node always answers with JSON; anything else is shown as it is.
-    }
+    const answer = fieldsOf(text);
     if (status === 404) return `${id}: the key ${key} does not exist`;
-    if (status >= 400) {
+    if (outcomeOf(status) !== "done") {
       const hint = answer.leaderId && answer.leaderId !== "Unknown" ? `; it follows ${answer.leaderId}` : "";
       return `${id} refused: ${answer.error ?? text}${answer.reason ? `: ${answer.reason}` : ""}${hint}`;
     }

@@ -9,7 +9,7 @@ async function write(state, id, key, value) {
   const node = state.cluster.nodes.find((one) => one.id === id);
   if (!node) throw new Refusal("no node leads there now", "wait for the election");
   const answer = await ask(node, "PUT", key, "", JSON.stringify(value));
-  if (answer.status !== 200) throw new Refusal(`${id} refused: ${answer.text}`);
+  if (outcomeOf(answer.status) !== "done") throw new Refusal(`${id} refused: ${answer.text}`);
   return { note: `${id} acknowledged ${key} = ${value}` };
 }
 

@@ -179,7 +179,7 @@ function drawLosses(state, t) {
   const rest = causes.reduce((left, { count }) => left - count, lost);
   if (rest > 0) rows.push(html("li", {}, `${plural(rest, "write")} for other or unknown causes`));
   byId("causes").replaceChildren(...rows);
-  setText(byId("lost-command"), commandLine(recording.header.cluster.name, "lost", latest[0]?.writes?.[0]?.key ?? "KEY"));
+  setText(byId("lost-command"), commandLine(recording.header.cluster.name, "lost", [latest[0]?.writes?.[0]?.key ?? "KEY"]));
   byId("latest-losses").replaceChildren(...latest.map(eventRow));
 }
 

@@ -6,8 +6,10 @@ use std::sync::LazyLock;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use http::StatusCode;
 
 use crate::wire::control::NodeAddress;
+use crate::wire::outcome::Outcome;
 
 const BODY: &str = include_str!("body.html");
 
@@ -30,7 +32,18 @@ const SCRIPT: &str = concat!(
     include_str!("main.js"),
 );
 
-pub static HTML: LazyLock<String> = LazyLock::new(|| html("", ""));
+pub static HTML: LazyLock<String> = LazyLock::new(|| html(&outcomes(), ""));
+
+/// Tells the live page what each status proves, so that its script needs no rules of its own.
+fn outcomes() -> String {
+    let [done, not_done] = [Outcome::Done, Outcome::NotDone].map(|outcome| {
+        let statuses = (100..600).filter_map(|code| StatusCode::from_u16(code).ok());
+        let statuses = statuses.filter(|status| Outcome::of_status(*status) == outcome);
+        statuses.map(|status| status.as_u16()).collect::<Vec<_>>()
+    });
+    let statuses = serde_json::json!({ "done": done, "notDone": not_done });
+    format!("<meta id=outcomes name=outcomes content='{statuses}'>\n")
+}
 
 /// Returns the page with a recording inside it. It works from disk, and may request nothing.
 pub fn saved(recording: &str) -> String {
@@ -45,9 +58,9 @@ pub fn saved(recording: &str) -> String {
     html(&policy, &recording)
 }
 
-fn html(policy: &str, recording: &str) -> String {
+fn html(meta: &str, recording: &str) -> String {
     format!(
-        "<!doctype html>\n<html lang=en>\n<meta charset=utf-8>\n{policy}<title>cluster</title>\n\
+        "<!doctype html>\n<html lang=en>\n<meta charset=utf-8>\n{meta}<title>cluster</title>\n\
          <meta name=viewport content=\"width=device-width,initial-scale=1\">\n\
          <link rel=icon href=\"data:image/svg+xml,%3Csvg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 16 16'%3E%3Ccircle cx='8' cy='8' r='6' fill='%23d97706'/%3E%3C/svg%3E\">\n\
          <style>{STYLE}</style>\n{BODY}{recording}<script>{SCRIPT}</script>\n</html>\n"

@@ -7,6 +7,7 @@ mod internal;
 pub mod key;
 mod operation;
 pub mod preconditions;
+mod query;
 mod reads;
 mod response;
 mod writes;
@@ -133,10 +134,15 @@ async fn serve_connection(client: ClientConnection, service: Arc<Service>, pause
 
 /// Handles all requests. A router would normalize paths, and unknown routes need the chapter's 404.
 async fn route(service: Arc<Service>, request: Request, client: ClientConnection) -> Response {
-    if service.context.net.is_fault_free() {
+    let warning = query::warning(&request);
+    let response = if service.context.net.is_fault_free() {
         dispatch(service, request, client).await
     } else {
         client_faults::respond(service, request, client).await
+    };
+    match warning {
+        Some(warning) => query::with_warning(response, &warning).await,
+        None => response,
     }
 }
 

@@ -84,6 +84,12 @@ fn parse_etags(
         };
         return Err(InvalidPreconditions::TooLarge(what, MAX_ETAG_BYTES));
     }
+    // `If-None-Match` compares weakly, and `If-Match` strongly (RFC 9110, §13.1.1 and §13.1.2).
+    let ignored = if name == header::IF_NONE_MATCH {
+        "W/"
+    } else {
+        ""
+    };
     for value in headers.get_all(name) {
         given = true;
         let text = value
@@ -92,7 +98,8 @@ fn parse_etags(
         if text.trim() == "*" {
             return Ok(Some(ETags::Any));
         }
-        let tags = text.split(',').map(|tag| tag.trim().trim_matches('"'));
+        let tags = text.split(',').map(str::trim);
+        let tags = tags.map(|tag| tag.strip_prefix(ignored).unwrap_or(tag).trim_matches('"'));
         versions.extend(tags.filter_map(EntryId::from_etag));
     }
     if versions.len() > MAX_ETAGS {
@@ -149,7 +156,11 @@ mod tests {
             read(&[(header::IF_MATCH, tags)]),
             on(Condition::VersionIn(vec![version.clone()]))
         );
-        // Weak tags never match (RFC 9110, §8.8.3.2), and neither do tags of other servers.
+        assert_eq!(
+            read(&[(header::IF_NONE_MATCH, "\"other\", W/\"7.2.ab.node-1\"")]),
+            on(Condition::VersionNotIn(vec![version]))
+        );
+        // In `If-Match`, weak tags never match (RFC 9110, §8.8.3.2).
         assert_eq!(
             read(&[(header::IF_MATCH, "W/\"7.2.ab.node-1\"")]),
             on(Condition::VersionIn(vec![]))

@@ -1,0 +1,96 @@
+//! Lists recorded messages by number, in the order in which their fates became known.
+
+use serde::Serialize;
+
+use crate::protocol::MessageKind;
+use crate::recording::node_view::micros;
+use crate::recording::{RecordedMessage, Recorder};
+use crate::types::NodeId;
+use crate::wire::messages::{DeliveryStatus, describe_excerpt, label};
+
+/// The place in the recording at which a list begins with number 0: how many messages came before it.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Origin {
+    recorded: u64,
+    left_out: u64,
+}
+
+#[derive(Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct MessageList {
+    noted: Vec<ListedMessage>,
+    /// How many of the oldest messages the recording has dropped.
+    forgotten: u64,
+    /// How many messages have no number, because the cluster was too busy to record them.
+    left_out: u64,
+}
+
+/// Times are in microseconds since 1970.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ListedMessage {
+    number: u64,
+    from: NodeId,
+    to: NodeId,
+    kind: MessageKind,
+    is_answer: bool,
+    is_copy: bool,
+    sent: u64,
+    arrives: u64,
+    fate: DeliveryStatus,
+    says: String,
+    label: Option<String>,
+}
+
+impl Recorder {
+    /// Returns the origin of a list that begins now.
+    pub(crate) fn next_message(&self) -> Origin {
+        self.collect();
+        self.read(|recording| Origin {
+            recorded: recording.messages.numbers().end,
+            left_out: recording.left_out_messages,
+        })
+    }
+
+    /// Returns at most `limit` messages with the number `from` or above.
+    pub(crate) fn list_messages(&self, origin: Origin, from: u64, limit: usize) -> MessageList {
+        self.collect();
+        let (numbers, batches, left_out) = self.read(|recording| {
+            let messages = &recording.messages;
+            (
+                messages.numbers(),
+                messages.all(),
+                recording.left_out_messages,
+            )
+        });
+        let forgotten = numbers.start.saturating_sub(origin.recorded);
+        let first = origin.recorded.saturating_add(from);
+        let noted = numbers
+            .zip(batches.iter().flat_map(|batch| &batch.items))
+            .skip_while(|(number, _)| *number < first)
+            .take(limit)
+            .map(|(number, message)| self.listed(number - origin.recorded, message));
+        MessageList {
+            noted: noted.collect(),
+            forgotten,
+            left_out: left_out - origin.left_out,
+        }
+    }
+
+    fn listed(&self, number: u64, recorded: &RecordedMessage) -> ListedMessage {
+        let (sent, start) = (&*recorded.sent, self.0.started_at * 1000);
+        ListedMessage {
+            number,
+            from: sent.from.clone(),
+            to: sent.to.clone(),
+            kind: sent.message.kind(),
+            is_answer: sent.message.is_answer(),
+            is_copy: recorded.is_copy,
+            sent: start + micros(sent.sent),
+            arrives: start + micros(recorded.arrives.max(sent.sent)),
+            fate: recorded.status,
+            says: describe_excerpt(&sent.message, sent.omitted),
+            label: label(&sent.message),
+        }
+    }
+}

@@ -1,0 +1,51 @@
+//! Warns of query parameters without effect. They are no error, since clients add some to bypass caches. But a
+//! misspelled `consistency` gives a weaker read than the client expects.
+
+use axum::body::{Body, to_bytes};
+use axum::extract::Request;
+use axum::response::Response;
+use http::{HeaderValue, Method};
+
+const WARNING_HEADER: &str = "x-cluster-warning";
+
+/// The longest quoted part of a parameter, in characters.
+const MAX_QUOTED: usize = 80;
+
+/// Returns a warning about the first parameter that the route ignores: an unknown one, or a repeated one.
+pub(super) fn warning(request: &Request) -> Option<String> {
+    let (query, path) = (request.uri().query()?, request.uri().path());
+    let (mut known, advice) = match *request.method() {
+        Method::GET | Method::HEAD if path == "/status" => {
+            (Some("keys="), "this route takes keys=no")
+        }
+        Method::GET | Method::HEAD if path.starts_with("/key/") => (
+            Some("consistency="),
+            "a read takes one consistency=local (the default), leader or linearizable",
+        ),
+        Method::PUT | Method::DELETE if path.starts_with("/key/") => {
+            (None, "a write takes no parameters")
+        }
+        _ => return None,
+    };
+    let mut pairs = query.split('&').filter(|pair| !pair.is_empty());
+    let ignored = pairs.find(|pair| known.take_if(|name| pair.starts_with(*name)).is_none())?;
+    let ignored: String = ignored.escape_default().take(MAX_QUOTED).collect();
+    Some(format!("the parameter '{ignored}' is ignored: {advice}"))
+}
+
+/// Adds `warning` as a header, and as the last field of the body, where a user of `curl` sees it.
+pub(super) async fn with_warning(response: Response, warning: &str) -> Response {
+    let (mut head, body) = response.into_parts();
+    let header = HeaderValue::from_str(warning).expect("the warning is printable ASCII");
+    head.headers.insert(WARNING_HEADER, header);
+    let body = to_bytes(body, usize::MAX)
+        .await
+        .expect("the body is in memory");
+    // The body is not parsed, so that the value keeps its text.
+    let field = format!(",\"warning\":{}}}", serde_json::Value::from(warning));
+    let body = match body.strip_suffix(b"}") {
+        Some(fields) => Body::from([fields, field.as_bytes()].concat()),
+        None => Body::from(body),
+    };
+    Response::from_parts(head, body)
+}
