@@ -18,9 +18,9 @@
 //!    and there are keys to protect, or all voters have that entry. A majority then has the first entry of its log, so
 //!    all later leaders have it too and choose the same identity.
 //! 4. So in these modes, a leader whose log began differently has none of the entries that a follower's cluster has
-//!    committed: a majority was restarted without its data. If this leader has no writes, it steps down and discards
-//!    its log. It does not lead again before it has copied the data, so a node with data leads next. If it has writes,
-//!    there are two clusters, and they refuse each other.
+//!    committed: it is stale, or a majority was restarted without its data. If it has no writes, it steps down, discards
+//!    its log, and copies the data before it leads again. If it has writes, it ignores that follower. A stale leader
+//!    commits nothing and soon meets a later term. Any other gets an identity by rule 3: then there are two clusters.
 //!
 //! **Two leaders never choose different identities.** With rule 2, suppose that A chooses one in term *a*, and B
 //! another one in term *b* ≥ *a*. B needs a response from A in term *b*, and after that response A no longer leads term
@@ -147,13 +147,11 @@ impl Node {
             self.join_cluster(cluster);
             return true;
         }
-        if self.may_hold_writes() {
-            self.join_cluster(own);
-            return false;
+        if !self.may_hold_writes() {
+            self.report_truncated(self.applied + 1, follower);
+            self.step_down(now, self.term, None);
+            self.join_cluster(cluster);
         }
-        self.report_truncated(self.applied + 1, follower);
-        self.step_down(now, self.term, None);
-        self.join_cluster(cluster);
         false
     }
 

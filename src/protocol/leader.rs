@@ -54,8 +54,7 @@ use crate::protocol::timers::{Timer, Timers};
 use crate::protocol::writes::PendingWrite;
 use crate::store::{Applied, Command, SnapshotItem};
 use crate::types::{
-    Election, EntryId, Incarnation, Index, Members, NodeId, TERM_LIMIT, Term, Time, index_of,
-    sooner,
+    Election, EntryId, Index, Members, NodeId, TERM_LIMIT, Term, Time, index_of, sooner,
 };
 
 /// What a node keeps while it leads.
@@ -664,8 +663,8 @@ impl Node {
     /// Handles a response from a follower that follows this leader, and does all that may be possible now: commit,
     /// acknowledge, confirm reads, send more.
     pub(super) fn on_ack(&mut self, now: Time, from: &NodeId, header: &Header, body: Body) {
-        let (incarnation, seq) = (header.incarnation, header.seq);
-        if !self.record_contact(now, from, incarnation, seq) {
+        let seq = header.seq;
+        if !self.record_contact(now, from, header) {
             return;
         }
         self.record_leader_contact(now, self.term);
@@ -698,19 +697,13 @@ impl Node {
     }
 
     /// Records a response. Returns whether it comes from the follower's current incarnation.
-    fn record_contact(
-        &mut self,
-        now: Time,
-        from: &NodeId,
-        incarnation: Incarnation,
-        seq: u64,
-    ) -> bool {
-        let mut is_present = false;
+    fn record_contact(&mut self, now: Time, from: &NodeId, response: &Header) -> bool {
+        let (mut is_present, last_seq) = (false, self.last_seq());
         self.with_progress(from, |progress| {
-            is_present = progress.accept_incarnation(incarnation, seq);
+            is_present = progress.accept_incarnation(response, last_seq);
             if is_present {
                 (progress.last_contact, progress.is_silence_excused) = (Some(now), false);
-                progress.last_acked_seq = progress.last_acked_seq.max(seq);
+                progress.last_acked_seq = progress.last_acked_seq.max(response.seq);
             }
         });
         is_present

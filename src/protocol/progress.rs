@@ -4,6 +4,7 @@ use crate::mutants::{Mutant, is_active};
 use crate::protocol::durable_state::Snapshot;
 use crate::protocol::flow::{FlowControl, FlowLimits, InFlight};
 use crate::protocol::log::Log;
+use crate::protocol::message::Header;
 use crate::protocol::stall::Arrival;
 use crate::types::{EntryId, Incarnation, Index, Time};
 
@@ -11,8 +12,8 @@ use crate::types::{EntryId, Incarnation, Index, Time};
 #[derive(Debug, Clone)]
 pub(crate) struct Progress {
     pub(crate) incarnation: Option<Incarnation>,
-    /// Incarnations of the follower before it restarted. Late responses from them are ignored.
-    pub(crate) former_incarnations: Vec<Incarnation>,
+    /// The last message that the leader had sent when it first heard `incarnation`.
+    pub(crate) incarnation_seq: u64,
     pub(crate) state: ReplicationState,
     /// The follower has all entries up to this one on disk (Raft's `matchIndex`).
     pub(crate) match_index: Index,
@@ -92,7 +93,7 @@ impl Progress {
     pub(super) fn new() -> Progress {
         Progress {
             incarnation: None,
-            former_incarnations: Vec::new(),
+            incarnation_seq: 0,
             state: ReplicationState::Probe,
             match_index: 0,
             last: None,
@@ -113,29 +114,28 @@ impl Progress {
         }
     }
 
-    /// Returns whether a response to message `seq` comes from the follower's current incarnation. A new incarnation
-    /// means that the follower has restarted. Its disk may have lost entries, so all that the leader knew of it is
-    /// void.
-    pub(super) fn accept_incarnation(&mut self, incarnation: Incarnation, seq: u64) -> bool {
-        // Sequence numbers only grow, so an older incarnation responded to an older message.
-        let is_late = seq <= self.last_acked_seq
-            && self.incarnation.is_some_and(|known| known != incarnation);
-        if is_late || self.former_incarnations.contains(&incarnation) {
-            return false;
+    /// Returns whether a response comes from the follower's newest known incarnation. After a restart its disk may
+    /// have lost entries, so all that the leader knew of it is void.
+    ///
+    /// Incarnations have no order, and messages can be late in both directions. Only a response to a message that left
+    /// after the known incarnation was heard proves a newer one. The live one gives that proof at the next heartbeat.
+    pub(super) fn accept_incarnation(&mut self, response: &Header, last_seq: u64) -> bool {
+        if self.incarnation == Some(response.incarnation) {
+            return true;
         }
-        if let Some(known) = self.incarnation.filter(|known| *known != incarnation) {
-            let mut former = std::mem::take(&mut self.former_incarnations);
-            former.push(known);
+        if self.incarnation.is_some() {
+            if response.seq <= self.incarnation_seq {
+                return false;
+            }
             *self = Progress {
                 send_at: self.send_at,
-                former_incarnations: former,
                 confirmed: self.match_index.max(self.confirmed),
                 match_index: self.match_index
                     * u64::from(is_active(Mutant::WipedFollowerStillMatched)),
                 ..Progress::new()
             };
         }
-        self.incarnation = Some(incarnation);
+        (self.incarnation, self.incarnation_seq) = (Some(response.incarnation), last_seq);
         true
     }
 

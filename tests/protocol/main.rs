@@ -5,6 +5,7 @@ mod identity;
 mod late_messages;
 mod links;
 mod properties;
+mod restarts;
 mod safety;
 mod scripts;
 mod world;

@@ -191,7 +191,7 @@ impl Node {
     ) {
         let Progress {
             incarnation,
-            former_incarnations,
+            incarnation_seq,
             // It only causes a report.
             confirmed: _,
             state,
@@ -214,10 +214,7 @@ impl Node {
             arrival: _,
         } = progress;
         sketch.maybe(*incarnation, Sketch::number);
-        sketch.number(former_incarnations.len() as u64);
-        former_incarnations
-            .iter()
-            .for_each(|incarnation| sketch.number(*incarnation));
+        sketch.number(count(*incarnation_seq));
         sketch_state(state, sketch);
         sketch.number(*match_index);
         self.sketch_flow(flow, now, count, sketch);
