@@ -7,7 +7,7 @@ use crate::protocol::log::{Entry, LeaderEpoch};
 use crate::store::{Command, Store};
 use crate::types::{ClusterId, DiskId, EntryId, Index, Members, NodeId, Term};
 
-/// Term and vote, "updated on stable storage before responding to RPCs" (figure 3.1).
+/// Term and vote. A node syncs them before it sends a message that relies on them (figure 3.1).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HardState {
     /// The highest term seen. It never decreases.

@@ -3,10 +3,10 @@
 //! # Appending entries (§3.5)
 //!
 //! A follower accepts entries only if its log contains `prev`, the entry before them. Each entry's identity names its
-//! index, term, leader and incarnation. By Raft's Log Matching Property, two logs that contain the same entry "are
-//! identical in all preceding entries".
+//! index, term, leader and incarnation. By Raft's Log Matching Property, two logs that contain the same entry also
+//! agree on everything before it.
 //!
-//! "If an existing entry conflicts with a new one […], delete the existing entry and all that follow it" (figure 3.1).
+//! The follower truncates its log at the first index where the leader sends a different entry (figure 3.1).
 //! This applies to entries that are not yet applied. In `raft` only those can conflict. In other modes applied entries
 //! can conflict too. The store cannot undo them one by one, so the follower rejects the append and gets a snapshot.
 //! Before it installs the snapshot, it reports the writes that it discards.

@@ -40,7 +40,7 @@
 //! one that they meet. What they discard is reported as lost, as after a partition. The same is true in `raft` with
 //! `async` if a majority restarts without its data. A log that has forgotten its first leader (after 4,096 others)
 //! yields no identity, because other nodes may still remember it. A node that runs by itself does not notice that it was
-//! started with an older copy of its disk, and can elect a leader that lacks committed entries.
+//! started with an older copy of its disk, and without `--lost-disk` can elect a leader that lacks committed entries.
 
 use crate::event::Event;
 use crate::protocol::durable_state::{KnownCluster, Snapshot, WalOp};

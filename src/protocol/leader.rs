@@ -23,9 +23,8 @@
 //!
 //! # Check quorum (§6.2)
 //!
-//! In `raft`, a leader "steps down if an election timeout elapses without a successful round of heartbeats to a
-//! majority of its cluster" (`check_quorum`). So its clients learn soon that it can commit nothing, and can turn to
-//! another leader.
+//! In `raft`, a leader resigns once it has not heard a majority for one election timeout (`check_quorum`). So its
+//! clients learn soon that it can commit nothing, and can turn to another leader.
 //!
 //! In `lowest-id` and `bully` it leads on, because it may be the only live node. But others may still hear a leader
 //! that does not hear them. They would follow it for ever, though it can commit nothing. So it sends no heartbeats to

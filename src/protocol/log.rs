@@ -3,7 +3,7 @@
 //! Raft identifies an entry by index and term. Here the identity ([`EntryId`]) also names the leader, since
 //! `lowest-id` can have two leaders in a term, and the leader's incarnation, since a node that lost its disk may lead
 //! the same term again. Raft's Log Matching Property then holds in every mode: if two logs contain the same entry,
-//! "the logs are identical in all preceding entries" (§3.5).
+//! they also agree on everything before it (§3.5).
 //!
 //! Old entries are compacted, but the log remembers which leader wrote them: a *history* is a list of
 //! [`LeaderEpoch`]s, a few dozen bytes for each change of leader. It travels with snapshots, so a node can always tell

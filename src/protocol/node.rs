@@ -7,8 +7,7 @@
 //!
 //! Terms are Raft's logical clock. Each message carries its sender's term.
 //!
-//! - A node that sees a greater term adopts it. "If a candidate or leader discovers that its term is out of date, it
-//!   immediately reverts to follower state."
+//! - A node that sees a greater term adopts it, and gives up its campaign or its leadership.
 //! - A node rejects requests with a smaller term. Its response names the greater one, so a stale leader learns that it
 //!   is stale.
 //! - Term and vote are on disk before any message that relies on them leaves (§3.8).

@@ -3,8 +3,8 @@
 //! A leader may answer a read from its store once two conditions hold:
 //!
 //! 1. It has committed an entry of its own term. Before that, it may not know the latest committed entries.
-//! 2. It is still the leader. "The leader issues a new round of heartbeats and waits for their acknowledgments from a
-//!    majority of the cluster." One round confirms all reads that came before it.
+//! 2. It is still the leader. It knows that once a majority has answered heartbeats that left after the read
+//!    arrived. One round confirms all reads that came before it.
 //!
 //! A follower can serve reads too. It asks its leader for the commit index, once for all clients that wait. It answers
 //! them from its own store when it has applied the entries up to there.

@@ -11,7 +11,7 @@
 //!
 //! # Commitment (§3.6.2)
 //!
-//! "Raft never commits log entries from previous terms by counting replicas": another leader could still overwrite
+//! Copies on a majority do not commit the entries of an earlier leader: another leader could still overwrite
 //! them (figure 8 of the Raft paper). They are committed together with the first entry of the leader's own term. So a
 //! leader starts its term with an entry that does nothing.
 //!
@@ -188,8 +188,7 @@ impl Node {
         self.compact();
     }
 
-    /// Advances the commit index: "If there exists an N such that N > commitIndex, a majority of matchIndex[i] ≥ N,
-    /// and log[N].term == currentTerm: set commitIndex = N" (figure 3.1).
+    /// Commits up to the last entry that a majority has stored, if this leader wrote it in this term (figure 3.1).
     pub(super) fn advance_commit(&mut self) {
         let RoleState::Leader(leader) = &self.state else {
             return;

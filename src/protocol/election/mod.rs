@@ -22,8 +22,7 @@
 //! | a `lowest-id` or `bully` candidate, for responses | two thirds of T |
 //! | a follower, for its leader's response to a read | until the write timeout; it asks again after each T |
 //!
-//! "Raft uses randomized election timeouts to ensure that split votes are rare and that they are resolved quickly"
-//! (§3.4).
+//! In `raft` each node draws its timeout at random, so that one candidate usually asks before the others do (§3.4).
 //!
 //! A round trip may take half of T. A vote also needs three syncs: at the candidate, at each voter, and at the new
 //! leader before its first heartbeat. So elections can fail on slow disks. After each failed election a node doubles
@@ -263,7 +262,7 @@ impl Node {
             {
                 self.bully_campaign_timed_out(now);
             }
-            // "If election timeout elapses: start new election" (figure 3.1). Votes were split or lost.
+            // Votes were split or lost, so the candidate tries again (figure 3.1).
             RoleState::Candidate(CandidateState::Campaign(_)) => self.start_election(now, false),
             RoleState::NotStarted | RoleState::Follower { .. } | RoleState::Leader(_) => {}
         }

@@ -1,9 +1,8 @@
 //! `raft`: a majority of the voters elects the leader (§3.4).
 //!
-//! - **One vote for each term.** "Each server will vote for at most one candidate in a given term, on a
-//!   first-come-first-served basis." So at most one candidate wins a term.
-//! - **Election restriction (§3.6.1).** "The voter denies its vote if its own log is more up-to-date than that of the
-//!   candidate." A committed entry is on a majority of the disks, so every winner has it.
+//! - **One vote for each term.** The first suitable candidate that asks gets it. So a term has at most one winner.
+//! - **Election restriction (§3.6.1).** A candidate gets votes only from nodes whose logs are no newer than its
+//!   own. A committed entry is on a majority of the disks, so every winner has it.
 //! - **Pre-vote (§9.6).** A candidate first asks whether it could win, and increments its term only then. So a node
 //!   that was isolated does not depose a healthy leader when it returns.
 //! - **Disruptive servers (§4.2.3).** A voter that hears a leader ignores requests for votes, unless the leader itself
@@ -54,8 +53,7 @@ impl Node {
         self.send_vote_response(now, from, term, true, granted);
     }
 
-    /// Starts an election: "Increment currentTerm. Vote for self. Reset election timer. Send RequestVote RPCs to all
-    /// other servers" (figure 3.1).
+    /// Starts an election in the next term, with this node's own vote and a new timeout (figure 3.1).
     pub(in crate::protocol) fn ask_for_votes(&mut self, now: Time, transfer: bool) {
         let term = self.term + 1;
         if term >= TERM_LIMIT {
@@ -121,9 +119,8 @@ impl Node {
         self.send_vote_response(now, from, term, false, granted);
     }
 
-    /// Returns whether a log that ends at `last` is at least as up-to-date as one that ends at `own`: "If the logs have
-    /// last entries with different terms, then the log with the later term is more up-to-date. If the logs end with the
-    /// same term, then whichever log is longer is more up-to-date" (§3.6.1).
+    /// Returns whether a log that ends at `last` is at least as up-to-date as one that ends at `own`. The terms of these
+    /// entries decide, and their indexes break a tie (§3.6.1).
     pub(in crate::protocol) fn is_up_to_date(
         &self,
         last: Option<&EntryId>,
