@@ -67,12 +67,17 @@ impl Io {
         }
     }
 
-    /// Creates `path` and its missing parents.
+    /// Creates `path` and its missing parents. Returns once a power failure cannot remove them.
     pub fn create_directory(&self, path: &Path) -> Result<(), DiskError> {
+        let is_missing = |path: &&Path| !path.as_os_str().is_empty() && !path.exists();
+        let missing: Vec<&Path> = path.ancestors().take_while(is_missing).collect();
         let made = self
             .count_operation()
             .and_then(|()| fs::create_dir_all(path));
-        made.map_err(failed("make the directory", path))
+        made.map_err(failed("make the directory", path))?;
+        missing
+            .iter()
+            .try_for_each(|new| self.sync_directory(&new.join("..")))
     }
 
     /// Creates an empty file, or truncates an existing one.
@@ -177,4 +182,24 @@ impl Io {
 pub fn failed(what: &'static str, path: &Path) -> impl FnOnce(Error) -> DiskError + use<> {
     let path = path.to_owned();
     move |source| DiskError::Io { what, path, source }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parent_of_each_new_directory_is_synced() {
+        let root = tempfile::tempdir().unwrap();
+        for (operations, parent) in [(1, "1"), (2, "")] {
+            let new = root.path().join(format!("{operations}/data"));
+            let result = Io::failing_after(operations).create_directory(&new);
+            let Err(DiskError::Io { what, path, .. }) = result else {
+                panic!("{result:?}");
+            };
+            assert_eq!(what, "sync the directory");
+            let parent = root.path().join(parent).canonicalize().unwrap();
+            assert_eq!(path.canonicalize().unwrap(), parent);
+        }
+    }
 }
