@@ -239,3 +239,52 @@ fn chapter_follower_receives_heartbeats_and_whole_maps() {
     node.kill().expect("our child");
     node.wait().expect("our child");
 }
+
+#[test]
+fn node_that_finds_itself_in_peers_counts_once() {
+    let home = tempfile::tempdir().expect("a directory");
+    let url = support::free_urls(1).remove(0);
+    let urls = [url.clone(), url.replace("127.0.0.1", "localhost")];
+    let node = support::node(home.path(), &urls, 1, &["--raft"]);
+    await_that("a leader", || node.printed().contains("leads term"));
+    assert_eq!(ask(&url, "PUT", "/key/k", b"1").0, 200);
+}
+
+#[test]
+#[cfg(target_os = "linux")] // Other systems have only one loopback address.
+fn nodes_that_listen_on_the_wrong_address_name_the_variable_that_helps() {
+    let home = tempfile::tempdir().expect("a directory");
+    let near = support::free_urls(2);
+    let far: Vec<String> = near
+        .iter()
+        .map(|url| url.replace("127.0.0.1", "127.0.0.2"))
+        .collect();
+    let start =
+        |preparation| [1, 2].map(|n| support::node_below(home.path(), &far, n, &[], preparation));
+    let status = |urls: &[String]| {
+        let output = support::cluster_in(
+            home.path(),
+            &["status", "--json", "--peers", &urls.join(",")],
+        )
+        .output();
+        String::from_utf8_lossy(&output.expect("a status").stdout).into_owned()
+    };
+    let nodes = start("true");
+    for node in &nodes {
+        await_that("a lone leader", || node.printed().contains("leads term"));
+        assert!(node.printed().contains("CLUSTER_HOST"));
+    }
+    for text in [status(&near), status(&far)] {
+        assert!(
+            text.contains("CLUSTER_HOST") && !text.contains("--bootstrap"),
+            "{text}"
+        );
+    }
+    drop(nodes);
+    let nodes = start("export CLUSTER_HOST=127.0.0.2");
+    await_that("a status without warnings", || {
+        let status: serde_json::Value = serde_json::from_str(&status(&far)).expect("JSON");
+        status["warnings"] == serde_json::json!([])
+    });
+    assert!(!nodes[0].printed().contains("CLUSTER_HOST"));
+}

@@ -9,13 +9,13 @@ use crate::cli::args::GlobalArgs;
 use crate::cli::error::CliError;
 use crate::cli::out;
 use crate::cli::up::registry_error;
-use crate::client::cluster_status;
 use crate::client::control::{ControlClient, ControlError};
 use crate::client::data::DataClient;
+use crate::client::{cluster_status, peer_status};
 use crate::engine::DesiredState;
 use crate::registry::{self, FindError, StateFile};
 use crate::types::NodeId;
-use crate::wire::control::{ClusterInfoBrief, ClusterStatus, LostTotals, NodeAddress, NodeRow};
+use crate::wire::control::{ClusterInfoBrief, ClusterStatus, NodeAddress, NodeRow};
 
 /// How long a node may take to answer, unless a command sets another timeout.
 pub(super) const NODE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -284,12 +284,7 @@ pub(super) async fn status(global: &GlobalArgs, peers: &Peers) -> Result<Cluster
         mode: None,
         storage: None,
     };
-    Ok(cluster_status::summarize(
-        info,
-        rows,
-        LostTotals::default(),
-        0,
-    ))
+    Ok(peer_status::summarize(info, rows))
 }
 
 pub(super) fn data_client(timeout: Duration) -> Result<DataClient, CliError> {

@@ -3,3 +3,4 @@
 pub mod cluster_status;
 pub mod control;
 pub mod data;
+pub(crate) mod peer_status;

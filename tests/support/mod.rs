@@ -33,6 +33,7 @@ pub fn await_that(what: impl Display, mut holds: impl FnMut() -> bool) {
 pub fn clean(process: &mut Process, home: &Path) {
     for name in [
         "CLUSTER_NAME",
+        "CLUSTER_HOST",
         "NODE_ID",
         "PORT",
         "PEERS",

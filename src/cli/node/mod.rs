@@ -1,6 +1,7 @@
 //! `node`: runs a single node in its own process, configured as in the course chapter's compose file.
 
-use std::collections::BTreeMap;
+mod peer_list;
+
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::{Arc, RwLock};
@@ -11,10 +12,12 @@ use tokio::net::TcpListener;
 use crate::cli::args::{GlobalArgs, Timing, bytes};
 use crate::cli::error::CliError;
 use crate::cli::mode_args::ProtocolArgs;
+use crate::cli::node::peer_list::PeerList;
+use crate::cli::out;
 use crate::cli::shutdown_signal::ShutdownSignal;
 use crate::cli::up::{boot_error, disk_failure, host, warn_about_descriptors, warn_about_network};
-use crate::cli::{out, target};
 use crate::event::Event;
+use crate::protocol::WalOp;
 use crate::rng::Rng;
 use crate::runtime::clock::Clock;
 use crate::runtime::events::EventLog;
@@ -51,13 +54,14 @@ pub(super) struct Node {
     /// URLs of the other nodes, separated by commas; write NAME=URL if you know a node's name
     #[arg(long, value_name = "URL,…", env = "PEERS", value_delimiter = ',')]
     peers: Vec<String>,
-    /// Address that the node listens on
-    #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1", value_parser = host)]
+    /// Address that the node listens on; peers on other machines or in containers need 0.0.0.0
+    #[arg(long, value_name = "ADDRESS", env = "CLUSTER_HOST", default_value = "127.0.0.1", value_parser = host)]
     host: IpAddr,
     /// Store the data in this directory, in a folder named after the node [default: in memory]
     #[arg(long, value_name = "DIR", value_hint = clap::ValueHint::DirPath)]
     data_dir: Option<PathBuf>,
-    /// The node has lost its disk: with --raft it copies the data of the other nodes before it votes
+    /// The node has lost its disk, or has an old copy of it: with --raft it copies the data of the other nodes before
+    /// it votes; give this option for one start only
     #[arg(long)]
     lost_disk: bool,
     /// Let this node vote although it lost its disk, because most nodes lost theirs; writes that only lost disks held
@@ -85,7 +89,12 @@ impl Node {
     }
 
     /// Opens the node's disk. It has a directory of its own, so that several nodes can share `--data-dir`.
-    fn disk(&self, config: &Config, disk_id: DiskId) -> Result<Box<dyn Disk>, CliError> {
+    fn disk(
+        &self,
+        config: &Config,
+        peers: &PeerList,
+        disk_id: DiskId,
+    ) -> Result<Box<dyn Disk>, CliError> {
         // With an empty disk, this process cannot know whether the cluster is new or the node has lost its data. In
         // `lowest-id` and `bully`, such a node gives precedence to nodes with data. A raft node must vote, or a new
         // cluster would never elect a leader; so the user has to say that a disk was lost, unless the file beside its
@@ -107,7 +116,10 @@ impl Node {
         let directory = directory.join(self.id.as_str());
         let members: Vec<NodeId> = config.members.iter().cloned().collect();
         let found = meta::read_meta(&directory).map_err(|error| unreadable(&error))?;
-        if let Some(meta) = found.filter(|meta| contradicts_members(&meta.members, &members)) {
+        if let Some(meta) = found
+            && contradicts_members(&meta.members, &members)
+            && !peers.is_spelled_as(&meta.members)
+        {
             let known: Vec<&str> = meta.members.iter().map(NodeId::as_str).collect();
             return Err(CliError::new(
                 "other-members",
@@ -132,19 +144,6 @@ impl Node {
         };
         let files = FileDisk::open(&directory, meta, Io::default());
         Ok(Box::new(files.map_err(|error| unreadable(&error))?))
-    }
-
-    /// Returns the URLs of the other nodes by id. Without a given name, a node's URL is its id.
-    fn others(&self) -> Result<BTreeMap<NodeId, String>, CliError> {
-        let own = format!("http://{}", SocketAddr::new(self.host, self.port));
-        let given = self.peers.iter().filter(|peer| !peer.trim().is_empty());
-        let peers = given
-            .map(|peer| target::peer(peer))
-            .collect::<Result<Vec<_>, _>>()?;
-        let others = peers
-            .into_iter()
-            .filter(|peer| peer.id != self.id && peer.url != own);
-        Ok(others.map(|peer| (peer.id, peer.url)).collect())
     }
 }
 
@@ -182,15 +181,19 @@ pub(super) async fn run(node: &Node, global: &GlobalArgs) -> Result<(), CliError
         return Err(CliError::usage(message).hint("choose a name such as node-1"));
     }
     warn_about_network(global, node.host);
-    let peers = node.others()?;
+    let listener = SocketAddr::new(node.host, node.port);
+    let peer_list = PeerList::resolve(node.id.clone(), listener, &node.peers).await?;
+    let peers = peer_list.others()?;
+    if let Some(warning) = peer_list.host_warning() {
+        out::note(global, &warning);
+    }
     let members: Vec<NodeId> = peers.keys().cloned().chain([node.id.clone()]).collect();
     let (heartbeat, election_timeout) = node.timing.resolve(members.len())?;
     let few = |few: descriptors::TooFewDescriptors| boot_error(few.into());
     let client_limit = descriptors::reserve(members.len(), node.data_dir.is_some()).map_err(few)?;
     warn_about_descriptors(global, client_limit);
     let connections = Connections::new(client_limit.connections);
-    let reserved = boot::reserve_port(SocketAddr::new(node.host, node.port), node.id.as_str())
-        .map_err(boot_error)?;
+    let reserved = boot::reserve_port(listener, node.id.as_str()).map_err(boot_error)?;
     let cannot = |error| CliError::system("cannot listen", &error);
     let address = reserved.address().map_err(cannot)?;
     let mut rng = Rng::new(boot::random_seed().map_err(boot_error)?);
@@ -215,8 +218,15 @@ pub(super) async fn run(node: &Node, global: &GlobalArgs) -> Result<(), CliError
         let note = "note: without --data-dir this node forgets its votes when it stops; if you start it again, raft's guarantees may not hold";
         out::note(global, note);
     }
-    let mut disk = node.disk(&config, DiskId(rng.id()))?;
-    let recovered = disk.recover().map_err(|error| unreadable(&error))?;
+    let mut disk = node.disk(&config, &peer_list, DiskId(rng.id()))?;
+    let mut recovered = disk.recover().map_err(|error| unreadable(&error))?;
+    if node.lost_disk && !recovered.recovering && !peers.is_empty() {
+        // An old copy has forgotten votes and entries, as an empty disk has. The mark must outlast this process.
+        disk.write(&[WalOp::Recovering(true)])
+            .map_err(|error| unreadable(&error))?;
+        recovered.recovering = true;
+        events.add(Some(node.id.clone()), Event::Wiped);
+    }
     let is_recovering = recovered.recovering;
     let setup = NodeSetup {
         config,
