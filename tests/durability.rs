@@ -1092,3 +1092,108 @@ fn cluster_that_lost_all_directories_keeps_its_nodes_and_mode_and_reports_the_lo
         "{status}"
     );
 }
+
+fn copy_directory(from: &Path, to: &Path) {
+    for (path, content) in contents(from) {
+        let path = to.join(path.strip_prefix(from).expect("a file below it"));
+        fs::create_dir_all(path.parent().expect("a parent")).expect("a directory");
+        fs::write(path, content).expect("a file");
+    }
+}
+
+#[test]
+fn restored_copy_with_lost_disk_does_not_vote_until_it_has_caught_up() {
+    let home = TempDir::new().expect("a directory");
+    let (home, urls) = (home.path(), support::free_urls(3));
+    let peers = urls.join(",");
+    let start = |n, data: &str, flags: &[&str]| {
+        let data = home.join(data).to_string_lossy().into_owned();
+        let node = support::node(
+            home,
+            &urls,
+            n,
+            &[&["--raft", "--data-dir", &data], flags].concat(),
+        );
+        await_that("a start", || node.printed().contains("listens on"));
+        node
+    };
+    let succeed = |arguments: &[&str]| {
+        let arguments = [arguments, &["--peers", &peers]].concat();
+        await_that(arguments.join(" "), || {
+            cluster_in(home, &arguments).ok().is_ok()
+        });
+    };
+    let is_recovering = || {
+        support::ask(&urls[2], "GET", "/status", b"")
+            .2
+            .contains(r#""recovering":true"#)
+    };
+    let nodes = [1, 2, 3].map(|n| start(n, "data", &[]));
+    succeed(&["put", "old", "v"]);
+    succeed(&["get", "old", "--from", "node-2"]);
+    succeed(&["get", "old", "--from", "node-3"]);
+    drop(nodes);
+    copy_directory(&home.join("data"), &home.join("copy"));
+    let nodes = [1, 3].map(|n| start(n, "data", &[]));
+    succeed(&["put", "new", "v"]);
+    drop(nodes);
+    // The node remembers the option.
+    drop(start(3, "copy", &["--lost-disk"]));
+    let _third = start(3, "copy", &[]);
+    assert!(is_recovering());
+    let second = start(2, "data", &[]);
+    await_that("a failed election", || {
+        second.printed().matches("starts an election").count() > 1
+    });
+    let _first = start(1, "data", &[]);
+    for node in ["node-1", "node-2", "node-3"] {
+        succeed(&["get", "new", "--from", node]);
+    }
+    await_that("the end of the recovery", || !is_recovering());
+}
+
+/// The commit in each name wrote that directory with `up --raft --snapshot-every 5`: 15 writes of `n` to the key
+/// `k{n % 6}`, a JSON value, a delete of `k3`, then `kill -9`. Commits 2c5fb04 and e5d3875 introduced the formats.
+#[test]
+fn data_directory_of_each_format_opens_whole() {
+    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/disk/directories");
+    for name in [
+        "format-1-2c5fb04",
+        "format-1-82d3a1d",
+        "format-2-e5d3875",
+        "format-2-4438376",
+    ] {
+        let (_directory, data) = directory();
+        copy_directory(&fixtures.join(name), Path::new(&data));
+        // The second start reads what this version has made of the directory.
+        for k0 in ["12", "99"] {
+            let up = Up::start(&["--data-dir", &data]);
+            up.says(&["wait", "equal"]);
+            let status = up.says(&["status"]);
+            assert!(
+                status.contains("3 of 3 up, raft + quorum") && !status.contains("lost:"),
+                "{name}: {status}"
+            );
+            let expected = [
+                ("k0", k0),
+                ("k1", "13"),
+                ("k2", "14"),
+                ("k4", "10"),
+                ("k5", "11"),
+                ("clé", r#"{"a":[1,null]}"#),
+            ];
+            for node in ["node-1", "node-2", "node-3"] {
+                for (key, value) in expected {
+                    let read = ["get", key, "--from", node, "--consistency", "linearizable"];
+                    assert_eq!(up.says(&read), value, "{name}, {node}");
+                }
+                assert_eq!(
+                    up.says(&["keys", "--from", node]).lines().count(),
+                    expected.len()
+                );
+            }
+            up.says(&["put", "k0", "99"]);
+            crash(up);
+        }
+    }
+}
