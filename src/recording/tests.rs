@@ -350,6 +350,10 @@ fn messages_and_operations_take_a_limited_part_of_the_space() {
     }
     let (size, first) = recorder.read(|recording| (recording.size(), recording.messages.first()));
     assert!(size > LIMIT / 4 && first > 0, "{size} bytes from {first}");
+    let list = serde_json::json!(recorder.list_messages(Default::default(), 0, 10_000));
+    let kept = list["noted"].as_array().expect("a list").len();
+    assert_eq!(list["forgotten"], 10_000 - kept);
+    assert_eq!(list["noted"][0]["number"], list["forgotten"]);
     let text =
         recorder.read(|recording| String::from_utf8(recording.from(0).into_lines()).expect("text"));
     assert!(text.contains("\"state\""), "the view is kept");
@@ -382,4 +386,6 @@ fn what_a_busy_cluster_leaves_out_is_counted() {
         1_000 - operations
     );
     assert!(text.contains(&left_out), "{left_out}");
+    let list = serde_json::json!(recorder.list_messages(Default::default(), 0, 0));
+    assert_eq!(list["leftOut"], 1_000 - messages);
 }
