@@ -581,3 +581,20 @@ fn down_returns_once_the_process_has_ended() {
     let ended = up.child.try_wait().expect("our child");
     assert!(ended.is_some(), "it still runs");
 }
+
+#[test]
+fn logs_and_wait_take_roles() {
+    let up = Up::start(&[]);
+    assert_eq!(
+        up.json(&["logs", "leader", "--tail", "1", "--json"])["node"],
+        "node-1"
+    );
+    up.says(&["wait", "leader=leader", "follower=follower"]);
+}
+
+#[test]
+fn sim_reports_its_counts_under_their_old_names_too() {
+    let met = Up::start(&[]).json(&["sim", "--seed", "1", "--json"])["met"].take();
+    assert!(met["a message doubled"].is_u64());
+    assert_eq!(met["a message doubled"], met["a duplicated message"]);
+}

@@ -57,7 +57,7 @@ pub(super) fn print_json(value: &impl Serialize) -> Result<(), CliError> {
 }
 
 /// Prints a report as one line of JSON. Fields have camel-case names (`leaderChanges`), as in all other JSON. Their old
-/// names (`leader_changes`) remain beside them until the next release.
+/// names (`leader_changes`) remain beside them for good.
 pub(super) fn print_report(report: &impl Serialize) -> Result<(), CliError> {
     let report = serde_json::to_value(report)
         .map_err(|error| CliError::system("cannot write the output", &error))?;

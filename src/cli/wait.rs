@@ -13,6 +13,7 @@ use crate::cli::out;
 use crate::cli::status::status_table;
 use crate::cli::target::{self, Peers, unknown_node};
 use crate::client::cluster_status;
+use crate::faults::target::Target;
 use crate::harness::cluster_observation::ClusterObservation;
 use crate::types::Role;
 use crate::wire::control::{ClusterStatus, NodeState};
@@ -22,7 +23,8 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Wait for a leader, for equal data, or for the state of a node
 ///
 /// `leader`: all running nodes follow one leader. `equal`: all running nodes have the same data. `NODE=STATE`: the node
-/// is leader, follower, candidate, up or killed. Several conditions must hold at the same time.
+/// is leader, follower, candidate, up or killed. Several conditions must hold at the same time. A role as NODE
+/// means the node that has it when the command starts.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster wait leader
@@ -94,12 +96,18 @@ impl Condition {
         }
     }
 
-    fn check(&self, status: &ClusterStatus) -> Result<(), CliError> {
+    /// Checks the name of the node, and replaces a role by the node that has it now.
+    fn resolve(&self, status: &ClusterStatus) -> Result<Condition, CliError> {
+        let ids = || status.nodes.iter().map(|row| &row.id);
         match self {
-            Condition::Node(node, _) if !status.nodes.iter().any(|row| row.id.as_str() == node) => {
-                Err(unknown_node(node, status.nodes.iter().map(|row| &row.id)))
+            Condition::Node(name, what) if ids().all(|id| id.as_str() != name) => {
+                let role = Target::role(name).ok_or_else(|| unknown_node(name, ids()))?;
+                let node = status.resolve(&role, getrandom::u64().unwrap_or_default());
+                let node =
+                    node.map_err(|error| CliError::new("no-such-node", error.to_string()))?;
+                Ok(Condition::Node(node.to_string(), *what))
             }
-            Condition::Leader | Condition::Equal | Condition::Node(..) => Ok(()),
+            _ => Ok(self.clone()),
         }
     }
 }
@@ -110,9 +118,8 @@ pub(super) async fn run(args: &Wait, global: &GlobalArgs) -> Result<(), CliError
         given => given,
     };
     let first = target::status(global, &args.peers).await?;
-    conditions
-        .iter()
-        .try_for_each(|condition| condition.check(&first))?;
+    let conditions = conditions.iter().map(|condition| condition.resolve(&first));
+    let conditions = conditions.collect::<Result<Vec<_>, _>>()?;
     let limit = Deadline::new(args.timeout);
     let status = poll_until(first, global, &args.peers, limit, |status| {
         conditions.iter().all(|condition| condition.holds(status))

@@ -16,6 +16,22 @@ use crate::cli::sim::{Sim, resume, stop_flag};
 use crate::sim::{Coverage, Plan, SeedViolation, Tally, generate_plan, words};
 use crate::text::{format_count, format_number};
 
+/// Programs also read the counts in `met` by these names.
+const OLD_NAMES: [(Coverage, &str); 9] = [
+    (Coverage::Duplicated, "a message doubled"),
+    (
+        Coverage::NamedRepeat,
+        "a named write repeated, and done once",
+    ),
+    (Coverage::Paused, "a node standing still"),
+    (Coverage::Resumed, "a node that noticed it had stood still"),
+    (Coverage::Restored, "a node whose disk was lost votes again"),
+    (Coverage::TransferRefused, "a transfer that came to nothing"),
+    (Coverage::OutcomeUnknown, "a write of which nobody knows"),
+    (Coverage::Mismatch, "an append that did not fit"),
+    (Coverage::Truncated, "entries taken back"),
+];
+
 /// The text lists at most this number of failing seeds after the first.
 const MAX_LISTED: usize = 10;
 
@@ -418,7 +434,9 @@ impl SearchReport<'_> {
             },
             met: Coverage::ALL
                 .iter()
-                .map(|met| (met.text(), stats.count(*met)))
+                .map(|met| (*met, met.text()))
+                .chain(OLD_NAMES)
+                .map(|(met, name)| (name, stats.count(met)))
                 .collect(),
             never_met: missing.into_iter().map(Coverage::text).collect(),
             too_little: self.why_inconclusive(),

@@ -13,9 +13,10 @@ use clap_complete::engine::ArgValueCandidates;
 
 use crate::cli::args::{GlobalArgs, duration};
 use crate::cli::error::CliError;
+use crate::cli::members::resolve_node;
 use crate::cli::out;
 use crate::cli::status::status_table;
-use crate::cli::target::{self, RunningCluster, find_node};
+use crate::cli::target::{self, RunningCluster};
 use crate::client::control::{ControlError, Start};
 use crate::event::Event;
 use crate::event::event_text::Lang;
@@ -179,7 +180,7 @@ async fn follow(
   cluster logs --since 10s
   cluster logs -f node-2")]
 pub(super) struct Logs {
-    /// Show only the events of this node
+    /// Show only the events of this node: its name, leader, follower or random
     #[arg(value_name = "NODE", add = ArgValueCandidates::new(target::candidates))]
     node: Option<String>,
     /// Keep running, and show new events as they happen
@@ -195,14 +196,12 @@ pub(super) struct Logs {
 
 pub(super) async fn logs(args: &Logs, global: &GlobalArgs) -> Result<(), CliError> {
     let running = target::find_running(global)?;
-    if let Some(name) = &args.node {
-        find_node(name, &running.state.nodes)?;
-    }
-    let mut formatter = event_formatter(&running).await?;
-    let is_selected = |record: &EventRecord| {
-        let node = record.node.as_ref().map(|node| node.as_str());
-        args.node.is_none() || node == args.node.as_deref()
+    let node = match &args.node {
+        Some(name) => Some(resolve_node(name, &running).await?),
+        None => None,
     };
+    let mut formatter = event_formatter(&running).await?;
+    let is_selected = |record: &EventRecord| node.is_none() || record.node == node;
     let past = running
         .control
         .events(0, false)
