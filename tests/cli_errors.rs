@@ -430,3 +430,18 @@ fn hints_for_separate_nodes_repeat_their_addresses() {
         "{message}"
     );
 }
+
+#[test]
+fn runtime_directory_hides_the_clusters_of_the_temporary_directory() {
+    let home = home();
+    let shared = |arguments: &[&str]| {
+        let mut command = cluster_in(home.path(), arguments);
+        command.env_remove("XDG_RUNTIME_DIR").assert().success();
+    };
+    shared(&["up", "--detach", "--port", "0", "--control-port", "0"]);
+    for private in [home.path().to_owned(), home.path().join("missing")] {
+        let mut down = cluster_in(home.path(), &["down"]);
+        down.env("XDG_RUNTIME_DIR", private).assert().code(3);
+    }
+    shared(&["down"]);
+}

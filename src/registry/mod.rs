@@ -306,16 +306,16 @@ fn lock(directory: &PrivateDirectory, name: &str) -> io::Result<Option<File>> {
 }
 
 /// Returns the possible directories, best first: the user's runtime directory, then one in the system's temporary
-/// directory.
+/// directory. Each runtime directory has a substitute of its own, so it isolates its clusters even if it is unusable.
 fn candidate_directories() -> Vec<PathBuf> {
-    let runtime = std::env::var_os("XDG_RUNTIME_DIR").filter(|path| !path.is_empty());
     let user = rustix::process::geteuid().as_raw();
-    let temporary = std::env::temp_dir().join(format!("cluster-{user}"));
-    runtime
-        .map(|path| Path::new(&path).join("cluster"))
-        .into_iter()
-        .chain([temporary])
-        .collect()
+    let temporary = std::env::temp_dir();
+    let Some(runtime) = std::env::var_os("XDG_RUNTIME_DIR").filter(|path| !path.is_empty()) else {
+        return vec![temporary.join(format!("cluster-{user}"))];
+    };
+    let own = Path::new(&runtime).join("cluster");
+    let hash = crc32fast::hash(own.as_os_str().as_encoded_bytes());
+    vec![own, temporary.join(format!("cluster-{user}-{hash:08x}"))]
 }
 
 /// Returns the directory for new state files, and creates it if necessary.
