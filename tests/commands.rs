@@ -598,3 +598,58 @@ fn sim_reports_its_counts_under_their_old_names_too() {
     assert!(met["a message doubled"].is_u64());
     assert_eq!(met["a message doubled"], met["a duplicated message"]);
 }
+
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[test]
+fn killed_node_refuses_even_where_a_bound_port_is_silent() {
+    let home = support::Home::new();
+    let library = home.path().join("silent.so");
+    let mut compiler = assert_cmd::Command::new("cc");
+    compiler.args([
+        "-shared",
+        "-fPIC",
+        "tests/support/bound-port-is-silent.c",
+        "-o",
+    ]);
+    compiler.arg(&library).assert().success();
+    let run = |line: &str| {
+        let words: Vec<&str> = line.split(' ').collect();
+        support::cluster_in(home.path(), &words)
+            .env("LD_PRELOAD", &library)
+            .assert()
+    };
+    run("up --detach --raft --port 0 --control-port 0").success();
+    run("kill node-1 --wait").success();
+    let status = run("status --json").success();
+    let status: serde_json::Value =
+        serde_json::from_slice(&status.get_output().stdout).expect("JSON");
+    assert_eq!(status["nodes"][0]["state"], "killed");
+    let url = status["nodes"][0]["url"].as_str().expect("a URL");
+    let address = url
+        .trim_start_matches("http://")
+        .parse()
+        .expect("an address");
+    let refused = std::net::TcpStream::connect_timeout(&address, support::TIMEOUT);
+    assert_eq!(
+        refused.expect_err("it is dead").kind(),
+        std::io::ErrorKind::ConnectionRefused
+    );
+    run("revive all").stdout("node-1 revived\n");
+    run("wait node-1=up leader").success();
+}
+
+#[test]
+fn open_tries_the_commands_of_browser() {
+    let up = Up::start(&[]);
+    let open = |browser| up.run(&["open"]).env("BROWSER", browser).assert();
+    for (browser, start) in [
+        ("echo", "http://"),
+        ("false::echo 'a b' url=%s", "a b url=http://"),
+    ] {
+        let opened = open(browser).success();
+        let printed = String::from_utf8_lossy(&opened.get_output().stdout);
+        assert!(printed.starts_with(start), "{printed}");
+        assert_eq!(printed.matches("#ticket=").count(), 1);
+    }
+    open("false").code(1);
+}

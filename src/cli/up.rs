@@ -39,7 +39,7 @@ pub(super) const DETACHED: &str = "CLUSTER_DETACHED";
 #[command(after_help = "Examples:
   cluster up --nodes 3
   cluster up --raft --nodes 5          linearizable: raft elections, writes on a majority
-  cluster up --nodes 5 --port 5001 --control-port 5000 --cluster second
+  cluster up --nodes 5 --port 4201 --control-port 4200 --cluster second
   cluster up --raft --data-dir data    data on disk: the same command continues with it
   cluster up --course --lang fr        the course chapter's timing and log lines
   cluster up --detach                  in the background; stop it with: cluster down")]
@@ -476,10 +476,10 @@ pub(super) fn boot_error(error: BootError) -> CliError {
     match error {
         BootError::PortTaken { node, .. } if node == "the control server" => {
             CliError::new("port-taken", message)
-                .hint("choose another port: --control-port 5000, or 0 for any free port")
+                .hint("choose another port: --control-port 4200, or 0 for any free port")
         }
         BootError::PortTaken { .. } => CliError::new("port-taken", message)
-            .hint("choose other ports: --port 5001, or 0 for any free ports"),
+            .hint("choose other ports: --port 4201, or 0 for any free ports"),
         BootError::Listen { .. } => {
             CliError::new("cannot-listen", message).hint("choose another --host or --port")
         }

@@ -25,7 +25,7 @@ pub async fn query_nodes(client: &DataClient, nodes: Vec<DesiredState>) -> Vec<N
         let state = match &answer {
             Err(_) if node.paused => NodeState::Paused,
             Ok(_) => NodeState::Up,
-            Err(RequestError::ConnectionRefused) if !node.alive => NodeState::Killed,
+            Err(_) if !node.alive => NodeState::Killed,
             Err(RequestError::ConnectionRefused) => NodeState::Down,
             Err(
                 RequestError::OutcomeUnknown(_)

@@ -226,7 +226,7 @@ impl Cluster {
         let recovered = match recovered {
             Ok(recovered) => recovered,
             Err(error) => {
-                *state = SlotState::Killed(disk, reserved);
+                *state = SlotState::Killed(disk, reserved.and_then(ReservedPort::keep_if_refusing));
                 return Err(io::Error::other(error));
             }
         };
@@ -240,7 +240,8 @@ impl Cluster {
         let listener = match listener {
             Ok(listener) => listener,
             Err(error) => {
-                *state = SlotState::Killed(disk, ReservedPort::rebind(slot.address).await.ok());
+                let reserved = ReservedPort::for_dead_node(slot.address).await;
+                *state = SlotState::Killed(disk, reserved.unwrap_or_default());
                 return Err(port_taken(slot.address.port(), error));
             }
         };

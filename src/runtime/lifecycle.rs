@@ -57,7 +57,7 @@ impl Cluster {
                 // Set before the port refuses, so that an observer does not take the kill for a crash.
                 slot.set_desired(false);
                 let disk = node.kill().await;
-                let reserved = ReservedPort::rebind(slot.address).await;
+                let reserved = ReservedPort::for_dead_node(slot.address).await;
                 self.report(Some(id.clone()), Event::Killed);
                 let mut disk = match disk {
                     Some(disk) => disk,
@@ -69,7 +69,7 @@ impl Cluster {
                 };
                 let damaged = self.damage_disk(id, &mut disk, damage).await;
                 let (reserved, port_kept) = match reserved {
-                    Ok(reserved) => (Some(reserved), Ok(())),
+                    Ok(reserved) => (reserved, Ok(())),
                     Err(error) => (None, Err(port_taken(slot.address.port(), error))),
                 };
                 *state = SlotState::Killed(disk, reserved);
@@ -112,7 +112,9 @@ impl Cluster {
         *slot.crash() = Some(why.clone());
         self.end_pause_of_killed(id);
         let disk = node.kill().await;
-        let reserved = ReservedPort::rebind(slot.address).await.ok();
+        let reserved = ReservedPort::for_dead_node(slot.address)
+            .await
+            .unwrap_or_default();
         self.report(Some(id.clone()), Event::Crashed { why });
         // If the disk panicked, data in memory is lost with it.
         match disk.map_or_else(|| self.new_disk(id, true), Ok) {

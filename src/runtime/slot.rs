@@ -36,7 +36,7 @@ pub(super) struct Slot {
 
 pub(super) enum SlotState {
     Running(RunningNode),
-    /// Without a port if another process took it when the node died.
+    /// Without a port if another process took it when the node died, or if only a free port refuses connections.
     Killed(Box<dyn Disk>, Option<ReservedPort>),
     /// The cluster is stopping, or the node was removed.
     Gone,

@@ -1,7 +1,8 @@
 //! Ports, which are reserved before a node starts and while it is dead, and the processes that hold them.
 
 use std::io;
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use socket2::{Domain, Protocol, Socket, Type};
@@ -12,7 +13,18 @@ const BACKLOG: i32 = 1024;
 /// How long the system may take to free a port after its listener is closed.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A port that is bound but does not listen. It refuses connections, and no other process can take it.
+/// How long the probe waits for a refusal. On loopback, Linux refuses before `connect` returns.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(10);
+
+/// Whether a reserved port refuses connections, as on Linux. The kernel of macOS ignores them, so there a dead node
+/// that kept its port would look like a paused one.
+static RESERVED_PORTS_REFUSE: LazyLock<bool> = LazyLock::new(|| {
+    let probe = ReservedPort::new((Ipv4Addr::LOCALHOST, 0).into())
+        .and_then(|port| TcpStream::connect_timeout(&port.address()?, PROBE_TIMEOUT));
+    probe.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
+});
+
+/// A port that is bound but does not listen. No other process can take it.
 #[derive(Debug)]
 pub struct ReservedPort(Socket);
 
@@ -50,6 +62,19 @@ impl ReservedPort {
                 result => return result,
             }
         }
+    }
+
+    /// Reserves the port of a node that has died, unless only a free port refuses connections.
+    pub(super) async fn for_dead_node(address: SocketAddr) -> io::Result<Option<ReservedPort>> {
+        if !*RESERVED_PORTS_REFUSE {
+            return Ok(None);
+        }
+        ReservedPort::rebind(address).await.map(Some)
+    }
+
+    /// Keeps the port of a node that cannot start, unless only a free port refuses connections.
+    pub(super) fn keep_if_refusing(self) -> Option<ReservedPort> {
+        RESERVED_PORTS_REFUSE.then_some(self)
     }
 
     pub fn address(&self) -> io::Result<SocketAddr> {
@@ -123,7 +148,6 @@ fn socket_inode(table: &str, port: u16) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use std::net::{Ipv4Addr, TcpStream};
 
     use super::*;
 
@@ -132,12 +156,14 @@ mod tests {
     }
 
     #[test]
-    fn a_reserved_port_refuses_until_it_listens() {
+    fn port_of_a_dead_node_refuses_until_it_listens() {
         let reserved = ReservedPort::new(any()).expect("a free port");
         let address = reserved.address().expect("an address");
+        let kept = reserved.keep_if_refusing();
         let refused = TcpStream::connect(address).map_err(|error| error.kind());
         assert_eq!(refused.err(), Some(io::ErrorKind::ConnectionRefused));
-        let _listener = reserved.listen().expect("to listen");
+        let reserved = kept.map_or_else(|| ReservedPort::new(address), Ok);
+        let _listener = reserved.and_then(ReservedPort::listen).expect("to listen");
         assert!(TcpStream::connect(address).is_ok());
     }
 

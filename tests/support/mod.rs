@@ -32,6 +32,7 @@ pub fn await_that(what: impl Display, mut holds: impl FnMut() -> bool) {
 /// Removes environment variables of the developer that would change the behaviour of `cluster`.
 pub fn clean(process: &mut Process, home: &Path) {
     for name in [
+        "BROWSER",
         "CLUSTER_NAME",
         "CLUSTER_HOST",
         "NODE_ID",
