@@ -11,6 +11,7 @@
 //! | 0 | `value` | keys and values |
 //! | 0 | `rng` | a seeded random generator |
 //! | 0 | `text` | escapes text for terminals; formats numbers and lists |
+//! | 0 | `shell` | builds the commands that hints suggest, and quotes them |
 //! | 0 | `task` | starts Tokio tasks |
 //! | 0 | `check` | the checker of histories; it imports no other module, so it shares no bug with the store |
 //! | 0 | `mutants` | deliberate bugs for testing the tests |
@@ -106,6 +107,7 @@ pub mod rng;
 pub mod runtime;
 pub mod scenario;
 pub mod server;
+mod shell;
 pub mod sim;
 pub mod storage;
 pub mod store;

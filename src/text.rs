@@ -86,6 +86,7 @@ fn wrap(line: &str, width: usize) -> String {
 
 /// Splits a line into words. A command such as `cluster heal cut-1` is one word, so that it can be copied.
 fn unbroken(line: &str) -> Vec<String> {
+    const PROGRAMS: [&str; 6] = ["cluster", "chmod", "mkdir", "mv", "rm", "truncate"];
     let mut words: Vec<String> = Vec::new();
     let mut is_command = false;
     for word in line.split(' ') {
@@ -96,11 +97,16 @@ fn unbroken(line: &str) -> Vec<String> {
             }
             last => {
                 let follows_colon = last.is_some_and(|last| last.ends_with([':', ';']));
-                is_command = word == "(cluster" || word == "cluster" && follows_colon;
+                is_command = word == "(cluster" || PROGRAMS.contains(&word) && follows_colon;
                 words.push(word.to_owned());
             }
         }
-        is_command &= !word.ends_with([';', ',', ')']);
+        if is_command && word.ends_with([';', ',', ')']) {
+            // Punctuation inside quotes does not end the command.
+            is_command = words
+                .last()
+                .is_some_and(|command| shlex::split(command).is_none());
+        }
     }
     words
 }
@@ -117,7 +123,7 @@ fn escaped(text: &str, is_kept: impl Fn(char) -> bool) -> String {
 }
 
 /// Whether a terminal acts on this character instead of showing it.
-fn is_hidden(c: char) -> bool {
+pub(crate) fn is_hidden(c: char) -> bool {
     let reorders = |c| matches!(c, '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     c.is_control() || reorders(c)
 }

@@ -445,3 +445,37 @@ fn runtime_directory_hides_the_clusters_of_the_temporary_directory() {
     }
     shared(&["down"]);
 }
+
+#[test]
+fn timeout_names_the_conditions_that_do_not_hold() {
+    let up = Up::start(&["--cluster", "two"]);
+    let error = |line: &str| {
+        let words: Vec<&str> = line.split(' ').collect();
+        let failed = up
+            .run(&words)
+            .args(["--timeout", "1s", "--cluster", "two"])
+            .assert()
+            .code(1);
+        String::from_utf8_lossy(&failed.get_output().stderr).into_owned()
+    };
+    let printed = error("wait node-1=up node-2=killed node-3=leader");
+    assert!(
+        printed.contains("1s: node-2=killed and node-3=leader;"),
+        "{printed}"
+    );
+    up.says(&["isolate", "node-3"]);
+    up.says(&["wait", "node-3=leader"]);
+    let printed = error("kill node-2 --wait");
+    for part in [
+        "1s: all running nodes follow one leader;",
+        "cluster --cluster two heal isolate-1",
+        "faults: cluster --cluster two heal",
+    ] {
+        assert!(printed.contains(part), "{printed}");
+    }
+    let printed = error("pause node-2 --wait");
+    assert!(
+        printed.contains("cluster --cluster two revive node-2"),
+        "{printed}"
+    );
+}

@@ -54,7 +54,7 @@ pub async fn restore(control: &ControlClient, run: &RecordedRun, log: &(dyn Fn(&
         None => format!("the members are now {are}; they were {were}"),
         Some(why) => format!(
             "the members are now {are}; they were {were}. Cannot restore \
-            their number: {why}; try: cluster add, cluster remove"
+            their number: {why}; try the commands add and remove"
         ),
     });
 }

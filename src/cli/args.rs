@@ -38,6 +38,10 @@ pub(super) enum Colour {
 }
 
 impl GlobalArgs {
+    pub(super) fn cluster_name(&self) -> Option<&str> {
+        self.cluster.as_ref().map(ClusterName::as_str)
+    }
+
     pub(super) fn choose_colour(&self) {
         match self.color {
             // The `anstream` crate then respects NO_COLOR, and prints colours only to a terminal.

@@ -197,7 +197,9 @@ fn no_leader_error(running: &RunningCluster, status: &ClusterStatus) -> CliError
     let why = status.warnings.join("; ");
     let message =
         format!("cluster {name} runs in the background (pid {pid}), but has no leader: {why}");
-    CliError::new("no-leader", message).hint("see: cluster status; to stop it: cluster down")
+    CliError::new("no-leader", message)
+        .see_status()
+        .suggest("to stop it", CommandLine::new("down"))
 }
 
 /// Turns the last lines of the background process's log into an error, and keeps its exit code.

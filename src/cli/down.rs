@@ -6,6 +6,7 @@ use clap::Args;
 use tokio::time::Instant;
 
 use crate::cli::args::GlobalArgs;
+use crate::cli::command_line::CommandLine;
 use crate::cli::error::CliError;
 use crate::cli::running_process::RunningProcess;
 use crate::cli::{out, target};
@@ -33,7 +34,9 @@ pub(super) async fn run(args: &Down, global: &GlobalArgs) -> Result<(), CliError
     let running = target::find_running(&named).map_err(|error| match &args.name {
         Some(name) if is_node(name, global) => {
             let name = name.as_str();
-            error.hint(format!("{name} is a node; to kill it: cluster kill {name}"))
+            error
+                .hint(format!("{name} is a node"))
+                .suggest("to kill it", CommandLine::new("kill").operand(name))
         }
         _ => error,
     })?;

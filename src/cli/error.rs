@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use clap::error::ErrorKind;
 
 use crate::cli::args::GlobalArgs;
-use crate::cli::command_line::{CommandLine, with_cluster_name};
+use crate::cli::command_line::CommandLine;
 use crate::cli::report::UNKNOWN;
 use crate::text::{clean, for_terminal, safe_json};
 use crate::wire::control::{ErrorBody, ErrorDetail};
@@ -19,8 +19,31 @@ const BROKEN_PIPE: &str = "broken-pipe";
 pub(super) struct CliError {
     code: &'static str,
     message: String,
-    hint: Option<String>,
+    hint: Vec<Advice>,
     exit: u8,
+}
+
+/// A part of a hint.
+#[derive(Debug)]
+enum Advice {
+    Text(String),
+    /// A purpose, and the command for it.
+    Command(&'static str, CommandLine),
+}
+
+impl Advice {
+    fn for_target(self, cluster: Option<&str>, peers: &[String]) -> Advice {
+        let Advice::Command(purpose, command) = self else {
+            return self;
+        };
+        if peers.is_empty() {
+            return Advice::Command(purpose, command.in_cluster(cluster));
+        }
+        match command.name() {
+            "revive" => Advice::Text(format!("{purpose}, repeat its command: cluster node …")),
+            _ => Advice::Command(purpose, command.option("peers", peers.join(","))),
+        }
+    }
 }
 
 impl CliError {
@@ -29,7 +52,7 @@ impl CliError {
         CliError {
             code,
             message: message.into(),
-            hint: None,
+            hint: Vec::new(),
             exit: 1,
         }
     }
@@ -71,12 +94,22 @@ impl CliError {
         }
     }
 
-    /// Adds a hint that says what to type next.
+    /// Sets the hint, which says what to do next. It is printed as it is.
     pub(super) fn hint(self, hint: impl Into<String>) -> CliError {
         CliError {
-            hint: Some(hint.into()),
+            hint: vec![Advice::Text(hint.into())],
             ..self
         }
+    }
+
+    /// Adds a command for the running cluster to the hint. It gets the user's `--cluster` or `--peers` later.
+    pub(super) fn suggest(mut self, purpose: &'static str, command: CommandLine) -> CliError {
+        self.hint.push(Advice::Command(purpose, command));
+        self
+    }
+
+    pub(super) fn see_status(self) -> CliError {
+        self.suggest("see", CommandLine::new("status"))
     }
 
     /// Puts `context` and a colon before the message.
@@ -126,25 +159,19 @@ impl CliError {
         }
     }
 
-    /// Adds `--cluster NAME` to the commands in the hint, if the user named a cluster.
-    pub(super) fn for_cluster(self, global: &GlobalArgs) -> CliError {
-        let hint = self.hint.map(|hint| with_cluster_name(&hint, global));
+    /// Directs the suggested commands to the cluster or to the `peers` that the user named.
+    pub(super) fn for_target(self, global: &GlobalArgs, peers: &[String]) -> CliError {
+        let direct = |advice: Advice| advice.for_target(global.cluster_name(), peers);
+        let hint = self.hint.into_iter().map(direct).collect();
         CliError { hint, ..self }
     }
 
-    /// Adapts the hint to nodes that run as separate processes, if `peers` names any.
-    pub(super) fn for_peers(self, peers: &[String]) -> CliError {
-        let Some(hint) = self.hint.as_ref().filter(|_| !peers.is_empty()) else {
-            return self;
-        };
-        let hint = match hint.contains("cluster revive") {
-            true => "to restart it, repeat its command: cluster node …".to_owned(),
-            false => {
-                let status = CommandLine::new("status").option("peers", peers.join(","));
-                hint.replace("cluster status", &status.to_string())
-            }
-        };
-        self.hint(hint)
+    fn hint_text(&self) -> Option<String> {
+        let parts = self.hint.iter().map(|advice| match advice {
+            Advice::Text(text) => text.clone(),
+            Advice::Command(purpose, command) => format!("{purpose}: {command}"),
+        });
+        parts.reduce(|hint, part| format!("{hint}; {part}"))
     }
 
     pub(super) fn into_message(self) -> String {
@@ -153,7 +180,7 @@ impl CliError {
 
     /// Returns the message and the hint in one line.
     pub(super) fn into_line(self) -> String {
-        match self.hint {
+        match self.hint_text() {
             Some(hint) => format!("{}; {hint}", self.message),
             None => self.message,
         }
@@ -162,7 +189,7 @@ impl CliError {
     /// Prints the error to stderr and returns the exit code.
     pub(super) fn print(self, json: bool) -> ExitCode {
         if !self.message.is_empty() {
-            print_error(json, self.code, &self.message, self.hint.as_deref());
+            print_error(json, self.code, &self.message, self.hint_text().as_deref());
         }
         ExitCode::from(self.exit)
     }
@@ -244,6 +271,21 @@ mod tests {
 
     use super::*;
     use crate::cli::Cli;
+
+    #[test]
+    fn cluster_name_enters_commands_and_never_prose() {
+        let global = GlobalArgs {
+            cluster: "x".parse().ok(),
+            ..GlobalArgs::default()
+        };
+        let error = CliError::usage("no")
+            .hint("nodes of a new cluster get one")
+            .see_status();
+        assert_eq!(
+            error.for_target(&global, &[]).into_line(),
+            "no; nodes of a new cluster get one; see: cluster --cluster x status"
+        );
+    }
 
     #[test]
     fn usage_error_names_the_missing_arguments() {

@@ -42,27 +42,6 @@ const GROUPS: [(&str, &[&str]); 5] = [
     ("Learn", &["exercise", "completions"]),
 ];
 
-/// The commands that need no running cluster, or choose it in another way than by `--cluster`.
-const INDEPENDENT: [&str; 11] = [
-    "up",
-    "ls",
-    "open",
-    "node",
-    "chaos",
-    "run",
-    "compare",
-    "check",
-    "sim",
-    "exercise",
-    "completions",
-];
-
-/// Whether `--cluster` selects a running cluster for this command.
-pub(super) fn uses_running_cluster(name: &str) -> bool {
-    let mut names = GROUPS.iter().flat_map(|(_, names)| *names);
-    names.any(|command| *command == name) && !INDEPENDENT.contains(&name)
-}
-
 pub(super) fn arranged(command: Command) -> Command {
     let template = format!(
         "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{}{}\n{{options}}{{after-help}}",

@@ -7,7 +7,7 @@ use clap_complete::engine::ArgValueCandidates;
 use tokio::time::timeout_at;
 
 use crate::cli::args::{GlobalArgs, duration};
-use crate::cli::command_line::with_cluster_name;
+use crate::cli::command_line::CommandLine;
 use crate::cli::error::CliError;
 use crate::cli::out;
 use crate::cli::target::{self, Peers, RunningCluster, find_node};
@@ -126,13 +126,14 @@ async fn run(args: &Nodes, global: &GlobalArgs, change: NodeChange) -> Result<()
                 let message =
                     format!("{node} was not {what} within {limit}; this may still happen");
                 CliError::new("timeout", message)
-                    .hint("see: cluster status; a fault may slow its disk, see: cluster faults")
+                    .see_status()
+                    .suggest("a fault may slow its disk, see", CommandLine::new("faults"))
             })?,
             false => changing.await,
         };
         let changed = changed.map_err(|error| running.to_error(error))?;
         if !global.json {
-            out::print(&with_cluster_name(&describe(&changed, change), global))?;
+            out::print(&describe(&changed, change))?;
         }
         done.push(changed);
     }
@@ -189,8 +190,10 @@ async fn choose(
             .find(|target| matches!(target, Target::Leader | Target::Follower))
     {
         let message = format!("dead nodes have no role, so none of them is the {role}");
-        return Err(CliError::new("no-such-node", message)
-            .hint("give the node's name, or: cluster revive all"));
+        return Err(CliError::new("no-such-node", message).suggest(
+            "give the node's name, or",
+            CommandLine::new("revive").arg("all"),
+        ));
     }
     if targets.iter().all(|target| target.node().is_some()) {
         targets.sort();
@@ -200,7 +203,7 @@ async fn choose(
     let status = running.status().await?;
     if targets.contains(&Target::Leader) && status.leader.is_none() {
         return Err(CliError::new("no-leader", "there is no leader")
-            .hint("wait for one: cluster wait leader"));
+            .suggest("wait for one", CommandLine::new("wait").arg("leader")));
     }
     let ids = |fits: &dyn Fn(&NodeRow) -> bool| -> Vec<NodeId> {
         let rows = status.nodes.iter().filter(|row| fits(row));
@@ -236,19 +239,13 @@ pub(super) async fn wait_until_settled(
     equal: bool,
 ) -> Result<(), CliError> {
     let first = running.status().await?;
-    let needs_majority = cluster_status::needs_majority_to_lead(&first);
-    let settled = |status: &ClusterStatus| {
-        let observed = ClusterObservation::from(status);
-        let caught_up = || observed.has_equal_logs() && !cluster_status::is_any_catching_up(status);
-        match status.up {
-            0 => true,
-            up if needs_majority && 2 * up <= status.total => status.leader.is_none(),
-            _ => observed.settled_leader().is_some() && (!equal || caught_up()),
-        }
-    };
-    let status = wait::poll_until(first, global, &Peers::default(), limit, settled).await?;
+    let unmet = |status: &ClusterStatus| unmet_condition(status, equal).map(str::to_owned);
+    let status = wait::poll_until(first, global, &Peers::default(), limit, unmet).await?;
     if let Some(gone) = status.lost.gone.as_ref().filter(|_| !global.json) {
-        out::note(global, &table::gone_entries(gone));
+        out::note(
+            global,
+            &table::gone_entries_with(gone, &|command| global.format(command)),
+        );
     }
     match (
         ClusterObservation::from(&status).settled_leader(),
@@ -261,6 +258,27 @@ pub(super) async fn wait_until_settled(
             "no leader: only {} of {} nodes are up, which is no majority",
             status.up, status.total
         )),
+    }
+}
+
+/// Returns the first condition of a settled cluster that does not hold.
+fn unmet_condition(status: &ClusterStatus, equal: bool) -> Option<&'static str> {
+    let observed = ClusterObservation::from(status);
+    if status.up == 0 {
+        None
+    } else if cluster_status::needs_majority_to_lead(status) && 2 * status.up <= status.total {
+        status
+            .leader
+            .is_some()
+            .then_some("no node leads without a majority")
+    } else if observed.settled_leader().is_none() {
+        Some(wait::ONE_LEADER)
+    } else if equal && !observed.has_equal_logs() {
+        Some(wait::EQUAL_DATA)
+    } else if equal && cluster_status::is_any_catching_up(status) {
+        Some("all nodes that lost their disks have caught up")
+    } else {
+        None
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::Args;
 
 use crate::cli::args::GlobalArgs;
-use crate::cli::command_line::{CommandLine, with_cluster_name};
+use crate::cli::command_line::CommandLine;
 use crate::cli::error::CliError;
 use crate::cli::{kv, out, target};
 use crate::text::clean;
@@ -57,7 +57,7 @@ pub(super) async fn run(args: &Lost, global: &GlobalArgs) -> Result<(), CliError
         }
         None if report.count == 0 => {
             let status = running.status().await?;
-            let lines = table::lost_writes(&status, |command| with_cluster_name(command, global));
+            let lines = table::lost_writes_with(&status, &|command| global.format(command));
             out::print(&match lines.is_empty() {
                 true => "✓ no acknowledged write was lost since this cluster started".to_owned(),
                 false => lines.join("\n"),

@@ -127,8 +127,7 @@ pub fn main() -> ExitCode {
     match run(&cli) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => error
-            .for_peers(cli.command.peers())
-            .for_cluster(&cli.global)
+            .for_target(&cli.global, cli.command.peers())
             .print(cli.global.json),
     }
 }

@@ -3,10 +3,11 @@
 use clap::Args;
 
 use crate::cli::args::GlobalArgs;
-use crate::cli::command_line::{add_cluster_name, with_cluster_name};
+use crate::cli::command_line::add_cluster_name;
 use crate::cli::error::CliError;
 use crate::cli::out;
 use crate::cli::target::{self, Peers};
+use crate::client::cluster_status;
 use crate::views::{faults, table};
 use crate::wire::control::ClusterStatus;
 
@@ -43,11 +44,11 @@ pub(super) async fn run(args: &Status, global: &GlobalArgs) -> Result<(), CliErr
 /// Formats the status as a table. The commands in its warnings name the cluster.
 pub(super) fn status_table(status: &ClusterStatus, global: &GlobalArgs) -> String {
     let mut status = status.clone();
-    for warning in &mut status.warnings {
-        *warning = with_cluster_name(warning, global);
+    let cluster = global.cluster_name();
+    // The server leaves out the name `default`, which a user of several clusters needs.
+    if cluster.is_some() && status.info.pid.is_some() {
+        status.warnings = cluster_status::warnings(&status, cluster);
     }
     add_cluster_name(&mut status.faults, global);
-    table::status(&status, out::width(), |command| {
-        with_cluster_name(command, global)
-    })
+    table::status_with(&status, out::width(), &|command| global.format(command))
 }

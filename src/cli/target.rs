@@ -6,14 +6,17 @@ use clap::Args;
 use clap_complete::engine::CompletionCandidate;
 
 use crate::cli::args::GlobalArgs;
+use crate::cli::command_line::CommandLine;
 use crate::cli::error::CliError;
 use crate::cli::out;
 use crate::cli::up::registry_error;
+use crate::client::cluster_status::Remedy;
 use crate::client::control::{ControlClient, ControlError};
 use crate::client::data::DataClient;
 use crate::client::{cluster_status, peer_status};
 use crate::engine::DesiredState;
 use crate::registry::{self, FindError, StateFile};
+use crate::shell;
 use crate::types::NodeId;
 use crate::wire::control::{ClusterInfoBrief, ClusterStatus, NodeAddress, NodeRow};
 
@@ -71,8 +74,10 @@ fn not_found(error: FindError) -> CliError {
             name: Some(name),
             others,
         } if others.is_empty() => {
-            CliError::no_cluster(format!("no cluster called {name} is running"))
-                .hint(format!("start it: cluster up --cluster {name}"))
+            CliError::no_cluster(format!("no cluster called {name} is running")).hint(format!(
+                "start it: {}",
+                CommandLine::new("up").option("cluster", &name)
+            ))
         }
         FindError::NotRunning {
             name: Some(name),
@@ -87,7 +92,7 @@ fn not_found(error: FindError) -> CliError {
                 "several clusters are running: {}",
                 names.join(", ")
             ))
-            .hint(format!("choose one: --cluster {first}"))
+            .hint(format!("choose one: {}", shell::option("cluster", &first)))
         }
     }
 }
@@ -115,6 +120,7 @@ impl RunningCluster {
                     _ => detail.hint,
                 };
                 match hint {
+                    Some(_) if code == "outcome-unknown" => error.see_status(),
                     Some(hint) => error.hint(hint),
                     None => error,
                 }
@@ -168,12 +174,17 @@ pub(super) async fn no_answer_error(global: &GlobalArgs, peers: &Peers) -> CliEr
 
 /// Returns a hint for a cluster without a leader or without any answer.
 pub(super) async fn remedy(global: &GlobalArgs, peers: &Peers) -> String {
-    let remedy = match status(global, peers).await {
-        // No command can revive nodes that run as separate processes.
-        Ok(status) if peers.peers.is_empty() => cluster_status::remedy(&status),
-        _ => None,
+    // No command can revive nodes that run as separate processes.
+    if !peers.peers.is_empty() {
+        let status = CommandLine::new("status").option("peers", peers.peers.join(","));
+        return format!("see: {status}");
+    }
+    let status = status(global, peers).await.ok();
+    let (purpose, command) = match status.as_ref().and_then(Remedy::find) {
+        Some(remedy) => remedy.advice(),
+        None => ("see", CommandLine::new("status")),
     };
-    remedy.unwrap_or("see: cluster status").to_owned()
+    format!("{purpose}: {}", command.in_cluster(global.cluster_name()))
 }
 
 /// Returns whether a process is suspended, for example by Ctrl-Z.

@@ -10,7 +10,7 @@ use clap::Args;
 use tokio_util::sync::CancellationToken;
 
 use crate::cli::args::{GlobalArgs, Timing, bytes, recording_size};
-use crate::cli::command_line::{CommandLine, shell_quote_path};
+use crate::cli::command_line::CommandLine;
 use crate::cli::error::CliError;
 use crate::cli::mode_args::ProtocolArgs;
 use crate::cli::out;
@@ -23,6 +23,7 @@ use crate::runtime::boot::{self, random_seed};
 use crate::runtime::descriptors::{self, ClientLimit};
 use crate::runtime::layout::ClusterLayout;
 use crate::runtime::{BootError, Cluster, ClusterOptions};
+use crate::shell::quote_path;
 use crate::storage::DiskError;
 use crate::task;
 use crate::types::Mode;
@@ -455,14 +456,18 @@ pub(super) fn control_address(state: &StateFile) -> String {
 pub(super) fn registry_error(error: RegistryError) -> CliError {
     let message = error.to_string();
     match error {
-        RegistryError::Running { .. } => CliError::new("name-taken", message)
-            .hint("stop that one: cluster down; or give this one another name and free ports: \
-                --cluster NAME --port 0 --control-port 0"),
+        RegistryError::Running { name, .. } => {
+            let down = CommandLine::new("down").operand(name);
+            CliError::new("name-taken", message).hint(format!(
+                "stop that one: {down}; or give this one another name and free ports: \
+                --cluster NAME --port 0 --control-port 0"
+            ))
+        }
         RegistryError::Untrusted {
             path,
             why: UnsafeReason::Mode(_),
         } => CliError::new("no-state-directory", message)
-            .hint(format!("if only you use this directory: chmod 700 {}", shell_quote_path(&path))),
+            .hint(format!("if only you use this directory: chmod 700 {}", quote_path(&path))),
         RegistryError::Untrusted { .. }
         | RegistryError::Directory { .. }
         | RegistryError::Write { .. } => CliError::new("no-state-directory", message).hint(
@@ -488,7 +493,7 @@ pub(super) fn boot_error(error: BootError) -> CliError {
         BootError::MemberMismatch { .. } => CliError::new("other-members", message)
             .hint("leave --nodes out to start the existing nodes, or choose another --data-dir"),
         BootError::ModeChange { .. } => CliError::new("damaged", message).hint(
-            "start the cluster without mode options, and repair that node as cluster status says; then change the mode",
+            "start the cluster without mode options, and repair that node as the status says; then change the mode",
         ),
         BootError::Disk(error) => disk_failure(&error),
         BootError::Random(_) => CliError::new("system", message),
@@ -504,9 +509,9 @@ pub(super) fn disk_failure(error: &DiskError) -> CliError {
         DiskError::TooNew { .. } => CliError::new("too-new", message)
             .hint("nothing was changed; use the version of cluster that wrote it"),
         DiskError::WrongNode { path, found, .. } => {
-            let (place, right) = (shell_quote_path(path), path.with_file_name(found));
+            let (place, right) = (quote_path(path), path.with_file_name(found));
             // `mv` would put one directory into the other.
-            let command = match (right.exists(), shell_quote_path(&right)) {
+            let command = match (right.exists(), quote_path(&right)) {
                 (false, right) => format!("mv {place} {right}"),
                 (true, right) => format!(
                     "stop both nodes, and exchange the two: mv {place} {place}.moved; mv {right} {place}; mv {place}.moved {right}"

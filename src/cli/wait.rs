@@ -12,13 +12,16 @@ use crate::cli::error::CliError;
 use crate::cli::out;
 use crate::cli::status::status_table;
 use crate::cli::target::{self, Peers, unknown_node};
-use crate::client::cluster_status;
+use crate::client::cluster_status::Remedy;
 use crate::faults::target::Target;
 use crate::harness::cluster_observation::ClusterObservation;
 use crate::types::Role;
 use crate::wire::control::{ClusterStatus, NodeState};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+pub(super) const ONE_LEADER: &str = "all running nodes follow one leader";
+pub(super) const EQUAL_DATA: &str = "all running nodes have the same data";
 
 /// Wait for a leader, for equal data, or for the state of a node
 ///
@@ -51,7 +54,8 @@ enum Condition {
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum NodeCondition {
     Role(Role),
-    State(NodeState),
+    Up,
+    Killed,
 }
 
 impl FromStr for Condition {
@@ -63,8 +67,8 @@ impl FromStr for Condition {
                 "leader" => NodeCondition::Role(Role::Leader),
                 "follower" => NodeCondition::Role(Role::Follower),
                 "candidate" => NodeCondition::Role(Role::Candidate),
-                "up" => NodeCondition::State(NodeState::Up),
-                "killed" | "dead" => NodeCondition::State(NodeState::Killed),
+                "up" => NodeCondition::Up,
+                "killed" | "dead" => NodeCondition::Killed,
                 _ => return None,
             })
         };
@@ -79,6 +83,18 @@ impl FromStr for Condition {
     }
 }
 
+impl fmt::Display for Condition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Condition::Leader => write!(f, "leader ({ONE_LEADER})"),
+            Condition::Equal => write!(f, "equal ({EQUAL_DATA})"),
+            Condition::Node(node, NodeCondition::Role(role)) => write!(f, "{node}={role}"),
+            Condition::Node(node, NodeCondition::Up) => write!(f, "{node}=up"),
+            Condition::Node(node, NodeCondition::Killed) => write!(f, "{node}=killed"),
+        }
+    }
+}
+
 impl Condition {
     fn holds(&self, status: &ClusterStatus) -> bool {
         match self {
@@ -87,7 +103,8 @@ impl Condition {
             Condition::Node(node, what) => {
                 let mut rows = status.nodes.iter().filter(|row| row.id.as_str() == node);
                 rows.any(|row| match what {
-                    NodeCondition::State(state) => row.state == *state,
+                    NodeCondition::Up => row.state == NodeState::Up,
+                    NodeCondition::Killed => row.state == NodeState::Killed,
                     NodeCondition::Role(role) => {
                         row.answer.as_ref().is_some_and(|a| a.role == *role)
                     }
@@ -122,7 +139,12 @@ pub(super) async fn run(args: &Wait, global: &GlobalArgs) -> Result<(), CliError
     let conditions = conditions.collect::<Result<Vec<_>, _>>()?;
     let limit = Deadline::new(args.timeout);
     let status = poll_until(first, global, &args.peers, limit, |status| {
-        conditions.iter().all(|condition| condition.holds(status))
+        let unmet = conditions
+            .iter()
+            .filter(|condition| !condition.holds(status));
+        unmet
+            .map(Condition::to_string)
+            .reduce(|all, next| format!("{all} and {next}"))
     })
     .await?;
     match global.json {
@@ -151,25 +173,26 @@ impl fmt::Display for Deadline {
     }
 }
 
-/// Polls the status until `holds` returns true. After the deadline, fails with the last status.
+/// Polls the status until `unmet` names no condition. After the deadline, fails with it and the last status.
 pub(super) async fn poll_until(
     first: ClusterStatus,
     global: &GlobalArgs,
     peers: &Peers,
     limit: Deadline,
-    holds: impl Fn(&ClusterStatus) -> bool,
+    unmet: impl Fn(&ClusterStatus) -> Option<String>,
 ) -> Result<ClusterStatus, CliError> {
     let mut status = first;
-    while !holds(&status) {
+    while let Some(condition) = unmet(&status) {
         if Instant::now() >= limit.deadline {
             let table = status_table(&status, global);
-            let message =
-                format!("the condition did not hold within {limit}; the status now:\n{table}");
+            let message = format!(
+                "the condition did not hold within {limit}: {condition}; the status now:\n{table}"
+            );
             let error = CliError::new("timeout", message);
             // No command can revive nodes that run as separate processes.
-            let remedy = cluster_status::remedy(&status).filter(|_| peers.peers.is_empty());
-            return Err(match remedy {
-                Some(remedy) => error.hint(remedy),
+            let remedy = Remedy::find(&status).filter(|_| peers.peers.is_empty());
+            return Err(match remedy.map(Remedy::advice) {
+                Some((purpose, command)) => error.suggest(purpose, command),
                 None => error,
             });
         }

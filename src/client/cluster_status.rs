@@ -6,6 +6,7 @@ use futures_util::{StreamExt, stream};
 
 use crate::client::data::{DataClient, RequestError};
 use crate::engine::DesiredState;
+use crate::shell::{self, CommandLine};
 use crate::types::{ClusterId, Election, LeaderTerm, Mode, NodeId, Replication};
 use crate::wire::control::{
     ClusterInfoBrief, ClusterStatus, LostTotals, ModeInfo, NodeRow, NodeState, STATUS_VERSION,
@@ -100,7 +101,11 @@ pub fn summarize(
         last_event,
         recording: None,
     };
-    status.warnings = warnings(&status);
+    let cluster = status
+        .info
+        .pid
+        .and(shell::unless_default(&status.info.name));
+    status.warnings = warnings(&status, cluster);
     status
 }
 
@@ -157,23 +162,30 @@ fn majority_warning(mode: Mode, up: usize, total: usize) -> Option<String> {
 }
 
 /// Returns a warning if the leader's entries have not arrived for long, although enough nodes answer.
-fn blocked_leader(mode: Mode, rows: &[NodeRow], leader: &Option<NodeId>) -> Option<String> {
+fn blocked_leader(mode: Mode, status: &ClusterStatus, cluster: Option<&str>) -> Option<String> {
+    let (rows, leader) = (&status.nodes, &status.leader);
     let row = rows.iter().find(|row| Some(&row.id) == leader.as_ref())?;
     let seconds = row.detail()?.blocked_ms? / 1000;
     let (problem, whom) = match mode.replication {
         Replication::Async => ("replicated", "any other node"),
         Replication::Quorum | Replication::Sync => ("committed", "enough nodes"),
     };
+    let faults = CommandLine::new("faults").in_cluster(cluster);
+    let advice = match status.info.pid {
+        Some(_) => format!("; see what is in their way: {faults}"),
+        None => String::new(),
+    };
     Some(format!(
-        "{} leads but has {problem} nothing for {seconds} s: its log entries do not reach {whom}; see what is in their way: cluster faults",
+        "{} leads but has {problem} nothing for {seconds} s: its log entries do not reach {whom}{advice}",
         row.id
     ))
 }
 
-/// Returns all warnings: first those about single nodes, then their consequences for the cluster.
-fn warnings(status: &ClusterStatus) -> Vec<String> {
+/// Returns all warnings: first those about single nodes, then their consequences for the cluster. Their commands
+/// name `cluster`.
+pub(crate) fn warnings(status: &ClusterStatus, cluster: Option<&str>) -> Vec<String> {
     let (rows, leader, mode) = (&status.nodes, &status.leader, mode(&status.info));
-    let mut warnings = broken_nodes(rows);
+    let mut warnings = broken_nodes(rows, cluster);
     let leader_terms = leaders(rows);
     let mixed_clusters = mixed_clusters(rows);
     if leader_terms.len() > 1 && mixed_clusters.is_none() {
@@ -197,7 +209,7 @@ fn warnings(status: &ClusterStatus) -> Vec<String> {
     }
     match mode {
         Some(mode) if up > 0 => warnings.extend(
-            majority_warning(mode, up, total).or_else(|| blocked_leader(mode, rows, leader)),
+            majority_warning(mode, up, total).or_else(|| blocked_leader(mode, status, cluster)),
         ),
         None if up > 0 && 2 * up <= total => {
             warnings.push(format!("{up} of {total} nodes answer, no majority"));
@@ -243,8 +255,8 @@ fn warnings(status: &ClusterStatus) -> Vec<String> {
         // The nodes of `--peers` run by themselves, and the other commands do not reach them. Those that are down have
         // only an address, so they are not found among the members.
         warnings.extend(match status.info.pid {
-            Some(_) => force_voter_hint(&voters, false),
-            None => force_voter_hint(&rows.iter().collect::<Vec<_>>(), true),
+            Some(_) => force_voter_hint(&voters, false, cluster),
+            None => force_voter_hint(&rows.iter().collect::<Vec<_>>(), true, None),
         });
     }
     warnings
@@ -272,7 +284,7 @@ fn mixed_clusters(rows: &[NodeRow]) -> Option<String> {
 
 /// Returns the problems of single nodes. Each node appears once, with the cause if it is known, and otherwise with the
 /// symptom.
-fn broken_nodes(rows: &[NodeRow]) -> Vec<String> {
+fn broken_nodes(rows: &[NodeRow], cluster: Option<&str>) -> Vec<String> {
     let mut warnings = Vec::new();
     let mut unexplained: BTreeMap<[&str; 2], Vec<&str>> = BTreeMap::new();
     for row in rows {
@@ -291,7 +303,8 @@ fn broken_nodes(rows: &[NodeRow]) -> Vec<String> {
             warnings.push(format!("{id} cannot start: {why}"));
         } else if let Some(why) = &row.crash {
             warnings.push(format!(
-                "{id} crashed, which is a bug of this program: {why}; start it again: cluster revive {id}"
+                "{id} crashed, which is a bug of this program: {why}; start it again: {}",
+                CommandLine::new("revive").in_cluster(cluster).operand(id)
             ));
         } else if let Some(why) = disk {
             warnings.push(format!("{id}: its disk failed, it takes no part: {why}"));
@@ -306,28 +319,64 @@ fn broken_nodes(rows: &[NodeRow]) -> Vec<String> {
     warnings
 }
 
-/// Returns a command that probably gives the cluster a leader.
-pub fn remedy(status: &ClusterStatus) -> Option<&'static str> {
-    let count = |state| status.nodes.iter().filter(|row| row.state == state).count();
-    let has_majority = |count: usize| 2 * count > status.total;
-    let (up, paused, killed) = (
-        status.up,
-        count(NodeState::Paused),
-        count(NodeState::Killed),
-    );
-    if killed > 0 && !has_majority(up + paused) {
-        Some("start the dead nodes again: cluster revive all")
-    } else if paused > 0 && !has_majority(up) {
-        Some("resume the paused nodes: cluster resume all")
-    } else if !status.faults.is_empty() {
-        Some("heal the active faults: cluster heal")
-    } else {
-        None
+/// What probably gives the cluster a leader.
+pub(crate) enum Remedy {
+    Revive,
+    Resume,
+    Heal,
+}
+
+impl Remedy {
+    pub(crate) fn find(status: &ClusterStatus) -> Option<Remedy> {
+        let count = |state| status.nodes.iter().filter(|row| row.state == state).count();
+        let has_majority = |count: usize| 2 * count > status.total;
+        let (up, paused, killed) = (
+            status.up,
+            count(NodeState::Paused),
+            count(NodeState::Killed),
+        );
+        if killed > 0 && !has_majority(up + paused) {
+            Some(Remedy::Revive)
+        } else if paused > 0 && !has_majority(up) {
+            Some(Remedy::Resume)
+        } else if !status.faults.is_empty() {
+            Some(Remedy::Heal)
+        } else {
+            None
+        }
+    }
+
+    /// Returns its purpose and its command.
+    pub(crate) fn advice(self) -> (&'static str, CommandLine) {
+        match self {
+            Remedy::Revive => (
+                "start the dead nodes again",
+                CommandLine::new("revive").arg("all"),
+            ),
+            Remedy::Resume => (
+                "resume the paused nodes",
+                CommandLine::new("resume").arg("all"),
+            ),
+            Remedy::Heal => ("heal the active faults", CommandLine::new("heal")),
+        }
     }
 }
 
+/// Returns a command that probably gives the cluster a leader, if no other cluster runs.
+pub fn remedy(status: &ClusterStatus) -> Option<&'static str> {
+    Remedy::find(status).map(|remedy| match remedy {
+        Remedy::Revive => "start the dead nodes again: cluster revive all",
+        Remedy::Resume => "resume the paused nodes: cluster resume all",
+        Remedy::Heal => "heal the active faults: cluster heal",
+    })
+}
+
 /// Says what to do when a raft cluster has no majority because some of its `voters` lost their disks.
-fn force_voter_hint(voters: &[&NodeRow], run_separately: bool) -> Option<String> {
+fn force_voter_hint(
+    voters: &[&NodeRow],
+    run_separately: bool,
+    cluster: Option<&str>,
+) -> Option<String> {
     let recovering = voters.iter().filter_map(|row| {
         let detail = row.detail()?;
         detail.recovering.then_some((detail.last_index, &row.id))
@@ -339,14 +388,15 @@ fn force_voter_hint(voters: &[&NodeRow], run_separately: bool) -> Option<String>
         selected.map(|row| row.id.as_str()).collect()
     };
     let dead = ids(|row| matches!(row.state, NodeState::Killed | NodeState::Down));
+    let begin = |name| CommandLine::new(name).in_cluster(cluster);
     let (restart, force) = match run_separately {
         true => (
-            "a restart of",
+            format!("a restart of {}", dead.join(" ")),
             format!("a restart of {best} with --bootstrap"),
         ),
         false => (
-            "cluster revive",
-            format!("cluster revive {best} --bootstrap"),
+            begin("revive").operands(&dead).to_string(),
+            begin("revive").operand(best).arg("--bootstrap").to_string(),
         ),
     };
     let command = format!(
@@ -356,21 +406,21 @@ fn force_voter_hint(voters: &[&NodeRow], run_separately: bool) -> Option<String>
     // The data of these nodes is only out of reach.
     let paused = ids(|row| row.state == NodeState::Paused);
     if !paused.is_empty() {
-        return Some(format!("{problem}: cluster resume {}", paused.join(" ")));
+        return Some(format!("{problem}: {}", begin("resume").operands(paused)));
     }
     let failed = ids(|row| row.has_failed_disk() && !row.detail().is_some_and(|d| d.recovering));
     if !failed.is_empty() {
         return Some(format!(
-            "{problem}: make the disk of {} work again (if a fault prevents that: cluster heal)",
-            failed.join(" and ")
+            "{problem}: make the disk of {} work again (if a fault prevents that: {})",
+            failed.join(" and "),
+            begin("heal")
         ));
     }
     Some(match dead.as_slice() {
         [] => format!("{problem}: {command}"),
-        dead => format!(
-            "{problem}: {restart} {} may bring their data back; only if it cannot: {command}",
-            dead.join(" ")
-        ),
+        _ => {
+            format!("{problem}: {restart} may bring their data back; only if it cannot: {command}")
+        }
     })
 }
 
@@ -481,7 +531,7 @@ mod tests {
         assert!(hint.contains("cluster revive node-2 --bootstrap"), "{hint}");
         // No other command reaches nodes that run by themselves.
         status.info.pid = None;
-        let hint = warnings(&status).join("\n");
+        let hint = warnings(&status, None).join("\n");
         assert!(
             hint.contains("a restart of node-2 with --bootstrap"),
             "{hint}"
@@ -490,7 +540,7 @@ mod tests {
         // A node that is down may have the data. `--peers` knows only its address.
         status.nodes[3].id = "http://127.0.0.1:4004".parse().expect("an id");
         status.nodes[3].state = NodeState::Down;
-        let hint = warnings(&status).join("\n");
+        let hint = warnings(&status, None).join("\n");
         let first = "a restart of http://127.0.0.1:4004 may bring their data back";
         assert!(hint.contains(first), "{hint}");
     }

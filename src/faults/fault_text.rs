@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::faults::target::{Target, join};
 use crate::faults::{Direction, DiskDamage, Fault, LinkFault, MessageClass, Permille};
+use crate::shell::CommandLine;
 use crate::types::NodeId;
 
 /// Returns the first part of a fault's name, such as `cut` in `cut-1`.
@@ -270,13 +271,18 @@ pub fn expected_effect(fault: &Fault) -> &'static str {
 
 /// Returns the command that heals the fault; empty if it cannot be healed.
 pub fn heal_command(fault: &Fault, name: &str) -> String {
-    match fault {
+    heal_command_in(None, fault, name)
+}
+
+pub(crate) fn heal_command_in(cluster: Option<&str>, fault: &Fault, name: &str) -> String {
+    let command = match fault {
         Fault::Kill { nodes, .. } | Fault::CorruptTail { nodes } => {
-            format!("cluster revive {}", join(nodes, " "))
+            CommandLine::new("revive").operands(nodes)
         }
-        Fault::ClockJump { .. } => String::new(),
-        _ => format!("cluster heal {name}"),
-    }
+        Fault::ClockJump { .. } => return String::new(),
+        _ => CommandLine::new("heal").operand(name),
+    };
+    command.in_cluster(cluster).to_string()
 }
 
 fn time(time: Duration) -> String {

@@ -242,7 +242,7 @@ impl Resolver {
             }
             Fault::Pause { nodes } if nodes.contains(&Target::All) => {
                 if self.running.is_empty() {
-                    let why = "no node is up and not paused: see cluster status";
+                    let why = "no node is up and not paused";
                     return Err(TargetError::NoMatch(why.to_owned()));
                 }
                 // Dead nodes cannot be paused.

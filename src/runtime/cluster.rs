@@ -28,6 +28,7 @@ use crate::runtime::setup::{EventSink, NodeContext, NodeSetup, PeerUrls};
 use crate::runtime::slot::{Slot, SlotState, recover_disk, timestamp};
 use crate::runtime::sockets::{ReservedPort, port_taken};
 use crate::server::Connections;
+use crate::shell::{self, CommandLine};
 use crate::storage::DiskError;
 use crate::storage::disk_faults::DiskFaults;
 use crate::types::{ClusterId, Config, Election, Members, Mode, NodeId};
@@ -188,6 +189,11 @@ impl Cluster {
         }
         self.start_elections().await;
         Ok(())
+    }
+
+    /// Begins a command that reaches this cluster.
+    pub(super) fn command(&self, name: &str) -> CommandLine {
+        CommandLine::new(name).in_cluster(shell::unless_default(&self.options().name))
     }
 
     /// Lets the nodes elect their first leader. In `raft`, the nodes with the newest log go first. A majority without them

@@ -12,6 +12,7 @@ use crate::engine::Engine;
 use crate::event::Event;
 use crate::protocol::{DurableState, WalOp};
 use crate::runtime::cluster::Cluster;
+use crate::shell::quote_path;
 use crate::storage::files::{self, FileDisk};
 use crate::storage::io::{Io, failed};
 use crate::storage::meta::{FORMAT, Meta, read_meta};
@@ -199,6 +200,13 @@ fn directory_of(file: &Path) -> &Path {
     file.parent().unwrap_or(file)
 }
 
+/// Appends to the last name in a path, even if a slash follows it.
+fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+    let mut text = path.components().as_path().as_os_str().to_owned();
+    text.push(suffix);
+    text.into()
+}
+
 /// Whether `path` is the last log in its directory.
 fn is_last_log(path: &Path) -> bool {
     let files = fs::read_dir(directory_of(path)).into_iter().flatten();
@@ -209,32 +217,31 @@ fn is_last_log(path: &Path) -> bool {
 
 /// Returns what the user can do about `error` without destroying the only copy of a write.
 pub(super) fn recovery_advice(cluster: &Cluster, id: &NodeId, error: &DiskError) -> String {
-    let name = cluster.options().name.as_str();
-    let flag = match name {
-        "default" => String::new(),
-        name => format!(" --cluster {name}"),
-    };
+    let revive_now = cluster.command("revive").operand(id);
+    let revive = revive_now.clone().arg("--wait");
     let above = cluster.options().data_dir.clone().unwrap_or_default();
     let directory = cluster.options().data_dir.as_ref();
     let directory = directory.map(|above| above.join(id.as_str()));
     match (error, directory) {
         (DiskError::WrongNode { found, .. }, Some(directory)) => format!(
-            "nothing was changed; rename {} to {found}, put the directory of {id} in its place, then type: cluster \
-            revive {id} --wait{flag}; without a directory, the node starts empty and copies the data of the others",
+            "nothing was changed; rename {} to {found}, put the directory of {id} in its place, then type: \
+            {revive}; without a directory, the node starts empty and copies the data of the others",
             directory.display()
         ),
         (DiskError::WrongCluster { .. }, Some(directory)) => format!(
             "nothing was changed; put the directory that {id} had in the place of {}, or move that away \
-            to start empty and copy the data of the others; then type: cluster revive {id} --wait{flag}",
+            to start empty and copy the data of the others; then type: {revive}",
             directory.display()
         ),
         (DiskError::OldCopy { .. }, Some(directory)) => {
-            let alone = format!("{}-{id}", above.display());
+            let alone = with_suffix(&above, &format!("-{id}"));
+            let up = cluster.command("up").arg("--data-dir").path(&alone);
+            let down = cluster.command("down");
+            let (directory, alone) = (quote_path(&directory), quote_path(&alone));
             format!(
-                "nothing was changed; to go on with the newer data: move {directory} away, and type: cluster \
-                revive {id} --wait{flag}; to go back to this copy, and give up what was written since: cluster \
-                down{flag}; mkdir {alone} && mv {directory} {alone} && cluster up --data-dir {alone}{flag}",
-                directory = directory.display()
+                "nothing was changed; to go on with the newer data: move {directory} away, and type: \
+                {revive}; to go back to this copy, and give up what was written since: \
+                {down}; mkdir {alone} && mv {directory} {alone} && {up}"
             )
         }
         // There is nothing to copy from the others.
@@ -244,17 +251,17 @@ pub(super) fn recovery_advice(cluster: &Cluster, id: &NodeId, error: &DiskError)
             format!(
                 "nothing was changed, and no other node has data that can be read; \
                 restore {} from a backup; or, to keep only what is before the damage: rm \
-                -f {}.synced; truncate -s {position} {}; cluster revive {id} --wait{flag}",
+                -f {}; truncate -s {position} {}; {revive}",
                 directory_of(path).display(),
-                directory_of(path).display(),
-                path.display()
+                quote_path(&with_suffix(directory_of(path), ".synced")),
+                quote_path(path)
             )
         }
         (DiskError::Damaged { .. }, Some(directory)) => format!(
             "nothing was changed; move {} away and keep it, since it may hold writes that no other node has; \
-            then type: cluster revive {id} --wait{flag}; the node starts empty and copies the data of the others",
+            then type: {revive}; the node starts empty and copies the data of the others",
             directory.display()
         ),
-        _ => format!("repair that, then type: cluster revive {id}{flag}"),
+        _ => format!("repair that, then type: {revive_now}"),
     }
 }

@@ -212,11 +212,14 @@ impl Cluster {
             return Ok(revived);
         }
         if alive.len() + dead.len() >= members.majority() {
-            revived.untrusted = Some(explain_missing_vote(&alive, &dead));
+            revived.untrusted = Some(explain_missing_vote(self, &alive, &dead));
             return Ok(revived);
         }
         if self.is_paused(id) {
-            let why = format!("{id} is paused; first type: cluster resume {id}");
+            let why = format!(
+                "{id} is paused; first type: {}",
+                self.command("resume").operand(id)
+            );
             return Err(EngineError::Refused(why));
         }
         if let Some((latest, present)) = latest.zip(present) {
@@ -229,7 +232,10 @@ impl Cluster {
         if let Some(voting) = self.slot(id)?.with_node(force).await {
             // The next call must see that this node votes.
             if !matches!(caller.wait_for(voting).await, Ok(true)) {
-                let why = format!("{id} did not confirm it; cluster status shows whether it votes");
+                let why = format!(
+                    "{id} did not confirm it; {} shows whether it votes",
+                    self.command("status")
+                );
                 return Err(EngineError::OutcomeUnknown(why));
             }
             revived.changed = true;
@@ -257,7 +263,9 @@ impl Cluster {
             return Ok(());
         }
         Err(EngineError::Refused(format!(
-            "{id} has the newest data and does not run; first type: cluster heal; cluster revive {id}"
+            "{id} has the newest data and does not run; first type: {}; {}",
+            self.command("heal"),
+            self.command("revive").operand(id)
         )))
     }
 
@@ -327,23 +335,30 @@ struct RecoveryState {
 }
 
 /// Explains why a node without data does not vote yet: the `alive` and `dead` nodes have data and are a majority.
-fn explain_missing_vote(alive: &[&RecoveryState], dead: &[&RecoveryState]) -> String {
-    let names = |states: &[&RecoveryState], between| {
-        let names: Vec<&str> = states.iter().map(|state| state.id.as_str()).collect();
-        names.join(between)
-    };
-    let all: Vec<&RecoveryState> = alive.iter().chain(dead).copied().collect();
+fn explain_missing_vote(
+    cluster: &Cluster,
+    alive: &[&RecoveryState],
+    dead: &[&RecoveryState],
+) -> String {
+    let all: Vec<&str> = alive
+        .iter()
+        .chain(dead)
+        .map(|state| state.id.as_str())
+        .collect();
     let why = format!(
         "{} have data and are a majority; it copies their data before it votes",
-        names(&all, ", ")
+        all.join(", ")
     );
-    match names(dead, " ") {
-        dead if dead.is_empty() => why,
-        dead => format!(
-            "{why}; first type: cluster revive {dead}; or give up the \
-            data that only this disk holds: cluster kill {dead} --wipe"
-        ),
+    if dead.is_empty() {
+        return why;
     }
+    let for_dead = |name| {
+        cluster
+            .command(name)
+            .operands(dead.iter().map(|state| &state.id))
+    };
+    let (revive, wipe) = (for_dead("revive"), for_dead("kill").arg("--wipe"));
+    format!("{why}; first type: {revive}; or give up the data that only this disk holds: {wipe}")
 }
 
 #[cfg(test)]
@@ -461,7 +476,10 @@ mod tests {
         assert_eq!(trust(&nodes[0]).await, None);
         // Node-3 is dead but still has its disk. The other two nodes must not elect a leader without it.
         let why = trust(&nodes[1]).await.expect("it is not voting");
-        assert!(why.contains("cluster revive node-3;"), "{why}");
+        assert!(
+            why.contains("cluster --cluster cluster revive node-3;"),
+            "{why}"
+        );
         // The user gives up this disk.
         let wiped = cluster
             .kill(&waiting_caller(), &nodes[2], DiskDamage::Wipe)

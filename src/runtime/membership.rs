@@ -49,12 +49,12 @@ impl ChangeError {
         }
     }
 
-    fn without_leader(mut self) -> ChangeError {
+    fn without_leader(mut self, cluster: &Cluster) -> ChangeError {
         if self.reason != NO_LEADER {
             self.reason = format!("{}; {NO_LEADER}", self.reason);
         }
         if !self.is_unknown {
-            self.reason += ": see cluster status";
+            self.reason += &format!(": see {}", cluster.command("status"));
         }
         self
     }
@@ -152,7 +152,8 @@ impl Cluster {
                         Some(false) => {}
                         None => {
                             last.reason = format!(
-                                "{id} replied: {reason}; but no majority confirms that it leads: see cluster status"
+                                "{id} replied: {reason}; but no majority confirms that it leads: see {}",
+                                self.command("status")
                             );
                             return Err(last);
                         }
@@ -174,7 +175,7 @@ impl Cluster {
                 }
             }
             if leaderless.elapsed() > leader_timeout {
-                return Err(last.without_leader());
+                return Err(last.without_leader(self));
             }
             sleep(POLL_INTERVAL).await;
         }
@@ -221,8 +222,10 @@ impl Cluster {
             Ok(()) => Ok(NodeAddress { id, url }),
             Err(error) if error.is_unknown => Err(EngineError::OutcomeUnknown(format!(
                 "{}; {id} stays up at {url} and may still become a member: \
-                see cluster status, or type cluster remove {id} to undo this",
-                error.reason
+                see {}, or type {} to undo this",
+                error.reason,
+                self.command("status"),
+                self.command("remove").operand(&id)
             ))),
             Err(error) => {
                 self.retire(&id).await;
@@ -272,8 +275,10 @@ impl Cluster {
         removed.map_err(|error| {
             if error.is_unknown {
                 EngineError::OutcomeUnknown(format!(
-                    "{}; {id} may have been removed: see cluster status, or type cluster remove {id} to try again",
-                    error.reason
+                    "{}; {id} may have been removed: see {}, or type {} to try again",
+                    error.reason,
+                    self.command("status"),
+                    self.command("remove").operand(id)
                 ))
             } else {
                 error.into()
@@ -336,9 +341,12 @@ impl Cluster {
             (MAX_LEADERLESS_TIMEOUTS * self.options().election_timeout).min(CHANGE_TIMEOUT);
         let Ok(reply) = timeout(leader_timeout, response).await else {
             return Err(EngineError::OutcomeUnknown(format!(
-                "the leader {old} did not answer within {}, and may still hand over; see cluster \
-                status and cluster faults, or type cluster kill {old} to force an election",
-                humantime::format_duration(leader_timeout)
+                "the leader {old} did not answer within {}, and may still hand over; \
+                see {} and {}, or type {} to force an election",
+                humantime::format_duration(leader_timeout),
+                self.command("status"),
+                self.command("faults"),
+                self.command("kill").operand(&old)
             )));
         };
         match reply {
@@ -367,7 +375,7 @@ impl Cluster {
                     return Ok(now);
                 }
                 _ if Instant::now() > deadline => {
-                    let reason = "no other node leads yet: see cluster status".to_owned();
+                    let reason = format!("no other node leads yet: see {}", self.command("status"));
                     return Err(EngineError::Refused(reason));
                 }
                 _ => sleep(POLL_INTERVAL).await,

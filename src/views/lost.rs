@@ -2,6 +2,7 @@
 
 use crate::event::LostWrite;
 use crate::event::event_text::lost_keys;
+use crate::shell::CommandLine;
 use crate::text::{clean, format_count};
 use crate::views::lines::time_of_day;
 use crate::wire::lost::{ExplainedLoss, LostWrites};
@@ -95,7 +96,10 @@ fn story(write: &ExplainedLoss) -> String {
     }
     line("because", clean(&write.because));
     if let Some(options) = &write.prevention {
-        line("prevented by", format!("cluster up {options}"));
+        line(
+            "prevented by",
+            CommandLine::new("up").args(options).to_string(),
+        );
     }
     text
 }

@@ -5,11 +5,15 @@ use std::time::{Duration, SystemTime};
 use comfy_table::{CellAlignment, ColumnConstraint, ContentArrangement, Table};
 
 use crate::event::event_text::lost_keys;
+use crate::shell::CommandLine;
 use crate::text::{clean, join_names};
 use crate::types::NodeId;
 use crate::views::faults;
 use crate::wire::control::{ClusterStatus, GoneEntries, NodeRow, NodeState, RecordingReach};
 use crate::wire::data::{MemberState, NodeDetail};
+
+/// Formats a command for the cluster that the user selected.
+type FormatCommand<'a> = &'a dyn Fn(CommandLine) -> String;
 
 /// Returns the output of `cluster status`: a headline, the table, active faults, warnings and lost writes. Only the
 /// table fits into `width` columns of a terminal. `name_cluster` adds the name of the cluster to a command, if the user
@@ -18,6 +22,14 @@ pub fn status(
     status: &ClusterStatus,
     width: Option<usize>,
     name_cluster: impl Fn(&str) -> String,
+) -> String {
+    status_with(status, width, &|command| name_cluster(&command.to_string()))
+}
+
+pub(crate) fn status_with(
+    status: &ClusterStatus,
+    width: Option<usize>,
+    name_cluster: FormatCommand,
 ) -> String {
     let mut text = headline(status) + "\n\n";
     let columns = columns(status);
@@ -41,7 +53,7 @@ pub fn status(
     for warning in &status.warnings {
         text.push_str(&format!("\n! {}", clean(warning)));
     }
-    for line in lost_writes(status, name_cluster) {
+    for line in lost_writes_with(status, name_cluster) {
         text.push_str(&format!("\n{line}"));
     }
     text
@@ -241,13 +253,19 @@ fn lag(status: &ClusterStatus, row: &NodeRow) -> String {
 
 /// Reports entries that only lost disks held, and how to use a disk that the user kept.
 pub fn gone_entries(gone: &GoneEntries) -> String {
+    gone_entries_with(gone, &|command| command.to_string())
+}
+
+pub(crate) fn gone_entries_with(gone: &GoneEntries, name_cluster: FormatCommand) -> String {
+    let down = name_cluster(CommandLine::new("down"));
+    let up = name_cluster(CommandLine::new("up").option("data-dir", "old"));
     let nodes: Vec<String> = gone.nodes.iter().map(|id| clean(id.as_str())).collect();
     let (first, nodes) = (gone.first, nodes.join(", "));
     match gone.last {
         Some(last) => format!(
             "✗ lost: log positions {first} to {last}, which may hold acknowledged writes: only the lost disks \
             of {nodes} had them; to go back to a directory DIR that you kept of a node NODE, and give up \
-            all later writes: cluster down; mkdir old && mv DIR old/NODE && cluster up --data-dir old"
+            all later writes: {down}; mkdir old && mv DIR old/NODE && {up}"
         ),
         None => format!(
             "! perhaps lost: from log position {first} on, the lost disks of {nodes} may have held \
@@ -258,6 +276,10 @@ pub fn gone_entries(gone: &GoneEntries) -> String {
 
 /// Reports the acknowledged writes that are lost, and those that exist only on dead nodes.
 pub fn lost_writes(status: &ClusterStatus, name_cluster: impl Fn(&str) -> String) -> Vec<String> {
+    lost_writes_with(status, &|command| name_cluster(&command.to_string()))
+}
+
+pub(crate) fn lost_writes_with(status: &ClusterStatus, name_cluster: FormatCommand) -> Vec<String> {
     let lost = &status.lost;
     const MAX_KEYS: usize = 8;
     let writes = |count| match count {
@@ -270,10 +292,14 @@ pub fn lost_writes(status: &ClusterStatus, name_cluster: impl Fn(&str) -> String
         lines.push(format!(
             "✗ lost: {}: {keys}  (why: {})",
             writes(lost.count),
-            name_cluster("cluster lost")
+            name_cluster(CommandLine::new("lost"))
         ));
     }
-    lines.extend(lost.gone.as_ref().map(gone_entries));
+    lines.extend(
+        lost.gone
+            .as_ref()
+            .map(|gone| gone_entries_with(gone, name_cluster)),
+    );
     if let Some(missing) = &lost.missing {
         let nodes: Vec<String> = missing.nodes.iter().map(|id| clean(id.as_str())).collect();
         let (is, they, them) = match missing.count {
@@ -289,8 +315,8 @@ pub fn lost_writes(status: &ClusterStatus, name_cluster: impl Fn(&str) -> String
         let are_all_down = nodes.len() == status.total;
         let consequence = match keeps || are_all_down {
             true => {
-                let revive = name_cluster("cluster revive");
-                format!("to get {them} back: {revive} {}", nodes.join(" "))
+                let revive = name_cluster(CommandLine::new("revive").operands(&missing.nodes));
+                format!("to get {them} back: {revive}")
             }
             false => format!(
                 "{they} may be lost if another node leads when {} {returns}",

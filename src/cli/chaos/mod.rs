@@ -18,7 +18,7 @@ use crate::chaos::simulated;
 use crate::chaos::verdict::{BrokenPromise, Verdict, judge};
 use crate::cli::args::{GlobalArgs, duration, percent};
 use crate::cli::chaos::report::ChaosReport;
-use crate::cli::command_line::with_cluster_name;
+use crate::cli::command_line::CommandLine;
 use crate::cli::error::CliError;
 use crate::cli::shutdown_signal::ShutdownSignal;
 use crate::cli::sim::search_config;
@@ -356,15 +356,18 @@ fn prefix(up: Option<&str>, global: &GlobalArgs) -> Result<String, CliError> {
 /// Says, after a second Ctrl-C, what the run leaves behind. A temporary cluster disappears, but the running cluster
 /// keeps its faults and keys.
 fn interrupt_message(is_temporary: bool, prefix: &str, global: &GlobalArgs) -> String {
+    let [heal, revive, add] =
+        ["heal", "revive", "add"].map(|name| CommandLine::for_cluster(global, name));
+    let revive = revive.arg("all");
     let left = match (is_temporary, prefix) {
         (true, "") => String::new(),
         (true, prefix) => format!("; keys that begin with {prefix} remain in its --data-dir"),
         (false, prefix) => format!(
-            "; faults may still be active (to end them: cluster heal), nodes may be dead (cluster revive all) or removed \
-        (cluster add), and keys that begin with {prefix} remain"
+            "; faults may still be active (to end them: {heal}), nodes may be dead ({revive}) or removed \
+        ({add}), and keys that begin with {prefix} remain"
         ),
     };
-    with_cluster_name(&format!("stopped without a verdict{left}"), global)
+    format!("stopped without a verdict{left}")
 }
 
 struct LiveSetup {

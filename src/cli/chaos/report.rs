@@ -92,12 +92,11 @@ impl ChaosReport<'_> {
 
     fn write_history(&self, file: &Path) -> Result<(), CliError> {
         out::write(file, &self.run.to_json_lines())?;
+        let check = CommandLine::new("check").path(file);
         let file = file.display();
         out::note(
             self.global,
-            &format!(
-                "the operations of all clients are in {file}; to check them again: cluster check {file}"
-            ),
+            &format!("the operations of all clients are in {file}; to check them again: {check}"),
         );
         Ok(())
     }
@@ -318,7 +317,7 @@ impl ChaosReport<'_> {
         };
         let command = command.flag("sim", args.sim);
         let command = match &args.up {
-            Some(flags) => command.option("up", flags),
+            Some(flags) => command.option_with_flags("up", flags),
             None => command,
         };
         command.to_string()

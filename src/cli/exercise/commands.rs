@@ -44,10 +44,7 @@ pub(super) fn up(setup: &Setup) -> CommandLine {
 
 /// Returns the command that does the same as an action, if there is one.
 pub(super) fn action(action: &StepAction) -> Option<CommandLine> {
-    let with = |name: &str, targets: &[Target]| {
-        let command = CommandLine::new(name);
-        targets.iter().fold(command, CommandLine::arg)
-    };
+    let with = |name: &str, targets: &[Target]| CommandLine::new(name).operands(targets);
     Some(match action {
         StepAction::Nothing | StepAction::Operation(_) | StepAction::Heal(Some(_)) => return None,
         StepAction::Fault(fault) => return injection(fault),
@@ -68,7 +65,7 @@ fn look(condition: &ConditionTable) -> CommandLine {
     let Some(key) = &condition.key else {
         return CommandLine::new("status");
     };
-    let command = CommandLine::new("get").arg(key);
+    let command = CommandLine::new("get").operand(key);
     match condition.node.as_ref().map(|names| names.0.as_slice()) {
         Some([node])
             if !["all", "minority", "majority", "random", "old-leader"]
@@ -89,10 +86,10 @@ pub(super) fn operation(operation: &ExpectedOperation, node: &str) -> Option<Com
                 Ok(Json::String(text)) => text,
                 _ => value.as_str().to_owned(),
             };
-            (CommandLine::new("put").arg(key).arg(text), "to")
+            (CommandLine::new("put").operand(key).operand(text), "to")
         }
-        Call::Delete => (CommandLine::new("delete").arg(key), "to"),
-        Call::Read(_) => (CommandLine::new("get").arg(key), "from"),
+        Call::Delete => (CommandLine::new("delete").operand(key), "to"),
+        Call::Read(_) => (CommandLine::new("get").operand(key), "from"),
         // The command needs a version in place of the expected value.
         Call::Cas(..) => return None,
     };
@@ -118,14 +115,14 @@ fn injection(fault: &Fault) -> Option<CommandLine> {
             command.flag("one-way", *one_way)
         }
         Fault::Isolate { nodes, direction } => CommandLine::new("isolate")
-            .args(&join(nodes, " "))
+            .operands(nodes)
             .flag("mute", *direction == Direction::Out)
             .flag("deaf", *direction == Direction::In),
         Fault::Kill { nodes, disk } => CommandLine::new("kill")
-            .args(&join(nodes, " "))
+            .operands(nodes)
             .flag("wipe", *disk == DiskDamage::Wipe)
             .flag("lose-unsynced", *disk == DiskDamage::LoseUnsynced),
-        Fault::Pause { nodes } => CommandLine::new("pause").args(&join(nodes, " ")),
+        Fault::Pause { nodes } => CommandLine::new("pause").operands(nodes),
         Fault::Links {
             from,
             to,

@@ -173,7 +173,7 @@ impl SearchReport<'_> {
         match (self.config, &self.args.replay) {
             (Some(config), _) => config.command(seed),
             (None, Some(file)) => {
-                let command = CommandLine::new("sim").option("replay", file.display());
+                let command = CommandLine::new("sim").arg("--replay").path(file);
                 command.to_string()
             }
             (None, None) => String::new(),

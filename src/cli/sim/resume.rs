@@ -8,6 +8,7 @@ use std::path::Path;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::cli::command_line::CommandLine;
 use crate::cli::error::CliError;
 use crate::cli::sim::search_config::SearchConfig;
 use crate::sim::{Plan, Tally};
@@ -41,9 +42,9 @@ pub(super) fn read(
     let state: SavedSearch = parse(file)?;
     if state.command != config.flags || state.version != env!("CARGO_PKG_VERSION") {
         return Err(CliError::usage(format!(
-            "{} belongs to another search: cluster sim {} (version {})",
+            "{} belongs to another search: {} (version {})",
             file.display(),
-            state.command,
+            CommandLine::new("sim").args(&state.command),
             state.version
         ))
         .hint("choose another file, or use the same flags and version"));

@@ -13,7 +13,7 @@ use tokio::sync::mpsc::{self, Sender};
 use tokio::time::{Instant, timeout_at};
 
 use crate::cli::args::GlobalArgs;
-use crate::cli::command_line::with_cluster_name;
+use crate::cli::command_line::CommandLine;
 use crate::cli::error::CliError;
 use crate::cli::target::{self, RunningCluster};
 use crate::cli::watch::RECONNECT_PAUSE;
@@ -199,13 +199,14 @@ impl LiveBoard<'_> {
 
     /// Sends the request of a key. The answer arrives as an input.
     fn perform(&mut self, action: Action) {
-        let command = with_cluster_name(&action.command(), self.global);
+        let command = self.global.format(action.command());
+        let global = self.global.clone();
         self.set_note(Some(format!("{command} …")));
         let (running, inputs) = (self.running.clone(), self.inputs.clone());
         task::spawn(async move {
             let answer = match action.perform(&running).await {
                 Ok(done) => format!("{done}   ({command})"),
-                Err(error) => error.into_line(),
+                Err(error) => error.for_target(&global, &[]).into_line(),
             };
             let _ = inputs.send(Input::Answer(answer)).await;
         });
@@ -237,14 +238,14 @@ impl Action {
     }
 
     /// Returns the command that does the same.
-    fn command(&self) -> String {
+    fn command(&self) -> CommandLine {
         match self {
-            Action::Kill(node) => format!("cluster kill {node}"),
-            Action::Revive(node) => format!("cluster revive {node}"),
-            Action::Pause(node) => format!("cluster pause {node}"),
-            Action::Resume(node) => format!("cluster resume {node}"),
-            Action::Isolate(node) => format!("cluster isolate {node}"),
-            Action::Heal => "cluster heal".to_owned(),
+            Action::Kill(node) => CommandLine::new("kill").operand(node),
+            Action::Revive(node) => CommandLine::new("revive").operand(node),
+            Action::Pause(node) => CommandLine::new("pause").operand(node),
+            Action::Resume(node) => CommandLine::new("resume").operand(node),
+            Action::Isolate(node) => CommandLine::new("isolate").operand(node),
+            Action::Heal => CommandLine::new("heal"),
         }
     }
 

@@ -22,8 +22,9 @@ fn invalid_request(why: &str) -> EngineError {
     EngineError::InvalidRequest(why.to_owned())
 }
 
-fn node_is_dead(id: &NodeId) -> EngineError {
-    EngineError::Refused(format!("{id} is dead; first type: cluster revive {id}"))
+fn node_is_dead(cluster: &Cluster, id: &NodeId) -> EngineError {
+    let revive = cluster.command("revive").operand(id);
+    EngineError::Refused(format!("{id} is dead; first type: {revive}"))
 }
 
 /// Whether the second fault of two on the same node would replace the first.
@@ -178,7 +179,9 @@ impl Cluster {
         if let Some(active) = on_node.find(|active| is_same(active)) {
             return Err(EngineError::Refused(format!(
                 "{id} already has such a fault: {} ({}); first type: {}",
-                active.name, active.description, active.undo
+                active.name,
+                active.description,
+                self.command("heal").operand(&active.name)
             )));
         }
         match fault {
@@ -188,7 +191,7 @@ impl Cluster {
                 let _fast_disk = self.suspend_slow_disk(id);
                 match &*slot.state.lock().await {
                     SlotState::Running(_) => Ok(()),
-                    SlotState::Killed(..) => Err(node_is_dead(id)),
+                    SlotState::Killed(..) => Err(node_is_dead(self, id)),
                     SlotState::Gone => Err(EngineError::Stopping),
                 }
             }
@@ -233,7 +236,7 @@ impl Cluster {
             }
             Fault::Pause { .. } => match &*slot.state.lock().await {
                 SlotState::Running(node) => node.pause(),
-                SlotState::Killed(..) => return Err(node_is_dead(id)),
+                SlotState::Killed(..) => return Err(node_is_dead(self, id)),
                 SlotState::Gone => return Err(EngineError::Stopping),
             },
             Fault::ClockSkew { rate_ppm, .. } => slot.clock.set_rate(*rate_ppm),
