@@ -73,6 +73,25 @@ pub fn explain(history: &History, key: usize, budget: impl Into<Budget>) -> Opti
     })
 }
 
+/// Returns an order that explains a key up to the completion `event`, if there is one.
+pub(crate) fn stuck_at(
+    history: &History,
+    key: usize,
+    event: usize,
+    budget: Budget,
+) -> Option<Stuck> {
+    let part = up_to(
+        history,
+        &operations_by_key(history)[key],
+        event.checked_sub(1)?,
+    );
+    let all: Vec<usize> = (0..part.operations.len()).collect();
+    match linearizable::find_order(&part, &all, &[], budget).0 {
+        SearchResult::Found(before) => Some(Stuck { event, before }),
+        SearchResult::Impossible(_) | SearchResult::OutOfBudget => None,
+    }
+}
+
 /// Explains why `history` is not sequentially consistent. `operations` and `order` come from
 /// [`SequentialVerdict::Violated`](super::SequentialVerdict::Violated).
 pub fn explain_sequential(
@@ -83,6 +102,9 @@ pub fn explain_sequential(
 ) -> Explanation {
     let budget = SplitBudget::new(budget.into());
     let find_order_without_search = |kept: &[usize]| {
+        if budget.is_exhausted() {
+            return SearchResult::OutOfBudget;
+        }
         let left_out = others(history, kept);
         let slice = budget.next_slice();
         let is_impossible =
@@ -94,6 +116,9 @@ pub fn explain_sequential(
         budget.spend((result, 1))
     };
     let find_order = |kept: &[usize]| {
+        if budget.is_exhausted() {
+            return SearchResult::OutOfBudget;
+        }
         let left_out = others(history, kept);
         let slice = budget.next_slice();
         budget.spend(sequential::find_order(history, kept, &left_out, slice))
@@ -176,7 +201,7 @@ fn shortest_contradictory(
     let (mut before, mut longest) = (Vec::new(), None);
     // Binary search: once a history is contradictory, it stays so with more completions.
     let (mut low, mut high) = (0, completions.len());
-    while low < high {
+    while low < high && !budget.total.is_past_deadline() {
         // To find an order takes less time than to prove that there is none, so the search stays in the lower part.
         let middle = low + (high - low) / 4;
         let part = up_to(history, operations, completions[middle]);

@@ -29,6 +29,7 @@ use crate::check::history::{History, Operation};
 use crate::check::model::{ABSENT, Effect, KeyHistory, State, UNOBSERVED};
 use crate::check::pruning::{Remaining, UsefulStates};
 use crate::check::search::{Budget, CandidateOrder, SearchResult, Visited, search};
+use crate::check::short_cases;
 
 /// Whether a history is linearizable. Operations are indices in [`History::operations`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,6 +49,18 @@ pub enum Verdict {
 pub fn linearizable(history: &History, budget: impl Into<Budget>) -> Verdict {
     let budget = budget.into();
     let keys = operations_by_key(history);
+    // A budget of steps belongs to the simulator, whose many short histories would only pay for this.
+    let has_short_case = |numbers: &Vec<usize>| {
+        short_cases::among(numbers.iter().map(|n| &history.operations[*n]).collect()).is_some()
+    };
+    if budget.has_deadline()
+        && let Some(key) = keys.iter().position(has_short_case)
+    {
+        return Verdict::Violated {
+            key,
+            order: Vec::new(),
+        };
+    }
     let mut orders: Vec<Option<Vec<usize>>> = vec![None; keys.len()];
     // With a deadline, each key gets a second chance after the easy ones have left their time to the hard ones.
     let first_round = (budget.has_deadline() && keys.len() > 1).then_some(false);
@@ -80,8 +93,22 @@ pub fn linearizable(history: &History, budget: impl Into<Budget>) -> Verdict {
 
 /// Checks one key of a history.
 pub fn linearizable_key(history: &History, key: usize, budget: impl Into<Budget>) -> Verdict {
-    let operations = operations_by_key(history).swap_remove(key);
-    match find_order(history, &operations, &[], budget.into()).0 {
+    linearizable_among(
+        history,
+        key,
+        &operations_by_key(history)[key],
+        budget.into(),
+    )
+}
+
+/// Checks one key, whose operations the caller knows already.
+pub(crate) fn linearizable_among(
+    history: &History,
+    key: usize,
+    operations: &[usize],
+    budget: Budget,
+) -> Verdict {
+    match find_order(history, operations, &[], budget).0 {
         SearchResult::Found(order) => Verdict::Holds(vec![order]),
         SearchResult::Impossible(order) => Verdict::Violated { key, order },
         SearchResult::OutOfBudget => Verdict::Unknown { keys: vec![key] },

@@ -8,24 +8,27 @@
 //! The checker has its own model of a store and imports nothing from the store under test, so that a bug there cannot
 //! hide itself.
 //!
-//! To read the code, start with [`history`] and `model`, which translates operations into effects on numbered states.
+//! `read` turns files into histories, and `short_cases` finds common violations without a search.
+//! For the search, start with [`history`] and `model`, which translates operations into effects on numbered states.
 //! Then read `search`, the depth-first search that both consistency checks share, and
 //! [`linearizable`](mod@linearizable), which lists the rules that make it fast. `pruning` holds the two largest of
 //! these rules. [`sequential`](mod@sequential) adds the ordering constraints from `reads_from` and `precedence`.
 #![doc = include_str!("README.md")]
 
 mod collections;
-mod edn;
 pub mod explain;
 pub mod history;
+pub(crate) mod initial;
 pub mod linearizable;
 mod model;
 mod precedence;
 mod pruning;
+pub(crate) mod read;
 mod reads_from;
 mod search;
 pub mod sequential;
 pub mod session;
+pub(crate) mod short_cases;
 
 pub use explain::{Explanation, Stuck, explain, explain_sequential};
 pub use history::{History, ParseError};

@@ -10,10 +10,9 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value as Json;
-
 use crate::check::collections::{BitSet, Map, Set};
 use crate::check::history::{Call, Completion, JsonText, Operation};
+use crate::check::read::value;
 
 /// The state of a key: the number of its value in a [`ValueTable`].
 pub(super) type State = u32;
@@ -552,15 +551,20 @@ pub(super) fn unquoted(text: &str) -> Option<&str> {
     text.strip_prefix('"')?.strip_suffix('"')
 }
 
-fn array_elements(text: &str) -> Option<Vec<String>> {
-    match serde_json::from_str(text) {
-        Ok(Json::Null) => Some(Vec::new()),
-        Ok(Json::Array(elements)) => Some(elements.iter().map(Json::to_string).collect()),
-        _ => None,
+fn array_elements(text: &str) -> Option<Vec<&str>> {
+    if text == "null" {
+        Some(Vec::new())
+    } else {
+        value::items(text)
     }
 }
 
 /// Returns the elements of a JSON array as a set. `null` is the empty set.
 pub(super) fn set_elements(text: &str) -> Option<BTreeSet<String>> {
-    Some(array_elements(text)?.into_iter().collect())
+    Some(
+        array_elements(text)?
+            .into_iter()
+            .map(str::to_owned)
+            .collect(),
+    )
 }

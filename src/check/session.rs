@@ -45,7 +45,7 @@ pub enum PropertyVerdict {
 
 /// Checks a property of each key of `history`.
 pub fn check_property(history: &History, property: Property, deadline: Instant) -> PropertyVerdict {
-    let mut unknown = None;
+    let (mut unknown, mut lost) = (None, Vec::new());
     for operations in operations_by_key(history) {
         let key = KeyOperations {
             writes: writes_by_value(history, &operations),
@@ -61,11 +61,33 @@ pub fn check_property(history: &History, property: Property, deadline: Instant) 
         };
         match verdict {
             PropertyVerdict::Holds => {}
+            PropertyVerdict::Violated { operations, .. } if property == Property::NoLostAcks => {
+                lost.extend(operations)
+            }
             PropertyVerdict::Violated { .. } => return verdict,
             PropertyVerdict::Unknown(_) => unknown = Some(verdict),
         }
     }
-    unknown.unwrap_or(PropertyVerdict::Holds)
+    losses(history, lost)
+        .or(unknown)
+        .unwrap_or(PropertyVerdict::Holds)
+}
+
+/// Returns the verdict about `operations`: lost writes, and the reads that lack them.
+fn losses(history: &History, operations: Vec<usize>) -> Option<PropertyVerdict> {
+    let writes = operations
+        .iter()
+        .filter(|n| history.operations[**n].may_change());
+    let why = match writes.count() {
+        0 => return None,
+        1 => {
+            "in the end an acknowledged write is gone, and nothing later took its place".to_owned()
+        }
+        count => format!(
+            "in the end {count} acknowledged writes are gone, and nothing later took their place"
+        ),
+    };
+    Some(PropertyVerdict::Violated { operations, why })
 }
 
 /// The period in which clients wrote one value.
@@ -335,28 +357,19 @@ impl KeyOperations<'_> {
         let acknowledged = self.changes().filter(|(_, o)| !o.is_unknown());
         // A text that was appended twice must be there twice.
         let mut repetitions: Map<&Call, usize> = Map::default();
-        for (_, write) in acknowledged.clone().filter(|_| only_grows) {
-            *repetitions.entry(&write.call).or_default() += 1;
-        }
-        let mut is_ambiguous = false;
+        let (mut is_ambiguous, mut lost) = (false, BTreeSet::new());
         for (number, write) in acknowledged {
-            let times = repetitions.get(&write.call).copied().unwrap_or(1);
-            match self.visibility(&reads, write, times) {
-                Visibility::Lost { read } => {
-                    return PropertyVerdict::Violated {
-                        operations: vec![number, read],
-                        why: "in the end an acknowledged write is gone, and nothing later took its place"
-                            .to_owned(),
-                    };
-                }
+            let times = repetitions.entry(&write.call).or_default();
+            *times += 1;
+            match self.visibility(&reads, write, *times) {
+                Visibility::Lost { read } => lost.extend([number, read]),
                 Visibility::Ambiguous => is_ambiguous = true,
                 Visibility::Visible => {}
             }
         }
-        match is_ambiguous {
-            true => self.ambiguous_texts(),
-            false => PropertyVerdict::Holds,
-        }
+        losses(self.history, lost.into_iter().collect())
+            .or_else(|| is_ambiguous.then(|| self.ambiguous_texts()))
+            .unwrap_or(PropertyVerdict::Holds)
     }
 
     /// Returns what the final reads say about an acknowledged write. A read that shows it outweighs reads that lack it

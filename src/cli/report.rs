@@ -112,7 +112,10 @@ pub(super) fn explanation_text(explanation: &Explanation) -> String {
 
 /// Adds a capital letter and a full stop.
 pub(super) fn to_sentence(text: &str) -> String {
-    let mut characters = text.trim_matches(['(', ')']).chars();
+    let inside = text
+        .strip_prefix('(')
+        .and_then(|text| text.strip_suffix(')'));
+    let mut characters = inside.unwrap_or(text).chars();
     let first = characters
         .next()
         .map_or_else(String::new, |c| c.to_uppercase().to_string());

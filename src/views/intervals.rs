@@ -10,19 +10,53 @@ const EVENT_WIDTH: usize = 3;
 /// The length at which a value is cut, in characters.
 const MAX_VALUE_LENGTH: usize = 40;
 
-/// A larger explanation is summarized in one line instead of drawn.
+/// A larger explanation is listed instead of drawn.
 pub const MAX_OPERATIONS: usize = 40;
 
 /// Shows why a history is not linearizable, or not sequentially consistent: draws the operations that contradict each
 /// other, then says how many of them an order can explain.
 pub fn explanation(explanation: &Explanation) -> String {
+    explanation_with(explanation, &|_| String::new())
+}
+
+/// Says where an operation is in its file.
+pub(crate) type Place<'a> = &'a dyn Fn(&Operation) -> String;
+
+/// Lists operations, one on each line. Of many, it lists the first and the last.
+pub(crate) fn list(history: &History, operations: &[usize], place: Place) -> Vec<String> {
+    let line = |number: &usize| {
+        let operation = &history.operations[*number];
+        let key = match history.keys[operation.key].as_str() {
+            "" => String::new(),
+            key => format!(", key {}", clean(key)),
+        };
+        let (process, what) = (clean(&operation.process), describe_operation(operation));
+        format!("client {process}{key}: {what}{}", place(operation))
+    };
+    if operations.len() <= MAX_OPERATIONS {
+        return operations.iter().map(line).collect();
+    }
+    let (first, rest) = operations.split_at(MAX_OPERATIONS / 4);
+    let (between, last) = rest.split_at(rest.len() - MAX_OPERATIONS / 4);
+    let gap = format!("… and {} more, which --json lists …", between.len());
+    first
+        .iter()
+        .map(line)
+        .chain([gap])
+        .chain(last.iter().map(line))
+        .collect()
+}
+
+/// Like [`explanation`], with the place of each operation after it.
+pub(crate) fn explanation_with(explanation: &Explanation, place: Place) -> String {
     let words = describe_explanation(explanation);
     let Some((first, rest)) = words.split_first().filter(|_| is_drawn(explanation)) else {
-        return format!("  {}", words.join("\n  "));
+        let operations = list(&explanation.history, &explanation.operations, place);
+        return format!("  {}:\n  {}", words.join("\n  "), operations.join("\n  "));
     };
     let drawing = match explanation.stuck {
-        Some(_) => draw_intervals(explanation),
-        None => list_by_client(explanation),
+        Some(_) => draw_intervals(explanation, place),
+        None => list_by_client(explanation, place),
     };
     format!("  {first}:\n{drawing}  {}", rest.join("\n  "))
 }
@@ -85,7 +119,7 @@ pub fn describe_explanation(explanation: &Explanation) -> Vec<String> {
 }
 
 /// Draws a line for each operation, from its invocation to its completion.
-fn draw_intervals(explanation: &Explanation) -> String {
+fn draw_intervals(explanation: &Explanation, place: Place) -> String {
     let numbers = explanation.operations.iter();
     let operations: Vec<&Operation> = numbers
         .map(|number| &explanation.history.operations[*number])
@@ -98,6 +132,10 @@ fn draw_intervals(explanation: &Explanation) -> String {
     events.sort_unstable();
     let column = |event: usize| EVENT_WIDTH * events.partition_point(|other| *other < event);
     let width = EVENT_WIDTH * events.len() + 1;
+    let names = operations
+        .iter()
+        .map(|operation| shorten(&operation.process).chars().count());
+    let name_width = names.fold(4, usize::max);
     let line = |(at, operation): (usize, &&Operation)| {
         let begin = column(operation.invoked);
         let (end, end_sign) = match operation.returned.filter(|_| !operation.is_unknown()) {
@@ -113,19 +151,26 @@ fn draw_intervals(explanation: &Explanation) -> String {
             })
             .collect();
         let process = shorten(&operation.process);
-        let description = describe_operation(operation);
-        format!("  #{:<2} client {process:<4} {bar} {description}\n", at + 1)
+        let description = describe_operation(operation) + &place(operation);
+        format!(
+            "  #{:<2} client {process:<name_width$} {bar} {description}\n",
+            at + 1
+        )
     };
     operations.iter().enumerate().map(line).collect()
 }
 
 /// Lists what each client did, from top to bottom. Used for sequential consistency, where time does not count.
-fn list_by_client(explanation: &Explanation) -> String {
+fn list_by_client(explanation: &Explanation, place: Place) -> String {
     let history = &explanation.history;
     let mut clients: Vec<(&str, Vec<String>)> = Vec::new();
     for (at, number) in explanation.operations.iter().enumerate() {
         let operation = &history.operations[*number];
-        let line = format!("#{:<2} {}", at + 1, describe_with_key(history, operation));
+        let line = format!(
+            "#{:<2} {}",
+            at + 1,
+            describe_with_key(history, operation) + &place(operation)
+        );
         match clients
             .iter_mut()
             .find(|(name, _)| *name == operation.process)

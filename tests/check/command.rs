@@ -3,12 +3,7 @@
 use assert_cmd::Command;
 use serde_json::Value;
 
-use crate::known_histories;
-
-fn file(name: &str) -> String {
-    let path = known_histories().join(name);
-    path.to_string_lossy().into_owned()
-}
+use crate::{case, rounds};
 
 fn check(arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_cluster"));
@@ -22,7 +17,7 @@ fn text_of(bytes: &[u8]) -> String {
 
 #[test]
 fn exit_code_is_0_for_a_linearizable_history_and_1_for_a_violation_with_its_explanation() {
-    let (good, bad) = (file("etcd_002.jsonl"), file("kv_c10-bad.jsonl"));
+    let (good, bad) = (case("cas.jsonl"), case("named-process.edn"));
     check(&[&good]).assert().code(0);
     let output = check(&[&bad]).assert().code(1);
     let text = text_of(&output.get_output().stdout);
@@ -71,7 +66,7 @@ fn exit_code_is_2_for_an_invalid_history_and_the_error_names_its_line() {
     check(&["nowhere.jsonl"]).assert().code(2);
     check(&[]).assert().code(2);
     // A model rejects operations that it does not have.
-    let cas = file("etcd_002.jsonl");
+    let cas = case("cas.jsonl");
     let output = check(&["--model", "register", &cas]).assert().code(2);
     let text = text_of(&output.get_output().stderr);
     assert!(
@@ -83,13 +78,13 @@ fn exit_code_is_2_for_an_invalid_history_and_the_error_names_its_line() {
 
 #[test]
 fn all_of_several_histories_are_checked_and_the_worst_decides_the_exit_code() {
-    let (good, bad) = (file("kv_c01-ok.jsonl"), file("kv_c01-bad.jsonl"));
+    let (good, bad) = (case("cas.jsonl"), case("named-process.edn"));
     check(&[&good, &bad]).assert().code(1);
     check(&[&bad, &good]).assert().code(1);
     let output = check(&[&good, "nowhere", &bad]).assert().code(2);
     let text = text_of(&output.get_output().stdout);
     assert!(
-        text.contains("kv_c01-ok.jsonl: linearizable") && text.contains("kv_c01-bad.jsonl: not"),
+        text.contains("cas.jsonl: linearizable") && text.contains("named-process.edn: not"),
         "{text}"
     );
 }
@@ -176,7 +171,7 @@ fn sequential_consistency_is_checked_for_all_keys_together() {
         text.contains("these 4 operations fit into no order"),
         "{text}"
     );
-    let steps = "  client 1    #1  x: write 1\n              #3  y: read → null\n";
+    let steps = "  client 1    #1  x: write 1  (lines 1, 3)\n              #3  y: read → null  (lines 5, 7)\n";
     assert!(text.contains(steps), "{text}");
     // Each key alone is sequentially consistent, and so are both once one client reads the other's write.
     for key in ["x", "y"] {
@@ -231,7 +226,12 @@ fn json_reports_have_the_same_fields_for_every_property() {
 
 #[test]
 fn exit_code_is_4_if_the_budget_is_too_small() {
-    let (large, bad) = (file("kv_c50-ok.jsonl"), file("kv_c01-bad.jsonl"));
+    let folder = tempfile::tempdir().expect("a directory");
+    let (large, bad) = (
+        folder.path().join("large").display().to_string(),
+        case("named-process.edn"),
+    );
+    std::fs::write(&large, rounds(200, 1)).expect("a file");
     let output = check(&[&large, "--budget", "1ns"]).assert().code(4);
     let text = text_of(&output.get_output().stdout);
     assert!(

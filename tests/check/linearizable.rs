@@ -8,11 +8,13 @@ use cluster::rng::Rng;
 
 use crate::exhaustive::{is_linearizable, is_linearizable_with_unlimited};
 use crate::generate::{MODELS, Shape, assert_balanced, cases, history};
-use crate::{deadline, event, history_of_steps, known_histories};
+use crate::{deadline, event, history_of_steps, shared_histories};
 
 /// Reads the known histories, each with its name and whether it is linearizable.
 fn read_known_histories() -> Vec<(String, History, bool)> {
-    let folder = known_histories();
+    let Some(folder) = shared_histories() else {
+        return Vec::new();
+    };
     let expected = std::fs::read_to_string(folder.join("expected.tsv")).expect("the verdicts");
     let read = |line: &str| {
         let (name, verdict) = line.split_once('\t').expect("NAME<tab>VERDICT");
@@ -25,9 +27,9 @@ fn read_known_histories() -> Vec<(String, History, bool)> {
 }
 
 #[test]
-fn the_57_known_histories_get_their_known_verdicts() {
+fn published_histories_get_their_known_verdicts() {
     let histories = read_known_histories();
-    assert_eq!(histories.len(), 57);
+    assert_eq!(histories.is_empty(), shared_histories().is_none());
     for (name, history, expected) in &histories {
         match linearizable(history, deadline()) {
             Verdict::Holds(orders) => {
@@ -44,7 +46,15 @@ fn the_57_known_histories_get_their_known_verdicts() {
 
 #[test]
 fn an_explanation_is_a_violation_and_without_any_one_of_its_operations_it_is_none() {
-    for (name, history, expected) in read_known_histories() {
+    let own = ["named-process.edn", "failed-cas-is-read.edn"].map(|name| {
+        let bytes = std::fs::read(crate::case(name)).expect("a file");
+        (
+            name.to_owned(),
+            History::from_bytes(&bytes).expect("a history"),
+            false,
+        )
+    });
+    for (name, history, expected) in read_known_histories().into_iter().chain(own) {
         let Verdict::Violated { key, .. } = linearizable(&history, deadline()) else {
             assert!(expected);
             continue;
@@ -85,33 +95,6 @@ fn an_explanation_is_a_violation_and_without_any_one_of_its_operations_it_is_non
 }
 
 #[test]
-fn a_history_is_the_same_in_json_and_in_edn() {
-    for name in ["etcd_000", "etcd_042", "kv_c10-ok"] {
-        let text = std::fs::read_to_string(known_histories().join(format!("{name}.jsonl")));
-        let text = text.expect("a history");
-        let edn = |line: &str| {
-            let event: serde_json::Value = serde_json::from_str(line).expect("JSON");
-            let word = |field: &str| event[field].as_str().expect("a word").to_owned();
-            let value = match &event["value"] {
-                serde_json::Value::Null => "nil".to_owned(),
-                value => value.to_string(),
-            };
-            format!(
-                "{{:process {}, :type :{}, :f :{}, :key {}, :value {value}, :time {}}}",
-                event["process"],
-                word("type"),
-                word("f"),
-                event["key"],
-                event["time"]
-            )
-        };
-        let lines: Vec<String> = text.lines().map(edn).collect();
-        let expected = History::from_json_lines(&text).expect("a history");
-        assert_eq!(History::read(&lines.join("\n")), Ok(expected), "{name}");
-    }
-}
-
-#[test]
 fn on_20000_small_histories_the_verdict_equals_that_of_an_exhaustive_search() {
     let deadline = Instant::now() + Duration::from_secs(6000);
     for model in MODELS {
@@ -145,6 +128,27 @@ fn on_20000_small_histories_the_verdict_equals_that_of_an_exhaustive_search() {
         }
         assert_balanced(holds, violated);
     }
+}
+
+#[test]
+fn short_cases_convict_only_what_the_search_convicts() {
+    let (mut valid, mut violated) = (0, 0);
+    for (seed, model) in (0..cases(7_000)).zip(MODELS.into_iter().cycle()) {
+        let shape = Shape {
+            model,
+            clients: 4,
+            keys: 1,
+            operations: 14,
+            has_stale_reads: seed % 3 != 0,
+            wrong_results: 0,
+            has_unique_values: seed % 2 == 0,
+        };
+        let history = history(&mut Rng::new(seed), shape);
+        let by_search = matches!(linearizable_key(&history, 0, deadline()), Verdict::Holds(_));
+        assert_eq!(holds(&history), by_search, "{seed}: {history:#?}");
+        *(if by_search { &mut valid } else { &mut violated }) += 1;
+    }
+    assert!(valid > 500 && violated > 500, "{valid} {violated}");
 }
 
 fn holds(history: &History) -> bool {

@@ -2,6 +2,7 @@
 
 mod command;
 mod exhaustive;
+mod files;
 mod generate;
 mod linearizable;
 mod page;
@@ -18,9 +19,30 @@ fn deadline() -> Instant {
     Instant::now() + Duration::from_secs(60)
 }
 
-/// The folder of the 57 histories with known verdicts.
-fn known_histories() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/check/histories")
+/// The folder with published histories and their verdicts. They belong to others, so they are no part of the project.
+fn shared_histories() -> Option<PathBuf> {
+    std::env::var_os("SHARED_HISTORIES").map(PathBuf::from)
+}
+
+/// Returns the path of a small history in `cases`.
+fn case(name: &str) -> String {
+    format!("{}/tests/check/cases/{name}", env!("CARGO_MANIFEST_DIR"))
+}
+
+/// Returns a linearizable history in which a client writes and then reads in each round, on one key after the other.
+fn rounds(rounds: usize, keys: usize) -> String {
+    let round = |n: usize| {
+        let events = [
+            ("invoke", "write"),
+            ("ok", "write"),
+            ("invoke", "read"),
+            ("ok", "read"),
+        ];
+        events.map(|(kind, f)| {
+            event(n % 7, kind, f, &n.to_string()).replace("\"k\"", &(n % keys).to_string()) + "\n"
+        })
+    };
+    (0..rounds).flat_map(round).collect()
 }
 
 /// Formats an event of the key `k` as a line of a history.

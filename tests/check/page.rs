@@ -3,7 +3,7 @@
 use assert_cmd::Command;
 use tempfile::TempDir;
 
-use crate::known_histories;
+use crate::rounds;
 
 /// Runs `cluster check --html` and returns the page.
 fn page_of(history: &str, arguments: &[&str]) -> String {
@@ -14,10 +14,6 @@ fn page_of(history: &str, arguments: &[&str]) -> String {
     command.arg("check").arg(&file).arg("--html").arg(&page);
     let _ = command.args(arguments).output().expect("it runs");
     std::fs::read_to_string(page).expect("a page")
-}
-
-fn known(name: &str) -> String {
-    std::fs::read_to_string(known_histories().join(name)).expect("a history")
 }
 
 fn count(page: &str, what: &str) -> usize {
@@ -35,12 +31,12 @@ const STALE: &str = r#"{"process":1,"type":"invoke","f":"write","key":"x","value
 
 #[test]
 fn a_linearizable_history_has_a_bar_for_each_operation_and_a_line_through_their_order() {
-    let page = page_of(&known("kv_c10-ok.jsonl"), &[]);
+    let page = page_of(&rounds(170, 10), &[]);
     assert!(page.contains("<p class=verdict>linearizable</p>"));
-    // The history has 337 operations on ten keys.
+    // The history has 340 operations on ten keys.
     assert_eq!(count(&page, "<details "), 10);
-    assert_eq!(count(&page, " title=\""), 337);
-    assert_eq!(count(&page, "<b style=left:"), 337);
+    assert_eq!(count(&page, " title=\""), 340);
+    assert_eq!(count(&page, "<b style=left:"), 340);
     assert_eq!(count(&page, "<polyline "), 10);
     assert_eq!(count(&page, "no order is left"), 0);
 }
@@ -161,7 +157,7 @@ fn is_well_formed(page: &str) -> bool {
 fn every_tag_is_closed() {
     assert!(!is_well_formed("<p><b></p></b>") && !is_well_formed("<p>"));
     let markup = STALE.replace("\"x\"", r#""<p \u001b \u0000 ''\">""#);
-    for history in ["", STALE, &markup, &known("kv_c10-bad.jsonl")] {
+    for history in ["", STALE, &markup, &(rounds(170, 10) + STALE)] {
         for property in ["linearizable", "sequential", "eventual"] {
             let page = page_of(history, &["--property", property]);
             assert!(is_well_formed(&page), "{property}: {page}");

@@ -37,7 +37,7 @@ fn check_text(text: &[u8]) {
     match History::read(text) {
         Ok(history) => check_history(&history),
         Err(error) => {
-            let lines = text.matches('\n').count() + 1;
+            let lines = text.matches(['\n', '\r']).count() + 1;
             assert!((1..=lines).contains(&error.line), "{error}");
         }
     }
@@ -84,7 +84,11 @@ fn check_generated(draw: &mut Draw, keys: usize) {
     let lines: Vec<String> = events.iter().map(json_line).collect();
     let edn: Vec<String> = events.iter().map(edn_line).collect();
     let history = History::read(&lines.join("\n")).expect("the lines are valid");
-    if !events.is_empty() {
+    // Only in JSON lines does a failed `cas` observe the key.
+    if !events
+        .iter()
+        .any(|event| (event.1, event.2) == ("fail", "cas"))
+    {
         assert_eq!(History::read(&edn.join("\n")).as_ref(), Ok(&history));
     }
     check_history(&history);

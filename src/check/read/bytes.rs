@@ -1,0 +1,98 @@
+//! From the bytes of a file to its text: compression, encodings, and files that are something else.
+
+use std::borrow::Cow;
+use std::io::{self, Read};
+
+use flate2::read::MultiGzDecoder;
+
+use super::Form;
+use crate::check::history::ParseError;
+
+/// The limit holds before and after decompression.
+pub(crate) const MAX_FILE_BYTES: u64 = 1 << 30;
+
+const UNPACK: &str = "unpack it first; only gzip is read";
+const USE_EDN: &str = "give the history.edn of the same run";
+
+/// The position and the bytes by which a form is known, its name, and what to do.
+const OTHER_FORMS: [(usize, &[u8], &str, &str); 9] = [
+    (257, b"ustar\0", "a tar archive", UNPACK),
+    (257, b"ustar  \0", "a tar archive", UNPACK),
+    (0, b"JEPSEN\0", "Jepsen's binary test.jepsen", USE_EDN),
+    (0, b"\xc0\xed", "Jepsen's binary Fressian", USE_EDN),
+    (0, b"PK\x03\x04", "a zip archive", UNPACK),
+    (0, b"BZh", "compressed with bzip2", UNPACK),
+    (0, b"\xfd7zXZ", "compressed with xz", UNPACK),
+    (0, b"\x28\xb5\x2f\xfd", "compressed with zstd", UNPACK),
+    (0, b"\x89PNG", "a PNG picture", USE_EDN),
+];
+
+pub(crate) fn read_bounded(from: impl Read) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let mut limited = from.take(MAX_FILE_BYTES);
+    limited.read_to_end(&mut bytes)?;
+    match limited.into_inner().read(&mut [0])? {
+        0 => Ok(bytes),
+        _ => Err(io::Error::other(format!(
+            "it has more than {MAX_FILE_BYTES} bytes; split it by key"
+        ))),
+    }
+}
+
+pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, ParseError> {
+    if !bytes.starts_with(b"\x1f\x8b") {
+        return text(bytes);
+    }
+    let plain = read_bounded(MultiGzDecoder::new(bytes))
+        .map_err(|error| ParseError::new(1, format!("cannot unpack this gzip file: {error}")))?;
+    text(&plain).map(|text| text.into_owned().into())
+}
+
+fn text(bytes: &[u8]) -> Result<Cow<'_, str>, ParseError> {
+    let has = |at: usize, sign: &[u8]| bytes.get(at..at + sign.len()) == Some(sign);
+    if let Some((.., name, advice)) = OTHER_FORMS.iter().find(|form| has(form.0, form.1)) {
+        return Err(ParseError::new(1, format!("this is {name}; {advice}")));
+    }
+    match bytes {
+        // PowerShell redirects output in this encoding.
+        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
+        _ => std::str::from_utf8(bytes)
+            .map(Cow::from)
+            .or_else(|error| log_in_another_encoding(bytes).ok_or(error))
+            .map_err(|error| {
+                let lines = bytes[..error.valid_up_to()].split(|byte| *byte == b'\n');
+                ParseError::new(
+                    lines.count(),
+                    "invalid UTF-8; save the history as UTF-8 text",
+                )
+            }),
+    }
+}
+
+fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Cow<'_, str>, ParseError> {
+    let units = bytes.as_chunks().0.iter().copied().map(unit);
+    let text: Result<Cow<str>, _> = char::decode_utf16(units).collect();
+    text.map_err(|_| ParseError::new(1, "invalid UTF-16; save the history as UTF-8 text"))
+}
+
+/// Java on Windows writes its log in the code page of the system. Each byte that is not UTF-8 becomes a private-use
+/// character of its own, so that different values stay different.
+fn log_in_another_encoding(bytes: &[u8]) -> Option<Cow<'_, str>> {
+    let start = bytes.utf8_chunks().next()?.valid();
+    if Form::of(start) != Form::Columns || !start.contains("jepsen.") {
+        return None;
+    }
+    let private = |byte: &u8| char::from_u32(0xf700 + u32::from(*byte));
+    let chunks = bytes.utf8_chunks();
+    Some(
+        chunks
+            .flat_map(|chunk| {
+                chunk
+                    .valid()
+                    .chars()
+                    .chain(chunk.invalid().iter().filter_map(private))
+            })
+            .collect(),
+    )
+}

@@ -1,0 +1,51 @@
+//! Finds and reads the bytes of a history.
+
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use crate::check::read::{MAX_FILE_BYTES, read_bounded};
+
+/// The files of a Jepsen run that hold its history, the most exact first.
+const NAMES: [&str; 5] = [
+    "history.edn",
+    "history.json",
+    "history.jsonl",
+    "history.txt",
+    "jepsen.log",
+];
+
+/// Reads a file, the history in the directory of a Jepsen run, or stdin for `-`.
+pub(super) fn read(name: &str) -> Result<Vec<u8>, String> {
+    let bytes = match Path::new(name) {
+        _ if name == "-" => read_bounded(io::stdin()),
+        path if path.is_dir() => read_file(&history_of_run(path)?),
+        path => read_file(path),
+    };
+    bytes.map_err(|error| format!("cannot be read: {error}"))
+}
+
+fn read_file(path: &Path) -> io::Result<Vec<u8>> {
+    let file = File::open(path)?;
+    match file.metadata()?.len() {
+        ..=MAX_FILE_BYTES => read_bounded(file),
+        bytes => Err(io::Error::other(format!(
+            "it has {bytes} bytes, and the limit is {MAX_FILE_BYTES}; split it by key"
+        ))),
+    }
+}
+
+fn history_of_run(directory: &Path) -> Result<PathBuf, String> {
+    let names = NAMES
+        .iter()
+        .flat_map(|name| [name.to_string(), format!("{name}.gz")]);
+    let found = names
+        .map(|name| directory.join(name))
+        .find(|path| path.is_file());
+    found.ok_or_else(|| {
+        format!(
+            "this directory has none of {}; give the directory of one run, such as store/latest",
+            NAMES.join(", ")
+        )
+    })
+}
