@@ -103,7 +103,7 @@ mutants! {
     PreVoteChangesTerm = "pre-vote-changes-term" breaks "liveness" in RAFT;
     /// A voter grants a pre-vote to a candidate whose log is too old to win (NuRaft#134).
     PreVoteIgnoresLog = "pre-vote-ignores-log" breaks "liveness" in RAFT;
-    /// A node that returns leads at once if no lower id is alive, although there is a leader.
+    /// A node that returns starts an election at once, so it takes over if the response of the leader is late.
     RevivedLowerIdTakesOver = "revived-lower-id-takes-over" breaks "liveness" in LOWEST_ID;
     /// Two leaders of one term do not step down when they meet, and their followers do not change sides.
     EqualTermsUnresolved = "equal-terms-unresolved" breaks "liveness" in LOWEST_ID;

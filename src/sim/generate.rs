@@ -30,7 +30,7 @@ pub struct Options {
 }
 
 /// Draws a number whose logarithm is evenly distributed.
-fn log_uniform(rng: &mut Rng, least: u64, most: u64) -> u64 {
+pub(super) fn log_uniform(rng: &mut Rng, least: u64, most: u64) -> u64 {
     let doublings = 64 - (most / least.max(1)).leading_zeros();
     let low = least << rng.below(u64::from(doublings.max(1)));
     rng.between(low, (2 * low).min(most)).min(most)
@@ -55,10 +55,7 @@ pub fn generate_plan(options: &Options, seed: u64) -> Plan {
         schedule: Schedule::default(),
         rng: Rng::new(0),
     };
-    for (kind, intensity) in &kinds {
-        generator.rng = Rng::new(mix(seed ^ ((*kind as u64 + 1) << 56)));
-        generator.fault_episodes(*kind, *intensity);
-    }
+    generator.faults(&kinds, seed);
     generator.rng = Rng::new(mix(seed ^ 0xa5c5));
     generator.client_operations(clients, rate);
     let mut plan = Plan {
@@ -255,19 +252,39 @@ fn kinds(options: &Options, rng: &mut Rng) -> Vec<(FaultKind, Intensity)> {
 }
 
 /// Draws the steps of one plan.
-struct PlanGenerator<'a> {
-    options: &'a Options,
-    nodes: usize,
-    scale: Scale,
-    schedule: Schedule,
-    rng: Rng,
+pub(super) struct PlanGenerator<'a> {
+    pub(super) options: &'a Options,
+    pub(super) nodes: usize,
+    pub(super) scale: Scale,
+    pub(super) schedule: Schedule,
+    pub(super) rng: Rng,
 }
 
 impl PlanGenerator<'_> {
+    /// Adds all faults. A compound fault occurs only if all of its kinds were drawn.
+    fn faults(&mut self, kinds: &[(FaultKind, Intensity)], seed: u64) {
+        let has = |wanted| kinds.iter().any(|(kind, _)| *kind == wanted);
+        self.rng = Rng::new(mix(seed ^ 0xd171));
+        let can_divide = has(FaultKind::Drop) && has(FaultKind::Partition) && has(FaultKind::Pause);
+        let from = if can_divide && self.rng.chance(500) {
+            self.divided_start()
+        } else {
+            0
+        };
+        for (kind, intensity) in kinds {
+            self.rng = Rng::new(mix(seed ^ ((*kind as u64 + 1) << 56)));
+            self.fault_episodes(*kind, *intensity, from);
+        }
+        self.rng = Rng::new(mix(seed ^ 0x1a7e));
+        if has(FaultKind::Crash) && has(FaultKind::Delay) && self.rng.chance(600) {
+            self.restarts_with_late_messages(from, has(FaultKind::Disk));
+        }
+    }
+
     /// Adds faults of one kind, each with an end. They may overlap.
-    fn fault_episodes(&mut self, kind: FaultKind, intensity: Intensity) {
+    fn fault_episodes(&mut self, kind: FaultKind, intensity: Intensity, from: Micros) {
         let mean = 1_200_000 * 1000 / u64::from(intensity.max(1));
-        let mut at = self.rng.below(mean);
+        let mut at = from + self.rng.below(mean);
         while at < self.options.time {
             let duration = log_uniform(&mut self.rng, 20_000, 12 * self.scale.election_timeout);
             self.fault_episode(kind, at, duration);
@@ -307,7 +324,7 @@ impl PlanGenerator<'_> {
         Duration::from_micros(log_uniform(&mut self.rng, least, most))
     }
 
-    fn random_node(&mut self) -> NodeIndex {
+    pub(super) fn random_node(&mut self) -> NodeIndex {
         self.rng.below(self.nodes as u64) as NodeIndex
     }
 

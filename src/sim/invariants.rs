@@ -19,7 +19,7 @@ use crate::sim::safety::{
 use crate::sim::stats::Coverage;
 use crate::sim::world::{World, node_index_of};
 use crate::store::Command;
-use crate::types::{Election, EntryId, Index, Term};
+use crate::types::{ClusterId, Election, EntryId, Index, Term};
 use crate::value::Key;
 
 /// An invariant that does not hold.
@@ -46,6 +46,8 @@ pub(super) struct NodeRecord {
     progress: Option<NodeProgress>,
     /// Whether it has appended entries since it started. Only from then on is its log bounded.
     pub(super) has_appended: bool,
+    /// Whether entries or a snapshot have replaced a part of its log since it started.
+    pub(super) has_truncated: bool,
     /// Since when it has led without a break.
     pub(super) leads_since: Option<Nanos>,
     /// The histories and last indices of all snapshots that it installed. Only recorded in modes where committed
@@ -77,6 +79,8 @@ pub(super) struct InvariantChecker {
     pub(super) has_changed_members: bool,
     /// The smallest number of voters in any configuration so far.
     pub(super) fewest_voters: usize,
+    /// The first node that named a cluster in a message, and that cluster.
+    pub(super) cluster: Option<(NodeIndex, ClusterId)>,
     pub(super) events_checked: u64,
 }
 
@@ -93,6 +97,7 @@ impl InvariantChecker {
             has_lost_disks: false,
             has_changed_members: false,
             fewest_voters: plan.nodes,
+            cluster: None,
             events_checked: 0,
         }
     }
@@ -124,7 +129,7 @@ impl World {
         // In raft this is only a hint, which a power cut may take back.
         record.commit_on_disk = node.commit_index();
         (record.led, record.leads_since, record.progress) = (None, None, None);
-        record.has_appended = false;
+        (record.has_appended, record.has_truncated) = (false, false);
         let broken = self.checker.state_machine(node_index, node);
         self.require(broken);
     }
@@ -211,6 +216,7 @@ impl World {
                     broken = check_append_only(op, last).err().map(named);
                 }
                 record.has_appended = true;
+                record.has_truncated |= cuts;
                 record.shadow.cut(first.id.index);
                 for entry in entries {
                     let before = record.shadow.at(entry.id.index - 1);
@@ -251,6 +257,7 @@ impl World {
                 record.shadow.follow(op);
             }
             WalOp::InstallSnapshot(snapshot) => {
+                record.has_truncated = true;
                 if record.shadow.diverges_from(snapshot) {
                     self.stats.cover(Coverage::SnapshotOverDiverged);
                 }

@@ -10,7 +10,7 @@ use crate::protocol::{MemberChange, Reply, WriteOp};
 use crate::rng::Rng;
 use crate::sim::clients::{ClientOperation, RequestKind, Requester};
 use crate::sim::history_check::FINAL_READER;
-use crate::sim::node_invariants::STABLE_AFTER;
+use crate::sim::node_invariants::{LONGEST_CHANGE, STABLE_AFTER};
 use crate::sim::plan::{AdminOperation, ClientCall, Micros, NodeIndex, ReadConsistency};
 use crate::sim::queue::Nanos;
 use crate::sim::reference_log::node_id;
@@ -18,16 +18,17 @@ use crate::sim::replica::{NodeInput, NodeRequest};
 use crate::sim::stats::MessageStats;
 use crate::sim::stepper::ManualResponse;
 use crate::sim::trace::{FOR_EVER, TraceEventKind};
+use crate::sim::words;
 use crate::sim::world::{MAX_NODES, World};
 use crate::store::{Condition, IdempotencyKey, Preconditions};
 use crate::types::{Election, Replication, Term};
 use crate::value::{Key, Value};
 
 /// An error says what does not work, in words that follow a subject.
-type LivenessCheck = Result<(), String>;
+pub(super) type LivenessCheck = Result<(), String>;
 
 /// The key that these checks use.
-const KEY: u16 = 0;
+pub(super) const KEY: u16 = 0;
 
 /// Returns how many election timeouts a failover takes at most, if the dead leader had led for some time and nothing
 /// else is wrong.
@@ -356,12 +357,7 @@ impl World {
         let pause = 1000 * (self.round_trip() * 3 / 4).max(500);
         while self.now < end && self.violation.is_none() {
             if let Some(leader) = self.leader() {
-                let request = NodeRequest::Write {
-                    key: Key::new("load"),
-                    change: WriteOp::Put(Value::string("a")),
-                    preconditions: None,
-                };
-                self.send_manual_request(leader, KEY, RequestKind::Write(request));
+                self.send_load(leader);
             }
             self.play_until((self.now + pause).min(end));
             if holds(self) {
@@ -369,6 +365,16 @@ impl World {
             }
         }
         self.violation.is_some()
+    }
+
+    /// Sends a write that belongs to no client, and does not wait for its reply.
+    pub(super) fn send_load(&mut self, leader: NodeIndex) {
+        let request = NodeRequest::Write {
+            key: Key::new("load"),
+            change: WriteOp::Put(Value::string("a")),
+            preconditions: None,
+        };
+        self.send_manual_request(leader, KEY, RequestKind::Write(request));
     }
 
     /// Checks that followers catch up while clients write: in the end they lack only entries that are on their way.
@@ -399,6 +405,12 @@ impl World {
             .node_indices()
             .filter(|node_index| self.is_member(*node_index));
         let members: Vec<NodeIndex> = members.collect();
+        if !self.plan.raft_options.pre_vote {
+            // Without pre-votes, an outsider raises its term again and again, and may depose a leader (§4.2.3).
+            for outsider in self.outsiders() {
+                self.retire(Some(outsider));
+            }
+        }
         self.serves(&members)?;
         self.writes_and_converges()?;
         self.highest_id_leads()?;
@@ -423,11 +435,29 @@ impl World {
         if rng.chance(300) {
             self.replaces_a_disk(rng)?;
         }
+        if self.plan.mode.election == Election::Raft && rng.chance(200) {
+            self.recovering_node_makes_no_majority(rng)?;
+        }
+        if rng.chance(300) {
+            self.fills_an_unmarked_disk(rng)?;
+        }
+        // This one is rare, because it takes a virtual minute.
+        if is_raft && rng.chance(50) {
+            self.change_of_members_times_out()?;
+        }
         Ok(())
     }
 
+    /// Returns the running nodes that are no members, such as those that missed their removal.
+    pub(super) fn outsiders(&self) -> Vec<NodeIndex> {
+        let is_outsider = |node_index: &NodeIndex| {
+            self.replica(*node_index).is_up() && !self.is_member(*node_index)
+        };
+        self.node_indices().filter(is_outsider).collect()
+    }
+
     /// Checks that a write succeeds and that all nodes agree afterwards.
-    fn writes_and_converges(&mut self) -> LivenessCheck {
+    pub(super) fn writes_and_converges(&mut self) -> LivenessCheck {
         if !self.becomes_available() {
             return Err("no write is done".to_owned());
         }
@@ -446,10 +476,7 @@ impl World {
         let followers = leader_node.members().iter().count() as u64 - 1;
         // A removed node that missed its removal asks all others for their votes, at most every three heartbeats.
         let nodes = self.node_indices().count() as u64;
-        let is_removed = |node_index: &NodeIndex| {
-            self.replica(*node_index).is_up() && !self.is_member(*node_index)
-        };
-        let removed = self.node_indices().filter(is_removed).count() as u64;
+        let removed = self.outsiders().len() as u64;
         let followers = followers + removed * nodes.div_ceil(3);
         let (before, since) = (self.message_stats, self.now);
         self.play_until(self.now + 20 * 1000 * self.plan.scale.heartbeat);
@@ -582,7 +609,7 @@ impl World {
     }
 
     /// Returns the leader, its term, and its healthy followers. Returns `None` if the cluster cannot miss one of them.
-    fn leader_and_followers(&self) -> Option<(NodeIndex, Term, Vec<NodeIndex>)> {
+    pub(super) fn leader_and_followers(&self) -> Option<(NodeIndex, Term, Vec<NodeIndex>)> {
         let (leader, node) = (self.leader()?, self.leader_node()?);
         let followers = self
             .node_indices()
@@ -721,7 +748,43 @@ impl World {
         if voters.is_empty() {
             return self.writes_and_converges();
         }
-        let removed = voters[rng.below(voters.len() as u64) as usize];
+        self.removes(voters[rng.below(voters.len() as u64) as usize])
+    }
+
+    /// Adds a node that dies at once. The leader must give up in time, keep the node a learner, say so, and accept the
+    /// next change.
+    fn change_of_members_times_out(&mut self) -> LivenessCheck {
+        let all: Vec<NodeIndex> = self.node_indices().collect();
+        let (new, leader) = (all.len() as NodeIndex, self.leader_of(&all));
+        if all.len() == MAX_NODES || leader.is_none() {
+            return Ok(());
+        }
+        self.operator_reply = None;
+        self.operate(AdminOperation::Add, None);
+        self.kill(new, false);
+        let end = self.now + LONGEST_CHANGE + 1000 * self.round();
+        self.play_until_holds(end, |world| world.operator_reply.is_some());
+        let is_right = match &self.operator_reply {
+            Some(Reply::TimedOut { .. }) => !self.is_voter(new),
+            Some(Reply::Rejected { .. }) => !self.is_member(new),
+            Some(Reply::Unknown { .. } | Reply::NotLeader { .. }) => self.leader_of(&all) != leader,
+            _ => false,
+        };
+        if !is_right {
+            let reply = self
+                .operator_reply
+                .as_ref()
+                .map_or("none".to_owned(), words::answer);
+            return Err(format!(
+                "{} dies while it joins, and the operator's answer is wrong: {reply}",
+                node_id(new)
+            ));
+        }
+        self.writes_and_converges()?;
+        self.removes(new)
+    }
+
+    fn removes(&mut self, removed: NodeIndex) -> LivenessCheck {
         let end = self.now + self.bound();
         while self.now < end && !self.is_removed(removed) && self.violation.is_none() {
             if let Some(leader) = self.leader() {
@@ -751,7 +814,7 @@ impl World {
     }
 
     /// Whether a committed change has made the node a voter.
-    fn is_voter(&self, node_index: NodeIndex) -> bool {
+    pub(super) fn is_voter(&self, node_index: NodeIndex) -> bool {
         self.leader_node().is_some_and(|leader_node| {
             leader_node
                 .members()
@@ -848,18 +911,6 @@ impl World {
         for node_index in &node_indices {
             self.start(*node_index, true);
         }
-        self.writes_and_converges()
-    }
-
-    /// Destroys the disk of a follower, which must get everything from the others.
-    fn replaces_a_disk(&mut self, rng: &mut Rng) -> LivenessCheck {
-        let Some((_, _, others)) = self.leader_and_followers() else {
-            return Ok(());
-        };
-        let node_index = others[rng.below(others.len() as u64) as usize];
-        self.kill(node_index, true);
-        self.replica_mut(node_index).disk.is_damaged = true;
-        self.start(node_index, false);
         self.writes_and_converges()
     }
 }

@@ -21,6 +21,8 @@
 //! - **For each node** (`node_invariants`): how it votes, commits and changes members. Acknowledged writes are on as
 //!   many disks as the mode promises, and reads include everything that was committed before. Memory, messages and
 //!   waiting times are limited. A leader that all nodes can hear stays leader.
+//! - **After a restart** (`rejoin_invariants`, `lost_disk_checks`): what a node may do until it has recovered from the
+//!   loss of its disk, which incarnation its leader believes, and that the nodes stay one cluster.
 //! - **At the end** (`heal`, `liveness_checks`): a random majority is healed and must serve clients, whatever the other
 //!   nodes do. Then all nodes are healed, and must converge while clients write. Every kind of request must work.
 //!   Members join and leave, leaders die, disks are lost and the power fails, one at a time, and the cluster must
@@ -38,10 +40,12 @@
 //! # Caveats
 //!
 //! - At most a minority of the disks is lost at a time. No mode promises anything beyond that.
+//! - An empty disk that is not marked as lost occurs only after the faults, at one follower.
 //! - The messages of the course chapter's own programs are not simulated: bare heartbeats and whole maps.
 #![doc = include_str!("README.md")]
 
 mod clients;
+mod compound_faults;
 mod disk;
 mod generate;
 mod hasher;
@@ -49,6 +53,7 @@ mod heal;
 pub mod history_check;
 mod invariants;
 mod liveness_checks;
+mod lost_disk_checks;
 pub mod model_check;
 mod nemesis;
 mod network;
@@ -58,6 +63,7 @@ pub mod plan;
 mod queue;
 pub mod recording;
 mod reference_log;
+mod rejoin_invariants;
 mod replica;
 mod runner;
 mod safety;

@@ -117,11 +117,12 @@ impl World {
         if !fault.kills() {
             self.faulty_until = Nanos::MAX;
         }
+        let known_nodes = self.ids[..self.replicas.len()].to_vec();
+        // A plan may leave one side of a partition unnamed, but its description needs all sides.
         self.trace(node, || TraceEventKind::FaultInjected {
             number,
-            fault: fault.clone(),
+            fault: fault.with_all_groups(&known_nodes),
         });
-        let known_nodes = self.ids[..self.replicas.len()].to_vec();
         self.active_faults.push(InjectedFault {
             number,
             fault,
@@ -392,6 +393,7 @@ impl World {
                 TraceEventKind::OperatorAnswered { reply }
             });
         }
+        self.operator_reply.clone_from(&reply);
         match (operation, reply) {
             (AdminOperation::Add, Some(Reply::Completed)) => {
                 self.stats.cover(Coverage::MemberAdded)

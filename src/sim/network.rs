@@ -27,6 +27,8 @@ impl World {
             return;
         };
         self.check_promise(from, to, &message);
+        self.check_identity(from, message.header.cluster);
+        self.check_restoring(from, to, &message);
         self.check_size(from, &message);
         self.record_acknowledgement(from, to, &message);
         let nth = self.sent[from as usize][to as usize];

@@ -8,6 +8,7 @@ use crate::sim::clients::Requester;
 use crate::sim::plan::{AdminOperation, FaultKind, NodeIndex};
 use crate::sim::queue::Nanos;
 use crate::sim::reference_log::{EntryKey, node_id};
+use crate::sim::rejoin_invariants::is_from_recovering;
 use crate::sim::replica::PendingRequest;
 use crate::sim::safety::{Invariant, check_copies, promised_copies};
 use crate::sim::world::{World, node_index_of};
@@ -16,6 +17,9 @@ use crate::types::{Election, EntryId, Index, NodeId, Replication, Time, index_of
 
 /// A leader is expected to stay leader after so many election timeouts in which nodes at most crashed and came back.
 pub(super) const STABLE_AFTER: u64 = 4;
+
+/// How long a change of members takes at most: a new member may take a minute to catch up.
+pub(super) const LONGEST_CHANGE: Nanos = 61_000_000_000;
 
 /// The state of a node before it handled a request for its vote.
 #[derive(Debug)]
@@ -131,10 +135,11 @@ impl World {
         let Some(node) = node.filter(|node| heard != 0 && node.is_leader()) else {
             return;
         };
-        // In the other modes any new leader may truncate entries. In raft only one of a later term may.
-        if !self.checker.is_linearizable {
-            return;
-        }
+        // In raft only a leader of a later term may truncate entries. In the other elections any leader may.
+        let may_be_truncated = |follower: NodeIndex| {
+            self.plan.mode.election != Election::Raft
+                && self.checker.nodes[follower as usize].has_truncated
+        };
         let lacks = |follower: &NodeIndex| {
             let replica = self.replica(*follower);
             let disk = &replica.disk;
@@ -143,8 +148,9 @@ impl World {
             let copy = copy.filter(|(incarnation, _)| Some(*incarnation) == running);
             copy.is_some_and(|(_, held)| {
                 let is_there = match node.log().id_at(held) {
+                    Some(id) if may_be_truncated(*follower) => self.has_held(*follower, &id),
                     Some(id) => disk.holds(&id),
-                    None => disk.synced().last_index() >= held,
+                    None => may_be_truncated(*follower) || disk.synced().last_index() >= held,
                 };
                 !is_there && disk.synced().hard_state().term <= node.term()
             })
@@ -169,13 +175,13 @@ impl World {
             return;
         };
         let commit = node.commit_index();
-        if !node.is_leader() || commit <= before || !self.checker.is_linearizable {
+        if !node.is_leader() || commit <= before || !self.plan.mode.waits_for_commit() {
             return;
         }
         let Some(entry) = node.log().id_at(commit) else {
             return;
         };
-        if entry.term != node.term() {
+        if self.checker.is_linearizable && entry.term != node.term() {
             let what = format!(
                 "{} leads term {} and commits {entry:?} by counting",
                 node_id(node_index),
@@ -186,7 +192,7 @@ impl World {
                 what,
             );
         }
-        if !self.checker.has_lost_disks && !self.is_held(node_index, node, &entry) {
+        if !self.is_held(node_index, node, &entry) {
             let what = format!(
                 "{} commits {entry:?}, which no majority holds",
                 node_id(node_index)
@@ -203,7 +209,7 @@ impl World {
                 return false;
             };
             // The leader may count its own entry while it writes it.
-            node_index == leader || self.replica(node_index).disk.holds(entry)
+            node_index == leader || self.counts_as_copy(node_index, entry)
         };
         let log = node.log();
         let first = log.members_upto(entry.index);
@@ -216,6 +222,20 @@ impl World {
         std::iter::once(first)
             .chain(later)
             .any(|members| members.voters.iter().filter(holds).count() > members.voters.len() / 2)
+    }
+
+    /// Whether a leader may count a follower towards the majority for an entry.
+    fn counts_as_copy(&self, follower: NodeIndex, entry: &EntryId) -> bool {
+        let is_excluded =
+            self.checker.is_linearizable && self.replica(follower).rejoin_check.must_recover;
+        // The follower may have confirmed the entry before it lost its disk.
+        let is_later = |(at, _): (Nanos, Index)| {
+            Some(at) >= self.checker.reference_log.written_at(&EntryKey::of(entry))
+        };
+        (!is_excluded && self.has_held(follower, entry))
+            || self.checker.nodes[follower as usize]
+                .wiped
+                .is_some_and(is_later)
     }
 
     /// Checks that as many disks hold an acknowledged write as the mode promises. Its request arrived at `since`.
@@ -419,8 +439,6 @@ impl World {
 
     /// Checks that every request gets a reply in the end, if only that the outcome is unknown.
     pub(super) fn check_pending(&mut self, node_index: NodeIndex) {
-        // A new member may take a minute to catch up.
-        const LONGEST: Nanos = 61_000_000_000;
         let scale = &self.plan.scale;
         let timeouts = 4000 * (scale.election_timeout + scale.write_timeout);
         let replica = self.replica(node_index);
@@ -432,7 +450,7 @@ impl World {
         else {
             return;
         };
-        if self.now - since > LONGEST + timeouts + 20 * self.slowest() {
+        if self.now - since > LONGEST_CHANGE + timeouts + 20 * self.slowest() {
             let what = format!("{} never answers {requester:?}", node_id(node_index));
             self.fail("every request must be answered", what);
         }
@@ -548,7 +566,7 @@ impl World {
         }
     }
 
-    /// Remembers which leader `from` acknowledges.
+    /// Remembers which leader `from` acknowledges. In raft, a recovering node confirms no leader.
     pub(super) fn record_acknowledgement(
         &mut self,
         from: NodeIndex,
@@ -558,6 +576,7 @@ impl World {
         if let Body::HeartbeatAck { .. } | Body::AppendAck(_) | Body::SnapshotAck { .. } =
             message.body
             && message.header.leader.as_ref().and_then(node_index_of) == Some(to)
+            && !(self.plan.mode.election == Election::Raft && is_from_recovering(&message.header))
         {
             self.acknowledged_at[to as usize][from as usize] = self.now;
         }

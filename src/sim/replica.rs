@@ -18,6 +18,7 @@ use crate::sim::disk::{SimDisk, Tear, bytes_of, count_frames};
 use crate::sim::node_invariants::{VoteCheck, judge_sends};
 use crate::sim::plan::NodeIndex;
 use crate::sim::queue::Nanos;
+use crate::sim::rejoin_invariants::{Cause, RejoinCheck};
 use crate::sim::stats::Coverage;
 use crate::sim::trace::TraceEventKind;
 use crate::sim::world::{Envelope, SimEvent, World};
@@ -66,6 +67,7 @@ pub(super) struct Replica {
     pub(super) pending: BTreeMap<RequestId, PendingRequest>,
     next_request: u64,
     pub(super) writes: u64,
+    pub(super) rejoin_check: RejoinCheck,
 }
 
 #[derive(Debug)]
@@ -109,6 +111,7 @@ impl Replica {
             pending: BTreeMap::new(),
             next_request: 0,
             writes: 0,
+            rejoin_check: RejoinCheck::default(),
         }
     }
 
@@ -423,11 +426,13 @@ fn step(
 ) -> Option<(&'static str, &'static str)> {
     let node = replica.node.as_mut()?;
     let vote_check = VoteCheck::of(node, time, &input);
+    let cause = Cause::of(node, &input);
     let earlier = output.messages.len();
     node.step_into(time, input, output);
     let sent = &output.messages[earlier..];
     let broken = vote_check.and_then(|check| check.judge(node, sent));
-    broken.or_else(|| judge_sends(node, sent))
+    let rejoin = replica.rejoin_check.judge(node, time, &cause, sent);
+    broken.or_else(|| judge_sends(node, sent)).or(rejoin.err())
 }
 
 #[derive(Debug)]
@@ -521,6 +526,7 @@ impl World {
                 return self.fail("what was written must be readable", what);
             }
         };
+        self.begin_rejoin_check(node_index, recovered.recovering);
         let now = self.now;
         let replica = self.replica_mut(node_index);
         (replica.start_count, replica.started_at) = (replica.start_count + 1, now);
@@ -536,16 +542,28 @@ impl World {
     }
 
     fn replace_disk(&mut self, node_index: NodeIndex) -> DurableState {
-        let start_count = u64::from(self.replica(node_index).start_count);
-        let disk_id = DiskId(self.draw(node_index, 0xb007 + start_count) >> 11);
-        let recovering = self.plan.nodes > 1;
-        self.record_wipe(node_index);
+        let disk_id = self.lose_disk(node_index);
+        // A cluster that began with one node may have grown.
+        let recovering = self.replicas.len() > 1;
         let disk = &mut self.replica_mut(node_index).disk;
         // Wiping and reading a simulated disk cannot fail.
         let emptied = disk.wipe(disk_id, recovering).and_then(|()| disk.recover());
+        emptied.unwrap_or_default()
+    }
+
+    /// Gives a dead node a disk that tells neither of an earlier one nor of a cluster.
+    pub(super) fn replace_disk_unmarked(&mut self, node_index: NodeIndex) {
+        let disk = SimDisk::new(self.lose_disk(node_index), self.plan.scale.has_files);
+        self.replica_mut(node_index).disk = disk;
+    }
+
+    /// Records the loss of a node's disk, and returns the id of its next one.
+    fn lose_disk(&mut self, node_index: NodeIndex) -> DiskId {
+        self.record_wipe(node_index);
         self.stats.cover(Coverage::DiskLost);
         self.trace(node_index, || TraceEventKind::DiskLost);
-        emptied.unwrap_or_default()
+        let start_count = u64::from(self.replica(node_index).start_count);
+        DiskId(self.draw(node_index, 0xb007 + start_count) >> 11)
     }
 
     /// Kills a node: its port refuses connections from now on. With `power` it loses power, which tears an unfinished

@@ -2,7 +2,7 @@
 //! equal runs have equal traces, byte for byte.
 
 use crate::event::Event;
-use crate::faults::fault_text;
+use crate::faults::{Fault, fault_text};
 use crate::sim::plan::{AdminOperation, NodeIndex};
 use crate::sim::trace::{FOR_EVER, TraceEvent, TraceEventKind};
 use crate::sim::words;
@@ -70,7 +70,12 @@ pub fn describe(event: &TraceEvent) -> String {
         TraceEventKind::Paused => format!("{id} is paused"),
         TraceEventKind::Resumed => format!("{id} resumes"),
         TraceEventKind::FaultInjected { number, fault } => {
-            let what = fault_text::describe(fault, 0);
+            let what = match fault {
+                Fault::Partition { groups, .. } if groups.len() < 2 => {
+                    "a partition with all nodes on one side".to_owned()
+                }
+                _ => fault_text::describe(fault, 0),
+            };
             match *number < FOR_EVER {
                 true => format!("FAULT {number}: {what}"),
                 false => format!("PERMANENT FAULT: {what}"),

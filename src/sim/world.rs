@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::event::Event;
 use crate::faults::{Delivery, DeliveryRules};
-use crate::protocol::{Message, MessageKind, Output};
+use crate::protocol::{Message, MessageKind, Output, Reply};
 use crate::recording::NodeView;
 use crate::rng::mix;
 use crate::sim::clients::{ClientResponse, Clients, Request, Requester};
@@ -101,6 +101,8 @@ pub(super) struct World {
     pub(super) violation: Option<Violation>,
     pub(super) active_faults: Vec<InjectedFault>,
     pub(super) manual_requests: Vec<PendingManualRequest>,
+    /// The last reply to an operator.
+    pub(super) operator_reply: Option<Reply>,
     /// When the last fault ended that was not a crash; `Nanos::MAX`: one is active.
     pub(super) faulty_until: Nanos,
     next_step: usize,
@@ -140,6 +142,7 @@ impl World {
             violation: None,
             active_faults: Vec::new(),
             manual_requests: Vec::new(),
+            operator_reply: None,
             faulty_until: 0,
             next_step: 0,
             sink,

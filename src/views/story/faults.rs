@@ -153,6 +153,10 @@ impl Narrator<'_> {
                 }
                 Direction::In => format!("{name} hears no other node, but the others hear it."),
             },
+            Fault::Partition { groups, .. } if groups.len() < 2 => {
+                about = About::Aside;
+                "A partition leaves all nodes on one side.".to_owned()
+            }
             Fault::Partition { groups, .. } => {
                 about = About::Course;
                 let groups: Vec<Vec<NodeIndex>> =
@@ -242,7 +246,10 @@ impl Narrator<'_> {
     fn mark_returned(&mut self, index: NodeIndex, fault: &Fault) {
         let back = match fault {
             Fault::Isolate { .. } => vec![index],
-            Fault::Partition { groups, .. } => node_indexes(&groups.concat()),
+            // The other groups return to the last one, which holds the nodes that the plan does not name.
+            Fault::Partition { groups, .. } => {
+                node_indexes(&groups[..groups.len().saturating_sub(1)].concat())
+            }
             _ => Vec::new(),
         };
         for index in back {

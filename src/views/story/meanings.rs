@@ -65,6 +65,18 @@ pub(super) fn meaning(invariant: &str) -> &'static str {
             "While a majority of the nodes runs and is connected, it must elect a leader and accept writes."
         }
         "convergence" => "Once all faults are healed, all nodes must hold the same data.",
+        "a node that lost its disk must recover first" => {
+            "Such a node has forgotten its votes and its entries. If it counts as a full node, writes can be lost."
+        }
+        "a leader must hear a follower that has restarted" => {
+            "A follower that its leader ignores gets no entries, and with sync no write succeeds."
+        }
+        "a node that returns must wait for a leader" => {
+            "Otherwise each restart can depose a healthy leader."
+        }
+        "the nodes must form one cluster" => {
+            "Nodes of different clusters refuse each other for ever."
+        }
         _ => "",
     }
 }
