@@ -146,6 +146,12 @@ impl World {
             let running = replica.node.as_ref().map(|node| node.incarnation);
             let copy = node.known_copy(&replica.id);
             let copy = copy.filter(|(incarnation, _)| Some(*incarnation) == running);
+            // A follower may discard a log that began differently from the committed one, once it learns of that.
+            let began = node.log().history().first().map(|epoch| epoch.incarnation);
+            let cluster = replica.node.as_ref().and_then(Node::cluster);
+            if self.checker.is_linearizable && cluster.is_some() && cluster != began {
+                return false;
+            }
             copy.is_some_and(|(_, held)| {
                 let is_there = match node.log().id_at(held) {
                     Some(id) if may_be_truncated(*follower) => self.has_held(*follower, &id),
