@@ -479,3 +479,22 @@ fn timeout_names_the_conditions_that_do_not_hold() {
         "{printed}"
     );
 }
+
+#[test]
+fn hint_for_a_dead_node_fits_the_way_it_was_reached() {
+    let up = Up::start(&["--cluster", "two"]);
+    up.says(&["kill", "node-2"]);
+    let peers = format!("node-2={}", up.url(2));
+    for (target, hint) in [
+        (["--cluster", "two"], "cluster --cluster two revive node-2"),
+        (["--peers", &peers], "repeat its command"),
+    ] {
+        let failed = up
+            .run(&["get", "k", "--from", "node-2"])
+            .args(target)
+            .assert()
+            .code(1);
+        let printed = String::from_utf8_lossy(&failed.get_output().stderr);
+        assert!(printed.contains(hint), "{printed}");
+    }
+}

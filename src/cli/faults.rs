@@ -88,8 +88,10 @@ impl Partition {
             .map(parse_names)
             .collect::<Result<_, CliError>>()?;
         match groups.iter().any(Vec::is_empty) {
-            true => Err(CliError::usage("a group is empty")
-                .hint("write groups as in: cluster partition node-1,node-2 / node-3")),
+            true => Err(CliError::usage("a group is empty").suggest(
+                "write groups as in",
+                CommandLine::new("partition").args("node-1,node-2 / node-3"),
+            )),
             false => Ok(Fault::Partition { groups, one_way }),
         }
     }
@@ -104,10 +106,7 @@ impl Partition {
             format!(
                 "{} are one group, against the rest; to separate them from each other: {}",
                 names.join(" and "),
-                words.fold(
-                    CommandLine::for_cluster(global, "partition"),
-                    CommandLine::arg
-                )
+                CommandLine::for_cluster(global, "partition").operands(words)
             )
         })
     }
@@ -340,7 +339,8 @@ async fn paused_by_role(role: &Target, running: &RunningCluster) -> Result<Vec<N
         true => {
             let message = format!("no node is paused that was paused as {role}");
             Err(CliError::new("not-paused", message)
-                .hint("to see paused nodes: cluster faults; to resume them: cluster resume all"))
+                .suggest("to see paused nodes", CommandLine::new("faults"))
+                .suggest("to resume them", CommandLine::new("resume").arg("all")))
         }
     }
 }
@@ -686,7 +686,8 @@ fn request_error(running: &RunningCluster, error: ControlError) -> CliError {
     match error {
         ControlError::Rejected(detail) if detail.code == "usage" => CliError::usage(detail.message),
         ControlError::Rejected(detail) if detail.code == "unknown-fault" => {
-            CliError::new("unknown-fault", detail.message).hint("to see all faults: cluster faults")
+            CliError::new("unknown-fault", detail.message)
+                .suggest("to see all faults", CommandLine::new("faults"))
         }
         error => running.to_error(error),
     }
@@ -764,7 +765,7 @@ async fn wait_after_fault(
                 "the fault was injected, but the cluster has not settled within {waited}: \
                 --wait needs {quiet_time} in which no node changes its leader"
             );
-            return Err(CliError::new("timeout", message).hint("see: cluster watch"));
+            return Err(CliError::new("timeout", message).suggest("see", CommandLine::new("watch")));
         }
         let events = running.control.events(seq, false).await.map_err(to_error)?;
         for record in events.collect().await {

@@ -354,7 +354,7 @@ impl Writer<'_> {
         {
             return error;
         }
-        let remove = CommandLine::for_cluster(self.global, "remove").arg(key.as_str());
+        let remove = CommandLine::for_cluster(self.global, "remove").operand(key.as_str());
         error.hint(format!("to remove the node: {remove}"))
     }
 
@@ -383,12 +383,9 @@ impl Writer<'_> {
     /// Returns the command that reads `key` from the same nodes.
     fn get_command(&self, key: &str) -> CommandLine {
         let peers = self.args.peers.peers.join(",");
-        let mut get = CommandLine::for_cluster(self.global, "get")
-            .option_unless_default("peers", &*peers, "");
-        if key.starts_with('-') {
-            get = get.arg("--");
-        }
-        get.arg(key)
+        CommandLine::for_cluster(self.global, "get")
+            .option_unless_default("peers", &*peers, "")
+            .operand(key)
     }
 }
 
@@ -563,12 +560,10 @@ fn request_failed(node: &NodeId, error: &RequestError) -> CliError {
             "refused",
             format!("{node} is dead, its port refuses connections"),
         )
-        .hint(format!(
-            "to restart it: {}",
-            CommandLine::new("revive").arg(node)
-        )),
+        .suggest("to restart it", CommandLine::new("revive").operand(node)),
         RequestError::Unavailable(why) => CliError::new("unavailable", format!("{node}: {why}"))
-            .hint("see: cluster status; to read the node's own copy, leave --consistency out"),
+            .hint("to read the node's own copy, leave --consistency out")
+            .see_status(),
         RequestError::OutcomeUnknown(why) => CliError::new("silent", format!("{node}: {why}")),
         RequestError::UnexpectedResponse(body) => {
             CliError::new("rejected", format!("{node} answered: {}", clean(body)))

@@ -104,7 +104,7 @@ pub(super) async fn named(nodes: &[NodeAddress], name: &str) -> Result<NodeAddre
             "random" => "no node answers".to_owned(),
             role => format!("no node that answers is a {role}"),
         };
-        CliError::new("no-such-node", message).hint("see: cluster status")
+        CliError::new("no-such-node", message).see_status()
     })
 }
 

@@ -88,7 +88,5 @@ pub(super) async fn resolve_node(name: &str, running: &RunningCluster) -> Result
     };
     let seed = getrandom::u64().unwrap_or_default();
     let node = running.status().await?.resolve(&role, seed);
-    node.map_err(|error| {
-        CliError::new("no-such-node", error.to_string()).hint("see: cluster status")
-    })
+    node.map_err(|error| CliError::new("no-such-node", error.to_string()).see_status())
 }

@@ -313,7 +313,7 @@ impl ScenarioReport<'_> {
     }
 
     fn repeat_command(&self) -> String {
-        let command = CommandLine::new("run").arg(self.args.file.display());
+        let command = CommandLine::new("run").path(&self.args.file);
         let command = command.flag("sim", self.args.sim);
         command.option("seed", self.seed).to_string()
     }
