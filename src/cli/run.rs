@@ -1,5 +1,6 @@
 //! `run`: plays a scenario file, and checks the result.
 
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -105,12 +106,27 @@ pub(super) async fn run(args: &Run, global: &GlobalArgs) -> Result<(), CliError>
 /// Reads a scenario file, for another mode than its own if there is a `mode`.
 pub(super) fn read_scenario(path: &Path, mode: Option<Mode>) -> Result<Scenario, CliError> {
     let file = path.display();
-    let text = std::fs::read_to_string(path)
-        .map_err(|error| CliError::usage(format!("cannot read {file}: {error}")))?;
+    let text =
+        read_text(path).map_err(|error| CliError::usage(format!("cannot read {file}: {error}")))?;
     Scenario::read_in(&text, mode).map_err(|mistake| {
         CliError::usage(format!("{file}: {mistake}"))
-            .hint("the format is described in scripts/scenarios/README.md")
+            .hint("the format is described in src/scenario/README.md")
     })
+}
+
+fn read_text(path: &Path) -> std::io::Result<String> {
+    const MAX_BYTES: usize = 64 << 20;
+    let mut bytes = Vec::new();
+    std::fs::File::open(path)?
+        .take(MAX_BYTES as u64 + 1)
+        .read_to_end(&mut bytes)?;
+    if bytes.len() > MAX_BYTES {
+        return Err(std::io::Error::other(format!(
+            "it has more than {MAX_BYTES} bytes; split it into several scenarios"
+        )));
+    }
+    String::from_utf8(bytes)
+        .map_err(|_| std::io::Error::other("TOML must be UTF-8; save the file in that encoding"))
 }
 
 fn print_checked(file: &Path, scenario: &Scenario, global: &GlobalArgs) -> Result<(), CliError> {

@@ -150,10 +150,11 @@ impl Scenario {
                 within.micros()
             });
         let mut steps = Vec::new();
+        let line_ends: Vec<usize> = text.match_indices('\n').map(|(at, _)| at).collect();
         for step in &file.steps {
             let source = StepSource {
                 text,
-                from: step.span().start,
+                first_line: line_ends.partition_point(|end| *end < step.span().start) + 1,
             };
             steps.push(read_step(&source, step.get_ref(), within)?);
         }
@@ -165,7 +166,7 @@ impl Scenario {
             setup,
             steps,
         };
-        validate::check(text, &scenario, &file.steps)?;
+        validate::check(text, &scenario)?;
         Ok(scenario)
     }
 
@@ -269,13 +270,13 @@ fn toml_error(text: &str, error: &toml::de::Error) -> ParseError {
 /// The position of a step in the file.
 pub(super) struct StepSource<'a> {
     pub(super) text: &'a str,
-    pub(super) from: usize,
+    pub(super) first_line: usize,
 }
 
 impl StepSource<'_> {
     /// Returns the line of a key of this step, or the first line of the step.
     fn line(&self, key: Option<&str>) -> usize {
-        let first = line(self.text, self.from);
+        let first = self.first_line;
         let Some(key) = key else { return first };
         let step_lines = self.text.lines().skip(first - 1).enumerate();
         let step_lines = step_lines.take_while(|(at, line)| *at == 0 || !line.starts_with('['));

@@ -3,11 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use toml::Spanned;
-
 use crate::faults::Fault;
 use crate::faults::target::Target;
-use crate::scenario::format::{ConditionTable, ExpectedTerm, StepTable};
+use crate::scenario::format::{ConditionTable, ExpectedTerm};
 use crate::scenario::script::{Call, ParseError, Scenario, Step, StepAction, StepSource};
 use crate::scenario::selectors::OLD_LEADER;
 use crate::types::Mode;
@@ -23,11 +21,7 @@ struct ValidationState {
     written: BTreeSet<(String, String)>,
 }
 
-pub(super) fn check(
-    text: &str,
-    scenario: &Scenario,
-    tables: &[Spanned<StepTable>],
-) -> Result<(), ParseError> {
+pub(super) fn check(text: &str, scenario: &Scenario) -> Result<(), ParseError> {
     let mut state = ValidationState {
         mode: scenario.setup.mode,
         nodes: scenario.setup.nodes,
@@ -36,9 +30,11 @@ pub(super) fn check(
         faults: BTreeSet::new(),
         written: BTreeSet::new(),
     };
-    for (step, table) in scenario.steps.iter().zip(tables) {
-        let from = table.span().start;
-        let source = StepSource { text, from };
+    for step in &scenario.steps {
+        let source = StepSource {
+            text,
+            first_line: step.line,
+        };
         let to_parse_error = |(key, what): (&'static str, String)| source.key_error(key, what);
         state.check_step(step).map_err(to_parse_error)?;
     }
