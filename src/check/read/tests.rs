@@ -1,4 +1,4 @@
-use crate::check::history::{Call, Completion, History};
+use crate::check::history::{Call, Completion, History, Operation};
 
 fn error(text: &str) -> String {
     History::from_json_lines(text).unwrap_err().to_string()
