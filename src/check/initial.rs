@@ -14,12 +14,10 @@ pub(crate) fn set_initial(file: &mut HistoryFile, initial: &JsonText, ignores_ti
         return;
     }
     let history = &mut file.history;
-    let has_adds = history
-        .operations
-        .iter()
-        .any(|o| matches!(o.call, Call::Add(_)));
-    let elements = value::untagged("set", initial).filter(|_| has_adds);
-    let initial = elements.map_or(initial.clone(), JsonText::from);
+    let mut calls = vec![Vec::new(); history.keys.len()];
+    for operation in &history.operations {
+        calls[operation.key].push(&operation.call);
+    }
     let start = history
         .operations
         .first()
@@ -37,13 +35,19 @@ pub(crate) fn set_initial(file: &mut HistoryFile, initial: &JsonText, ignores_ti
             returned_at: start,
         });
     };
-    history
-        .keys
-        .extend(ignores_time.then(|| PROCESS.to_owned()));
-    for key in 0..history.keys.len() {
-        add(PROCESS, key, Call::Write(initial.clone()), None);
+    for (key, later) in calls.iter().enumerate() {
+        for call in first_calls(initial, later) {
+            add(PROCESS, key, call, None);
+        }
     }
     if ignores_time {
+        history.keys.push(PROCESS.to_owned());
+        add(
+            PROCESS,
+            history.keys.len() - 1,
+            Call::Write(initial.clone()),
+            None,
+        );
         let clients: BTreeSet<&str> = history.operations.iter().map(|o| &*o.process).collect();
         for client in clients {
             add(
@@ -60,4 +64,23 @@ pub(crate) fn set_initial(file: &mut HistoryFile, initial: &JsonText, ignores_ti
     }
     file.lines.splice(..0, vec![None; added.len()]);
     history.operations.splice(..0, added);
+}
+
+/// Returns the calls that give a key its first value. A key that only grows later must only grow here too, because the
+/// weaker properties judge no mixture.
+fn first_calls(initial: &JsonText, later: &[&Call]) -> Vec<Call> {
+    let has = |is: fn(&&Call) -> bool| later.iter().any(is);
+    let set = value::untagged("set", initial);
+    let is_set = has(|call| matches!(call, Call::Add(_)))
+        || (set.is_some() && !has(|call| matches!(call, Call::Write(_) | Call::Cas(..))));
+    match value::items(set.unwrap_or(initial)).filter(|_| is_set) {
+        Some(elements) => elements
+            .into_iter()
+            .map(|element| Call::Add(element.into()))
+            .collect(),
+        None if initial.starts_with('"') && has(|call| matches!(call, Call::Append(_))) => {
+            vec![Call::Append(initial.clone())]
+        }
+        None => vec![Call::Write(initial.clone())],
+    }
 }

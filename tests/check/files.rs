@@ -98,6 +98,7 @@ fn values_of_edn_are_equal_as_its_specification_says_and_numbers_by_magnitude() 
             0,
         ),
         ("010", "8", 2),
+        ("#:a{:b 1}", "{:a/b 1}", 0),
         ("[1 ...]", "[1 ...]", 2),
     ] {
         check(
@@ -272,5 +273,42 @@ fn log_in_a_code_page_of_windows_keeps_its_values_apart() {
             .concat()
         };
         check(&["-"], events.map(line).concat(), exit);
+    }
+}
+
+#[test]
+fn columns_lose_no_event_and_no_part_of_a_value() {
+    says(
+        check(&["-"], "0\t:invoke\t:write\thello world", 2),
+        "several words",
+    );
+    let failed = "0\t:invoke\t:read\tnil\n0\t:fail\t:read\tnil\tan error\nof two lines\n";
+    check(&["-"], failed, 0);
+    check(
+        &["-"],
+        format!("{failed}1 :invoke :read nil\n1 ok :read 7"),
+        1,
+    );
+    says(
+        check(&["-"], failed.to_owned() + &edn(&[("read", "nil", "7")]), 2),
+        "line 4",
+    );
+}
+
+#[test]
+fn initial_set_counts_for_keys_with_and_without_adds() {
+    for property in ["linearizable", "no-lost-acks"] {
+        let arguments = ["-", "--initial", "#{1 2}", "--property", property];
+        check(&arguments, edn(&[("read", "nil", "#{2 1}")]), 0);
+        check(
+            &arguments,
+            edn(&[("add", "3", "3"), ("read", "nil", "#{1 2 3}")]),
+            0,
+        );
+        check(
+            &arguments,
+            edn(&[("add", "3", "3"), ("read", "nil", "#{1 2}")]),
+            1,
+        );
     }
 }

@@ -15,6 +15,7 @@ const TYPES: [&str; 4] = [":invoke", ":ok", ":fail", ":info"];
 pub(super) fn events(text: &str, pairing: &mut Pairing) -> Result<(), ParseError> {
     // Other lines are normal in a log. In `history.txt` they can only continue an error.
     let (mut allows_other_lines, mut has_events) = (true, false);
+    let mut is_log = false;
     for (number, line) in (1..).zip(text.lines().flat_map(|line| line.split('\r'))) {
         let error = |message: &str| ParseError::new(number, message);
         if line.len() > MAX_EVENT_BYTES {
@@ -23,14 +24,17 @@ pub(super) fn events(text: &str, pairing: &mut Pairing) -> Result<(), ParseError
         let line = line.trim();
         if let Some(columns) = columns(line) {
             let event = event(columns).map_err(|why| error(&why))?;
-            allows_other_lines = columns.len() < line.len() || event.error.is_some();
+            is_log = columns.len() < line.len();
+            allows_other_lines = is_log || event.error.is_some();
             has_events = true;
             pairing.add(number, event)?;
         } else if has_events && line.contains("jepsen.core") && line.contains("Running test") {
             return Err(error(
                 "a second test begins in this log; give each test a file of its own",
             ));
-        } else if !allows_other_lines && !line.is_empty() {
+        } else if (!allows_other_lines && !line.is_empty())
+            || (has_events && !is_log && is_map_of_event(line))
+        {
             return Err(error(
                 "not an event; expected columns such as: 0 :ok :read 1",
             ));
@@ -45,6 +49,10 @@ pub(super) fn events(text: &str, pairing: &mut Pairing) -> Result<(), ParseError
     Ok(())
 }
 
+fn is_map_of_event(line: &str) -> bool {
+    line.starts_with(['{', '[', '#']) && line.contains("process") && line.contains("invoke")
+}
+
 /// Returns the line from the column of the process on, if it holds an event.
 fn columns(line: &str) -> Option<&str> {
     let is_event = |text: &&str| {
@@ -57,8 +65,7 @@ fn columns(line: &str) -> Option<&str> {
         let has_function = words.next().is_some_and(|f| f.starts_with(':'));
         let has_type = TYPES.contains(&event_type);
         let is_name = !process.starts_with(['{', '[', '(', '#']) && process != ":type";
-        (is_client && (has_type || event_type.starts_with(':') && has_function))
-            || (is_name && has_type && has_function)
+        (is_client && (has_type || has_function)) || (is_name && has_type && has_function)
     };
     let after = |separator| {
         line.match_indices(separator)
@@ -72,14 +79,24 @@ fn event(mut rest: &str) -> Result<Event, String> {
     let mut event = Event::default();
     for name in ["process", "type", "f", "value"] {
         // The value of a nemesis, and that of a failed operation, can be any text.
-        let is_needed = |event_type: &str| event_type == "invoke" || event_type == "ok";
-        let is_optional = name == "value" && !event.event_type.as_deref().is_some_and(is_needed);
+        let is_judged = matches!(event.event_type.as_deref(), Some("invoke" | "ok"));
         match edn::value(rest) {
             Ok((value, after)) => {
+                let is_in_next_column = rest[..rest.len() - after.len()]
+                    .trim_end_matches(' ')
+                    .ends_with('\t');
+                if name == "value"
+                    && is_judged
+                    && !after.is_empty()
+                    && !is_in_next_column
+                    && !after.starts_with(':')
+                {
+                    return Err("the value has several words; put it in quotes, or give the history.edn of the same run".to_owned());
+                }
                 event.set(name, || Ok(value))?;
                 rest = after;
             }
-            Err(_) if is_optional => {}
+            Err(_) if name == "value" && !is_judged => {}
             Err(why) => return Err(format!("cannot read the column {name}: {why}")),
         }
     }

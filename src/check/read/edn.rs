@@ -133,6 +133,8 @@ impl<'a> Parser<'a> {
             Ok(tagged("set", &value::array(&items)))
         } else if self.take("\"") {
             Ok(tagged("regex", &value::string(self.quoted()?)))
+        } else if self.take(":") {
+            self.namespaced_map(depth)
         } else if self.take("<") {
             let (object, rest) = self.rest.split_once('>').ok_or(UNFINISHED)?;
             self.rest = rest;
@@ -144,11 +146,32 @@ impl<'a> Parser<'a> {
             let (tag, value) = (self.word(), self.form(depth + 1)?);
             let value = match tag {
                 "uuid" => value.to_lowercase(),
-                "inst" => instant(&value::name(&value)).unwrap_or(value),
+                "inst" => {
+                    instant(&value::name(&value)).unwrap_or_else(|| tagged("invalid", &value))
+                }
                 _ => value,
             };
             Ok(tagged(tag, &value))
         }
+    }
+
+    /// Clojure prints `{:a/b 1}` as `#:a{:b 1}`.
+    fn namespaced_map(&mut self, depth: usize) -> Result<String, String> {
+        let namespace = self.word();
+        self.skip_ignored(depth)?;
+        if !self.take("{") {
+            return Err("expected a map after its namespace".to_owned());
+        }
+        let qualify = |key: String| match key.strip_prefix(':') {
+            Some(name) if !name.contains('/') => format!(":{namespace}/{name}"),
+            _ => key,
+        };
+        let entries = self.entries(depth)?.into_iter();
+        value::object(
+            entries
+                .map(|(key, value)| (qualify(map_key(&key)), value))
+                .collect(),
+        )
     }
 
     fn word(&mut self) -> &'a str {

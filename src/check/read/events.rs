@@ -21,7 +21,7 @@ pub(super) struct Event {
 }
 
 impl Event {
-    /// Sets a field to a canonical value. Null counts as absent, and other fields are ignored.
+    /// Sets a field to a canonical value. Null counts as absent, except as the value. Other fields are ignored.
     pub(super) fn set(
         &mut self,
         name: &str,
@@ -40,7 +40,7 @@ impl Event {
         if field.is_some() {
             return Err(format!("duplicate key {name:?} in an event"));
         }
-        let value = Some(value()?).filter(|value| value != NULL);
+        let value = Some(value()?).filter(|value| value != NULL || name == "value");
         *field = match name {
             "value" | "error" => value,
             _ => value.map(|value| value::name(&value)),

@@ -40,6 +40,7 @@ pub(super) fn interpret(
             && !options.has_initial_value
             && !tells_empty_from_absent(&pairs),
         registers: registers(&pairs),
+        is_edn: matches!(form, Form::Edn | Form::Columns),
     };
     let mut keys = HashMap::new();
     for pair in pairs {
@@ -84,7 +85,7 @@ fn has_only_pairs(pairs: &[Pair]) -> bool {
     };
     let has_value = |pair: &Pair| match pair.function {
         Function::Cas => pair.invocation.value.ends_with("]]"),
-        function => function == Function::Write,
+        function => function != Function::Read,
     };
     pairs.iter().all(|pair| pair.key.is_none() && fits(pair)) && pairs.iter().any(has_value)
 }
@@ -161,20 +162,22 @@ fn registers(pairs: &[Pair]) -> HashSet<Option<JsonText>> {
 struct Conventions {
     failed_cas_observes: bool,
     empty_is_absent: bool,
+    is_edn: bool,
     registers: HashSet<Option<JsonText>>,
 }
 
 impl Conventions {
     fn operation(&self, pair: Pair, key: usize) -> Result<Operation, ParseError> {
         let values = [pair.result(), Some(&pair.invocation.value)];
-        if let Some((_, rest)) = values
-            .iter()
-            .flatten()
-            .find_map(|value| value.split_once("{\"#invalid\":\""))
+        if self.is_edn
+            && let Some((_, rest)) = values
+                .iter()
+                .flatten()
+                .find_map(|value| value.split_once("{\"#invalid\":\""))
         {
             let word: String = rest.chars().take_while(|c| *c != '"').take(40).collect();
             return Err(pair.error(format!(
-                "a value holds {word}, which is not EDN; write it as a decimal number or a string"
+                "a value holds {word}, which cannot be compared; write it as a decimal number or a string"
             )));
         }
         let read = pair.result().filter(|_| pair.function == Function::Read);

@@ -9,6 +9,10 @@ pub(super) fn order(file: &mut HistoryFile, form: Form) -> Result<(), ParseError
     match needs_sorting(file) {
         Ok(false) => {}
         Ok(true) => {
+            if form != Form::JsonLines {
+                let warning = "the lines are not in the order of their times, so the times decide; to go by the lines as Knossos does, remove the times";
+                file.warnings.push(warning.to_owned());
+            }
             renumber(&mut file.history.operations);
             let operations = file.history.operations.drain(..);
             let mut all: Vec<_> = operations.zip(file.lines.drain(..)).collect();
