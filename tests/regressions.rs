@@ -25,3 +25,12 @@ fn saved_failures_stay_fixed() {
     }
     assert!(played > 0, "no file was replayed");
 }
+
+#[test]
+fn partition_of_one_group_is_described_with_the_other_nodes() {
+    let plan =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/sim/plans/one-group-partition.json");
+    let mut command = Command::cargo_bin("cluster").expect("the binary");
+    let replayed = command.arg("sim").arg("--replay").arg(plan).assert();
+    replayed.stdout(predicates::str::contains("node-1, node-2, node-3 / node-4"));
+}

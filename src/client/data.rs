@@ -98,6 +98,8 @@ impl DataClient {
         let client = Client::builder()
             .default_headers(headers)
             .no_proxy()
+            // After a redirect, a refused connection would no longer prove that no node got the write.
+            .redirect(reqwest::redirect::Policy::none())
             .timeout(timeout)
             .read_timeout(timeout)
             // This timeout must end first, because only its error proves that nothing was sent.
@@ -314,6 +316,28 @@ mod tests {
             ..WriteOptions::default()
         };
         assert_eq!(delete(&silent_port(), &options).await, Outcome::NotDone);
+    }
+
+    #[tokio::test]
+    async fn redirected_write_is_unknown() {
+        use tokio::io::{AsyncReadExt, AsyncWriteExt};
+        let (port, options) = (silent_port(), WriteOptions::default());
+        let closed = TcpSocket::new_v4().unwrap();
+        closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let to = closed.local_addr().unwrap();
+        let redirect = async {
+            let (mut stream, _) = port.accept().await.unwrap();
+            stream.read_u8().await.unwrap();
+            let response = format!(
+                "HTTP/1.1 303 See Other\r\nLocation: http://{to}/\r\nContent-Length: 0\r\n\r\n"
+            );
+            stream.write_all(response.as_bytes()).await.unwrap();
+            stream
+        };
+        assert_eq!(
+            tokio::join!(delete(&port, &options), redirect).0,
+            Outcome::Unknown
+        );
     }
 
     // Linux queues one connection, and ignores the next.

@@ -98,7 +98,13 @@ fn parse_etags(
         if text.trim() == "*" {
             return Ok(Some(ETags::Any));
         }
-        let tags = text.split(',').map(str::trim);
+        // A comma between quotes belongs to its tag.
+        let mut is_quoted = false;
+        let separates = |c| {
+            is_quoted ^= c == '"';
+            c == ',' && !is_quoted
+        };
+        let tags = text.split(separates).map(str::trim);
         let tags = tags.map(|tag| tag.strip_prefix(ignored).unwrap_or(tag).trim_matches('"'));
         versions.extend(tags.filter_map(EntryId::from_etag));
     }
@@ -163,6 +169,10 @@ mod tests {
         // In `If-Match`, weak tags never match (RFC 9110, §8.8.3.2).
         assert_eq!(
             read(&[(header::IF_MATCH, "W/\"7.2.ab.node-1\"")]),
+            on(Condition::VersionIn(vec![]))
+        );
+        assert_eq!(
+            read(&[(header::IF_MATCH, "\"x,7.2.ab.node-1,y\"")]),
             on(Condition::VersionIn(vec![]))
         );
         let both = [(header::IF_MATCH, "*"), (header::IF_NONE_MATCH, "*")];
