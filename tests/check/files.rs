@@ -98,6 +98,7 @@ fn values_of_edn_are_equal_as_its_specification_says_and_numbers_by_magnitude() 
             0,
         ),
         ("010", "8", 2),
+        ("1/2", "0.5", 2),
         ("#:a{:b 1}", "{:a/b 1}", 0),
         ("[1 ...]", "[1 ...]", 2),
     ] {
@@ -282,6 +283,14 @@ fn columns_lose_no_event_and_no_part_of_a_value() {
         check(&["-"], "0\t:invoke\t:write\thello world", 2),
         "several words",
     );
+    says(
+        check(
+            &["-"],
+            "INFO jepsen.util - 0 :invoke :read nil\nINFO jepsen.util 0 :ok :read 2",
+            2,
+        ),
+        "line 2",
+    );
     let failed = "0\t:invoke\t:read\tnil\n0\t:fail\t:read\tnil\tan error\nof two lines\n";
     check(&["-"], failed, 0);
     check(
@@ -311,4 +320,10 @@ fn initial_set_counts_for_keys_with_and_without_adds() {
             1,
         );
     }
+}
+
+#[test]
+fn history_without_any_value_gets_a_warning() {
+    let misnamed = edn(&[("write", "1", "1"), ("read", "nil", "2")]).replace(":value", ":val");
+    says(check(&["-"], misnamed, 0), "no event has a value");
 }

@@ -6,7 +6,7 @@
 //! ```
 
 use super::edn;
-use super::events::{Event, Pairing};
+use super::events::{Event, Pairing, function};
 use super::source::{MAX_EVENT_BYTES, event_too_long};
 use crate::check::history::ParseError;
 
@@ -34,6 +34,7 @@ pub(super) fn events(text: &str, pairing: &mut Pairing) -> Result<(), ParseError
             ));
         } else if (!allows_other_lines && !line.is_empty())
             || (has_events && !is_log && is_map_of_event(line))
+            || has_type_and_function(line)
         {
             return Err(error(
                 "not an event; expected columns such as: 0 :ok :read 1",
@@ -47,6 +48,15 @@ pub(super) fn events(text: &str, pairing: &mut Pairing) -> Result<(), ParseError
         ));
     }
     Ok(())
+}
+
+/// Whether the line holds a client's event after a prefix or a process that [`columns`] does not know.
+fn has_type_and_function(line: &str) -> bool {
+    let words = line.split_whitespace();
+    let mut neighbours = words.clone().zip(words.skip(1));
+    neighbours.any(|(first, second)| {
+        TYPES.contains(&first) && second.strip_prefix(':').and_then(function).is_some()
+    })
 }
 
 fn is_map_of_event(line: &str) -> bool {

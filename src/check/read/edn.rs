@@ -255,8 +255,7 @@ impl<'a> Parser<'a> {
 
 fn atom(word: &str) -> String {
     let unsigned = word.strip_prefix(['+', '-']).unwrap_or(word);
-    // Clojure prints a ratio in its lowest terms, so it compares like a symbol.
-    let is_number = unsigned.starts_with(|c: char| c.is_ascii_digit()) && !word.contains('/');
+    let is_number = unsigned.starts_with(|c: char| c.is_ascii_digit());
     let of_type = |tag, word| tagged(tag, &value::string(word));
     match word {
         "nil" => NULL.to_owned(),

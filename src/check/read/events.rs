@@ -72,7 +72,7 @@ fn word(field: &Option<String>) -> &str {
     field.as_deref().unwrap_or_default().trim_start_matches(':')
 }
 
-fn function(name: &str) -> Option<Function> {
+pub(super) fn function(name: &str) -> Option<Function> {
     Some(match name {
         "read" | "get" => Function::Read,
         "write" | "put" => Function::Write,

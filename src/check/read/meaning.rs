@@ -32,6 +32,13 @@ pub(super) fn interpret(
     }
     models::check_values(&pairs, options.has_initial_value)?;
     check_unknown_writes(&pairs)?;
+    let is_blank = |pair: &Pair| {
+        &*pair.invocation.value == NULL && pair.result().is_none_or(|value| &**value == NULL)
+    };
+    if pairs.iter().all(is_blank) && pairs.iter().any(|pair| pair.function == Function::Write) {
+        let warning = "no event has a value, so each write counts as a delete; the field must be called value";
+        file.warnings.push(warning.to_owned());
+    }
     let conventions = Conventions {
         failed_cas_observes: options
             .failed_cas_observes
