@@ -121,9 +121,6 @@ impl RunningCluster {
                 };
                 match hint {
                     Some(_) if code == "outcome-unknown" => error.see_status(),
-                    Some(_) if detail.code == "unknown-fault" => {
-                        error.suggest("list the active faults", CommandLine::new("faults"))
-                    }
                     Some(hint) => error.hint(hint),
                     None => error,
                 }
