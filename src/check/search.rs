@@ -148,7 +148,9 @@ pub(super) fn search<O: CandidateOrder>(order: O, budget: Budget) -> (SearchResu
 
 fn depth_first<O: CandidateOrder>(mut order: O, budget: Budget, steps: &mut u64) -> SearchResult {
     let mut path = vec![frame(&mut order)];
-    let mut longest = Vec::new();
+    // The steps to the present order and to the longest one, and how many of them are the same. To copy each longest
+    // order whole would take quadratic time.
+    let (mut taken, mut longest, mut shared) = (Vec::new(), Vec::new(), 0);
     let mut longest_len = 0;
     loop {
         if order.is_complete() {
@@ -159,22 +161,30 @@ fn depth_first<O: CandidateOrder>(mut order: O, budget: Budget, steps: &mut u64)
             return SearchResult::OutOfBudget;
         }
         let Some(last) = path.last_mut() else {
-            return SearchResult::Impossible(longest);
+            longest.into_iter().for_each(|step| order.extend(step));
+            return SearchResult::Impossible(order.operations());
         };
         match last.untried.next() {
             Some(step) => {
                 let len = last.len;
                 order.extend(step);
                 match order.is_worth_exploring() {
-                    true => path.push(frame(&mut order)),
+                    true => {
+                        taken.push(step);
+                        path.push(frame(&mut order));
+                    }
                     false => order.truncate(len),
                 }
             }
             None => {
                 if order.len() > longest_len {
                     longest_len = order.len();
-                    longest = order.operations();
+                    longest.truncate(shared);
+                    longest.extend_from_slice(&taken[shared..]);
+                    shared = taken.len();
                 }
+                taken.pop();
+                shared = shared.min(taken.len());
                 path.pop();
                 if let Some(previous) = path.last() {
                     order.truncate(previous.len);

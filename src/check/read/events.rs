@@ -43,6 +43,7 @@ impl Event {
         let value = Some(value()?).filter(|value| value != NULL || name == "value");
         *field = match name {
             "value" | "error" => value,
+            _ if value.as_deref().is_some_and(value::is_number) => value,
             _ => value.map(|value| value::name(&value)),
         };
         Ok(())

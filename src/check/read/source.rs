@@ -34,7 +34,7 @@ impl<'a> Source<'a> {
 
     pub(super) fn advance(&mut self, bytes: usize) {
         let (parsed, rest) = self.rest.split_at(bytes);
-        self.line += parsed.bytes().filter(|byte| *byte == b'\n').count();
+        self.line += parsed.matches('\n').count();
         self.rest = rest;
     }
 

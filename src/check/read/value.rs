@@ -21,11 +21,18 @@ pub(super) fn check_depth(depth: usize) -> Result<(), String> {
 }
 
 pub(super) fn string(text: &str) -> String {
-    serde_json::Value::from(text).to_string()
+    serde_json::to_string(text).expect("every text is a JSON string")
 }
 
 /// Returns one spelling for all spellings of a decimal number. It works on digits, so it never rounds.
 pub(super) fn number(text: &str) -> Option<String> {
+    // Most numbers are times and counters, which have their one spelling already.
+    if (1..=20).contains(&text.len())
+        && !text.starts_with('0')
+        && text.bytes().all(|byte| byte.is_ascii_digit())
+    {
+        return Some(text.to_owned());
+    }
     let sign = if text.starts_with('-') { "-" } else { "" };
     let text = text.strip_prefix(['-', '+']).unwrap_or(text);
     let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));

@@ -129,7 +129,13 @@ fn judge_in_time(
     bytes: Vec<u8>,
 ) -> Result<Printed, String> {
     let deadline = Instant::now() + args.budget;
-    let unread = CheckReport::new(&HistoryFile::default(), args, file).printed();
+    let warnings =
+        vec!["the budget ended before the file was parsed, so no operation is counted".to_owned()];
+    let unread = HistoryFile {
+        warnings,
+        ..HistoryFile::default()
+    };
+    let unread = CheckReport::new(&unread, args, file).printed();
     let (args, name) = (args.clone(), file.to_owned());
     watchdog::run(global, deadline, Ok(unread), move |progress| {
         let history = parse(&args, bytes)?;
