@@ -27,9 +27,9 @@ def launch(options):
 def put(options):
     up, (child, other) = Up(), bare()
     leader = up.settle()
-    preload(leader, 1000), preload(other, 1000)
-    found = pairs(lambda: wrk(leader, "PUT", 1000, options.seconds), lambda: wrk(other, "PUT", 1000, options.seconds), options.pairs)
-    compare("put", "PUT/s at the leader, 3 nodes, 32 connections", found, 0.6, "bare axum")
+    preload(leader, options.keys), preload(other, options.keys)
+    found = pairs(lambda: wrk(leader, "PUT", options.keys, options.seconds), lambda: wrk(other, "PUT", options.keys, options.seconds), options.pairs)
+    compare("put", "PUT/s at the leader, 3 nodes, 32 connections", found, 0.8, "bare axum")
     up.end(), end(child)
 
 
@@ -83,9 +83,9 @@ def chapter(options):
         time.sleep(0.1)
     up = Up()
     leader = up.settle()
-    preload(leader, 1000), preload(other, 1000)
-    found = pairs(lambda: wrk(leader, "PUT", 1000, options.seconds), lambda: wrk(other, "PUT", 1000, options.seconds), options.pairs)
-    compare("chapter", "PUT/s at 1,000 keys", found, 25, "the chapter's TypeScript node")
+    preload(leader, options.keys), preload(other, options.keys)
+    found = pairs(lambda: wrk(leader, "PUT", options.keys, options.seconds), lambda: wrk(other, "PUT", options.keys, options.seconds), options.pairs)
+    compare("chapter", f"PUT/s at {options.keys:,} keys", found, 25, "the chapter's TypeScript node")
     up.end()
     for node in nodes:
         end(node)
@@ -94,11 +94,11 @@ def chapter(options):
 def get(options):
     up, (child, other) = Up(), bare()
     leader = up.settle()
-    preload(leader, 1000), preload(other, 1000)
+    preload(leader, options.keys), preload(other, options.keys)
     time.sleep(0.5)
     follower = next(node for node in up.nodes if node != leader)
-    found = pairs(lambda: wrk(follower, "GET", 1000, options.seconds), lambda: wrk(other, "GET", 1000, options.seconds), options.pairs)
-    compare("get", "GET/s at a follower", found, 0.8, "bare axum")
+    found = pairs(lambda: wrk(follower, "GET", options.keys, options.seconds), lambda: wrk(other, "GET", options.keys, options.seconds), options.pairs)
+    compare("get", "GET/s at a follower", found, 0.95, "bare axum")
     up.end(), end(child)
 
 
@@ -107,8 +107,8 @@ def recording(options):
     ours, other = Up(), Up(3, "--record", "0")
     a, b = ours.settle(), other.settle()
     # The first seconds fill the recording.
-    wrk(a, "PUT", 1000, 3), wrk(b, "PUT", 1000, 3)
-    found = pairs(lambda: wrk(a, "PUT", 1000, 1), lambda: wrk(b, "PUT", 1000, 1), 8 * options.pairs)
+    wrk(a, "PUT", options.keys, 3), wrk(b, "PUT", options.keys, 3)
+    found = pairs(lambda: wrk(a, "PUT", options.keys, 1), lambda: wrk(b, "PUT", options.keys, 1), 8 * options.pairs)
     compare("recording", "PUT/s at the leader, 3 nodes, with the default recording", found, 0.95, "`--record 0`")
     ours.end(), other.end()
 
@@ -146,7 +146,7 @@ def idle(options):
     up = Up()
     up.settle()
     share, memory = quiet(up, options.idle)
-    report("idle", "idle, 3 nodes", f"{share:.2%} of a core, {memory:.1f} MiB", "1 %, 20 MiB", share < 0.01 and memory < 20)
+    report("idle", "idle, 3 nodes", f"{share:.2%} of a core, {memory:.1f} MiB", "1 %, 15 MiB", share < 0.01 and memory < 15)
     up.end()
 
 

@@ -1,7 +1,7 @@
 """Rows about raft and disks, compared with etcd, redb, and our own async mode."""
 import http.client, json, os, random, shutil, statistics, subprocess, tempfile, threading, time
 
-import histories
+import h2load, histories
 from etcd import Etcd
 from kit import CLUSTER, ROOT, Up, compare, milliseconds, pairs, preload, report, wrk
 
@@ -19,13 +19,13 @@ def raft(options):
     """Raft in memory, compared with our own async mode and with etcd on tmpfs."""
     ours, other = Up(3, "--raft"), Up(3)
     a, b = ours.settle(), other.settle()
-    preload(a, 1000), preload(b, 1000)
-    found = pairs(lambda: wrk(a, "PUT", 1000, options.seconds), lambda: wrk(b, "PUT", 1000, options.seconds), options.pairs)
+    preload(a, options.keys), preload(b, options.keys)
+    found = pairs(lambda: wrk(a, "PUT", options.keys, options.seconds), lambda: wrk(b, "PUT", options.keys, options.seconds), options.pairs)
     compare("raft", "PUT/s --raft in memory, 32 connections", found, 0.5, "our own async")
     other.end()
     etcd = Etcd("/dev/shm")
-    found = pairs(lambda: wrk(a, "PUT", 1000, options.seconds), lambda: etcd.put(1000, options.seconds, 32), options.pairs)
-    compare("raft", "PUT/s --raft in memory, 32 connections", found, 4, "etcd on tmpfs")
+    found = pairs(lambda: h2load.put(a, options.seconds, 32, lambda: last_index(ours, a)), lambda: etcd.put(options.seconds, 32), options.pairs)
+    compare("raft", "PUT/s --raft in memory, 32 in flight", found, 2.5, "etcd on tmpfs, over gRPC")
     ours.end(), etcd.end()
 
 
@@ -46,21 +46,21 @@ def disk(options):
     folder = tempfile.mkdtemp(dir=os.path.join(ROOT, "target"))
     ours, etcd = Up(3, "--raft", "--data-dir", os.path.join(folder, "ours")), Etcd(folder)
     leader = ours.settle()
-    preload(leader, 1000)
-    for connections, asked in ((1, 1), (32, 2), (128, 2)):
+    written = lambda: last_index(ours, leader)
+    for connections, asked in ((1, 1.5), (32, 2.5), (128, 2.5)):
         fsyncs, other_fsyncs = [], []
         found = pairs(
-            lambda: with_syncs(ours, lambda: wrk(leader, "PUT", 1000, options.seconds, connections), options.seconds, fsyncs),
-            lambda: with_syncs(etcd, lambda: etcd.put(1000, options.seconds, connections), options.seconds, other_fsyncs),
+            lambda: with_syncs(ours, lambda: h2load.put(leader, options.seconds, connections, written), options.seconds, fsyncs),
+            lambda: with_syncs(etcd, lambda: etcd.put(options.seconds, connections), options.seconds, other_fsyncs),
             options.pairs,
         )
         p99, other_p99 = milliseconds(found["latency"]["99"]), milliseconds(found["latency_other"]["99"])
         value = (
-            f"{found['ours']:,.0f}/s beside {found['other']:,.0f}/s: {found['ratio']:.1f}; p99 {p99:.1f} ms beside {other_p99:.1f} ms;"
+            f"{found['ours']:,.0f}/s beside {found['other']:,.0f}/s: {found['ratio']:.2f} ({found['ratios'][0]:.2f}–{found['ratios'][-1]:.2f}); p99 {p99:.1f} ms beside {other_p99:.1f} ms;"
             f" {statistics.median(fsyncs):,.0f} fsyncs/s beside {statistics.median(other_fsyncs):,.0f} ({filesystem(folder)})"
         )
         met = found["ratio"] >= asked and p99 <= other_p99
-        report("disk", f"PUT/s --raft --data-dir, {connections} connections", value, f"{asked} × etcd, p99 no worse", met, **found)
+        report("disk", f"PUT/s --raft --data-dir, {connections} in flight", value, f"{asked} × etcd over gRPC, p99 no worse", met, **found)
     ours.end(), etcd.end()
     shutil.rmtree(folder)
 
@@ -73,8 +73,8 @@ def nodes(options):
         for mode in ("--raft", "async"):
             up = Up(count, *(["--raft"] if mode == "--raft" else []))
             leader = up.settle()
-            preload(leader, 1000)
-            rates[mode] = statistics.median(wrk(leader, "PUT", 1000, options.seconds)[0] for _ in range(options.pairs))
+            preload(leader, options.keys)
+            rates[mode] = statistics.median(wrk(leader, "PUT", options.keys, options.seconds)[0] for _ in range(options.pairs))
             up.end()
         base = base or rates
         value = f"--raft {rates['--raft']:,.0f}/s ({rates['--raft'] / base['--raft']:.2f}); async {rates['async']:,.0f}/s ({rates['async'] / base['async']:.2f})"
@@ -133,10 +133,10 @@ def catchup(options):
     behind = index()
     while index() - behind < options.missed:
         wrk(leader, "PUT", 0, 2, 64, order="ascending", first=index())
-    before, _ = wrk(leader, "PUT", 1000, 3)
+    before, _ = wrk(leader, "PUT", options.keys, 3)
     missed, took = index() - behind, None
     load = {}
-    thread = threading.Thread(target=lambda: load.update(rate=wrk(leader, "PUT", 1000, 3)[0]))
+    thread = threading.Thread(target=lambda: load.update(rate=wrk(leader, "PUT", options.keys, 3)[0]))
     thread.start()
     time.sleep(0.2)
     up.ask("POST", f"/api/nodes/{name}/revive")
@@ -160,10 +160,10 @@ def memory(options):
     marks = []
     for goal in (options.writes // 10, options.writes // 2, options.writes):
         while index() < goal:
-            wrk(leader, "PUT", 1000, 5, 64)
+            wrk(leader, "PUT", options.keys, 5, 64)
         marks.append((index(), up.usage()[1]))
     value = ", ".join(f"{size:.0f} MiB after {count:,}" for count, size in marks)
-    report("memory", f"memory of 3 nodes while 1,000 keys are written {options.writes:,} times", value, "flat", marks[-1][1] < 1.25 * marks[0][1])
+    report("memory", f"memory of 3 nodes while {options.keys:,} keys are written {options.writes:,} times", value, "flat", marks[-1][1] < 1.25 * marks[0][1])
     up.end()
 
 
@@ -171,10 +171,10 @@ def reads(options):
     """Linearizable reads compared with local reads, at the leader."""
     up = Up(3, "--raft")
     leader = up.settle()
-    preload(leader, 1000)
+    preload(leader, options.keys)
     found = pairs(
-        lambda: wrk(leader, "GET", 1000, options.seconds, query="?consistency=linearizable"),
-        lambda: wrk(leader, "GET", 1000, options.seconds), options.pairs,
+        lambda: wrk(leader, "GET", options.keys, options.seconds, query="?consistency=linearizable"),
+        lambda: wrk(leader, "GET", options.keys, options.seconds), options.pairs,
     )
     compare("reads", "linearizable GET/s at the leader, 32 connections", found, 0.7, "local GET/s")
     up.end()

@@ -1,34 +1,8 @@
-"""A local etcd cluster of three members (Debian's etcd-server), used through its JSON gateway."""
+"""A local etcd cluster of three members (Debian's etcd-server), which takes its load over gRPC."""
 import http.client, json, os, re, shutil, socket, subprocess, tempfile, time
 
-from kit import end, installed, spawn, wrk_script
-
-SCRIPT = """
-local alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
-local function base64(text)
-  local out = {}
-  for i = 1, #text, 3 do
-    local a, b, c = text:byte(i, i + 2)
-    local n = a * 65536 + (b or 0) * 256 + (c or 0)
-    for shift = 18, 0, -6 do
-      local at = math.floor(n / 2 ^ shift) % 64 + 1
-      out[#out + 1] = alphabet:sub(at, at)
-    end
-    if not b then out[#out - 1] = "="; out[#out] = "=" elseif not c then out[#out] = "=" end
-  end
-  return table.concat(out)
-end
-math.randomseed({seed})
-local keys, values = {}, {}
-for k = 1, {keys} do
-  keys[k] = base64("k" .. k)
-  values[k] = base64(string.format('"%018d"', k * 7919))
-end
-request = function()
-  local body = '{"key":"' .. keys[math.random(1, {keys})] .. '","value":"' .. values[math.random(1, {keys})] .. '"}'
-  return wrk.format("POST", "/v3/kv/put", nil, body)
-end
-"""
+import h2load
+from kit import end, installed, spawn
 
 
 def ports(count):
@@ -76,10 +50,11 @@ class Etcd:
                 except (OSError, ValueError, KeyError, http.client.HTTPException):
                     time.sleep(0.1)
 
-    def put(self, keys, seconds, connections):
-        import random
-        values = {"keys": keys, "seed": random.randrange(10**6)}
-        return wrk_script(self.leader, SCRIPT, values, seconds, connections)
+    def revision(self):
+        return int(self.post(self.leader, "/v3/maintenance/status")["header"]["revision"])
+
+    def put(self, seconds, in_flight):
+        return h2load.put_over_grpc(self.leader, seconds, in_flight, self.revision)
 
     def syncs(self):
         """Returns the number of completed fsyncs of the write-ahead logs of all members."""

@@ -5,6 +5,8 @@ ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)
 CLUSTER = os.path.join(ROOT, "target/release/cluster")
 BARE = os.path.join(ROOT, "target/release/examples/bare")
 children, results = [], []
+# Makes each value longer than its 20 bytes: `--scale` sets it.
+PADDING = ""
 
 
 def spawn(command, **options):
@@ -95,7 +97,7 @@ end
 
 def wrk(address, method, keys, seconds, connections=32, query="", order="random", padding="", first=0):
     """Returns requests per second, and latencies by percentile. The keys k1, k2, … are used at random or in order."""
-    values = {"keys": keys, "method": method, "query": query, "seed": random.randrange(10**6), "padding": padding, "first": first}
+    values = {"keys": keys, "method": method, "query": query, "seed": random.randrange(10**6), "padding": padding or PADDING, "first": first}
     values["order"] = 1 if order == "ascending" else 0
     return wrk_script(address, SCRIPT, values, seconds, connections)
 
@@ -120,10 +122,14 @@ def milliseconds(text):
     return float(number) * {"us": 0.001, "ms": 1, "s": 1000}[unit]
 
 
+def value(number):
+    return f'"{number:018d}{PADDING}"'
+
+
 def preload(address, keys):
     connection = http.client.HTTPConnection(address)
     for k in range(1, keys + 1):
-        connection.request("PUT", f"/key/k{k}", body='"%018d"' % k)
+        connection.request("PUT", f"/key/k{k}", body=value(k))
         connection.getresponse().read()
     connection.close()
 
@@ -134,8 +140,13 @@ def installed(program, package):
         subprocess.run(["apt-get", "install", "-qy", "--no-install-recommends", package], check=True, stdout=subprocess.DEVNULL)
 
 
+def middle(runs):
+    """Returns the median of each percentile of the latencies."""
+    return {share: sorted((run[1][share] for run in runs), key=milliseconds)[len(runs) // 2] for share in runs[0][1]}
+
+
 def pairs(ours, other, count):
-    """Runs both sides in turn. Returns their medians, the median and the range of the ratios, and the last latencies."""
+    """Runs both sides in turn. Returns their medians, the median and the range of the ratios, and the median latencies."""
     a, b = [], []
     for turn in range(count):
         for side, rates in ((ours, a), (other, b)) if turn % 2 == 0 else ((other, b), (ours, a)):
@@ -143,7 +154,7 @@ def pairs(ours, other, count):
     ratios = sorted(x[0] / y[0] for x, y in zip(a, b))
     return {
         "ours": statistics.median(x[0] for x in a), "other": statistics.median(x[0] for x in b),
-        "ratio": statistics.median(ratios), "ratios": ratios, "latency": a[-1][1], "latency_other": b[-1][1],
+        "ratio": statistics.median(ratios), "ratios": ratios, "latency": middle(a), "latency_other": middle(b),
     }
 
 

@@ -3,11 +3,13 @@ import json, resource, subprocess
 
 from kit import CLUSTER, report
 
+LOADED = "--ops 100 --seeds 40 --time 1m"
 
-def simulated(*flags):
+
+def simulated(*flags, program=CLUSTER):
     """Runs the simulator on one thread. Returns its report and its CPU time, which other processes do not affect."""
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
-    done = subprocess.run([CLUSTER, "sim", "--json", "-q", "--jobs", "1", *flags], stdout=subprocess.PIPE, text=True)
+    done = subprocess.run([program, "sim", "--json", "-q", "--jobs", "1", *flags], stdout=subprocess.PIPE, text=True)
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
     took = sum(getattr(after, part) - getattr(before, part) for part in ("ru_utime", "ru_stime"))
     return json.loads(done.stdout), took
@@ -15,7 +17,7 @@ def simulated(*flags):
 
 def sim(options):
     """The best of several runs, because other load on the machine only slows a run down."""
-    loads = (("100 operations a second, all faults", "--ops 100 --seeds 40 --time 1m", 1.5e6, 2000),
+    loads = (("100 operations a second, all faults", LOADED, 1.5e6, 2000),
              ("idle", "--ops 0 --faults none --seeds 20 --time 5m", None, 20000))
     for what, flags, events, times in loads:
         runs = [simulated("--raft", "--nodes", "5", *flags.split()) for _ in range(options.pairs)]
