@@ -3,6 +3,7 @@
 
 use std::borrow::Borrow;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize};
@@ -15,40 +16,85 @@ pub const MAX_KEY: usize = 4095;
 pub const MAX_DEPTH: usize = 128;
 
 /// Any text, including the empty one.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[cfg_attr(test, schemars(with = "String", inline))]
-pub struct Key(Arc<str>);
+pub struct Key {
+    /// The first eight bytes, padded with zeros. They sort as the text does, and spare a search most of its cache misses.
+    prefix: u64,
+    text: Arc<str>,
+}
 
 impl Key {
     pub fn new(text: &str) -> Key {
-        Key(text.into())
+        let mut prefix = [0; 8];
+        for (to, byte) in prefix.iter_mut().zip(text.bytes()) {
+            *to = byte;
+        }
+        Key {
+            prefix: u64::from_be_bytes(prefix),
+            text: text.into(),
+        }
     }
 
     pub fn as_str(&self) -> &str {
-        &self.0
+        &self.text
+    }
+}
+
+/// `Borrow<str>` demands the hash of the text alone.
+impl Hash for Key {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.text.hash(state);
+    }
+}
+
+impl Serialize for Key {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&self.text)
     }
 }
 
 impl<'de> Deserialize<'de> for Key {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Key, D::Error> {
-        let text = String::deserialize(deserializer)?;
-        if text.len() > MAX_KEY {
-            return Err(serde::de::Error::custom("a key of more than 4095 bytes"));
-        }
-        Ok(Key(text.into()))
+        deserialize_with(deserializer, |text| match text.len() {
+            ..=MAX_KEY => Ok(Key::new(text)),
+            _ => Err("a key of more than 4095 bytes"),
+        })
     }
+}
+
+/// Reads a string with `parse`, without a copy in between.
+pub(crate) fn deserialize_with<'de, D: Deserializer<'de>, T, E: fmt::Display>(
+    deserializer: D,
+    parse: fn(&str) -> Result<T, E>,
+) -> Result<T, D::Error> {
+    struct Parser<T, E>(fn(&str) -> Result<T, E>);
+
+    impl<T, E: fmt::Display> serde::de::Visitor<'_> for Parser<T, E> {
+        type Value = T;
+
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("a string")
+        }
+
+        fn visit_str<F: serde::de::Error>(self, text: &str) -> Result<T, F> {
+            self.0(text).map_err(F::custom)
+        }
+    }
+
+    deserializer.deserialize_str(Parser(parse))
 }
 
 impl Borrow<str> for Key {
     fn borrow(&self) -> &str {
-        &self.0
+        &self.text
     }
 }
 
 impl fmt::Debug for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(&self.text)
     }
 }
 
@@ -107,6 +153,10 @@ impl Value {
 /// Rejects valid JSON that is nested too deep or has lone surrogates. Iterative, so that deep nesting cannot overflow
 /// the stack.
 fn scan(json: &[u8]) -> Result<(), InvalidValue> {
+    let may_be_deep = json.len() > 2 * MAX_DEPTH && json[0] != b'"';
+    if !may_be_deep && !json.contains(&b'\\') {
+        return Ok(());
+    }
     let mut depth = 0;
     let mut at = 0;
     while at < json.len() {
@@ -202,6 +252,27 @@ mod tests {
     }
 
     #[test]
+    fn keys_sort_as_their_text() {
+        let texts = [
+            "",
+            "\0",
+            "a",
+            "a\0",
+            "a\0b",
+            "abcdefgh",
+            "abcdefgh\0",
+            "abcdefghi",
+            "b",
+            "é",
+        ];
+        for a in texts {
+            for b in texts {
+                assert_eq!(Key::new(a).cmp(&Key::new(b)), a.cmp(b), "{a:?} {b:?}");
+            }
+        }
+    }
+
+    #[test]
     fn text_that_is_not_json_is_rejected() {
         for text in [
             &b""[..],
@@ -226,6 +297,11 @@ mod tests {
         assert_eq!(Value::parse(deep.as_bytes()), Err(InvalidValue::TooDeep));
         let allowed = "[".repeat(128) + &"]".repeat(128);
         assert!(Value::parse(allowed.as_bytes()).is_ok());
+        let shortest = format!("[{allowed}]");
+        assert_eq!(
+            Value::parse(shortest.as_bytes()),
+            Err(InvalidValue::TooDeep)
+        );
     }
 
     #[test]

@@ -51,6 +51,7 @@ pub struct Preconditions {
 
 impl Preconditions {
     /// Returns the approximate size of the content in memory, in bytes.
+    #[inline]
     pub(crate) fn size(&self) -> usize {
         let versions = match &self.condition {
             None | Some(Condition::Absent | Condition::Present) => &[],

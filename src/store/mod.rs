@@ -108,7 +108,7 @@ impl Store {
         }
         match command {
             Command::Put { key, value, .. } => {
-                self.put(key, value.clone(), Arc::new(id.clone()));
+                self.put(key, value.clone(), id);
                 Outcome::Put
             }
             Command::Delete { key, .. } => match self.delete(key) {
@@ -128,14 +128,15 @@ impl Store {
         (!condition.holds(version)).then(|| Outcome::PreconditionFailed(version.cloned()))
     }
 
-    fn put(&mut self, key: &Key, value: Value, version: Arc<EntryId>) {
+    fn put(&mut self, key: &Key, value: Value, version: &EntryId) {
         self.bytes += value.as_str().len();
         if let Some(slot) = self.slots.get_mut(key) {
             self.bytes -= slot.value.as_str().len();
-            let is_same = is_active(Mutant::SameValueKeepsVersion) && slot.value == value;
-            let version = Some(version).filter(|_| !is_same);
-            let version = version.unwrap_or_else(|| slot.version.clone());
-            (slot.value, slot.version) = (value, version);
+            if !(is_active(Mutant::SameValueKeepsVersion) && slot.value == value) {
+                // This allocates only if a snapshot or a reader shares the old version.
+                Arc::make_mut(&mut slot.version).clone_from(version);
+            }
+            slot.value = value;
             return;
         }
         let place = self.next_place;
@@ -143,7 +144,7 @@ impl Store {
             place,
             key: key.clone(),
             value,
-            version,
+            version: Arc::new(version.clone()),
         });
     }
 
@@ -206,6 +207,11 @@ impl Store {
     }
 
     pub fn get(&self, key: &str) -> Option<&VersionedValue> {
+        self.slots.get(key)
+    }
+
+    /// Like [`get`](Store::get), but faster: keys compare by their prefix.
+    pub(crate) fn find(&self, key: &Key) -> Option<&VersionedValue> {
         self.slots.get(key)
     }
 
@@ -318,6 +324,11 @@ pub struct ReadView(OrdMap<Key, VersionedValue>);
 
 impl ReadView {
     pub fn get(&self, key: &str) -> Option<&VersionedValue> {
+        self.0.get(key)
+    }
+
+    /// Like [`get`](ReadView::get), but faster: keys compare by their prefix.
+    pub(crate) fn find(&self, key: &Key) -> Option<&VersionedValue> {
         self.0.get(key)
     }
 

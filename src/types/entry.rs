@@ -1,7 +1,7 @@
 //! Leader terms and the ids of log entries.
 
 use std::cmp::Ordering;
-use std::fmt;
+use std::fmt::{self, Write};
 
 use serde::{Deserialize, Serialize};
 
@@ -71,14 +71,21 @@ impl EntryId {
     /// Formats the id as an `ETag`, such as `7.2.1a2b3c.node-1`. Characters that are not allowed in a header become `%`
     /// and two hexadecimal digits.
     pub fn etag(&self) -> String {
-        let mut tag = format!("{}.{}.{:x}.", self.index, self.term, self.incarnation);
+        self.etag_between("")
+    }
+
+    /// Returns the `ETag` with `quote` at both ends.
+    pub(crate) fn etag_between(&self, quote: &str) -> String {
+        let mut tag = String::with_capacity(48);
+        let (index, term, incarnation) = (self.index, self.term, self.incarnation);
+        write!(tag, "{quote}{index}.{term}.{incarnation:x}.").expect("a string takes any text");
         for byte in self.leader.as_str().bytes() {
             match byte {
                 b'!'..=b'~' if byte != b'"' && byte != b'%' => tag.push(char::from(byte)),
                 _ => tag.push_str(&format!("%{byte:02x}")),
             }
         }
-        tag
+        tag + quote
     }
 
     /// Parses an `ETag`. Only the exact text that [`etag`](EntryId::etag) writes is accepted (RFC 9110, §8.8.3.2).
@@ -119,6 +126,7 @@ impl fmt::Debug for EntryId {
 }
 
 /// Returns the index of an entry, or 0 for `None`, the position before the first entry.
+#[inline]
 pub fn index_of(id: Option<&EntryId>) -> Index {
     id.map_or(0, |id| id.index)
 }

@@ -32,6 +32,7 @@ impl Members {
         }
     }
 
+    #[inline]
     pub fn is_voter(&self, id: &NodeId) -> bool {
         self.voters.contains(id)
     }

@@ -75,6 +75,20 @@ impl Mode {
         self.election == Election::Raft && self.waits_for_commit()
     }
 
+    /// Returns the text that `Display` writes. Each message between nodes holds it.
+    pub(crate) fn name(self) -> &'static str {
+        const NAMES: [[&str; 3]; 3] = [
+            [
+                "lowest-id + async",
+                "lowest-id + quorum",
+                "lowest-id + sync",
+            ],
+            ["bully + async", "bully + quorum", "bully + sync"],
+            ["raft + async", "raft + quorum", "raft + sync"],
+        ];
+        NAMES[self.election as usize][self.replication as usize]
+    }
+
     /// Returns one sentence about what the mode guarantees and what it does not, for `status` and `up`.
     pub fn guarantee(self) -> &'static str {
         match (self.election, self.replication) {
@@ -136,17 +150,7 @@ impl std::str::FromStr for Mode {
 impl fmt::Display for Mode {
     /// `lowest-id + async`
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let election = match self.election {
-            Election::LowestId => "lowest-id",
-            Election::Bully => "bully",
-            Election::Raft => "raft",
-        };
-        let replication = match self.replication {
-            Replication::Async => "async",
-            Replication::Quorum => "quorum",
-            Replication::Sync => "sync",
-        };
-        f.pad(&format!("{election} + {replication}"))
+        f.pad(self.name())
     }
 }
 

@@ -3,23 +3,33 @@
 use std::cmp::Ordering;
 use std::fmt;
 use std::hash::{Hash, Hasher};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::value::deserialize_with;
+
 /// A node's name, such as `node-1`. Ordered naturally: `node-2` before `node-10`.
 ///
-/// One pointer wide, because messages carry several ids and are moved more often than the names are read.
+/// Every entry and message holds several ids. So the usual ones are plain numbers: a copy needs no reference count, and
+/// one that arrives in a message no allocation.
 #[derive(Clone)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[cfg_attr(test, schemars(with = "String", inline))]
-pub struct NodeId(Arc<Name>);
+pub struct NodeId(Name);
 
-struct Name {
-    text: Box<str>,
-    /// The k of `node-k`, 0 for any other name. Comparing numbers is faster than comparing text.
-    number: u32,
+#[derive(Clone)]
+enum Name {
+    /// `node-k`, for k from 1 to [`MAX_NUMBERED`].
+    Numbered(usize),
+    /// The box keeps the pointer thin.
+    Other(Arc<Box<str>>),
 }
+
+const MAX_NUMBERED: usize = 1024;
+
+/// The text of `node-k` is at k - 1.
+static NUMBERED: [OnceLock<Box<str>>; MAX_NUMBERED] = [const { OnceLock::new() }; MAX_NUMBERED];
 
 /// A node id that is empty, too long, or holds white space, commas or control characters.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -31,51 +41,62 @@ pub struct InvalidNodeId(String);
 impl NodeId {
     /// Accepts any name of 1 to 128 bytes without white space, commas or control characters.
     pub fn new(name: &str) -> Result<NodeId, InvalidNodeId> {
+        if let number @ 1..=MAX_NUMBERED = number_of(name) as usize {
+            return Ok(NodeId(Name::Numbered(number)));
+        }
         let has_valid_length = (1..=128).contains(&name.len());
         let has_valid_chars =
             !name.contains(|c: char| c.is_whitespace() || c.is_control() || c == ',');
         match has_valid_length && has_valid_chars {
-            true => Ok(NodeId::named(name)),
+            true => Ok(NodeId(Name::Other(Arc::new(name.into())))),
             false => Err(InvalidNodeId(name.chars().take(40).collect())),
         }
     }
 
     /// Returns `node-k`, the id of the k-th node that `up` starts.
     pub fn nth(k: usize) -> NodeId {
-        NodeId::named(&format!("node-{k}"))
+        NodeId(match k {
+            1..=MAX_NUMBERED => Name::Numbered(k),
+            _ => Name::Other(Arc::new(text_of(k))),
+        })
     }
 
-    fn named(name: &str) -> NodeId {
-        NodeId(Arc::new(Name {
-            number: number_of(name),
-            text: name.into(),
-        }))
-    }
-
+    #[inline]
     pub fn as_str(&self) -> &str {
-        &self.0.text
+        match &self.0 {
+            Name::Numbered(k) => NUMBERED[k - 1].get_or_init(|| text_of(*k)),
+            Name::Other(text) => text,
+        }
     }
 
     /// Returns the k of `node-k`; `None` for any other name.
+    #[inline]
     pub fn number(&self) -> Option<usize> {
-        (self.0.number != 0).then_some(self.0.number as usize)
+        match &self.0 {
+            Name::Numbered(k) => Some(*k),
+            Name::Other(text) => Some(number_of(text) as usize).filter(|k| *k != 0),
+        }
     }
 
     /// Whether the id is a URL from the course chapter's `PEERS`, whose node has not answered with its real id yet.
     pub fn is_address(&self) -> bool {
-        self.0.text.contains("://")
+        matches!(&self.0, Name::Other(text) if text.contains("://"))
     }
+}
+
+fn text_of(k: usize) -> Box<str> {
+    format!("node-{k}").into()
 }
 
 impl fmt::Display for NodeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(&self.0.text)
+        f.pad(self.as_str())
     }
 }
 
 impl fmt::Debug for NodeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.text)
+        f.write_str(self.as_str())
     }
 }
 
@@ -89,8 +110,7 @@ impl std::str::FromStr for NodeId {
 
 impl<'de> Deserialize<'de> for NodeId {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<NodeId, D::Error> {
-        let name = String::deserialize(deserializer)?;
-        NodeId::new(&name).map_err(serde::de::Error::custom)
+        deserialize_with(deserializer, NodeId::new)
     }
 }
 
@@ -104,10 +124,10 @@ fn number_of(name: &str) -> u32 {
 impl PartialEq for NodeId {
     #[inline]
     fn eq(&self, other: &NodeId) -> bool {
-        let (a, b) = (&*self.0, &*other.0);
-        // Most ids are clones of the same one; comparing pointers is enough for them.
-        Arc::ptr_eq(&self.0, &other.0)
-            || (a.number == b.number && (a.number != 0 || a.text == b.text))
+        match (&self.0, &other.0) {
+            (Name::Numbered(a), Name::Numbered(b)) => a == b,
+            _ => by_text(self, other).is_eq(),
+        }
     }
 }
 
@@ -115,36 +135,38 @@ impl Eq for NodeId {}
 
 impl Hash for NodeId {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        match self.0.number {
-            0 => self.0.text.hash(state),
-            number => number.hash(state),
+        match &self.0 {
+            Name::Numbered(k) => k.hash(state),
+            Name::Other(text) => text.hash(state),
         }
     }
 }
 
 impl Serialize for NodeId {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&self.0.text)
+        serializer.serialize_str(self.as_str())
     }
 }
 
 impl Ord for NodeId {
     #[inline]
     fn cmp(&self, other: &NodeId) -> Ordering {
-        if self.0.number != 0 && other.0.number != 0 {
-            return self.0.number.cmp(&other.0.number);
+        match (&self.0, &other.0) {
+            (Name::Numbered(a), Name::Numbered(b)) => a.cmp(b),
+            _ => by_text(self, other),
         }
-        by_text(&self.0.text, &other.0.text)
     }
 }
 
-/// A separate function, so that `cmp` stays small enough to be inlined.
+/// A separate function, so that `eq` and `cmp` stay small enough to be inlined.
 #[cold]
-fn by_text(a: &str, b: &str) -> Ordering {
+fn by_text(a: &NodeId, b: &NodeId) -> Ordering {
+    let (a, b) = (a.as_str(), b.as_str());
     natural(a.as_bytes(), b.as_bytes()).then_with(|| a.cmp(b))
 }
 
 impl PartialOrd for NodeId {
+    #[inline]
     fn partial_cmp(&self, other: &NodeId) -> Option<Ordering> {
         Some(self.cmp(other))
     }
@@ -197,7 +219,7 @@ mod tests {
 
     #[test]
     fn only_node_k_without_leading_zeros_has_a_number() {
-        for k in [1, 2, 2048, 100_000] {
+        for k in [1, 2, MAX_NUMBERED, MAX_NUMBERED + 1, 100_000] {
             let text = format!("node-{k}");
             let id = NodeId::new(&text).unwrap();
             assert_eq!((id.as_str(), id.number()), (text.as_str(), Some(k)));

@@ -38,6 +38,7 @@ pub fn sooner(a: Option<Time>, b: Option<Time>) -> Option<Time> {
     }
 }
 
+#[inline]
 fn nanos(span: Duration) -> u64 {
     span.as_nanos().try_into().unwrap_or(u64::MAX)
 }
@@ -45,6 +46,7 @@ fn nanos(span: Duration) -> u64 {
 impl Add<Duration> for Time {
     type Output = Time;
 
+    #[inline]
     fn add(self, later: Duration) -> Time {
         Time(self.0.saturating_add(nanos(later)))
     }
@@ -54,6 +56,7 @@ impl Sub<Time> for Time {
     type Output = Duration;
 
     /// Returns the time since `earlier`; zero if `earlier` is later.
+    #[inline]
     fn sub(self, earlier: Time) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }

@@ -10,7 +10,6 @@ use std::fmt;
 use bytes::Bytes;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
-use serde_json::value::RawValue;
 
 use crate::protocol::log::is_history_of;
 use crate::protocol::message::{AppendOutcome, SnapshotChunk};
@@ -81,14 +80,14 @@ struct RequestBody<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     from: Option<&'a NodeId>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    mode: Option<String>,
+    mode: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     message: Option<&'a Message>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct ReceivedBody<'a> {
+struct ReceivedBody {
     r#type: Option<String>,
     leader_id: Option<NodeId>,
     #[serde(rename = "leader_id")]
@@ -98,9 +97,30 @@ struct ReceivedBody<'a> {
     protocol: Option<u32>,
     from: Option<NodeId>,
     mode: Option<String>,
-    /// Parsed once the versions are known to be equal.
-    #[serde(borrow)]
-    message: Option<&'a RawValue>,
+    message: Option<Message>,
+}
+
+/// What a body of any version says about its sender.
+#[derive(Deserialize)]
+struct Sender {
+    protocol: Option<u32>,
+    from: Option<NodeId>,
+    mode: Option<String>,
+}
+
+impl Sender {
+    /// Returns the sender's id if it has this version and `mode`.
+    fn check(self, mode: Mode) -> Result<NodeId, InvalidMessage> {
+        let (Some(from), Some(protocol)) = (self.from, self.protocol) else {
+            return Err(InvalidMessage::Malformed);
+        };
+        let sender_mode = self.mode.unwrap_or_default();
+        if protocol != PROTOCOL || sender_mode != mode.name() {
+            let mode = format!("{sender_mode}, protocol {protocol}");
+            return Err(InvalidMessage::ModeMismatch { from, mode });
+        }
+        Ok(from)
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -131,30 +151,37 @@ pub fn encode(from: &NodeId, mode: Mode, message: &Message, timestamp: u64) -> B
         data,
         protocol: is_ours.then_some(PROTOCOL),
         from: is_ours.then_some(from),
-        mode: is_ours.then(|| mode.to_string()),
+        mode: is_ours.then(|| mode.name()),
         message: is_ours.then_some(message),
     };
-    serde_json::to_vec(&body)
-        .expect("messages are always JSON")
-        .into()
+    to_json(&body, message.size())
+}
+
+/// Encodes a message whose entries take about `content` bytes. The buffer seldom has to grow.
+fn to_json(body: &impl Serialize, content: usize) -> Bytes {
+    let mut json = Vec::with_capacity(512 + content);
+    serde_json::to_writer(&mut json, body).expect("messages are always JSON");
+    json.into()
 }
 
 /// Decodes the body of a POST to `path`.
 pub fn decode(path: &str, mode: Mode, body: &[u8]) -> Result<Received, InvalidMessage> {
-    let body: ReceivedBody = serde_json::from_slice(body).map_err(|_| InvalidMessage::Malformed)?;
+    // One check of the whole text is faster than one for each string.
+    let text = str::from_utf8(body).map_err(|_| InvalidMessage::Malformed)?;
+    let Ok(body) = serde_json::from_str::<ReceivedBody>(text) else {
+        // The messages of another version may have any shape.
+        let sender: Sender = serde_json::from_str(text).map_err(|_| InvalidMessage::Malformed)?;
+        return sender.check(mode).and(Err(InvalidMessage::Malformed));
+    };
     let received = match body.message {
         None => decode_chapter_message(path, body)?,
         Some(message) => {
-            let (Some(from), Some(protocol)) = (body.from, body.protocol) else {
-                return Err(InvalidMessage::Malformed);
+            let sender = Sender {
+                protocol: body.protocol,
+                from: body.from,
+                mode: body.mode,
             };
-            let sender_mode = body.mode.unwrap_or_default();
-            if protocol != PROTOCOL || sender_mode != mode.to_string() {
-                let mode = format!("{sender_mode}, protocol {protocol}");
-                return Err(InvalidMessage::ModeMismatch { from, mode });
-            }
-            let message =
-                serde_json::from_str(message.get()).map_err(|_| InvalidMessage::Malformed)?;
+            let from = sender.check(mode)?;
             Received { from, message }
         }
     };
@@ -164,7 +191,7 @@ pub fn decode(path: &str, mode: Mode, body: &[u8]) -> Result<Received, InvalidMe
         .ok_or(InvalidMessage::Malformed)
 }
 
-fn decode_chapter_message(path: &str, body: ReceivedBody<'_>) -> Result<Received, InvalidMessage> {
+fn decode_chapter_message(path: &str, body: ReceivedBody) -> Result<Received, InvalidMessage> {
     let leader = body
         .leader_id
         .or(body.leader_id_python)
@@ -196,14 +223,12 @@ pub fn encode_response(from: &NodeId, message: Option<Message>) -> Bytes {
         from: message.is_some().then(|| from.clone()),
         message,
     };
-    serde_json::to_vec(&body)
-        .expect("messages are always JSON")
-        .into()
+    to_json(&body, 0)
 }
 
 /// Decodes the response to a message of the kind `to`: the sender, if it is named, and the answer.
 pub fn decode_response(to: MessageKind, body: &[u8]) -> Option<(Option<NodeId>, Message)> {
-    let body: ResponseBody = serde_json::from_slice(body).ok()?;
+    let body: ResponseBody = serde_json::from_str(str::from_utf8(body).ok()?).ok()?;
     let bare = || Message {
         header: Header::default(),
         body: Body::LegacyAck { to },
