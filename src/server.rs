@@ -24,12 +24,14 @@ use http::Request;
 use hyper::body::{Body as _, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::TokioIo;
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, Sleep, sleep, timeout};
 use tokio_util::sync::CancellationToken;
+
+use crate::task;
 
 /// The time in which a client must send the head of a request, and then each [`BODY_PIECE`] of its body.
 pub const READ_TIMEOUT: Duration = Duration::from_secs(10);
@@ -203,11 +205,12 @@ impl ClientConnection {
             if request.body().is_end_stream() {
                 client.set_busy(true);
             }
-            let answer = answer(request, client.clone());
+            // Boxed, because hyper moves the future of a response several times.
+            let answer = Box::pin(answer(request, client.clone()));
             client.clone().await_response(answer)
         });
         let connection = http1::Builder::new()
-            .timer(TokioTimer::new())
+            .timer(HeadTimer::new())
             .header_read_timeout(READ_TIMEOUT)
             .max_buf_size(MAX_HEAD)
             .writev(false)
@@ -215,9 +218,10 @@ impl ClientConnection {
             .half_close(true)
             .serve_connection(TokioIo::new(socket), service);
         let mut connection = pin!(connection);
+        let serving = task::repolling(connection.as_mut());
         let served = match &finish {
-            Some(finish) => finish.run_until_cancelled(connection.as_mut()).await,
-            None => Some(connection.as_mut().await),
+            Some(finish) => finish.run_until_cancelled(serving).await,
+            None => Some(serving.await),
         };
         match served {
             None => {
@@ -261,8 +265,10 @@ impl ClientConnection {
     }
 
     /// Waits for `answer`, but drops it if the client disconnects first.
-    async fn await_response(self, answer: impl Future<Output = Response>) -> io::Result<Response> {
-        let mut answer = pin!(answer);
+    async fn await_response(
+        self,
+        mut answer: Pin<Box<impl Future<Output = Response>>>,
+    ) -> io::Result<Response> {
         let response = poll_fn(|context| match answer.as_mut().poll(context) {
             Poll::Ready(response) => Poll::Ready(Some(response)),
             Poll::Pending if self.poll_has_left(context) => Poll::Ready(None),
@@ -307,6 +313,46 @@ fn is_client_error(error: &io::Error) -> bool {
             | io::ErrorKind::ConnectionReset
             | io::ErrorKind::ConnectionRefused
     )
+}
+
+/// Gives hyper the same timer for the head of each request of a connection. Tokio moves a timer to a later time without
+/// a lock, but a new one takes the lock of all timers twice.
+#[derive(Clone)]
+struct HeadTimer(Arc<Mutex<Pin<Box<Sleep>>>>);
+
+impl HeadTimer {
+    fn new() -> HeadTimer {
+        HeadTimer(Arc::new(Mutex::new(Box::pin(sleep(READ_TIMEOUT)))))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Pin<Box<Sleep>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl hyper::rt::Timer for HeadTimer {
+    fn sleep(&self, duration: Duration) -> Pin<Box<dyn hyper::rt::Sleep>> {
+        self.sleep_until(self.now() + duration)
+    }
+
+    fn sleep_until(&self, deadline: std::time::Instant) -> Pin<Box<dyn hyper::rt::Sleep>> {
+        self.lock().as_mut().reset(deadline.into());
+        Box::pin(self.clone())
+    }
+
+    fn now(&self) -> std::time::Instant {
+        Instant::now().into_std()
+    }
+}
+
+impl hyper::rt::Sleep for HeadTimer {}
+
+impl Future for HeadTimer {
+    type Output = ();
+
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
+        self.lock().as_mut().poll(context)
+    }
 }
 
 /// Reads and writes a client's connection, with a timeout for writes.

@@ -1,6 +1,10 @@
-//! Starts Tokio tasks.
+//! Starts and polls Tokio tasks.
 
-use std::future::Future;
+use std::future::{Future, poll_fn};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
+use std::task::{Context, Poll, Wake, Waker};
 
 use futures_util::FutureExt;
 use tokio::task::JoinHandle;
@@ -11,4 +15,116 @@ use tokio::task::JoinHandle;
 /// `cargo llvm-lines` shows.
 pub fn spawn<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
     tokio::spawn(work.boxed())
+}
+
+/// How often [`repolling`] polls before it lets other tasks run.
+const MAX_POLLS: usize = 4;
+
+/// Runs `work`, and polls it again at once if it was woken while it was polled.
+///
+/// hyper wakes its own task for each body that it reads. Tokio takes that for a task that yields: it queues the task
+/// and wakes another thread, which costs more than a small request.
+pub(crate) async fn repolling<F: Future + ?Sized>(mut work: Pin<&mut F>) -> F::Output {
+    let mut relay: Option<(Arc<Relay>, Waker)> = None;
+    poll_fn(|context| {
+        relay.take_if(|(relay, _)| !relay.task.will_wake(context.waker()));
+        let (relay, waker) = relay.get_or_insert_with(|| Relay::to(context.waker()));
+        for _ in 0..MAX_POLLS {
+            relay.state.swap(Relay::POLLING, Ordering::AcqRel);
+            let poll = work.as_mut().poll(&mut Context::from_waker(waker));
+            let is_woken = relay.state.swap(0, Ordering::AcqRel) & Relay::WOKEN != 0;
+            if poll.is_ready() || !is_woken {
+                return poll;
+            }
+        }
+        context.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await
+}
+
+/// Wakes a task, unless that is being polled.
+struct Relay {
+    task: Waker,
+    state: AtomicU8,
+}
+
+impl Relay {
+    const POLLING: u8 = 1;
+    const WOKEN: u8 = 2;
+
+    fn to(task: &Waker) -> (Arc<Relay>, Waker) {
+        let relay = Arc::new(Relay {
+            task: task.clone(),
+            state: AtomicU8::new(0),
+        });
+        (relay.clone(), relay.into())
+    }
+}
+
+impl Wake for Relay {
+    fn wake(self: Arc<Self>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
+        if self.state.fetch_or(Relay::WOKEN, Ordering::AcqRel) & Relay::POLLING == 0 {
+            self.task.wake_by_ref();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use super::*;
+
+    #[derive(Default)]
+    struct Wakes(AtomicU8);
+
+    impl Wake for Wakes {
+        fn wake(self: Arc<Self>) {
+            self.0.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    /// Polls `work` once under [`repolling`]. Returns whether it ended, and the count of the task's wakes.
+    fn poll_once(work: impl Future) -> (bool, Arc<Wakes>) {
+        let wakes = Arc::new(Wakes::default());
+        let (waker, work) = (Waker::from(wakes.clone()), pin!(work));
+        let poll = pin!(repolling(work)).poll(&mut Context::from_waker(&waker));
+        (poll.is_ready(), wakes)
+    }
+
+    fn waking_itself(mut times: usize) -> impl Future {
+        poll_fn(move |context| {
+            let Some(left) = times.checked_sub(1) else {
+                return Poll::Ready(());
+            };
+            times = left;
+            context.waker().wake_by_ref();
+            Poll::Pending
+        })
+    }
+
+    #[test]
+    fn work_that_wakes_itself_yields_only_after_some_polls() {
+        for (times, expected) in [(MAX_POLLS - 1, (true, 0)), (MAX_POLLS, (false, 1))] {
+            let (has_ended, wakes) = poll_once(waking_itself(times));
+            assert_eq!((has_ended, wakes.0.load(Ordering::Relaxed)), expected);
+        }
+    }
+
+    #[test]
+    fn wake_between_polls_reaches_the_task() {
+        let mut kept = None;
+        let (_, wakes) = poll_once(poll_fn(|context| {
+            kept = Some(context.waker().clone());
+            Poll::<()>::Pending
+        }));
+        assert_eq!(wakes.0.load(Ordering::Relaxed), 0);
+        kept.expect("the work was polled").wake();
+        assert_eq!(wakes.0.load(Ordering::Relaxed), 1);
+    }
 }

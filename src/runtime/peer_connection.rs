@@ -1,20 +1,23 @@
 //! A kept-alive HTTP connection to one peer, with one request at a time.
 
+use std::future::poll_fn;
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{Method, Request, StatusCode, header};
+use futures_util::FutureExt;
+use futures_util::future::Fuse;
+use http::{HeaderValue, Method, Request, StatusCode, header};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
-use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
 use crate::protocol::MessageKind;
-use crate::task;
 use crate::wire::data::NodeStatus;
 use crate::wire::peer;
 
@@ -35,13 +38,45 @@ pub(crate) struct PeerConnection {
 /// Closes the connection when it is dropped.
 struct HttpConnection {
     sender: SendRequest<Full<Bytes>>,
-    driver: JoinHandle<()>,
+    /// Reads and writes the socket, until that is closed. The caller's task polls it during each request: a task of its
+    /// own would cost two hand-offs for each message.
+    driver: Box<Fuse<http1::Connection<TokioIo<TcpStream>, Full<Bytes>>>>,
 }
 
-impl Drop for HttpConnection {
-    fn drop(&mut self) {
-        self.driver.abort();
+impl HttpConnection {
+    /// Notices whether the peer has closed the connection since the last request.
+    async fn is_closed(&mut self) -> bool {
+        poll_fn(|context| Poll::Ready(self.driver.poll_unpin(context).is_ready())).await
+            || self.sender.is_closed()
     }
+
+    async fn exchange(
+        &mut self,
+        request: Request<Full<Bytes>>,
+    ) -> Result<(StatusCode, Bytes), NoResponse> {
+        let mut response = pin!(send(&mut self.sender, request));
+        poll_fn(|context| {
+            // The request reports the errors of the connection.
+            let _ = self.driver.poll_unpin(context);
+            response.as_mut().poll(context)
+        })
+        .await
+    }
+}
+
+async fn send(
+    sender: &mut SendRequest<Full<Bytes>>,
+    request: Request<Full<Bytes>>,
+) -> Result<(StatusCode, Bytes), NoResponse> {
+    let broken = |_| NoResponse::Broken;
+    sender.ready().await.map_err(broken)?;
+    let (head, body) = sender
+        .send_request(request)
+        .await
+        .map_err(broken)?
+        .into_parts();
+    let body = Limited::new(body, MAX_RESPONSE).collect().await;
+    Ok((head.status, body.map_err(|_| NoResponse::Other)?.to_bytes()))
 }
 
 pub(crate) enum NoResponse {
@@ -139,11 +174,12 @@ impl PeerConnection {
     }
 
     fn request(&self, method: Method, path: &str, body: Bytes) -> Option<Request<Full<Bytes>>> {
+        let json = const { HeaderValue::from_static("application/json") };
         Request::builder()
             .method(method)
             .uri(path)
             .header(header::HOST, &*self.authority)
-            .header(header::CONTENT_TYPE, "application/json")
+            .header(header::CONTENT_TYPE, json)
             .body(Full::new(body))
             .ok()
     }
@@ -152,24 +188,20 @@ impl PeerConnection {
         &mut self,
         request: Request<Full<Bytes>>,
     ) -> Result<(StatusCode, Bytes), NoResponse> {
-        let mut connection = match self.connection.take() {
-            Some(connection) if !connection.sender.is_closed() => connection,
-            _ => connect(&self.authority).await?,
+        let mut kept = self.connection.take();
+        if let Some(connection) = &mut kept
+            && connection.is_closed().await
+        {
+            kept = None;
+        }
+        let mut connection = match kept {
+            Some(connection) => connection,
+            // Boxed, so that the future of an ordinary request stays small.
+            None => Box::pin(connect(&self.authority)).await?,
         };
-        let broken = |_| NoResponse::Broken;
-        connection.sender.ready().await.map_err(broken)?;
-        let response = connection
-            .sender
-            .send_request(request)
-            .await
-            .map_err(broken)?;
-        let (head, body) = response.into_parts();
-        let body = Limited::new(body, MAX_RESPONSE)
-            .collect()
-            .await
-            .map_err(|_| NoResponse::Other)?;
+        let response = connection.exchange(request).await?;
         self.connection = Some(connection);
-        Ok((head.status, body.to_bytes()))
+        Ok(response)
     }
 }
 
@@ -187,10 +219,7 @@ async fn connect(authority: &str) -> Result<HttpConnection, NoResponse> {
         .handshake(TokioIo::new(stream))
         .await
         .map_err(|_| NoResponse::Broken)?;
-    let driver = task::spawn(async move {
-        // The request on this connection reports its error.
-        let _ = connection.await;
-    });
+    let driver = Box::new(connection.fuse());
     Ok(HttpConnection { sender, driver })
 }
 
@@ -200,6 +229,27 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
+    use crate::task;
+
+    /// Python's `http.server` ends each response like this.
+    #[tokio::test]
+    async fn peer_may_end_a_response_by_closing_the_connection() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let authority = listener.local_addr().unwrap().to_string();
+        let mut peer = PeerConnection::new(authority.into(), [Duration::from_secs(600); 2]);
+        task::spawn(async move {
+            for head in ["HTTP/1.0 200 OK", "HTTP/1.1 200 OK\r\ncontent-length: 2"].repeat(2) {
+                let (mut stream, _) = listener.accept().await.unwrap();
+                while stream.read_u8().await.unwrap() != b'!' {}
+                let response = format!("{head}\r\n\r\n{{}}");
+                stream.write_all(response.as_bytes()).await.unwrap();
+            }
+        });
+        for _ in 0..4 {
+            let response = peer.post(MessageKind::Append, "!".into()).await.ok();
+            assert_eq!(response, Some((StatusCode::OK, "{}".into())));
+        }
+    }
 
     #[tokio::test]
     async fn only_a_quick_message_of_similar_size_restores_the_timeout() {

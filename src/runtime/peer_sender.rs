@@ -5,6 +5,7 @@
 //! limited bandwidth makes them wait, as on a real link.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -105,10 +106,11 @@ impl PeerSender {
             has_asked_id: false,
         };
         task::spawn(async move {
+            let sending = pin!(peer_sender.run(messages));
             tokio::select! {
                 biased;
                 () = stop.cancelled() => {}
-                () = pause_gate.run(peer_sender.run(messages)) => {}
+                () = pause_gate.run(task::repolling(sending)) => {}
             }
         });
         sender
@@ -187,6 +189,9 @@ impl PeerSender {
 
     /// Waits until the messages before this one have left the narrow link, or until the fault is healed.
     async fn wait_for_bandwidth(&self, queue_time: Duration) {
+        if queue_time.is_zero() {
+            return;
+        }
         let end = Instant::now() + queue_time;
         loop {
             let left = end.saturating_duration_since(Instant::now());

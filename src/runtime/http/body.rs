@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::time::Duration;
 
-use axum::body::Body;
+use axum::body::{Body, HttpBody};
 use axum::extract::Request;
 use axum::response::Response;
 use bytes::{Bytes, BytesMut};
@@ -69,6 +69,10 @@ async fn read_piece(
 ) -> Result<Piece, Box<dyn Error + Send + Sync>> {
     let end = received.len() + BODY_PIECE;
     while received.len() < end {
+        // hyper would report the end only after one more poll of the connection.
+        if body.is_end_stream() {
+            return Ok(Piece::Last);
+        }
         match body.frame().await {
             Some(frame) => {
                 // Trailers are ignored.

@@ -1,6 +1,5 @@
 //! The routes for messages of other nodes: decodes and checks each message, and passes it to the node's task.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use axum::extract::Request;
@@ -33,15 +32,15 @@ struct ModeMismatchBody {
 }
 
 pub(super) async fn respond(
-    service: Arc<Service>,
+    service: &Service,
     request: Request,
     client: &ClientConnection,
 ) -> Response {
-    let path = request.uri().path().to_owned();
-    if request.method() != Method::POST || !ROUTES.contains(&path.as_str()) {
+    let route = ROUTES.iter().find(|route| **route == request.uri().path());
+    let Some(path) = route.filter(|_| request.method() == Method::POST) else {
         body::discard(request, service.context.max_value, client).await;
         return response::not_found();
-    }
+    };
     // Web pages may use the data API, but must not pretend to be a node.
     if request.headers().contains_key(header::ORIGIN) {
         return response::error(StatusCode::FORBIDDEN, "Not for web pages");
@@ -52,13 +51,13 @@ pub(super) async fn respond(
         Ok(body) => body,
         Err(response) => return response,
     };
-    match peer::decode(&path, service.mode, &body) {
+    match peer::decode(path, service.mode, &body) {
         Ok(received)
             if is_from_chapter_program(&received.message) && service.mode.elects_by_vote() =>
         {
-            mode_mismatch(&service)
+            mode_mismatch(service)
         }
-        Ok(received) if received.from != service.id => ask(&service, received).await,
+        Ok(received) if received.from != service.id => ask(service, received).await,
         // No other node has this node's id.
         Ok(_) | Err(InvalidMessage::Malformed) => invalid(),
         Err(InvalidMessage::ModeMismatch { from, mode }) => {
@@ -66,7 +65,7 @@ pub(super) async fn respond(
             let _ = service
                 .inbox
                 .try_send(TaskInput::ModeMismatch { peer: from, mode });
-            mode_mismatch(&service)
+            mode_mismatch(service)
         }
     }
 }
@@ -97,9 +96,10 @@ async fn ask(service: &Service, received: Received) -> Response {
         })
         .await
     {
-        PeerReply::Success(message) => {
-            response::bytes(StatusCode::OK, peer::encode_response(&service.id, message))
+        PeerReply::Success(None) => {
+            response::bytes(StatusCode::OK, peer::encode_response(&service.id, None))
         }
+        PeerReply::Success(answer) => response::to_peer(peer::encode_response(&service.id, answer)),
         PeerReply::Invalid => invalid(),
         PeerReply::OtherCluster => response::error(
             StatusCode::CONFLICT,

@@ -131,7 +131,7 @@ pub(super) async fn serve(
 
 async fn serve_connection(client: ClientConnection, service: Arc<Service>, pause_gate: PauseGate) {
     let connection = client.serve(Some(WRITE_TIMEOUT), None, |request, client| {
-        route(service.clone(), request.map(Body::new), client)
+        route(&service, request.map(Body::new), client)
     });
     tokio::select! {
         biased;
@@ -141,61 +141,56 @@ async fn serve_connection(client: ClientConnection, service: Arc<Service>, pause
 }
 
 /// Handles all requests. A router would normalize paths, and unknown routes need the chapter's 404.
-async fn route(service: Arc<Service>, request: Request, client: ClientConnection) -> Response {
-    let warning = query::warning(&request);
-    let response = if service.context.net.is_fault_free() {
-        dispatch(service, request, client).await
-    } else {
-        let dispatch = |request| dispatch(service.clone(), request, client);
-        client_faults::around(&service.context.net, &service.id, request, dispatch).await
-    };
+async fn route(service: &Service, request: Request, client: ClientConnection) -> Response {
+    let (net, warning) = (&service.context.net, query::warning(&request));
+    if net.is_fault_free() && !net.requests().is_active() && warning.is_none() {
+        return answer(service, request, &client).await;
+    }
+    // Boxed, so that the future of an ordinary request stays small.
+    let response = Box::pin(with_faults(service, request, &client)).await;
     match warning {
-        Some(warning) => query::with_warning(response, &warning).await,
+        Some(warning) => Box::pin(query::with_warning(response, &warning)).await,
         None => response,
     }
 }
 
-async fn dispatch(service: Arc<Service>, request: Request, client: ClientConnection) -> Response {
-    if service.context.net.requests().is_active() && !request.uri().path().starts_with("/internal/")
-    {
-        // Boxed, so that the future of an ordinary request stays small.
-        let answer = |request| answer(service.clone(), request, client.clone());
-        return Box::pin(triggers::around(
-            &service.context.net,
-            &service.id,
-            request,
-            &client,
-            answer,
-        ))
-        .await;
-    }
-    answer(service, request, client).await
+async fn with_faults(service: &Service, request: Request, client: &ClientConnection) -> Response {
+    let next = |request| with_triggers(service, request, client);
+    client_faults::around(&service.context.net, &service.id, request, next).await
 }
 
-async fn answer(service: Arc<Service>, request: Request, client: ClientConnection) -> Response {
+async fn with_triggers(service: &Service, request: Request, client: &ClientConnection) -> Response {
+    let next = |request| answer(service, request, client);
+    if request.uri().path().starts_with("/internal/") {
+        return next(request).await;
+    }
+    triggers::around(&service.context.net, &service.id, request, client, next).await
+}
+
+async fn answer(service: &Service, request: Request, client: &ClientConnection) -> Response {
     let path = request.uri().path();
     if request.method() == Method::OPTIONS {
         return response::preflight();
     }
     if path.starts_with("/internal/") {
-        return internal::respond(service, request, &client).await;
+        return internal::respond(service, request, client).await;
     }
     match *request.method() {
-        Method::GET | Method::HEAD if path == "/status" => reads::status(&service, &request),
+        Method::GET | Method::HEAD if path == "/status" => reads::status(service, &request),
         Method::GET | Method::HEAD if path == "/openapi.json" => response::openapi(),
-        Method::GET | Method::HEAD if path == "/keys" => listing::keys(&service, &request),
+        Method::GET | Method::HEAD if path == "/keys" => listing::keys(service, &request),
         Method::GET | Method::HEAD | Method::PUT | Method::DELETE if path.starts_with("/key/") => {
-            let mut operation = Operation::begin(service.clone(), request.method());
+            let mut operation = Operation::begin(service, request.method());
             let response = match *request.method() {
-                Method::PUT => writes::put(service, request, &client, &mut operation).await,
-                Method::DELETE => writes::delete(service, request, &client, &mut operation).await,
+                Method::PUT => writes::put(service, request, client, &mut operation).await,
+                Method::DELETE => writes::delete(service, request, client, &mut operation).await,
                 _ => reads::get(service, request, &mut operation).await,
             };
             operation.answer(&response);
             response
         }
         _ => {
-            body::discard(request, service.context.max_value, &client).await;
+            body::discard(request, service.context.max_value, client).await;
             response::not_found()
         }
     }

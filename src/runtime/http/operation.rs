@@ -1,6 +1,5 @@
 //! Records the operations of clients as this port sees them.
 
-use std::sync::Arc;
 use std::time::Instant;
 
 use axum::response::Response;
@@ -11,8 +10,8 @@ use crate::runtime::http::Service;
 use crate::value::{Key, Value};
 
 /// A request for a key. It is recorded when it is answered, or dropped because the client has left.
-pub(super) struct Operation {
-    service: Arc<Service>,
+pub(super) struct Operation<'a> {
+    service: &'a Service,
     method: Method,
     began: Instant,
     /// `None` until the request has turned out to be valid, and after the answer.
@@ -21,8 +20,8 @@ pub(super) struct Operation {
     pub(super) value: Option<Value>,
 }
 
-impl Operation {
-    pub(super) fn begin(service: Arc<Service>, method: &Method) -> Operation {
+impl<'a> Operation<'a> {
+    pub(super) fn begin(service: &'a Service, method: &Method) -> Operation<'a> {
         Operation {
             service,
             method: method.clone(),
@@ -59,7 +58,7 @@ impl Operation {
     }
 }
 
-impl Drop for Operation {
+impl Drop for Operation<'_> {
     fn drop(&mut self) {
         if self.key.is_some() {
             // The client has left, and the write may still take effect.

@@ -42,6 +42,11 @@ pub(super) fn preconditions_or_response(
 pub fn parse_preconditions(
     headers: &HeaderMap,
 ) -> Result<Option<Preconditions>, InvalidPreconditions> {
+    // Most writes have none, and few headers: one pass is faster than three lookups.
+    let names = [header::IF_MATCH, header::IF_NONE_MATCH, IDEMPOTENCY_KEY];
+    if !headers.keys().any(|name| names.contains(name)) {
+        return Ok(None);
+    }
     let (condition, idempotency_key) = (parse_condition(headers)?, parse_idempotency_key(headers)?);
     let preconditions = Preconditions {
         condition,

@@ -90,9 +90,9 @@ fn members(status: &Status) -> Vec<MemberState> {
 }
 
 pub(super) async fn get(
-    service: Arc<Service>,
+    service: &Service,
     request: Request,
-    operation: &mut Operation,
+    operation: &mut Operation<'_>,
 ) -> Response {
     let key = match key::decode(request.uri().path()) {
         Ok(key) => key,
@@ -102,14 +102,14 @@ pub(super) async fn get(
     let consistency = query(&request, "consistency").unwrap_or("local").parse();
     let refusal = match consistency {
         Ok(Consistency::Local) => None,
-        Ok(Consistency::Leader) => reject_unless_leader(&service),
-        Ok(Consistency::Linearizable) => reject_unless_confirmed(&service, &key).await,
+        Ok(Consistency::Leader) => reject_unless_leader(service),
+        Ok(Consistency::Linearizable) => reject_unless_confirmed(service, &key).await,
         Err(()) => Some(response::error(
             StatusCode::BAD_REQUEST,
             "Invalid consistency: it is local, leader or linearizable",
         )),
     };
-    refusal.unwrap_or_else(|| read_response(&service, &key, operation))
+    refusal.unwrap_or_else(|| read_response(service, &key, operation))
 }
 
 /// Waits until the node may answer a linearizable read from its store. Returns a response if it must not.
@@ -129,9 +129,9 @@ async fn reject_unless_confirmed(service: &Service, key: &Key) -> Option<Respons
     }
 }
 
-fn read_response(service: &Service, key: &Key, operation: &mut Operation) -> Response {
+fn read_response(service: &Service, key: &Key, operation: &mut Operation<'_>) -> Response {
     let (found, node_role) = service.view.read(|view| {
-        let slot = view.store.get(key.as_str());
+        let slot = view.store.find(key);
         let found = slot.map(|slot| (slot.value.clone(), slot.version.clone()));
         (found, view.status.role)
     });

@@ -1,18 +1,18 @@
 //! The responses of a node, with the course chapter's fields in the chapter's order, and its CORS headers on each
-//! response.
+//! response to a client.
 
 use axum::body::Body;
 use axum::response::Response;
 use bytes::Bytes;
 use http::header::{self, HeaderValue};
-use http::{HeaderName, StatusCode};
+use http::{HeaderMap, HeaderName, StatusCode};
 use serde::Serialize;
 
 use crate::types::EntryId;
 use crate::value::{Key, MAX_KEY};
 use crate::wire::data::{ENTRY_HEADER, FailedResponse};
 
-const HEADERS: [(HeaderName, HeaderValue); 4] = [
+static HEADERS: [(HeaderName, HeaderValue); 4] = [
     (
         header::ACCESS_CONTROL_ALLOW_ORIGIN,
         HeaderValue::from_static("*"),
@@ -61,14 +61,26 @@ pub(crate) struct LimitError<'a> {
 
 /// Returns a response with a body that is JSON already.
 pub(crate) fn bytes(status: StatusCode, body: Bytes) -> Response {
-    let mut response = Response::new(Body::from(body));
+    let mut response = with_headers(body, &HEADERS);
     *response.status_mut() = status;
-    let headers = response.headers_mut();
-    headers.insert(
-        header::CONTENT_TYPE,
-        HeaderValue::from_static("application/json"),
-    );
-    headers.extend(HEADERS);
+    response
+}
+
+/// Answers a message that only our own nodes send. They need no CORS headers, which are longer than the answer.
+pub(super) fn to_peer(body: Bytes) -> Response {
+    with_headers(body, &HEADERS[..1])
+}
+
+fn with_headers(json: Bytes, cors: &[(HeaderName, HeaderValue)]) -> Response {
+    // An ETag may follow.
+    let mut headers = HeaderMap::with_capacity(cors.len() + 2);
+    let content_type = const { HeaderValue::from_static("application/json") };
+    headers.insert(header::CONTENT_TYPE, content_type);
+    for (name, value) in cors {
+        headers.insert(name, value.clone());
+    }
+    let mut response = Response::new(Body::from(json));
+    *response.headers_mut() = headers;
     response
 }
 
@@ -87,7 +99,7 @@ pub(crate) fn error(status: StatusCode, error: &str) -> Response {
 
 pub(crate) fn preflight() -> Response {
     let mut response = Response::new(Body::empty());
-    response.headers_mut().extend(HEADERS);
+    response.headers_mut().extend(HEADERS.clone());
     response
 }
 
@@ -147,7 +159,7 @@ pub(super) fn request_timeout() -> Response {
 
 /// Adds the version of the key as its ETag.
 pub(crate) fn with_version(mut response: Response, version: &EntryId) -> Response {
-    if let Ok(tag) = HeaderValue::try_from(format!("\"{}\"", version.etag())) {
+    if let Ok(tag) = HeaderValue::try_from(version.etag_between("\"")) {
         response.headers_mut().insert(header::ETAG, tag);
     }
     response

@@ -23,10 +23,10 @@ use crate::wire::data::{NotLeaderResponse, Redirection, WriteResponse};
 /// Passes the write to the node's task, and responds when the task replies. The task replies when the write is
 /// acknowledged, refused, or its outcome is unknown.
 pub(super) async fn put(
-    service: Arc<Service>,
+    service: &Service,
     request: Request,
     client: &ClientConnection,
-    operation: &mut Operation,
+    operation: &mut Operation<'_>,
 ) -> Response {
     let (key, preconditions) = match parse_head(&request) {
         Ok(head) => head,
@@ -36,7 +36,7 @@ pub(super) async fn put(
     let watched = request.extensions().get().cloned();
     // As in the course chapter, a follower refuses the request whatever the body contains. The node's task checks this
     // again.
-    if let Some(response) = reject_unless_leader(&service) {
+    if let Some(response) = reject_unless_leader(service) {
         body::discard(request, service.context.max_value, client).await;
         return response;
     }
@@ -60,14 +60,14 @@ pub(super) async fn put(
             value,
         });
     }
-    write_response(&service, &key, value.as_ref(), reply)
+    write_response(service, &key, value.as_ref(), reply)
 }
 
 pub(super) async fn delete(
-    service: Arc<Service>,
+    service: &Service,
     request: Request,
     client: &ClientConnection,
-    operation: &mut Operation,
+    operation: &mut Operation<'_>,
 ) -> Response {
     let (key, preconditions) = match parse_head(&request) {
         Ok(head) => head,
@@ -87,7 +87,7 @@ pub(super) async fn delete(
             existed,
         });
     }
-    write_response(&service, &key, None, reply)
+    write_response(service, &key, None, reply)
 }
 
 impl Service {
