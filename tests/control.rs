@@ -294,8 +294,16 @@ fn records(up: &Up, query: &str) -> Vec<serde_json::Value> {
 }
 
 #[test]
-fn recording_shows_writes_and_kills_and_can_be_continued() {
+fn recording_keeps_no_inputs_by_default() {
     let up = Up::start(&[]);
+    up.says(&["put", "name", "Alice"]);
+    assert!(records(&up, "")[0]["inputsFrom"].is_null());
+    assert!(!up.says(&["status"]).contains("every input"));
+}
+
+#[test]
+fn recording_shows_writes_and_kills_and_can_be_continued() {
+    let up = Up::start(&["--record-inputs"]);
     up.says(&["put", "</script>", "<b>"]);
     up.says(&["kill", "node-3"]);
     await_that("the kill is recorded", || {

@@ -25,6 +25,7 @@ use crate::cli::shutdown_signal::ShutdownSignal;
 use crate::cli::site_args::SiteArgs;
 use crate::control;
 use crate::engines::EngineSpec;
+use crate::event::Event;
 use crate::recording::Recorder;
 use crate::registry::{self, RegistryError, StateFile, StateFileLock, UnsafeReason};
 use crate::runtime::boot::{self, random_seed};
@@ -47,7 +48,8 @@ pub(super) const DETACHED: &str = "CLUSTER_DETACHED";
 const DEFAULT_PORT: u16 = 4001;
 
 /// The options that have no effect on other programs.
-const BUILT_IN_ONLY: [&str; 13] = [
+const BUILT_IN_ONLY: [&str; 14] = [
+    "record_inputs",
     "host",
     "election",
     "replication",
@@ -124,6 +126,9 @@ pub(super) struct Up {
     /// How much of the recent past to keep (0: nothing); `cluster status` says how far back it reaches
     #[arg(long, value_name = "SIZE", default_value = "64MiB", value_parser = recording_size)]
     record: usize,
+    /// Also keep every input of every node in the recording, which makes writes slower
+    #[arg(long)]
+    record_inputs: bool,
     /// Run the cluster in the background, and return once it has a leader
     #[arg(long)]
     pub(super) detach: bool,
@@ -249,8 +254,11 @@ impl Up {
     /// Like [`Up::launch`], with the recording that `--record` asks for.
     pub(super) fn recorded_launch(&self, global: &GlobalArgs) -> Result<Launch, CliError> {
         let (mut launch, lang) = (self.launch(global)?, self.timing.lang);
-        launch.options.recorder = (self.record > 0)
-            .then(|| Recorder::with_inputs(self.record, move |event| event_line(lang, event)));
+        let words = move |event: &Event| event_line(lang, event);
+        launch.options.recorder = (self.record > 0).then(|| match self.record_inputs {
+            true => Recorder::with_inputs(self.record, words),
+            false => Recorder::new(self.record, words),
+        });
         Ok(launch)
     }
 

@@ -90,15 +90,7 @@ enum NewView<'a> {
     Probed(&'a ProbedView),
 }
 
-/// A record to write. Its fields other than `t` tell its kind. [`Record`] reads it.
-#[derive(Serialize)]
-struct NewRecord<'a> {
-    /// In microseconds since the start of the recording. No two records have the same time.
-    t: u64,
-    #[serde(flatten)]
-    content: &'a NewContent<'a>,
-}
-
+/// The fields of a record other than its time, which tell its kind. [`Record`] reads it.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 enum NewContent<'a> {
@@ -413,8 +405,15 @@ fn push(tape: &mut Tape, at: u64, content: &NewContent) {
     tape.push(at, &line(at, content));
 }
 
+/// Returns a record with the time `t`, in microseconds since the start of the recording.
 fn line(t: u64, content: &NewContent) -> Vec<u8> {
-    serde_json::to_vec(&NewRecord { t, content }).expect("records are always JSON")
+    // `#[serde(flatten)]` would build a tree of the whole content first.
+    let mut line = format!("{{\"t\":{t}").into_bytes();
+    let brace = line.len();
+    line.reserve(256);
+    serde_json::to_writer(&mut line, content).expect("records are always JSON");
+    line[brace] = b',';
+    line
 }
 
 /// Puts an event into words.

@@ -1,4 +1,4 @@
-//! Records one node: all of its inputs, and its view from time to time.
+//! Records one node: its view from time to time, and on request all of its inputs.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -21,7 +21,8 @@ pub struct NodeRecorder {
     last_entry: Option<EntryId>,
     /// The node's clock at which the next view may be recorded.
     next: Time,
-    /// Whether the node has changed since the last view, perhaps.
+    recorded: Option<NodeView>,
+    /// Whether the node has changed since the last view.
     is_behind: bool,
     /// The deadline after the last batch, on the recorder's clock.
     deadline: Option<Time>,
@@ -48,6 +49,7 @@ impl NodeRecorder {
             last: None,
             last_entry: None,
             next: Time::ZERO,
+            recorded: None,
             is_behind: false,
             deadline: None,
         }
@@ -95,16 +97,25 @@ impl NodeRecorder {
         });
         let has_truncated = !node.log().contains(self.last_entry.as_ref());
         self.last_entry = node.log().last();
-        self.is_behind = landmarks == self.last && !has_truncated && now < self.next;
-        if self.is_behind {
+        let is_early = landmarks == self.last && !has_truncated && now < self.next;
+        if is_early && self.is_behind {
             return;
         }
-        (self.last, self.next) = (landmarks, now + INTERVAL);
         let view = NodeView {
             deadline: self.deadline,
             ..NodeView::of(node)
         };
+        // Heartbeats and their responses change nothing at a leader, so they must not make it wake up again.
+        let has_changed = self.recorded.as_ref() != Some(&view);
+        self.is_behind = is_early && has_changed;
+        if is_early {
+            return;
+        }
+        (self.last, self.next) = (landmarks, now + INTERVAL);
         let id = &node.config().id;
+        if has_changed {
+            self.recorded = Some(view.clone());
+        }
         self.recorder.add_view(id, view);
         if let Some(counts) = self.writes.take() {
             self.recorder.add_writes(id, counts);

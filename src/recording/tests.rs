@@ -389,3 +389,32 @@ fn what_a_busy_cluster_leaves_out_is_counted() {
     let list = serde_json::json!(recorder.list_messages(Default::default(), 0, 0));
     assert_eq!(list["leftOut"], 1_000 - messages);
 }
+
+#[test]
+fn node_asks_to_be_observed_again_only_if_its_view_has_changed() {
+    let mut node = Node::new(
+        Config::new(NodeId::nth(1), vec![NodeId::nth(1)]),
+        DurableState::default(),
+        1,
+    );
+    node.step(Time::ZERO, Input::Start { new_cluster: true });
+    node.step(Time::ZERO, Input::Tick);
+    assert!(node.is_leader());
+    let recorder = Recorder::new(1 << 20, |_| String::new());
+    let mut recorder = NodeRecorder::new(recorder, Arc::default(), &node);
+    for _ in 0..2 {
+        recorder.observe(&node, Time::ZERO);
+        assert_eq!(recorder.due(), None);
+    }
+    let write = Input::Write {
+        request: RequestId(1),
+        key: Key::new("k"),
+        change: WriteOp::Put(Value::string("v")),
+        preconditions: None,
+    };
+    node.step(Time::ZERO, write);
+    recorder.observe(&node, Time::ZERO);
+    let due = recorder.due().expect("the write is not recorded yet");
+    recorder.observe(&node, due);
+    assert_eq!(recorder.due(), None);
+}

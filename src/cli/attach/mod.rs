@@ -103,7 +103,7 @@ async fn boot(args: &Attach, global: &GlobalArgs) -> Result<Arc<dyn NodeHost>, C
             .as_str()
             .to_owned(),
         recorder: (args.record > 0)
-            .then(|| Recorder::with_inputs(args.record, |event| event_line(Lang::En, event))),
+            .then(|| Recorder::new(args.record, |event| event_line(Lang::En, event))),
         ..ClusterOptions::default()
     };
     let nodes = remote
