@@ -19,6 +19,7 @@ mod disk_writer;
 mod disks;
 pub mod events;
 mod faults;
+mod group_commit;
 pub(crate) mod host;
 pub(crate) mod hosted;
 pub mod http;

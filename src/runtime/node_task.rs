@@ -1,14 +1,16 @@
 //! The task of a node. Its loop waits for inputs, steps the [`Node`] with a limited number of them, persists the
-//! records of all these steps in one write, and only then sends messages and replies.
+//! records of all these steps in one write, and only then sends messages and replies. [`driver`] has the exception.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
+use tokio::time::sleep_until;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -24,6 +26,7 @@ use crate::rng::Rng;
 use crate::runtime::acknowledged::LogChange;
 use crate::runtime::crash::PanicGuard;
 use crate::runtime::disk_writer::{DiskRetry, DiskWriter};
+use crate::runtime::group_commit::WriteGroup;
 use crate::runtime::http;
 use crate::runtime::loss_causes::AcknowledgedWrite;
 use crate::runtime::pause::NodePause;
@@ -34,7 +37,7 @@ use crate::runtime::view::{ReadView, SharedView};
 use crate::storage::{Disk, DiskError};
 use crate::store::Preconditions;
 use crate::task;
-use crate::types::{ClusterId, DiskId, Election, Index, Members, NodeId, Role, Time};
+use crate::types::{ClusterId, DiskId, Election, Index, Members, NodeId, Role, Time, sooner};
 use crate::value::Key;
 use crate::wire::triggers::Moment;
 
@@ -100,6 +103,7 @@ pub fn start(setup: NodeSetup, recovered: DurableState, seed: u64) -> RunningNod
         rejected_peers: BTreeSet::new(),
         acknowledged: Vec::new(),
         lost: Vec::new(),
+        spare_output: Output::default(),
         recorder,
     };
     // The disk may have been replaced while the node was dead.
@@ -391,6 +395,8 @@ struct NodeTask {
     /// cluster then knows what was acknowledged, and whether another node holds it. If the node crashes in between, the
     /// cluster still notices the loss, because it compares the logs before and after.
     lost: Vec<Event>,
+    /// The emptied output of the last batch, whose lists the next one uses again.
+    spare_output: Output,
     recorder: Option<NodeRecorder>,
 }
 
@@ -412,29 +418,57 @@ struct Batch {
 
 impl NodeTask {
     async fn run(&mut self, mut inputs: mpsc::Receiver<TaskInput>, stop: CancellationToken) {
+        let clock = self.context.clock.clone();
         let mut batch = Vec::new();
+        let mut group = WriteGroup::new(self.node.config().append_pause, MAX_BATCH);
+        // These outlive a batch, because each new one takes a lock twice.
+        let mut stopped = pin!(stop.cancelled());
+        let mut timer = pin!(sleep_until(clock.instant(Time::ZERO)));
+        let mut clock_changed = pin!(clock.changed());
         loop {
-            let due = self.next_deadline();
-            let timer = async {
-                match due {
-                    Some(due) => tokio::time::sleep_until(self.context.clock.instant(due)).await,
-                    None => std::future::pending().await,
-                }
-            };
+            let deadline = self.next_deadline();
+            let due = sooner(deadline, group.due()).map(|due| clock.instant(due));
+            // A timer that is only moved to a later time still wakes the process at the earlier one.
+            if let Some(due) = due.filter(|due| *due != timer.deadline()) {
+                timer.set(sleep_until(due));
+            }
             // Inputs come before timers: after a pause, the node processes waiting heartbeats before it starts an
             // election.
             tokio::select! {
                 biased;
-                () = stop.cancelled() => break,
+                () = &mut stopped => break,
                 _ = inputs.recv_many(&mut batch, MAX_BATCH) => {}
-                () = timer => {}
-                () = self.context.clock.changed() => {}
+                () = &mut timer, if due.is_some() => {}
+                () = &mut clock_changed => clock_changed.set(clock.changed()),
             }
-            if self.has_failed && !self.try_restart(&mut batch, &mut inputs, &stop).await {
-                continue;
+            let now = clock.now();
+            if self.has_failed {
+                group.release(now, false, &mut batch);
+                if !self.try_restart(&mut batch, &mut inputs, &stop).await {
+                    continue;
+                }
             }
-            self.process_batch(&mut batch, &stop).await;
+            if self.directory.is_some() && self.node.config().mode.waits_for_commit() {
+                let is_write = |input: &mut TaskInput| matches!(input, TaskInput::Write { .. });
+                group.add(now, batch.extract_if(.., is_write));
+            }
+            // Responses of followers come before the group, so that the replies to the writes that they commit do not
+            // wait for its sync.
+            let is_due = deadline.is_some_and(|deadline| deadline <= now);
+            if !batch.is_empty() || is_due || group.due().is_none() {
+                self.process_batch(&mut batch, &stop).await;
+            }
+            if group.due().is_some() && !self.has_failed && !stop.is_cancelled() {
+                group.release(now, self.awaits_commit(), &mut batch);
+            }
+            if !batch.is_empty() {
+                self.process_batch(&mut batch, &stop).await;
+            }
         }
+    }
+
+    fn awaits_commit(&self) -> bool {
+        self.node.is_leader() && self.node.commit_index() < self.node.log().last_index()
     }
 
     fn next_deadline(&self) -> Option<Time> {
@@ -455,11 +489,14 @@ impl NodeTask {
     /// state changes while the disk writes. Inputs that arrive meanwhile form the next batch, so a slow disk gets few
     /// large writes.
     async fn process_batch(&mut self, inputs: &mut Vec<TaskInput>, stop: &CancellationToken) {
-        let mut batch = Batch::default();
-        for input in inputs.drain(..) {
-            self.handle_input(input, &mut batch);
-        }
+        let mut batch = Batch {
+            output: std::mem::take(&mut self.spare_output),
+            ..Batch::default()
+        };
         let now = self.context.clock.now();
+        for input in inputs.drain(..) {
+            self.handle_input(now, input, &mut batch);
+        }
         for input in self.node.due(now) {
             self.step(now, input, None, &mut batch);
         }
@@ -468,7 +505,15 @@ impl NodeTask {
             let deadline = deadline.map(|time| self.context.clock.instant(time).into_std());
             recorder.end_batch(&self.node, deadline);
         }
-        let (records, effects) = driver::begin(batch.output, self);
+        let (records, mut effects) = driver::begin(batch.output, self);
+        // A trigger may kill the node when a write is in its log and in no other.
+        if batch.logged.is_empty() {
+            for (to, append) in effects.take_appends(self.node.config().mode, &records) {
+                self.send(to, append);
+            }
+        }
+        let is_commit = |record: &WalOp| matches!(record, WalOp::Commit { .. });
+        let keeps_log = records.iter().all(is_commit);
         if let Err(error) = self.persist(records).await {
             return self.handle_disk_failure(&error, batch.responses);
         }
@@ -483,12 +528,15 @@ impl NodeTask {
         if let Some(recorder) = &mut self.recorder {
             recorder.observe(&self.node, now);
         }
-        let log_change = self.record_log();
+        let log_change = match keeps_log {
+            true => LogChange::default(),
+            false => self.record_log(),
+        };
         for (peer, response) in batch.responses {
             // Sending fails only if the peer has closed its connection.
             let _ = peer.send(response);
         }
-        effects.release(self);
+        self.spare_output = effects.release(self);
         self.flush_acknowledged();
         for event in std::mem::take(&mut self.lost) {
             self.emit(event);
@@ -499,8 +547,7 @@ impl NodeTask {
         }
     }
 
-    fn handle_input(&mut self, input: TaskInput, batch: &mut Batch) {
-        let now = self.context.clock.now();
+    fn handle_input(&mut self, now: Time, input: TaskInput, batch: &mut Batch) {
         match input {
             TaskInput::Start { new_cluster } => {
                 self.step(now, Input::Start { new_cluster }, None, batch);
@@ -664,18 +711,21 @@ impl NodeTask {
     /// disk unless `records` change it. When it stops repeating them, others may elect another leader, so its view must
     /// no longer say that it leads.
     async fn persist(&mut self, records: Vec<WalOp>) -> Result<(), DiskError> {
+        if records.is_empty() {
+            return Ok(());
+        }
         let is_term = |record: &WalOp| matches!(record, WalOp::HardState(_));
         let leads = self.node.is_leader() && !records.iter().any(is_term);
         let (term, config) = (self.node.term(), self.node.config());
         let (pause, limit) = (config.heartbeat, config.election_timeout * MAX_DISK_WAIT);
         let began = self.context.clock.now();
         let mut next = began + pause;
-        let mut write = std::pin::pin!(self.disk.write(records));
+        let mut write = pin!(self.disk.write(records));
         while leads && next < began + limit {
             tokio::select! {
                 biased;
                 written = &mut write => return written,
-                () = tokio::time::sleep_until(self.context.clock.instant(next)) => {}
+                () = sleep_until(self.context.clock.instant(next)) => {}
             }
             self.transport.repeat_heartbeats(term);
             next = next + pause;

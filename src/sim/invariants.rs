@@ -137,6 +137,10 @@ impl World {
     /// Handles a torn or failed write. Without votes, the node may write other entries with the same ids, since no
     /// message relied on these. What a single voter had counted as committed by this write is not committed.
     pub(super) fn record_torn_write(&mut self, node_index: NodeIndex, records: &[WalOp]) {
+        // The followers may hold these entries, and a later leader may commit them.
+        if self.replica(node_index).has_sent_early {
+            return;
+        }
         for record in records {
             let WalOp::Append(entries) = record else {
                 continue;

@@ -38,6 +38,7 @@ pub(super) struct VoteCheck {
 
 impl VoteCheck {
     /// Remembers the state of `node` before `input`, if that requests a vote and votes depend on the log.
+    #[inline]
     pub(super) fn of(node: &Node, now: Time, input: &Input) -> Option<VoteCheck> {
         let Input::Message { from, message } = input else {
             return None;
@@ -106,6 +107,7 @@ impl VoteCheck {
 
 /// Returns the rule that a leader broke with `sent`, if any: it must not send a follower entries that the follower has
 /// confirmed. Where votes do not depend on the log, another leader may have truncated them since.
+#[inline]
 pub(super) fn judge_sends(
     node: &Node,
     sent: &[(NodeId, Message)],

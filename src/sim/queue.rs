@@ -41,6 +41,7 @@ impl<E> Queue<E> {
         }
     }
 
+    #[inline]
     pub(super) fn push(&mut self, at: Nanos, event: E) {
         let slot = match self.free.pop() {
             Some(slot) => {
@@ -60,6 +61,7 @@ impl<E> Queue<E> {
         self.heap.peek().map(|Reverse(heap_key)| time_of(*heap_key))
     }
 
+    #[inline]
     pub(super) fn pop(&mut self) -> Option<(Nanos, E)> {
         let Reverse(heap_key) = self.heap.pop()?;
         let slot = slot_of(heap_key);

@@ -57,6 +57,7 @@ enum Content {
 }
 
 impl Cause {
+    #[inline]
     pub(super) fn of(node: &Node, input: &Input) -> Cause {
         let (from, message) = match input {
             Input::Start { new_cluster: false } => return Cause::Restart,

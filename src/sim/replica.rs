@@ -1,6 +1,6 @@
 //! A simulated node with its disk, clock and inbox. It does what the task of a live node does
 //! ([`runtime`](crate::runtime)): it steps the node with all waiting inputs, persists the results in one write, and
-//! sends messages and replies only when that write is complete. Inputs that arrive during a write or a pause wait.
+//! sends messages and replies only when that write is complete, except as [`driver`] says. Inputs that arrive during a write or a pause wait.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -55,6 +55,8 @@ pub(super) struct Replica {
     /// How much longer its disk writes take, because of a fault.
     pub(super) extra_disk_delay: Nanos,
     pub(super) writing: Option<PendingDiskWrite>,
+    /// Entries of its last disk write left before that began.
+    pub(super) has_sent_early: bool,
     /// Its disk write is complete, but it is paused and has not noticed.
     pub(super) is_written: bool,
     /// What readers see during a disk write: the store before it.
@@ -103,6 +105,7 @@ impl Replica {
             has_failed: false,
             extra_disk_delay: 0,
             writing: None,
+            has_sent_early: false,
             is_written: false,
             visible_view: None,
             previous_view: None,
@@ -128,8 +131,8 @@ impl Replica {
     /// Returns what a reader sees.
     pub(super) fn find(&self, key: &Key) -> Option<&VersionedValue> {
         match &self.visible_view {
-            Some(shown) => shown.get(key.as_str()),
-            None => self.node.as_ref()?.store().get(key.as_str()),
+            Some(shown) => shown.find(key),
+            None => self.node.as_ref()?.store().find(key),
         }
     }
 
@@ -257,7 +260,7 @@ impl World {
                 self.record_loss(discarded);
             }
         }
-        let (records, effects) = driver::begin(
+        let (records, mut effects) = driver::begin(
             output,
             &mut ReplicaHost {
                 world: self,
@@ -267,6 +270,11 @@ impl World {
         self.check_progress(node_index);
         if records.is_empty() {
             return self.release(node_index, effects);
+        }
+        let appends = effects.take_appends(self.plan.mode, &records);
+        self.replica_mut(node_index).has_sent_early = !appends.is_empty();
+        for (to, append) in appends {
+            self.send(node_index, &to, append);
         }
         let scale = self.plan.scale;
         let replica = self.replica_mut(node_index);
@@ -418,6 +426,7 @@ impl Host for ReplicaHost<'_> {
 }
 
 /// Steps a node. Returns the invariant that it violates, if any, and how.
+#[inline]
 fn step(
     replica: &mut Replica,
     time: Time,
@@ -482,6 +491,7 @@ impl NodeRequest {
 }
 
 /// Converts an input for the node. A request gets its id.
+#[inline]
 fn input_of(
     replica: &mut Replica,
     ids: &[NodeId],
@@ -578,7 +588,7 @@ impl World {
         if let Some(PendingDiskWrite { records, effects }) = replica.writing.take() {
             replica.visible_view = None;
             if power {
-                // Any part of the write may be on the disk. No message relies on it yet.
+                // Any part of the write may be on the disk. No promise relies on it yet.
                 let frames = count_frames(&records) as u64;
                 let whole = (drawn % (frames + 1)) as usize;
                 let tear = Tear {

@@ -184,6 +184,7 @@ impl Stats {
         self.coverage[covered as usize] += 1;
     }
 
+    #[inline]
     pub fn count(&self, covered: Coverage) -> u64 {
         self.coverage[covered as usize]
     }
@@ -262,6 +263,7 @@ impl Stats {
     }
 
     /// Counts a message that arrived at a running node.
+    #[inline]
     pub(super) fn on_message(&mut self, message: &Message) {
         self.messages[message.kind() as usize] += 1;
         match &message.body {

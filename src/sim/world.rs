@@ -293,6 +293,7 @@ impl World {
         Some(view)
     }
 
+    #[inline]
     pub(super) fn trace_view(&mut self, node_index: NodeIndex) {
         if self.traces_views
             && let Some(view) = self.view(node_index)
@@ -335,6 +336,7 @@ impl World {
     }
 }
 
+#[inline]
 pub(super) fn node_index_of(id: &NodeId) -> Option<NodeIndex> {
     let number = id.number().filter(|number| *number <= MAX_NODES)?;
     Some(number as NodeIndex - 1)

@@ -24,7 +24,7 @@ pub struct Config {
     pub write_timeout: Duration,
     /// A pause that batches appends under load. With `async`, it is the time between two appends to a follower; the
     /// first one leaves at once. In other modes, it is the longest time after which followers learn the commit index,
-    /// if no other message carries it.
+    /// if no other message carries it; and a leader with a data directory collects writes for at most this time.
     pub append_pause: Duration,
     /// How many entries the log keeps for followers that were away. The log keeps at least as many entries as there are
     /// live keys, so that memory stays proportional to live data and a follower can continue from a snapshot.

@@ -1,7 +1,7 @@
 //! A write is acknowledged only after a majority of the disks has completed it. Killing a process cannot test this,
 //! because unsynced data survives in the operating system's memory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::TcpListener;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, RwLock};
@@ -59,6 +59,16 @@ fn has_put(records: &[WalOp]) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn write_is_acknowledged_only_after_a_majority_of_disks_completed_it() {
+    complete_disks_in_order([0, 1, 2]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn leader_does_not_count_its_own_copy_before_its_disk_completed_it() {
+    complete_disks_in_order([1, 0, 2]).await;
+}
+
+/// Writes to the first of three nodes, and checks that the second disk in `order` brings the acknowledgement.
+async fn complete_disks_in_order(order: [usize; 3]) {
     let ids: Vec<NodeId> = (1..=3).map(NodeId::nth).collect();
     let listeners: Vec<TcpListener> = ids
         .iter()
@@ -67,7 +77,7 @@ async fn write_is_acknowledged_only_after_a_majority_of_disks_completed_it() {
     let url = |listener: &TcpListener| format!("http://{}", listener.local_addr().unwrap());
     let urls: Vec<String> = listeners.iter().map(url).collect();
     let addresses: BTreeMap<NodeId, String> = ids.iter().cloned().zip(urls.clone()).collect();
-    let (writes, pending_writes) = channel();
+    let (writes, mut pending_writes) = channel();
     let (elected, elections) = channel();
     let context = NodeContext {
         acknowledged: Arc::default(),
@@ -121,17 +131,21 @@ async fn write_is_acknowledged_only_after_a_majority_of_disks_completed_it() {
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
     let put = client.put(format!("{}/key/k", urls[0])).body("\"a value\"");
     let mut put = tokio::spawn(async move { put.send().await.unwrap().status() });
-    let (first, pending_writes) = next(pending_writes).await;
-    assert_eq!(first, ids[0], "the leader writes before it sends");
+    // All disks begin to write before any has completed: the leader sends while it writes.
+    let mut writing = BTreeSet::new();
+    for _ in &ids {
+        let node;
+        (node, pending_writes) = next(pending_writes).await;
+        writing.insert(node);
+    }
+    assert!(writing.iter().eq(&ids), "{writing:?}");
     assert_not_answered(&mut put).await;
-    gates[&first].send(()).unwrap();
-    // The followers have received the entry but not written it.
-    let (second, pending_writes) = next(pending_writes).await;
-    let (third, _arrivals) = next(pending_writes).await;
+    let [first, second, third] = order.map(|at| &gates[&ids[at]]);
+    first.send(()).unwrap();
     assert_not_answered(&mut put).await;
-    gates[&second].send(()).unwrap();
+    second.send(()).unwrap();
     assert_eq!(put.await.unwrap(), 200, "two of three disks are a majority");
-    gates[&third].send(()).unwrap();
+    third.send(()).unwrap();
     for node in nodes {
         node.kill().await;
     }

@@ -1,10 +1,16 @@
 //! Every mode keeps its promises over a fixed range of seeds, and enough happens in these runs.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use cluster::event::Event;
+use cluster::protocol::{Body, WalOp};
 use cluster::sim::plan::Scale;
-use cluster::sim::{Coverage, Expect, Options, Plan, Tally, generate_plan, run_seeds};
+use cluster::sim::{
+    Coverage, Expect, Options, Plan, Tally, TraceEvent, TraceEventKind, generate_plan, run,
+    run_seeds,
+};
 use cluster::types::{Limits, Mode};
 
 use crate::support::options;
@@ -148,4 +154,54 @@ fn saved_plan_without_newer_fields_gets_their_defaults() {
     };
     assert_eq!(new(&read.scale), new(&default));
     assert!(read.finale.is_some_and(|finale| !finale.tries_all));
+}
+
+/// A raft leader sends new entries while it writes them.
+#[test]
+fn raft_keeps_its_promises_when_a_leader_loses_entries_that_it_has_sent() {
+    let options = options(Mode::RAFT, 15, Expect::Promised);
+    let mut losses = 0;
+    for seed in 0..12 {
+        let (sink, events) = std::sync::mpsc::channel();
+        let sink = Box::new(move |event| sink.send(event).expect("the test listens"));
+        let result = run(&Arc::new(generate_plan(&options, seed)), Some(sink));
+        assert_eq!(result.violation, None, "seed {seed}");
+        losses += count_losses_of_sent_entries(events.try_iter());
+    }
+    assert!(
+        losses > 0,
+        "no leader lost power between sending and syncing"
+    );
+}
+
+fn count_losses_of_sent_entries(events: impl Iterator<Item = TraceEvent>) -> usize {
+    let (mut stored, mut sent, mut losses) = (BTreeMap::new(), BTreeMap::new(), 0);
+    for TraceEvent { node, what, .. } in events {
+        match what {
+            TraceEventKind::Persisted(records) => {
+                for record in records {
+                    match record {
+                        WalOp::Append(entries) => {
+                            stored.extend(entries.last().map(|last| (node, last.id.index)))
+                        }
+                        WalOp::InstallSnapshot(snapshot) => {
+                            stored.extend(snapshot.last.map(|last| (node, last.index)))
+                        }
+                        _ => {}
+                    }
+                }
+            }
+            TraceEventKind::Sent { message, .. } => {
+                if let Body::Append { entries, .. } = &message.body {
+                    sent.extend(entries.last().map(|last| (node, last.id.index)));
+                }
+            }
+            TraceEventKind::Reported(Event::Following { .. }) => drop(sent.remove(&node)),
+            TraceEventKind::Died { power } => {
+                losses += usize::from(sent.remove(&node) > stored.get(&node).copied() && power);
+            }
+            _ => {}
+        }
+    }
+    losses
 }

@@ -132,6 +132,12 @@ fn sentence(
                 NodeEventKey::Write(nth),
             )
         }
+        Move::InterruptedWrite(_) => {
+            let nth = state.spent.of(Budget::Write) + 1;
+            return format!(
+                "a client writes x={nth} to {node}, which sends it, crashes before its disk has it, and starts again"
+            );
+        }
         Move::Restart(_) => {
             return format!("{node} crashes, and starts again on its disk");
         }

@@ -17,7 +17,8 @@
 //! - **A node crashes** and starts again at any later moment, [`Bounds::crashes`] times in all. Synced records stay on
 //!   its disk. Unsynced ones are lost (in `raft`, the commit index). If it crashes while it writes several records
 //!   because of a message, it may find only the first few of them. While it is down, its port may refuse messages.
-//! - **A client writes** to any node that considers itself the leader, [`Bounds::writes`] times in all.
+//! - **A client writes** to any node that considers itself the leader, [`Bounds::writes`] times in all. A `raft`
+//!   leader sends the entry while it writes it, so it may also crash when only the messages have it.
 //!
 //! # Time
 //!
@@ -76,7 +77,7 @@
 //!   of the node, and accepts responses from before the restart.
 //! - Turns with several inputs. Here a leader does what is due after each input, so the entries of two writes share a
 //!   message only if two messages are in flight already.
-//! - Torn disk writes, except those that a message caused; and crashes that keep an unsynced commit index.
+//! - Torn disk writes, except those that a message or a client caused; and crashes that keep an unsynced commit index.
 //! - Timeouts of writes and reads.
 //! - That a new leader lacks an entry of an earlier term, unless it still leads when that entry is committed.
 

@@ -88,13 +88,31 @@ impl Replica {
                 let peer = node_configs.id(peer);
                 replica.step_node(Input::ConnectionRefused { peer, message })
             }
-            NodeEvent::Write(n) => replica.step_node(Input::Write {
-                request: RequestId(u64::from(n)),
-                key: Key::new("x"),
-                change: WriteOp::Put(Value::string(&n.to_string())),
-                preconditions: None,
-            }),
+            NodeEvent::Write(n) => replica.step_node(write(n)),
+            NodeEvent::InterruptedWrite(n) => replica.interrupt_write(n, node_configs),
         }
+    }
+
+    /// Lets the leader send what may leave before the write is on its disk, and then crash and start again. If nothing
+    /// may leave, nothing happens: a plain crash covers that case.
+    fn interrupt_write(self, n: u32, node_configs: &NodeConfigs) -> StepResult {
+        let (mut node, now) = (self.running_node(node_configs), self.now);
+        let mut output = node.step(now, write(n));
+        for input in node.due(now) {
+            node.step_into(now, input, &mut output);
+        }
+        let mut interrupted = StepResult::of(self);
+        let (records, mut effects) = driver::begin(output, &mut interrupted);
+        for (to, append) in effects.take_appends(node.config().mode, &records) {
+            interrupted.send(to, append);
+        }
+        if interrupted.sent.is_empty() {
+            return StepResult::of(interrupted.replica);
+        }
+        interrupted.replica.crash(node_configs);
+        let mut started = interrupted.replica.start(node_configs, false);
+        started.sent.append(&mut interrupted.sent);
+        started
     }
 
     /// Receives a message. The clock stands still, so that each message decides anew whether a leader was heard
@@ -268,6 +286,15 @@ impl Replica {
     }
 }
 
+fn write(n: u32) -> Input {
+    Input::Write {
+        request: RequestId(u64::from(n)),
+        key: Key::new("x"),
+        change: WriteOp::Put(Value::string(&n.to_string())),
+        preconditions: None,
+    }
+}
+
 impl StepResult {
     fn of(replica: Replica) -> StepResult {
         StepResult {
@@ -403,7 +430,50 @@ pub(super) enum NodeEvent<'a> {
     /// A heartbeat interval passes. Only for a leader.
     Heartbeat,
     Write(u32),
+    /// A leader sends the entry of a write, crashes before its disk has it, and starts again.
+    InterruptedWrite(u32),
     /// It stops, and loses what is not on its disk.
     Crash,
     Start,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::Mode;
+
+    /// Elects the first of two nodes, and delivers all messages.
+    fn elected(node_configs: &NodeConfigs) -> Replica {
+        let mut replicas = [0, 1].map(|at| Replica::new(at, node_configs));
+        let timed_out = replicas[0].result_of(NodeEvent::Timeout, node_configs);
+        replicas[0] = timed_out.replica;
+        let mut wire = std::collections::VecDeque::from(timed_out.sent);
+        while let Some(envelope) = &wire.pop_front() {
+            let arrival = NodeEvent::Arrival {
+                envelope,
+                late: false,
+            };
+            let result = replicas[envelope.to].result_of(arrival, node_configs);
+            replicas[envelope.to] = result.replica;
+            wire.extend(result.sent);
+        }
+        assert!(replicas[0].leads());
+        replicas[0].clone()
+    }
+
+    #[test]
+    fn interrupted_write_is_on_the_wire_and_not_on_the_disk_of_the_leader() {
+        for mode in [Mode::RAFT, Mode::default()] {
+            let node_configs = NodeConfigs::new(&Bounds {
+                nodes: 2,
+                ..Bounds::of(mode)
+            });
+            let leader = elected(&node_configs);
+            let result = leader.result_of(NodeEvent::InterruptedWrite(1), &node_configs);
+            let has_entry = |envelope: &Envelope| matches!(&envelope.message.body, Body::Append { entries, .. } if entries.len() == 1);
+            assert_eq!(result.sent.iter().any(has_entry), mode == Mode::RAFT);
+            assert_eq!(result.replica.leads(), mode != Mode::RAFT);
+            assert_eq!(result.replica.disk.last_index(), leader.disk.last_index());
+        }
+    }
 }

@@ -40,6 +40,8 @@ pub(super) enum Move {
     Heartbeat(usize),
     /// A client writes to a leader.
     Write(usize),
+    /// The same, but the leader crashes when it has sent the entry and before its disk has it.
+    InterruptedWrite(usize),
     /// A node that crashed starts again.
     Restart(usize),
 }
@@ -58,6 +60,7 @@ impl Move {
             Move::Timeout(at) => (6, at as u32),
             Move::Heartbeat(at) => (7, at as u32),
             Move::Write(at) => (8, at as u32),
+            Move::InterruptedWrite(at) => (8, (MOST_NODES + at) as u32),
             Move::Restart(at) => (9, at as u32),
             Move::Tear {
                 message,
@@ -75,7 +78,8 @@ impl Move {
             5 => Move::Refuse(about),
             6 => Move::Timeout(about as usize),
             7 => Move::Heartbeat(about as usize),
-            8 => Move::Write(about as usize),
+            8 if (about as usize) < MOST_NODES => Move::Write(about as usize),
+            8 => Move::InterruptedWrite(about as usize - MOST_NODES),
             9 => Move::Restart(about as usize),
             kind @ 0..4 => Move::Deliver {
                 message: about,
@@ -148,6 +152,10 @@ impl StateContext<'_> {
                 ),
                 (self.may(Budget::Heartbeat) && leads, Move::Heartbeat(at)),
                 (self.may(Budget::Write) && leads, Move::Write(at)),
+                (
+                    self.may(Budget::Write) && self.may(Budget::Crash) && leads,
+                    Move::InterruptedWrite(at),
+                ),
                 (self.may(Budget::Crash) || !summary.is_up, Move::Restart(at)),
             ];
             moves.extend(
@@ -241,6 +249,11 @@ impl StateContext<'_> {
                 let (nth, spent) = (spent.of(Budget::Write) + 1, self.spend(Budget::Write)?);
                 self.node_step(at, NodeEventKey::Write(nth), None, spent)
             }
+            Move::InterruptedWrite(at) => {
+                let nth = spent.of(Budget::Write) + 1;
+                let spent = self.spend(Budget::Write)?.and(Budget::Crash, self.bounds)?;
+                self.node_step(at, NodeEventKey::InterruptedWrite(nth), None, spent)
+            }
             Move::Restart(at) => {
                 let is_up = self.summary(at).is_up;
                 let spent = if is_up {
@@ -328,6 +341,7 @@ mod tests {
             Move::Timeout(2),
             Move::Heartbeat(0),
             Move::Write(4),
+            Move::InterruptedWrite(0),
             Move::Restart(1),
         ];
         for late in [false, true] {

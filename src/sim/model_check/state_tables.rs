@@ -30,6 +30,7 @@ pub(super) enum NodeEventKey {
     Crash,
     Start,
     Write(u32),
+    InterruptedWrite(u32),
     Refusal(usize, MessageKind),
     Arrival {
         message: u32,
@@ -51,6 +52,7 @@ impl NodeEventKey {
             NodeEventKey::Start => 3,
             NodeEventKey::Write(n) => 8 + u64::from(n),
             NodeEventKey::Refusal(peer, kind) => 64 + peer as u64 * 32 + kind as u64,
+            NodeEventKey::InterruptedWrite(n) => 224 + u64::from(n),
             NodeEventKey::Arrival { message, late } => {
                 256 + u64::from(message) * 8 + u64::from(late)
             }
@@ -216,6 +218,7 @@ impl StateTables {
             NodeEventKey::Crash => NodeEvent::Crash,
             NodeEventKey::Start => NodeEvent::Start,
             NodeEventKey::Write(n) => NodeEvent::Write(n),
+            NodeEventKey::InterruptedWrite(n) => NodeEvent::InterruptedWrite(n),
             NodeEventKey::Refusal(peer, kind) => NodeEvent::Refusal(peer, kind),
             NodeEventKey::Arrival { message, late } => NodeEvent::Arrival {
                 envelope: self.envelopes.get(message),
