@@ -12,7 +12,6 @@
 //! A follower rejects a message that has overtaken another one. On a link with jitter, most of a burst is wasted in this
 //! way. So after a rejection the leader *paces* its messages for a while: it spreads them over the round trip.
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::types::{Config, Time};
@@ -78,7 +77,7 @@ pub(crate) struct InFlight {
 /// Measurements of the link to one follower, and the messages in flight.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct FlowControl {
-    pub(crate) in_flight: VecDeque<InFlight>,
+    pub(crate) in_flight: Vec<InFlight>,
     /// The smoothed round trip. Zero before the first response.
     pub(crate) round_trip: Duration,
     pub(crate) deviation: Duration,
@@ -168,7 +167,7 @@ impl FlowControl {
         }
         self.last_sent = Some(now);
         self.paced = self.paced.saturating_sub(1);
-        self.in_flight.push_back(InFlight {
+        self.in_flight.push(InFlight {
             seq,
             sent: now,
             bytes,
@@ -189,7 +188,7 @@ impl FlowControl {
             .iter()
             .position(|message| message.seq == seq)?;
         let in_flight = self.bytes();
-        let message = self.in_flight.remove(at)?;
+        let message = self.in_flight.remove(at);
         self.in_flight
             .retain(|message| !message.is_given_up || message.seq > seq);
         let took = now - message.sent;
@@ -247,7 +246,7 @@ impl FlowControl {
     fn change_level(&mut self, by: i32) {
         let level = (self.level() + by).clamp(*LEVELS.start(), *LEVELS.end());
         self.steps = level - FIRST_LEVEL;
-        self.resized = self.in_flight.back().map_or(self.resized, |last| last.seq);
+        self.resized = self.in_flight.last().map_or(self.resized, |last| last.seq);
     }
 
     /// Removes messages whose content has arrived by now, since the follower has everything up to `upto`.
@@ -299,6 +298,8 @@ impl FlowControl {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::VecDeque;
+
     use super::*;
 
     const MS: Duration = Duration::from_millis(1);
@@ -318,7 +319,7 @@ mod tests {
         rate: u64,
     ) -> (usize, Duration) {
         let (mut now, mut free) = (Time::ZERO + span, Time::ZERO);
-        let mut seq = flow.in_flight.back().map_or(flow.resized, |last| last.seq);
+        let mut seq = flow.in_flight.last().map_or(flow.resized, |last| last.seq);
         let end = now + span;
         let mut answers: VecDeque<(Time, u64)> = VecDeque::new();
         let (mut done, mut longest) = (0, Duration::ZERO);

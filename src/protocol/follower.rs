@@ -148,7 +148,11 @@ impl Node {
                 && !is_active(Mutant::MatchingEntriesTruncated)
                 && !(is_active(Mutant::DuplicateTruncates) && entry.id.index == upto)
         };
-        let mut fresh: Vec<Entry> = entries.into_iter().skip_while(is_here).collect();
+        let known = entries.iter().take_while(|entry| is_here(entry)).count();
+        let mut fresh = entries;
+        if known > 0 {
+            fresh.drain(..known);
+        }
         if is_active(Mutant::ConflictKeepsTail) {
             fresh.extend(self.log.tail(upto));
         }

@@ -59,6 +59,7 @@ impl Node {
     }
 
     /// Returns the cluster of the sender if it is not the cluster of this node.
+    #[inline]
     pub fn foreign_cluster(&self, message: &Message) -> Option<ClusterId> {
         let theirs = message.header.cluster?;
         self.cluster.filter(|own| *own != theirs).and(Some(theirs))

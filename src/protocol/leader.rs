@@ -194,6 +194,7 @@ impl LeaderState {
     }
 
     /// Returns the progress of `id`, if its responses count towards a majority.
+    #[inline]
     pub(super) fn counted(&self, id: &NodeId) -> Option<&Progress> {
         self.followers
             .get(id)
@@ -205,11 +206,13 @@ impl LeaderState {
     }
 
     /// Returns whether `id` responded to a message after `seq`.
+    #[inline]
     pub(super) fn has_responded_since(&self, id: &NodeId, seq: u64) -> bool {
         self.counted(id)
             .is_some_and(|progress| progress.last_acked_seq > seq)
     }
 
+    #[inline]
     pub(super) fn match_index(&self, id: &NodeId) -> Index {
         self.followers
             .get(id)
@@ -427,6 +430,10 @@ impl Node {
         };
         let log = &self.log;
         let next_turn = |(id, progress): (&NodeId, &Progress)| {
+            // An earlier write of this batch has done the work.
+            if progress.send_at.is_some_and(|planned| planned <= now) {
+                return None;
+            }
             let waiting = progress.unsent_bytes(log);
             let due = progress.flow.next_turn(now, &limits, waiting)?.max(now);
             let is_sooner = progress.send_at.is_none_or(|planned| planned > due);

@@ -78,13 +78,17 @@ impl Log {
     }
 
     pub fn last(&self) -> Option<EntryId> {
-        self.entries
-            .back()
-            .map(|entry| entry.id.clone())
-            .or_else(|| self.compacted.clone())
+        self.last_id().cloned()
+    }
+
+    #[inline]
+    pub(super) fn last_id(&self) -> Option<&EntryId> {
+        let last = self.entries.back();
+        last.map(|entry| &entry.id).or(self.compacted.as_ref())
     }
 
     /// Returns the index of the last entry, or 0 if there was none.
+    #[inline]
     pub fn last_index(&self) -> Index {
         self.compacted_index() + self.entries.len() as Index
     }
@@ -95,6 +99,7 @@ impl Log {
     }
 
     /// Returns the index of the last compacted entry, or 0.
+    #[inline]
     pub fn compacted_index(&self) -> Index {
         index_of(self.compacted.as_ref())
     }
@@ -120,6 +125,7 @@ impl Log {
     }
 
     /// Returns the approximate size of the kept entries after `index` in bytes.
+    #[inline]
     pub fn bytes_after(&self, index: Index) -> usize {
         let kept = index.saturating_sub(self.compacted_index()) as usize;
         let end = self.end_of(self.ends.len());
@@ -127,6 +133,7 @@ impl Log {
     }
 
     /// Returns the total size up to the end of the first `count` kept entries.
+    #[inline]
     fn end_of(&self, count: usize) -> u64 {
         count.checked_sub(1).map_or(self.start, |at| self.ends[at])
     }
@@ -136,11 +143,13 @@ impl Log {
     }
 
     /// Returns the identity of the entry at `index`. It may be compacted, as long as the history still covers it.
+    #[inline]
     pub fn id_at(&self, index: Index) -> Option<EntryId> {
         id_in(&self.history, self.last_index(), index)
     }
 
     /// Returns the entry at `index`, unless it is compacted.
+    #[inline]
     pub fn entry(&self, index: Index) -> Option<&Entry> {
         let at = index.checked_sub(self.compacted_index() + 1)?;
         self.entries.get(at as usize)
@@ -161,6 +170,7 @@ impl Log {
 
     /// Returns whether this log contains the entry `id`, compacted or not. `None` stands for the start, which all logs
     /// contain.
+    #[inline]
     pub fn contains(&self, id: Option<&EntryId>) -> bool {
         id.is_none_or(|id| is_in(&self.history, self.last_index(), id))
     }
@@ -285,6 +295,7 @@ impl LeaderEpoch {
         }
     }
 
+    #[inline]
     pub(crate) fn id(&self, index: Index) -> EntryId {
         EntryId {
             index,
@@ -323,6 +334,7 @@ pub fn extend_history(history: &mut Arc<Vec<LeaderEpoch>>, id: &EntryId) {
 }
 
 /// Returns the identity of the entry at `index`, in a log that ends at `last` and has this history.
+#[inline]
 pub fn id_in(history: &[LeaderEpoch], last: Index, index: Index) -> Option<EntryId> {
     if index == 0 || index > last {
         return None;
@@ -331,6 +343,7 @@ pub fn id_in(history: &[LeaderEpoch], last: Index, index: Index) -> Option<Entry
 }
 
 /// Returns whether a log that ends at `last` and has this history contains the entry `id`.
+#[inline]
 pub fn is_in(history: &[LeaderEpoch], last: Index, id: &EntryId) -> bool {
     let is_of = |epoch: &LeaderEpoch| {
         (epoch.term, &epoch.leader, epoch.incarnation) == (id.term, &id.leader, id.incarnation)
@@ -339,6 +352,7 @@ pub fn is_in(history: &[LeaderEpoch], last: Index, id: &EntryId) -> bool {
 }
 
 /// Returns the epoch of the entry at `index`. That is usually the newest one, so it is tried first.
+#[inline]
 fn epoch_at(history: &[LeaderEpoch], index: Index) -> Option<&LeaderEpoch> {
     let newest = history.last().filter(|epoch| epoch.first <= index);
     newest.or_else(|| {

@@ -174,6 +174,7 @@ impl Node {
     }
 
     /// Does the same as [`Node::step`], but appends to an existing `output`, which saves allocations.
+    #[inline]
     pub fn step_into(&mut self, now: Time, input: Input, output: &mut Output) {
         mem::swap(&mut self.out, output);
         self.handle(now, input);
@@ -233,6 +234,7 @@ impl Node {
 
     /// Returns the inputs with which a host ends a batch: [`Input::Tick`] if a deadline has passed. If it passed long
     /// ago, the process itself was suspended, and [`Input::Suspended`] comes first.
+    #[inline]
     pub fn due(&self, now: Time) -> impl Iterator<Item = Input> + use<> {
         let due = self.next_deadline().filter(|due| *due <= now);
         let is_late = due.is_some_and(|due| now - due > self.config.election_timeout / 2)
@@ -249,6 +251,7 @@ impl Node {
 
     /// Returns whether the term in `message` is plausible. A term far beyond this node's own may be forged, and must
     /// not push all terms to their maximum. The host steps such a message all the same, see `approach_term`.
+    #[inline]
     pub fn believes(&self, message: &Message) -> bool {
         let jump = self.config.limits.term_jump;
         let highest = match is_active(Mutant::TermJumpFromZero) {
@@ -561,6 +564,7 @@ impl Node {
         self.persist(WalOp::HardState(HardState { term, vote }));
     }
 
+    #[inline]
     pub(super) fn header(&self, to: &NodeId, seq: u64) -> Header {
         Header {
             term: self.term,
@@ -647,6 +651,7 @@ impl Node {
 
     /// Returns the incarnation of a follower, and the last entry that is certainly on its disk, as far as this leader
     /// knows.
+    #[inline]
     pub(crate) fn known_copy(&self, follower: &NodeId) -> Option<(Incarnation, Index)> {
         let RoleState::Leader(leader) = &self.state else {
             return None;

@@ -2,27 +2,35 @@
 
 use crate::types::NodeId;
 
-const FEW: usize = 8;
-
 /// A sorted list: there are few nodes, and a leader looks one up several times for each response.
 #[derive(Debug, Clone)]
 pub(crate) struct Peers<T>(Vec<(NodeId, T)>);
 
 impl<T> Peers<T> {
     /// Returns the position of `id`, or where to insert it.
+    #[inline]
     fn at(&self, id: &NodeId) -> Result<usize, usize> {
-        // A linear search is faster than a binary one for the first few.
-        let few = &self.0[..self.0.len().min(FEW)];
-        match few.iter().position(|(other, _)| other == id) {
-            Some(at) => Ok(at),
-            None => self.0.binary_search_by(|(other, _)| other.cmp(id)),
+        // Usually the list holds node-1 to node-n without the leader, so node-k is in one of two places.
+        let k = id.number().unwrap_or(0);
+        for at in [k.wrapping_sub(2), k.wrapping_sub(1)] {
+            if self.0.get(at).is_some_and(|(other, _)| other == id) {
+                return Ok(at);
+            }
         }
+        self.search(id)
     }
 
+    #[cold]
+    fn search(&self, id: &NodeId) -> Result<usize, usize> {
+        self.0.binary_search_by(|(other, _)| other.cmp(id))
+    }
+
+    #[inline]
     pub(super) fn get(&self, id: &NodeId) -> Option<&T> {
         self.at(id).ok().map(|at| &self.0[at].1)
     }
 
+    #[inline]
     pub(super) fn get_mut(&mut self, id: &NodeId) -> Option<&mut T> {
         self.at(id).ok().map(|at| &mut self.0[at].1)
     }
@@ -74,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn peers_beyond_the_linear_search_are_found() {
+    fn peers_are_found_in_any_place() {
         let mut peers = Peers(Vec::new());
         for k in (1..=40).rev() {
             peers.insert(NodeId::nth(k), k);
@@ -85,6 +93,8 @@ mod tests {
         assert!(!peers.contains(&NodeId::nth(41)));
         assert_eq!(peers.remove(&NodeId::nth(3)), Some(3));
         assert_eq!(peers.get(&NodeId::nth(3)), None);
+        peers.remove(&NodeId::nth(4));
+        assert_eq!(peers.get(&NodeId::nth(5)), Some(&5));
         assert!(peers.iter().map(|(_, k)| *k).is_sorted());
     }
 }

@@ -213,6 +213,7 @@ impl Progress {
     }
 
     /// Returns how many bytes the leader has not sent yet, at least.
+    #[inline]
     pub(super) fn unsent_bytes(&self, log: &Log) -> usize {
         match &self.state {
             ReplicationState::Replicate { next_index } => log.bytes_after(next_index - 1),

@@ -47,6 +47,7 @@ impl Reads {
         self.waiting.is_empty() && self.confirming.is_none()
     }
 
+    #[inline]
     pub(super) fn deadline(&self) -> Option<Time> {
         self.waiting.front().map(|read| read.deadline)
     }
@@ -87,6 +88,7 @@ impl ForwardedReads {
         self.waiting.len() + batches.map(|batch| batch.requests.len()).sum::<usize>()
     }
 
+    #[inline]
     pub(super) fn deadline(&self) -> Option<Time> {
         let sent = self.sent.as_ref();
         let sent = sent.map(|batch| batch.deadline.min(batch.resend_at));

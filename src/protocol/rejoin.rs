@@ -62,8 +62,9 @@ use crate::value::Key;
 
 impl Node {
     /// Returns how much data this node holds. In `lowest-id` and `bully`, nodes with more data lead first.
+    #[inline]
     pub(super) fn data(&self) -> Data {
-        match self.log.last() {
+        match self.log.last_id() {
             None if self.recovering => Data::Empty,
             Some(_) if self.recovering => Data::Partial,
             last if self.ranks_by_log => {

@@ -116,6 +116,9 @@ impl Node {
         else {
             return None;
         };
+        if preconditions.is_none() && matches!(command, Command::Put { .. }) {
+            return None;
+        }
         // A write with an idempotency key needs an entry even if it changes nothing: a retry must get the same answer.
         if preconditions
             .as_ref()
@@ -123,7 +126,7 @@ impl Node {
         {
             return None;
         }
-        let version = self.store.get(key.as_str()).map(|slot| &*slot.version);
+        let version = self.store.find(key).map(|slot| &*slot.version);
         let condition = preconditions
             .as_ref()
             .and_then(|preconditions| preconditions.condition.as_ref());
