@@ -93,7 +93,8 @@
 //    to the log. The batch ends with a tick, in which `send_missing` in `protocol/leader.rs` makes the messages to the
 //    followers.
 // 4. The task carries out the `Output` of the batch in the order that `driver.rs` defines: it writes the entry to the
-//    disk, and then sends messages and replies. With `async`, the client gets its reply now.
+//    disk, and then sends messages and replies. With `async`, the client gets its reply now. With `--raft`, the
+//    messages leave while the disk writes.
 // 5. `runtime/transport.rs` queues the message for each follower, and `runtime/peer_sender.rs` posts it. There,
 //    `runtime/http/internal.rs` passes it to the follower's task, and `protocol/follower.rs` appends the entry. The
 //    follower writes it to its disk, and then answers on the same connection.

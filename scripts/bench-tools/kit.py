@@ -142,7 +142,7 @@ def installed(program, package):
 
 def middle(runs):
     """Returns the median of each percentile of the latencies."""
-    return {share: sorted((run[1][share] for run in runs), key=milliseconds)[len(runs) // 2] for share in runs[0][1]}
+    return {share: sorted((run[1][share] for run in runs), key=milliseconds)[len(runs) // 2] for share in runs[0][1] or {}}
 
 
 def pairs(ours, other, count):

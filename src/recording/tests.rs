@@ -366,7 +366,7 @@ fn messages_and_operations_take_a_limited_part_of_the_space() {
 
 #[test]
 fn what_a_busy_cluster_leaves_out_is_counted() {
-    let recorder = Recorder::new(1 << 20, |_| String::new());
+    let recorder = Recorder::new(2 << 20, |_| String::new());
     recorder.add_view(
         &NodeId::nth(1),
         NodeView::of(&ThreeNodes::new("raft + quorum").nodes[0]),

@@ -41,7 +41,7 @@ use crate::types::{ClusterId, DiskId, Election, Index, Members, NodeId, Role, Ti
 use crate::value::Key;
 use crate::wire::triggers::Moment;
 
-/// The most inputs in one batch, so that a flood of requests does not delay heartbeats.
+/// The most inputs that the task takes at once, so that a flood of requests does not delay heartbeats.
 const MAX_BATCH: usize = 256;
 
 /// While a leader waits for its disk, it repeats its heartbeats for this many election timeouts. After that, another

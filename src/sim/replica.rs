@@ -11,8 +11,8 @@ use crate::faults::clock::Clock;
 use crate::mutants::{Mutant, is_active};
 use crate::plan::NodeIndex;
 use crate::protocol::{
-    DurableState, Input, MemberChange, Message, MessageKind, Node, Output, Reply, RequestId, WalOp,
-    WriteOp,
+    Body, DurableState, Input, MemberChange, Message, MessageKind, Node, Output, Reply, RequestId,
+    WalOp, WriteOp,
 };
 use crate::sim::clients::Requester;
 use crate::sim::disk::{SimDisk, Tear, bytes_of, count_frames};
@@ -272,7 +272,12 @@ impl World {
             return self.release(node_index, effects);
         }
         let appends = effects.take_appends(self.plan.mode, &records);
-        self.replica_mut(node_index).has_sent_early = !appends.is_empty();
+        let replica = self.replica_mut(node_index);
+        let synced = replica.disk.synced().last_index();
+        replica.has_sent_early = appends.iter().any(|(_, append)| {
+            matches!(&append.body, Body::Append { entries, .. }
+                if entries.last().is_some_and(|entry| entry.id.index > synced))
+        });
         for (to, append) in appends {
             self.send(node_index, &to, append);
         }

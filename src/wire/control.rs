@@ -117,7 +117,7 @@ pub struct RecordingReach {
     pub operations_ms: u64,
     #[serde(default)]
     pub messages_ms: u64,
-    /// All inputs of all nodes, for an exact replay; null if they do not fit.
+    /// All inputs of all nodes, for an exact replay; null without `--record-inputs`, or if they do not fit.
     pub inputs_ms: Option<u64>,
 }
 
