@@ -302,6 +302,27 @@ fn recording_keeps_no_inputs_by_default() {
 }
 
 #[test]
+fn inputs_that_cannot_be_recorded_are_refused() {
+    for flags in [["--record", "0"], ["--leaders", "2"]] {
+        let mut up = assert_cmd::Command::new(env!("CARGO_BIN_EXE_cluster"));
+        up.args([
+            "up",
+            "--record-inputs",
+            "--port",
+            "0",
+            "--control-port",
+            "0",
+        ]);
+        let refused = up
+            .args(flags)
+            .timeout(std::time::Duration::from_secs(60))
+            .assert()
+            .code(2);
+        refused.stderr(predicates::str::contains("leave out --record-inputs"));
+    }
+}
+
+#[test]
 fn recording_shows_writes_and_kills_and_can_be_continued() {
     let up = Up::start(&["--record-inputs"]);
     up.says(&["put", "</script>", "<b>"]);

@@ -5,7 +5,6 @@ import filecmp
 import http.client
 import json
 import os
-import struct
 import subprocess
 import tempfile
 import time
@@ -14,13 +13,13 @@ from contextlib import contextmanager, suppress
 from typing import Any
 
 import etcd
+import h2load
 import kit
 
 # These modules have no type hints.
 tools: Any = kit
 Etcd: Any = etcd.Etcd
 
-PUT_REQUEST = b"\x0a\x01k\x12\x14" + b"v" * 20
 START_SECONDS = 60
 
 
@@ -47,16 +46,9 @@ def put(address: str) -> int:
         connection.close()
 
 
-def put_rate(address: str, in_flight: int, seconds: int) -> tuple[float, None]:
-    """Counts puts by the revision, because a gRPC error also has status 200."""
-    with tempfile.NamedTemporaryFile() as body:
-        body.write(struct.pack("!BI", 0, len(PUT_REQUEST)) + PUT_REQUEST)
-        body.flush()
-        command = ["h2load", "-c1", f"-m{in_flight}", f"-D{seconds}", "-d", body.name]
-        command += ["-H", "content-type: application/grpc", "-H", "te: trailers"]
-        before = put(address)
-        subprocess.run([*command, f"http://{address}/etcdserverpb.KV/Put"], check=True, stdout=subprocess.DEVNULL)
-    return (put(address) - before - 1) / seconds, None
+def put_rate(address: str, in_flight: int, seconds: int) -> h2load.Load:
+    # A put shows the revision, and adds one write to thousands.
+    return h2load.put_over_grpc(address, seconds, in_flight, lambda: put(address))
 
 
 def ratio(found: dict[str, Any]) -> str:
@@ -65,14 +57,13 @@ def ratio(found: dict[str, Any]) -> str:
 
 def proxy(options: argparse.Namespace) -> None:
     """Each run has a new cluster and the machine to itself. Both the client and the peers pass the proxy."""
-    tools.installed("h2load", "nghttp2-client")
 
     def compare(in_flight: int) -> None:
-        def ours() -> tuple[float, None]:
+        def ours() -> h2load.Load:
             with running(through_proxy()) as up:
                 return put_rate(up.settle(), in_flight, options.seconds)
 
-        def direct() -> tuple[float, None]:
+        def direct() -> h2load.Load:
             with running(Etcd(None)) as members:
                 return put_rate(members.leader, in_flight, options.seconds)
 

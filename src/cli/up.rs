@@ -126,7 +126,7 @@ pub(super) struct Up {
     /// How much of the recent past to keep (0: nothing); `cluster status` says how far back it reaches
     #[arg(long, value_name = "SIZE", default_value = "64MiB", value_parser = recording_size)]
     record: usize,
-    /// Also keep every input of every node in the recording, which makes writes slower
+    /// Also keep every input of every node in the recording, which makes writes slower (built-in store, one leader)
     #[arg(long)]
     record_inputs: bool,
     /// Run the cluster in the background, and return once it has a leader
@@ -186,6 +186,10 @@ impl Up {
                 .sites
                 .topology(self.nodes, self.data_dir.as_deref(), &self.rules)?,
         };
+        if self.record_inputs && (sites.is_some() || self.record == 0) {
+            let what = "--record-inputs needs a cluster with one leader, and a --record above 0";
+            return Err(CliError::usage(what).hint("leave out --record-inputs"));
+        }
         Ok(Launch {
             options: self.options(global, sites.map(|sites| sites.nodes))?,
             engine,
