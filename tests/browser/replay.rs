@@ -64,7 +64,7 @@ fn raft_election_shows_the_timeout_each_vote_and_the_reason_of_a_refusal() {
     let file = home.path().join("run.html");
     let file = file.to_str().expect("text");
     let run = [
-        "sim", "--raft", "--seed", "3", "--time", "10s", "--html", file,
+        "sim", "--raft", "--nodes", "5", "--seed", "22", "--time", "10s", "--html", file,
     ];
     cluster_in(home.path(), &run).output().expect("the binary");
     let page = Page::open(&format!("file://{file}#at=999999999"));
