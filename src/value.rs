@@ -20,7 +20,8 @@ pub const MAX_DEPTH: usize = 128;
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[cfg_attr(test, schemars(with = "String", inline))]
 pub struct Key {
-    /// The first eight bytes, padded with zeros. They sort as the text does, and spare a search most of its cache misses.
+    /// The first eight bytes, padded with zeros. They sort as the text does, so a search seldom has to read
+    /// the text itself.
     prefix: u64,
     text: Arc<str>,
 }

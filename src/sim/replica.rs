@@ -1,6 +1,7 @@
 //! A simulated node with its disk, clock and inbox. It does what the task of a live node does
 //! ([`runtime`](crate::runtime)): it steps the node with all waiting inputs, persists the results in one write, and
-//! sends messages and replies only when that write is complete, except as [`driver`] says. Inputs that arrive during a write or a pause wait.
+//! sends messages and replies only when that write is complete, except as [`driver`] says. Inputs
+//! that arrive during a write or a pause wait.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

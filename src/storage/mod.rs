@@ -4,9 +4,9 @@
 //! # Why not a database
 //!
 //! A node only appends, syncs, reads everything once at start, and sometimes writes a snapshot. A log of our own does
-//! that faster than redb. Measured on ext4 in five alternating pairs (`scripts/bench commits`), it makes 6,889 durable
-//! commits of one entry per second (redb: 5,563), and 3,983 commits of a hundred entries (redb: 2,594). A commit is one
-//! write and one `fdatasync` of one file, while redb also writes B-tree pages and a header.
+//! that faster than redb. Measured on ext4 in two alternating pairs (`scripts/bench commits --quick`), it makes
+//! 5,964 durable commits of one entry per second (redb: 3,908), and 2,903 commits of a hundred entries (redb: 1,441).
+//! A commit is one write and one `fdatasync` of one file, while redb also writes B-tree pages and a header.
 //!
 //! Speed alone would not justify code of our own. But the log is also tested with a crash at each of its operations,
 //! its errors name the damaged file and position, and the lookups that a database adds are not needed, because the

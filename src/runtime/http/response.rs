@@ -66,7 +66,8 @@ pub(crate) fn bytes(status: StatusCode, body: Bytes) -> Response {
     response
 }
 
-/// Answers a message that only our own nodes send. They need no CORS headers, which are longer than the answer.
+/// Answers a message that only our own nodes send. It has only the first CORS header, because the others
+/// are longer than the answer.
 pub(super) fn to_peer(body: Bytes) -> Response {
     with_headers(body, &HEADERS[..1])
 }
