@@ -10,6 +10,8 @@ use std::time::Duration;
 use cluster::event::Event;
 use cluster::protocol::{DurableState, WalOp};
 use cluster::runtime::clock::Clock;
+use cluster::runtime::node_task::RunningNode;
+use cluster::runtime::view::ReadView;
 use cluster::runtime::{NodeContext, NodeSetup, node_task};
 use cluster::storage::memory::MemoryDisk;
 use cluster::storage::{Disk, DiskError};
@@ -105,7 +107,9 @@ async fn complete_disks_in_order(order: [usize; 3]) {
         let mut config = Config::new(id.clone(), ids.clone());
         config.mode = Mode::RAFT;
         // Slow disks must not cause an election during the test.
-        config.election_timeout = Duration::from_secs(30);
+        config.election_timeout = Duration::from_secs(120);
+        // A leader holds entries back from a follower whose response is a heartbeat interval late.
+        config.heartbeat = Duration::from_secs(60);
         config.write_timeout = Duration::from_secs(60);
         let disk = GatedDisk {
             memory: MemoryDisk::new(DiskId(1)),
@@ -128,6 +132,7 @@ async fn complete_disks_in_order(order: [usize; 3]) {
     }
     let (leader, _elections) = next(elections).await;
     assert_eq!(leader, ids[0], "the first node leads");
+    until_followers_caught_up(&nodes[0]).await;
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
     let put = client.put(format!("{}/key/k", urls[0])).body("\"a value\"");
     let mut put = tokio::spawn(async move { put.send().await.unwrap().status() });
@@ -149,6 +154,21 @@ async fn complete_disks_in_order(order: [usize; 3]) {
     for node in nodes {
         node.kill().await;
     }
+}
+
+/// A new leader sends a follower no write before it knows where the log of that follower ends.
+async fn until_followers_caught_up(leader: &RunningNode) {
+    let have_all = |view: &ReadView| {
+        let followers = &view.status.followers;
+        followers.len() == 2 && followers.iter().all(|follower| follower.missing == Some(0))
+    };
+    let wait = async {
+        while !leader.view().read(have_all) {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    };
+    let waited = tokio::time::timeout(Duration::from_secs(60), wait).await;
+    waited.expect("the followers catch up");
 }
 
 /// Waits for the next node in a channel.
