@@ -51,6 +51,16 @@ fn raft_is_safe_with_a_write_and_a_crash() {
     assert!(found.states > 10_000, "{found:?}");
 }
 
+/// Without that shortcut, this search and the default one fill the memory.
+#[test]
+fn dead_messages_are_proved_dead_in_two_elections_with_a_write() {
+    let found = proved(&Bounds {
+        most_states: 2_000_000,
+        ..raft(2, 0, 1)
+    });
+    assert!(found.dropped_dead_messages, "{found:?}");
+}
+
 #[test]
 fn raft_with_two_nodes_is_safe_with_heartbeats_crashes_and_duplicates() {
     proved(&Bounds {

@@ -46,10 +46,6 @@ impl Fingerprinted for Envelope {
         sketch.nth(self.from);
         sketch.nth(self.to);
         let mut message = self.message.clone();
-        // There is only one cluster, so no node refuses a message because of this.
-        message.header.cluster = None;
-        // Nodes learn of a lost disk from the disk itself.
-        message.header.expects_data = false;
         // The order of members depends on their names.
         if let Body::InstallSnapshot(chunk) = &mut message.body {
             sketch.maybe(chunk.members.take().as_deref(), Sketch::members);

@@ -73,6 +73,8 @@
 //! - Events that are no steps here: changes of members, transfers, reads, lost or damaged disks, nodes that notice a
 //!   pause, the course chapter's own messages. Snapshots are taken and sent only with [`Bounds::snapshot_every`], in
 //!   one piece.
+//! - The identity of the cluster. Here no message carries it, so a node with an empty log may start an election where a
+//!   real one would wait for its cluster's data.
 //! - New incarnations. Here a node keeps its incarnation when it restarts, so its leader does not forget what it knew
 //!   of the node, and accepts responses from before the restart.
 //! - Turns with several inputs. Here a leader does what is due after each input, so the entries of two writes share a

@@ -323,7 +323,9 @@ impl StepResult {
 }
 
 impl Host for StepResult {
-    fn send(&mut self, to: NodeId, message: Message) {
+    fn send(&mut self, to: NodeId, mut message: Message) {
+        // Fingerprints leave out what a node knows of its cluster, so that must have no effect on other nodes.
+        (message.header.cluster, message.header.expects_data) = (None, false);
         let known = to.number().filter(|to| *to <= self.replica.sent_seqs.len());
         if let Some(to) = known.map(|number| number - 1) {
             self.sent.push(Envelope {

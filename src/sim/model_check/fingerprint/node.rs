@@ -32,7 +32,7 @@ impl Node {
     /// Adds all that determines what this node will do from `now` on, except its configuration.
     pub fn sketch(&self, now: Time, count: Count<'_>, sketch: &mut Sketch<'_>) {
         // Not included: the random generator, the backoff of elections, and values that only hosts use. Nor is the
-        // identity of the cluster: there is only one here, so no message is refused because of it.
+        // identity of the cluster, which no message carries here.
         let Node {
             config,
             incarnation,
