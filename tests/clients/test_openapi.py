@@ -89,6 +89,8 @@ GATEWAY = {"nodeStatus", "exportKeys", "importKeys", "get", "put", "delete"}
 @pytest.mark.skipif(IS_ENGINE, reason="an engine cannot have all faults")
 def test_control():
     api = Api(CONTROL)
+    # The test before has cut off the leader.
+    api.call("GET /api/wait?for=leader,equal")
     api.call("POST /api/messages?seconds=60")
     for fault in [
         {"kind": "links", "from": ["leader"], "to": ["all"], "delayMs": 1.5, "loss": 1, "only": ["reads"]},
