@@ -10,6 +10,7 @@ use crate::cli::command_line::CommandLine;
 use crate::cli::error::CliError;
 use crate::cli::running_process::RunningProcess;
 use crate::cli::{out, target};
+use crate::client::control::ControlError;
 use crate::registry::{self, ClusterName};
 
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -47,11 +48,11 @@ pub(super) async fn run(args: &Down, global: &GlobalArgs) -> Result<(), CliError
         .await?
         .filter(|store| store.capabilities.attached);
     let process = RunningProcess::open(running.state.pid);
-    running
-        .control
-        .down()
-        .await
-        .map_err(|error| running.to_error(error))?;
+    match running.control.down().await {
+        // The process may end before its response has left. The wait below shows whether it has stopped.
+        Ok(()) | Err(ControlError::Unreachable) => {}
+        Err(error) => return Err(running.to_error(error)),
+    }
     let (name, pid) = (&running.state.name, running.state.pid);
     let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
     // The process releases its name a moment before it closes all its ports and files.
