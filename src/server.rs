@@ -175,6 +175,11 @@ impl Drop for Connection {
 }
 
 impl ClientConnection {
+    /// Tells the connections of one server apart.
+    pub(crate) fn number(&self) -> u64 {
+        self.0.number
+    }
+
     /// Whether the client closed its connection and does not wait for a response.
     ///
     /// Some clients close only their sending direction after a request and still read the response (`nc -N`). The

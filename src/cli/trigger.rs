@@ -22,7 +22,9 @@ use crate::wire::triggers::{self, Moment, RequestFault, TriggerList, TriggerStat
   cluster trigger drop --method PUT --key n      the write takes effect, and its answer is lost
   cluster trigger kill --at logged --for 2s      the leader dies between its log and the commit
   cluster trigger reset --at before --nth 3
-  cluster trigger kill --method INCRBY           on Redis")]
+  cluster trigger kill --method INCRBY           on Redis
+  cluster trigger reset --method POST --key /orders
+  cluster trigger reset --at answered --nth 4    the fourth turn of gRPC, TLS or any other protocol")]
 pub(super) struct Trigger {
     /// What happens
     #[arg(value_enum)]
@@ -36,10 +38,10 @@ pub(super) struct Trigger {
         requires = "fault"
     )]
     at: Moment,
-    /// Count only requests with this HTTP method, or this command of Redis
+    /// Count only requests with this HTTP method or this command of Redis; `turn` counts only turns
     #[arg(long, requires = "fault")]
     method: Option<String>,
-    /// Count only requests for this key
+    /// Count only requests for this key, or without a key for this path
     #[arg(long, requires = "fault")]
     key: Option<String>,
     /// Fire at the Nth such request that reaches the moment
@@ -62,6 +64,7 @@ pub(super) async fn run(args: &Trigger, global: &GlobalArgs) -> Result<(), CliEr
         key: args.key.clone(),
         nth: args.nth,
         for_ms: args.time.map(|time| (time.as_millis() as u64).max(1)),
+        same_as: None,
     };
     let armed = running.control.arm(&trigger).await;
     let armed = armed.map_err(|error| request_error(&running, error))?;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
+use std::mem::MaybeUninit;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -15,7 +16,7 @@ use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, JoinSet};
 
 use super::link::Link;
-use super::requests::{self, Protocol};
+use super::requests;
 use super::sender::Sender;
 use super::{Proxy, http};
 use crate::runtime::sockets::{ReservedPort, port_taken};
@@ -150,25 +151,35 @@ impl Route {
             return;
         };
         let sender = self.proxy.sender(source, front).await;
-        self.pass_bytes(sender, &[], &mut stream).await;
+        self.pass_bytes(sender, None, &[], &mut stream).await;
     }
 
-    /// Passes on `read` and the rest of `stream`, whatever their protocol.
-    pub(super) async fn pass_bytes(&self, sender: Sender, read: &[u8], stream: &mut TcpStream) {
+    /// Passes on `read` and the rest of `stream`, whatever their protocol. `http` numbers a connection on which the
+    /// caller has tried to read HTTP.
+    pub(super) async fn pass_bytes(
+        &self,
+        sender: Sender,
+        http: Option<u64>,
+        read: &[u8],
+        stream: &mut TcpStream,
+    ) {
         if sender == Sender::Client {
             self.proxy.net.requests().note_client();
         }
         let inward = self.link_from(&sender);
         let outward = inward.reversed();
-        // A front of one link has already tried to read HTTP.
-        let has_requests =
-            sender == Sender::Client && self.sender.is_none() && Proxy::identifies_senders();
-        let mut relay = std::pin::pin!(self.relay(read, stream, &inward, has_requests));
+        let mut relay = std::pin::pin!(async {
+            inward.wait_while_cut().await;
+            match TcpStream::connect(self.backend).await {
+                Ok(inner) => self.splice(&sender, http, read, stream, inner).await,
+                Err(_) => outward.wait_while_cut().await,
+            }
+        });
         let is_passable = || !inward.is_cut() && !outward.is_cut();
         if !is_passable() {
             tokio::select! {
                 () = self.proxy.net.until(is_passable) => {}
-                _ = self.hold(sender) => return,
+                _ = self.hold(sender.clone()) => return,
                 () = &mut relay => return,
             }
         }
@@ -203,35 +214,45 @@ impl Route {
         displaced
     }
 
-    async fn relay(&self, read: &[u8], outer: &mut TcpStream, inward: &Link, has_requests: bool) {
-        inward.wait_while_cut().await;
-        let Ok(mut inner) = TcpStream::connect(self.backend).await else {
-            return inward.reversed().wait_while_cut().await;
+    /// Carries bytes both ways until both streams have ended. `read` is what the caller has already read from `outer`.
+    pub(super) async fn splice(
+        &self,
+        sender: &Sender,
+        http: Option<u64>,
+        read: &[u8],
+        outer: &mut TcpStream,
+        mut inner: TcpStream,
+    ) {
+        prepare(&inner);
+        let inward = self.link_from(sender);
+        let is_client = match sender {
+            Sender::Client => self.sender.is_some() || Proxy::identifies_senders(),
+            // Without other nodes, only a client remains.
+            Sender::Unknown => inward.ends.len() == 1,
+            Sender::Node(_) => false,
         };
-        if has_requests && let Some(protocol) = Protocol::detect(outer, &inner).await {
-            prepare(&inner);
-            return requests::splice(self, protocol, outer, &mut inner, inward).await;
+        if is_client {
+            return requests::splice(self, http, read, outer, &mut inner, &inward).await;
         }
-        splice(read, outer, inner, inward).await;
+        // A sender that has closed its socket has sent all that it had.
+        let has_bytes = || {
+            SockRef::from(&*outer)
+                .peek(&mut [MaybeUninit::uninit()])
+                .is_ok_and(|length| length > 0)
+        };
+        if *sender == Sender::Unknown && has_bytes() {
+            let watch = self.proxy.net.requests();
+            watch.note_unwatched(|unwatched| unwatched.of_unknown_senders += 1);
+        }
+        let ((from_sender, to_sender), (from_node, to_node)) = (outer.split(), inner.split());
+        let from_sender = AsyncReadExt::chain(read, from_sender);
+        carry_both_ways(
+            &inward,
+            (from_sender, to_node.as_ref()),
+            (from_node, to_sender.as_ref()),
+        )
+        .await;
     }
-}
-
-/// Carries bytes both ways until both streams have ended. `read` is what the caller has already read from `outer`.
-pub(super) async fn splice(
-    read: &[u8],
-    outer: &mut TcpStream,
-    mut inner: TcpStream,
-    inward: &Link,
-) {
-    prepare(&inner);
-    let ((from_sender, to_sender), (from_node, to_node)) = (outer.split(), inner.split());
-    let from_sender = AsyncReadExt::chain(read, from_sender);
-    carry_both_ways(
-        inward,
-        (from_sender, to_node.as_ref()),
-        (from_node, to_sender.as_ref()),
-    )
-    .await;
 }
 
 /// Takes the source and the sink of each direction.

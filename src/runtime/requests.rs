@@ -3,7 +3,7 @@
 //! A node, or the proxy in front of it, reports each [`Moment`] of a request. If a trigger fires, the request stays at
 //! that moment until the fault is in place.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::SystemTime;
 
@@ -13,7 +13,9 @@ use crate::runtime::host::NodeHost;
 use crate::task;
 use crate::types::NodeId;
 use crate::wire::key;
-use crate::wire::triggers::{ClientRequest, Moment, RequestFault, Trigger, TriggerState};
+use crate::wire::triggers::{
+    ClientRequest, Moment, Protocol, RequestFault, TOOK_EFFECT, Trigger, TriggerState, WAS_EXECUTED,
+};
 
 pub(super) const MAX_TRIGGERS: usize = 100;
 pub(crate) const MAX_LOGGED_REQUESTS: usize = 100_000;
@@ -22,8 +24,9 @@ pub(crate) const MAX_LOGGED_REQUESTS: usize = 100_000;
 pub(crate) struct RequestWatch {
     /// Whether a trigger waits or the log is kept. Otherwise a request costs one look at this flag.
     is_active: AtomicBool,
-    /// Whether a client has connected since the log began. The requests of some protocols stay unseen.
+    /// Whether a client has connected since the log began.
     has_client: AtomicBool,
+    last_connection: AtomicU64,
     state: Mutex<State>,
 }
 
@@ -32,6 +35,27 @@ struct State {
     triggers: Vec<Armed>,
     last_number: u32,
     log: Option<Vec<LoggedRequest>>,
+    is_swept: bool,
+    last_connection_with_turns: u64,
+    unwatched: Unwatched,
+}
+
+/// Counts the connections with bytes at which no trigger can fire.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Unwatched {
+    /// The sender closed before the proxy could tell whether it was a client.
+    pub(crate) of_unknown_senders: usize,
+    /// The node sent bytes while no turn waited for an answer.
+    pub(crate) with_unasked_bytes: usize,
+}
+
+/// What an answer shows about its request.
+pub(crate) struct Answer {
+    /// `Applied` or `Answered`.
+    pub(crate) moment: Moment,
+    pub(crate) outcome: String,
+    /// How many bytes the client sent, if the request is a turn.
+    pub(crate) size: Option<usize>,
 }
 
 #[derive(Debug)]
@@ -44,6 +68,10 @@ struct Armed {
 #[derive(Debug, Clone)]
 pub(crate) struct LoggedRequest {
     pub(crate) request: ClientRequest,
+    /// Tells the connections to one node apart.
+    pub(crate) connection: u64,
+    /// The bytes of a turn that has an answer.
+    pub(crate) size: Option<usize>,
     pub(crate) reached: Vec<Moment>,
     /// The names of the triggers that the request fired, each with the time.
     pub(crate) fired: Vec<(String, SystemTime)>,
@@ -71,11 +99,48 @@ impl ClientRequest {
         let key = path.starts_with("/key/").then(|| key::decode(path).ok());
         let key = key.flatten().map(|key| key.as_str().to_owned());
         ClientRequest {
-            node: node.clone(),
-            method: method.to_owned(),
             path: key.is_none().then(|| path.to_owned()),
             key,
+            ..ClientRequest::new(node, Protocol::Http1, method)
         }
+    }
+
+    pub(crate) fn http_answer(&self, status: u16) -> Answer {
+        if !((200..300).contains(&status) || (status == 404 && self.is_read())) {
+            return Answer::answered(format!("was answered with {status}"));
+        }
+        // Gateways of gRPC services, such as etcd's, also take reads and comparisons as POST.
+        let path = self.path.as_deref().unwrap_or_default();
+        let may_only_read = ["/range", "/txn", "/watch"]
+            .iter()
+            .any(|end| path.ends_with(end));
+        Answer::applied(if self.is_read() || may_only_read {
+            WAS_EXECUTED
+        } else {
+            TOOK_EFFECT
+        })
+    }
+}
+
+impl Answer {
+    pub(crate) fn applied(outcome: &str) -> Answer {
+        Answer {
+            moment: Moment::Applied,
+            ..Answer::answered(outcome)
+        }
+    }
+
+    pub(crate) fn answered(outcome: impl Into<String>) -> Answer {
+        Answer {
+            moment: Moment::Answered,
+            outcome: outcome.into(),
+            size: None,
+        }
+    }
+
+    /// For an answer in bytes that the proxy does not understand.
+    pub(crate) fn unread(node: &NodeId) -> Answer {
+        Answer::answered(format!("reached {node}"))
     }
 }
 
@@ -99,10 +164,15 @@ impl RequestWatch {
     /// Returns `None` if no trigger and no log needs the request.
     pub(crate) fn begin(
         self: &Arc<Self>,
+        connection: u64,
         request: impl FnOnce() -> ClientRequest,
     ) -> Option<Arc<WatchedRequest>> {
         let request = self.is_active().then(request)?;
         let mut state = self.lock();
+        for armed in state.triggers.iter_mut().filter(|armed| armed.waits()) {
+            let is_unmatched = request.turn.is_some() && !armed.state.trigger.can_fire_at_turn();
+            armed.state.unmatched_turns += u64::from(is_unmatched);
+        }
         let log = state
             .log
             .as_mut()
@@ -110,6 +180,8 @@ impl RequestWatch {
         let log_position = log.map(|log| {
             log.push(LoggedRequest {
                 request: request.clone(),
+                connection,
+                size: None,
                 reached: Vec::new(),
                 fired: Vec::new(),
             });
@@ -126,6 +198,40 @@ impl RequestWatch {
     pub(crate) fn begin_log(&self) {
         self.has_client.store(false, Ordering::Relaxed);
         self.change(|state| state.log = Some(Vec::new()));
+    }
+
+    /// Begins the log, and counts the turns from here on.
+    pub(crate) fn begin_sweep(&self) {
+        self.begin_log();
+        let mut state = self.lock();
+        (state.is_swept, state.last_connection_with_turns) = (true, 0);
+        state.unwatched = Unwatched::default();
+    }
+
+    /// Whether the numbers of turns matter now, which is worth a delay of each answer.
+    pub(crate) fn counts_turns(&self) -> bool {
+        let state = self.lock();
+        let counts = |armed: &Armed| armed.waits() && armed.state.trigger.can_fire_at_turn();
+        state.is_swept || state.triggers.iter().any(counts)
+    }
+
+    pub(crate) fn new_connection(&self) -> u64 {
+        self.last_connection.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// These have numbers of their own, which a further health check over HTTP does not shift.
+    pub(crate) fn new_connection_with_turns(&self) -> u64 {
+        let mut state = self.lock();
+        state.last_connection_with_turns += 1;
+        state.last_connection_with_turns
+    }
+
+    pub(crate) fn note_unwatched(&self, note: impl FnOnce(&mut Unwatched)) {
+        note(&mut self.lock().unwatched);
+    }
+
+    pub(crate) fn unwatched(&self) -> Unwatched {
+        self.lock().unwatched
     }
 
     pub(crate) fn note_client(&self) {
@@ -157,6 +263,7 @@ impl RequestWatch {
                 trigger,
                 fired: None,
                 error: None,
+                unmatched_turns: 0,
             };
             state.triggers.push(Armed {
                 state: armed.clone(),
@@ -198,11 +305,11 @@ impl Armed {
 }
 
 impl WatchedRequest {
-    /// Passes the moments before and after `execute`. `status` returns the HTTP status of an answer.
+    /// Passes the moments before and after `execute`. `read` returns `None` if no answer can be lost.
     pub(crate) async fn around<T>(
         &self,
         execute: impl Future<Output = T>,
-        status: impl FnOnce(&T) -> Option<u16>,
+        read: impl FnOnce(&T) -> Option<Answer>,
     ) -> Result<T, Interruption> {
         self.reach(Moment::Before).await?;
         let answer = tokio::select! {
@@ -210,8 +317,8 @@ impl WatchedRequest {
             interruption = self.interrupted() => return Err(interruption),
             answer = execute => answer,
         };
-        if status(&answer).is_some_and(|status| self.request.is_applied(status)) {
-            self.reach(Moment::Applied).await?;
+        if let Some(read) = read(&answer) {
+            self.answer(read).await?;
         }
         Ok(answer)
     }
@@ -226,13 +333,37 @@ impl WatchedRequest {
 
     /// Returns when the request may go on.
     pub(crate) async fn reach(&self, moment: Moment) -> Result<(), Interruption> {
+        self.pass(moment, &self.request, None).await
+    }
+
+    /// Returns when the answer may go on.
+    pub(crate) async fn answer(&self, answer: Answer) -> Result<(), Interruption> {
+        let request = ClientRequest {
+            outcome: Some(answer.outcome),
+            ..self.request.clone()
+        };
+        self.pass(answer.moment, &request, answer.size).await
+    }
+
+    /// Whether a trigger would fire if the request reached `moment` now.
+    pub(crate) fn would_fire(&self, moment: Moment) -> bool {
+        self.watch.lock().triggers.iter().any(|armed| {
+            let trigger = &armed.state.trigger;
+            trigger.at == moment
+                && trigger.matches(&self.request)
+                && armed.matched + 1 == trigger.nth
+        })
+    }
+
+    async fn pass(
+        &self,
+        moment: Moment,
+        request: &ClientRequest,
+        size: Option<usize>,
+    ) -> Result<(), Interruption> {
         let mut interruption = None;
-        for (fired, host) in self.count(moment) {
-            let (name, fault, request) = (
-                fired.name.clone(),
-                fired.trigger.fault,
-                self.request.clone(),
-            );
+        for (fired, host) in self.count(moment, request, size) {
+            let (name, fault, request) = (fired.name.clone(), fired.trigger.fault, request.clone());
             let watch = self.watch.clone();
             // A kill drops this future, so the injection needs a task of its own.
             let injection = task::spawn(async move {
@@ -257,20 +388,27 @@ impl WatchedRequest {
     }
 
     /// Returns the triggers that fire.
-    fn count(&self, moment: Moment) -> Vec<(TriggerState, Weak<dyn NodeHost>)> {
+    fn count(
+        &self,
+        moment: Moment,
+        request: &ClientRequest,
+        size: Option<usize>,
+    ) -> Vec<(TriggerState, Weak<dyn NodeHost>)> {
         self.watch.change(|state| {
             let mut fired = Vec::new();
             for armed in state.triggers.iter_mut().filter(|armed| armed.waits()) {
                 let trigger = &armed.state.trigger;
-                armed.matched += u64::from(trigger.at == moment && trigger.matches(&self.request));
+                armed.matched += u64::from(trigger.at == moment && trigger.matches(request));
                 if armed.matched == trigger.nth {
-                    armed.state.fired = Some(self.request.clone());
+                    armed.state.fired = Some(request.clone());
                     fired.push((armed.state.clone(), armed.host.clone()));
                 }
             }
             let logged = state.log.as_mut().zip(self.log_position);
             if let Some(logged) = logged.and_then(|(log, position)| log.get_mut(position)) {
                 logged.reached.push(moment);
+                logged.request.outcome.clone_from(&request.outcome);
+                logged.size = size;
                 logged.fired.extend(
                     fired
                         .iter()

@@ -67,6 +67,7 @@ impl TriggerTable {
             key: self.key.clone(),
             nth: self.nth,
             for_ms: step.duration.map(|time| time.div_ceil(1000)),
+            same_as: None,
         }
     }
 }

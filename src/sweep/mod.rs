@@ -2,4 +2,6 @@
 #![doc = include_str!("README.md")]
 
 pub(crate) mod point;
+mod reaction;
 pub(crate) mod run;
+pub(crate) mod traffic;

@@ -17,19 +17,17 @@ pub(crate) struct Point {
     pub(crate) fault: RequestFault,
 }
 
-/// Returns all points of `requests`, in order.
-pub(crate) fn all(requests: &[LoggedRequest]) -> Vec<Point> {
+/// Returns all points of `requests` on so many nodes, in order.
+pub(crate) fn all(requests: &[LoggedRequest], nodes: usize) -> Vec<Point> {
+    let faults = RequestFault::value_variants().iter();
+    let faults = faults.filter(|fault| **fault != RequestFault::Isolate || nodes > 1);
     let mut points = Vec::new();
     for (logged, request) in requests.iter().zip(1..) {
         // A write whose condition does not hold may pass through the log, but never commits a change.
         let is_point =
             |at: &&Moment| **at != Moment::Logged || logged.reached.contains(&Moment::Applied);
         for &at in logged.reached.iter().filter(is_point) {
-            points.extend(RequestFault::value_variants().iter().map(|&fault| Point {
-                request,
-                at,
-                fault,
-            }));
+            points.extend(faults.clone().map(|&fault| Point { request, at, fault }));
         }
     }
     points
@@ -37,22 +35,32 @@ pub(crate) fn all(requests: &[LoggedRequest]) -> Vec<Point> {
 
 impl Point {
     /// Counts only requests with the same method, so that a further status request shifts no write. It ignores the key,
-    /// which may be random.
-    pub(crate) fn trigger(self, requests: &[LoggedRequest], absence: Duration) -> Trigger {
-        let method = &requests[self.request - 1].request.method;
-        let is_counted = |logged: &&LoggedRequest| {
-            logged.request.method == *method && logged.reached.contains(&self.at)
-        };
-        Trigger {
+    /// which may be random, unless `is_exact`. A turn counts on its own connection.
+    pub(crate) fn trigger(
+        self,
+        requests: &[LoggedRequest],
+        absence: Duration,
+        is_exact: bool,
+    ) -> Trigger {
+        let request = &requests[self.request - 1].request;
+        let trigger = Trigger {
             fault: self.fault,
             at: self.at,
-            method: Some(method.clone()),
+            method: Some(request.method.clone()),
             key: None,
-            nth: requests[..self.request].iter().filter(is_counted).count() as u64,
+            nth: 1,
+            same_as: (is_exact || request.turn.is_some()).then(|| request.clone()),
             for_ms: self
                 .fault
                 .affects_node()
                 .then_some((absence.as_millis() as u64).max(1)),
+        };
+        let is_counted = |logged: &&LoggedRequest| {
+            trigger.matches(&logged.request) && logged.reached.contains(&self.at)
+        };
+        Trigger {
+            nth: requests[..self.request].iter().filter(is_counted).count() as u64,
+            ..trigger
         }
     }
 }

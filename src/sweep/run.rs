@@ -5,14 +5,19 @@ use std::process::ExitStatus;
 use std::time::{Duration, SystemTime};
 
 use crate::process::describe_exit;
-use crate::runtime::requests::LoggedRequest;
+use crate::runtime::requests::{LoggedRequest, Unwatched};
 use crate::sweep::point::Point;
-use crate::text::cut;
-use crate::wire::triggers::{ClientRequest, Moment};
+use crate::sweep::reaction::Reaction;
+use crate::sweep::traffic::has_other_turns;
+use crate::text::{cut, format_count};
+use crate::wire::triggers::{ClientRequest, Moment, RequestFault};
 
 pub(crate) struct Run {
     pub(crate) requests: Vec<LoggedRequest>,
+    pub(crate) unwatched: Unwatched,
+    pub(crate) store: StoreFacts,
     pub(crate) ending: Ending,
+    pub(crate) ended_at: SystemTime,
     /// The last lines of standard output and standard error.
     pub(crate) output: Vec<String>,
     pub(crate) took: Duration,
@@ -22,20 +27,18 @@ pub(crate) struct Run {
     pub(crate) recording: Option<String>,
 }
 
+/// What the store did in a run, and what it may do.
+pub(crate) struct StoreFacts {
+    pub(crate) nodes: usize,
+    pub(crate) promises_no_lost_acks: bool,
+    /// The acknowledged writes that no running node holds.
+    pub(crate) lost_writes: u64,
+}
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Ending {
     Exited(ExitStatus),
     TimedOut(Duration),
-}
-
-/// What the nodes saw of the client after the fault.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Reaction {
-    Nothing,
-    /// It asked only the same node, and nothing took effect.
-    StayedWithNode,
-    Repeated,
-    WentOn,
 }
 
 /// Failures with equal signatures most likely have one cause.
@@ -43,6 +46,7 @@ enum Reaction {
 pub(crate) struct Signature {
     method: String,
     had_taken_effect: bool,
+    blames_store: bool,
     reaction: Reaction,
     ending: Ending,
     /// Without digits, because counts, ports and times differ.
@@ -57,6 +61,8 @@ pub(crate) struct FaultedRun {
     /// The position of the request that fired the trigger.
     position: usize,
     reaction: Reaction,
+    /// When a killed, paused or isolated node returns.
+    absence: Duration,
 }
 
 impl Ending {
@@ -87,6 +93,7 @@ impl FaultedRun {
         point: Point,
         run: Run,
         baseline: &[LoggedRequest],
+        absence: Duration,
     ) -> Result<FaultedRun, Box<Run>> {
         let fired_at = |(position, logged): (usize, &LoggedRequest)| {
             let (_, time) = logged
@@ -98,39 +105,25 @@ impl FaultedRun {
         let Some((position, fired_at)) = run.requests.iter().enumerate().find_map(fired_at) else {
             return Err(Box::new(run));
         };
-        let (request, later) = (
-            &run.requests[position].request,
-            &run.requests[position + 1..],
-        );
-        let count = |log: &[LoggedRequest]| {
-            log.iter()
-                .filter(|logged| logged.request.method == request.method)
-                .count()
-        };
-        let is_futile = |logged: &LoggedRequest| {
-            logged.request.node == request.node && !logged.reached.contains(&Moment::Applied)
-        };
-        let is_same = |LoggedRequest { request: other, .. }: &LoggedRequest| {
-            (&other.method, &other.path, &other.key)
-                == (&request.method, &request.path, &request.key)
-        };
-        let reaction = if later.is_empty() {
-            Reaction::Nothing
-        } else if later.iter().all(is_futile) {
-            Reaction::StayedWithNode
-        } else if later.iter().any(is_same) && count(&run.requests) > count(baseline) {
-            // Without the counts, the next round of a loop would look like a repeat.
-            Reaction::Repeated
-        } else {
-            Reaction::WentOn
-        };
+        let reaction = Reaction::of(point, &run.requests, position, baseline);
         Ok(FaultedRun {
             point,
             run,
             fired_at,
             position,
             reaction,
+            absence,
         })
+    }
+
+    /// Whether the fault met another request than that of the point, as far as the traffic shows.
+    pub(crate) fn has_missed_point(&self, baseline: &[LoggedRequest]) -> bool {
+        let (met, planned) = (self.request(), &baseline[self.point.request - 1].request);
+        if planned.turn.is_some() {
+            return has_other_turns(&self.run.requests[..=self.position], baseline);
+        }
+        // A request that the baseline lacks may be the planned one, with a random key.
+        !met.is_same(planned) && baseline.iter().any(|logged| logged.request.is_same(met))
     }
 
     pub(crate) fn request(&self) -> &ClientRequest {
@@ -141,7 +134,8 @@ impl FaultedRun {
         let last_line = self.run.output.iter().rfind(|line| !line.trim().is_empty());
         Signature {
             method: self.request().method.clone(),
-            had_taken_effect: self.point.at == Moment::Applied && !self.request().is_read(),
+            had_taken_effect: self.point.at >= Moment::Applied && !self.request().is_read(),
+            blames_store: self.blame_of_store().is_some(),
             reaction: self.reaction,
             ending: self.run.ending,
             last_line: last_line.map_or(String::new(), |line| {
@@ -164,12 +158,74 @@ impl FaultedRun {
             (Reaction::Repeated, ..) => format!("the client sent {request} again"),
             (Reaction::WentOn, ..) => format!(
                 "the client went on with {}",
-                self.run.requests[self.position + 1].request
+                Reaction::next(&self.run.requests[self.position + 1..])
             ),
         };
+        let store = self
+            .blame_of_store()
+            .map_or(String::new(), |blame| format!("{blame}: "));
         format!(
-            "request {number}, {request}, {fate}; {reaction}; {}",
-            self.run.ending
+            "{store}request {number}, {request}, {fate}; {reaction}; {}",
+            self.ending()
         )
+    }
+
+    /// Adds the absence of the node to a failure, because a client may only have given up too early.
+    fn ending(&self) -> String {
+        let (ending, node) = (self.run.ending, &self.request().node);
+        if ending.is_success() || !self.point.fault.affects_node() {
+            return ending.to_string();
+        }
+        let waited = self
+            .run
+            .ended_at
+            .duration_since(self.fired_at)
+            .unwrap_or_default();
+        let absence = humantime::format_duration(self.absence);
+        if waited < self.absence {
+            format!(
+                "{ending} when {node} had been away for {:.1}s of {absence}",
+                waited.as_secs_f64()
+            )
+        } else {
+            format!("{ending}; {node} was away for {absence}")
+        }
+    }
+
+    /// Returns why the command may have failed through no mistake of the client.
+    fn blame_of_store(&self) -> Option<String> {
+        let Run {
+            store,
+            ending,
+            requests,
+            ..
+        } = &self.run;
+        if ending.is_success() {
+            return None;
+        }
+        if store.lost_writes > 0 {
+            let writes = format_count(
+                store.lost_writes,
+                "acknowledged write",
+                "acknowledged writes",
+            );
+            return Some(format!("the store, not the client, lost {writes}"));
+        }
+        let fault = self.point.fault;
+        let can_lose = fault == RequestFault::Kill || (fault.affects_node() && store.nodes > 1);
+        let may_be_acknowledged = |(position, logged): (usize, &LoggedRequest)| {
+            // One node loses nothing that it acknowledges after its return, and a kill takes the answer with it.
+            let is_at_risk =
+                position < self.position || (store.nodes > 1 && fault != RequestFault::Kill);
+            is_at_risk
+                && logged.is_served()
+                && !logged.request.is_read()
+                && !logged.request.is_handshake()
+        };
+        let is_possible = can_lose
+            && !store.promises_no_lost_acks
+            && matches!(ending, Ending::Exited(_))
+            && requests.iter().enumerate().any(may_be_acknowledged);
+        is_possible.then(|| "the store, not the client, may have lost an acknowledged write, as its promise allows".to_owned())
     }
 }

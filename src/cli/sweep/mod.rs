@@ -1,5 +1,6 @@
 //! `sweep`: runs a command once for each fault at each moment of each of its requests.
 
+mod limits;
 mod report;
 mod runner;
 
@@ -157,7 +158,7 @@ impl Sweep {
     fn points(&self, baseline: &Baseline) -> Result<Vec<Point>, CliError> {
         let requests = &baseline.run.requests;
         if requests.is_empty() {
-            let hint = "take the addresses from CLUSTER_URLS; the proxy of an engine reads HTTP/1 and Redis's protocol, but neither gRPC nor TLS";
+            let hint = "take the addresses from CLUSTER_URLS, and connect over TCP";
             return Err(CliError::new(
                 "no-request",
                 "the command sent no request, so there is nothing to try",
@@ -169,7 +170,7 @@ impl Sweep {
             return Err(CliError::new("too-many-requests", message)
                 .hint("sweep a shorter test, or use: cluster chaos -- COMMAND"));
         }
-        let mut points = point::all(requests);
+        let mut points = point::all(requests, baseline.run.store.nodes);
         points.retain(|point| {
             self.point.is_none_or(|wanted| wanted == *point)
                 && (self.faults.is_empty() || self.faults.contains(&point.fault))
@@ -185,7 +186,7 @@ impl Sweep {
                 "there is no such point: the command sent {}",
                 format_count(requests.len(), "request", "requests")
             );
-            let hint = "requests count from 1; only a write to the built-in store has the moment logged, and a refused request has only before";
+            let hint = "requests count from 1; only a write to the built-in store has the moment logged, turns and errors have answered in place of applied, and isolate needs two nodes";
             return Err(CliError::new("no-point", message).hint(hint));
         }
         Ok(points)

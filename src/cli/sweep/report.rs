@@ -10,10 +10,12 @@ use crate::cli::error::CliError;
 use crate::cli::out;
 use crate::cli::report::{self, BROKEN, INTERRUPTED, UNKNOWN, repeat_line};
 use crate::cli::sweep::Sweep;
+use crate::cli::sweep::limits::Limits;
 use crate::cli::sweep::runner::{Baseline, Outcome};
 use crate::harness::recorded_run::RecordedRun;
 use crate::sweep::point::Point;
 use crate::sweep::run::{FaultedRun, Signature};
+use crate::sweep::traffic::Traffic;
 use crate::text::{clean, format_count};
 use crate::views::chaos::RunPage;
 use crate::views::junit::{self, TestCase};
@@ -26,6 +28,8 @@ const MAX_LISTED: usize = 10;
 pub(super) struct Report<'a> {
     args: &'a Sweep,
     requests: Vec<ClientRequest>,
+    traffic: Traffic,
+    limits: Limits,
     absence: Duration,
     limit: Duration,
     planned: usize,
@@ -83,6 +87,10 @@ struct Summary<'a> {
     timeout_ms: u64,
     duration_ms: u64,
     requests: &'a [ClientRequest],
+    #[serde(flatten)]
+    traffic: &'a Traffic,
+    #[serde(flatten)]
+    limits: &'a Limits,
     points: Vec<&'a PointReport>,
     failures: &'a [Failure],
 }
@@ -97,6 +105,8 @@ impl<'a> Report<'a> {
                 .iter()
                 .map(|logged| logged.request.clone())
                 .collect(),
+            traffic: Traffic::of(&baseline.run.requests),
+            limits: Limits::of(args, baseline),
             absence: baseline.absence,
             limit: baseline.limit,
             planned,
@@ -138,7 +148,7 @@ impl<'a> Report<'a> {
         };
         self.points.insert(point, report);
         if let (Outcome::Reached(faulted), Verdict::Failed) = (outcome, verdict) {
-            self.group(faulted);
+            self.group(*faulted);
         }
     }
 
@@ -187,7 +197,7 @@ impl<'a> Report<'a> {
             (Verdict::Failed, BROKEN)
         } else if self.is_interrupted() {
             (Verdict::Unknown, INTERRUPTED)
-        } else if self.with(Verdict::Unknown).next().is_some() {
+        } else if self.with(Verdict::Unknown).next().is_some() || !self.limits.doubts.is_empty() {
             (Verdict::Unknown, UNKNOWN)
         } else {
             (Verdict::Passed, 0)
@@ -229,6 +239,8 @@ impl<'a> Report<'a> {
             timeout_ms: self.limit.as_millis() as u64,
             duration_ms: self.began.elapsed().as_millis() as u64,
             requests: &self.requests,
+            traffic: &self.traffic,
+            limits: &self.limits,
             points: self.points.values().collect(),
             failures: &failures,
         };
@@ -293,7 +305,19 @@ impl<'a> Report<'a> {
     }
 
     fn text(&self, failures: &[Failure]) -> String {
-        let mut lines = vec![self.headline()];
+        let mut lines = vec![self.headline(), format!("  saw:   {}", self.traffic)];
+        lines.extend(
+            self.limits
+                .notes
+                .iter()
+                .map(|note| format!("  note:  {note}")),
+        );
+        lines.extend(
+            self.limits
+                .doubts
+                .iter()
+                .map(|doubt| format!("  doubt: {doubt}")),
+        );
         for failure in failures.iter().take(MAX_LISTED) {
             lines.extend([String::new(), format!("✗ {}", failure.what)]);
             lines.extend(failure.output.iter().map(|line| format!("    {line}")));
@@ -348,11 +372,17 @@ impl<'a> Report<'a> {
         };
         let mut cases: Vec<TestCase> = self.points.iter().map(case).collect();
         // A CI service would otherwise show a sweep that was cut short as a success.
-        cases.extend(self.is_interrupted().then(|| TestCase {
+        let interrupted = self
+            .is_interrupted()
+            .then(|| "the sweep was interrupted".to_owned());
+        let doubts = interrupted
+            .into_iter()
+            .chain(self.limits.doubts.iter().cloned());
+        cases.extend(doubts.map(|message| TestCase {
             name: "all points".to_owned(),
             took: Duration::ZERO,
             outcome: junit::Outcome::Error,
-            message: "the sweep was interrupted".to_owned(),
+            message,
             details: String::new(),
         }));
         junit::document("cluster sweep", &cases)

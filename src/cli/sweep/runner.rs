@@ -2,7 +2,7 @@
 
 use std::process::Stdio;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use tokio::sync::RwLock;
 use tokio::time::{Instant, sleep, timeout};
@@ -21,11 +21,16 @@ use crate::harness::cluster_observation::ClusterObservation;
 use crate::process::{Guardian, OutputLog};
 use crate::recording::Recorder;
 use crate::sweep::point::Point;
-use crate::sweep::run::{Ending, FaultedRun, Run};
+use crate::sweep::run::{Ending, FaultedRun, Run, StoreFacts};
+use crate::sweep::traffic::{confirm_turns, has_turns};
 use crate::types::NodeId;
 use crate::wire::triggers::Trigger;
 
 const ATTEMPTS: usize = 3;
+/// On a busy machine, races shift the turns of some runs. This also limits the runs without faults.
+const ATTEMPTS_WITH_TURNS: usize = 6;
+/// How long the proxy may need for the last bytes of a command that has ended.
+const DRAIN_TIME: Duration = Duration::from_millis(200);
 const BASELINE_LIMIT: Duration = Duration::from_secs(600);
 const MIN_LIMIT: Duration = Duration::from_secs(30);
 const MIN_ABSENCE: Duration = Duration::from_secs(2);
@@ -46,12 +51,14 @@ pub(super) struct Runner<'a> {
 /// The run without faults, and the times that follow from it.
 pub(super) struct Baseline {
     pub(super) run: Run,
+    /// Whether two runs took the same turns. True without turns.
+    pub(super) is_repeatable: bool,
     pub(super) absence: Duration,
     pub(super) limit: Duration,
 }
 
 pub(super) enum Outcome {
-    Reached(FaultedRun),
+    Reached(Box<FaultedRun>),
     NotReached(Point, String),
 }
 
@@ -80,26 +87,18 @@ impl<'a> Runner<'a> {
 
     /// Returns `None` after an interruption.
     pub(super) async fn baseline(&self) -> Result<Option<Baseline>, CliError> {
-        let Some(run) = self
-            .run(None, self.args.timeout.unwrap_or(BASELINE_LIMIT))
-            .await?
-        else {
-            return Ok(None);
-        };
-        if !run.ending.is_success() {
-            let lines: String = run
-                .output
-                .iter()
-                .map(|line| format!("\n    {line}"))
-                .collect();
-            let error = CliError::new(
-                "command-failed",
-                format!("without any fault, {}{lines}", run.ending),
-            );
-            return Err(
-                error.hint("first make it pass on a healthy cluster: cluster up … -- COMMAND")
-            );
+        let (mut earlier, mut is_repeatable) = (Vec::<Run>::new(), false);
+        while !is_repeatable && earlier.len() < ATTEMPTS_WITH_TURNS {
+            let Some(mut run) = self.run_without_faults(earlier.len()).await? else {
+                return Ok(None);
+            };
+            is_repeatable = (earlier.is_empty() && !has_turns(&run.requests))
+                || earlier
+                    .iter()
+                    .any(|first| confirm_turns(&first.requests, &mut run.requests));
+            earlier.push(run);
         }
+        let run = earlier.pop().expect("the loop has run once");
         let failover = match &self.launch.engine {
             Some(engine) => Duration::from_millis(engine.store().timers.failover_ms),
             None => 2 * self.launch.options.election_timeout,
@@ -109,16 +108,46 @@ impl<'a> Runner<'a> {
         Ok(Some(Baseline {
             absence,
             limit: self.args.timeout.unwrap_or(limit),
+            is_repeatable,
             run,
         }))
+    }
+
+    /// Fails unless the command succeeds. `earlier` such runs have succeeded.
+    async fn run_without_faults(&self, earlier: usize) -> Result<Option<Run>, CliError> {
+        let run = self
+            .run(None, self.args.timeout.unwrap_or(BASELINE_LIMIT))
+            .await?;
+        let Some(failed) = run.as_ref().filter(|run| !run.ending.is_success()) else {
+            return Ok(run);
+        };
+        let lines: String = failed
+            .output
+            .iter()
+            .map(|line| format!("\n    {line}"))
+            .collect();
+        let hint = if earlier > 0 {
+            "it succeeded before; the runs share the working directory, so look for files that one leaves"
+        } else if has_turns(&failed.requests) {
+            "first make it pass on a healthy cluster: cluster up … -- COMMAND; a sweep also delays the answer to each turn by 20 to 100 ms"
+        } else {
+            "first make it pass on a healthy cluster: cluster up … -- COMMAND"
+        };
+        let message = format!("without any fault, {}{lines}", failed.ending);
+        Err(CliError::new("command-failed", message).hint(hint))
     }
 
     /// Returns `None` after an interruption.
     pub(super) async fn try_point(&self, point: Point, baseline: &Baseline) -> Option<Outcome> {
         let requests = &baseline.run.requests;
-        let trigger = point.trigger(requests, baseline.absence);
-        let (mut why, mut goes_alone) = (String::new(), false);
-        for _ in 0..ATTEMPTS {
+        let is_turn = requests[point.request - 1].request.turn.is_some();
+        let (mut why, mut goes_alone, mut is_exact) = (String::new(), false, false);
+        for _ in 0..if is_turn {
+            ATTEMPTS_WITH_TURNS
+        } else {
+            ATTEMPTS
+        } {
+            let trigger = point.trigger(requests, baseline.absence, is_exact);
             let _turn = match goes_alone {
                 true => (None, Some(self.machine.write().await)),
                 false => (Some(self.machine.read().await), None),
@@ -131,8 +160,13 @@ impl<'a> Runner<'a> {
                     goes_alone = true;
                     format!("{}, but the machine was too busy for the nodes; try again when it is idle", run.ending)
                 }
-                Ok(run) => match FaultedRun::new(point, run?, requests) {
-                    Ok(run) => return Some(Outcome::Reached(run)),
+                Ok(run) => match FaultedRun::new(point, run?, requests, baseline.absence) {
+                    // A failure after a fault is evidence wherever the fault struck. A success is not.
+                    Ok(run) if run.run.ending.is_success() && run.has_missed_point(requests) => {
+                        is_exact = true;
+                        "the sequence of turns before the fault differed from the run without faults; give the command one connection at a time, or try --jobs 1".to_owned()
+                    }
+                    Ok(run) => return Some(Outcome::Reached(Box::new(run))),
                     Err(run) if run.ending.is_success() => {
                         "the command sent other requests than without faults, or removed the trigger with heal".to_owned()
                     }
@@ -189,7 +223,7 @@ impl<'a> Runner<'a> {
         let (core, store) = (cluster.host().core(), cluster.host().store());
         let armed = trigger.map(|trigger| core.arm(trigger.clone())).transpose();
         let armed = armed.map_err(|error| CliError::new("unsupported", error.to_string()))?;
-        core.net.requests().begin_log();
+        core.net.requests().begin_sweep();
         let mut command = self.command.below_shell(&cluster.state, store.as_ref());
         command
             .stdin(Stdio::null())
@@ -204,14 +238,16 @@ impl<'a> Runner<'a> {
         let ending = timeout(limit, process.exited())
             .await
             .map_or(Ending::TimedOut(limit), Ending::Exited);
-        let took = began.elapsed();
+        let (took, ended_at) = (began.elapsed(), SystemTime::now());
         process.kill().await;
-        let is_ours = |name: &String| armed.as_ref().is_some_and(|armed| armed.name == *name);
-        let mut triggers = core.net.requests().triggers().into_iter();
-        if let Some(error) = triggers
-            .find(|state| is_ours(&state.name))
-            .and_then(|state| state.error)
-        {
+        let ours = || {
+            let mut triggers = core.net.requests().triggers().into_iter();
+            triggers.find(|state| armed.as_ref().is_some_and(|armed| armed.name == state.name))
+        };
+        if store.is_some() && ours().is_none_or(|state| state.fired.is_none()) {
+            sleep(DRAIN_TIME).await;
+        }
+        if let Some(error) = ours().and_then(|state| state.error) {
             return Err(CliError::new(
                 "refused",
                 format!("the fault could not be injected: {error}"),
@@ -222,8 +258,20 @@ impl<'a> Runner<'a> {
         } else {
             OUTPUT_LINES.0
         };
+        if trigger.is_some_and(|trigger| trigger.fault.affects_node())
+            && let Some(bypass) = cluster
+                .host()
+                .store()
+                .and_then(|store| store.bypasses.into_iter().next())
+        {
+            let message = format!("the fault may have missed a part of the node: {bypass}");
+            return Err(CliError::new("refused", message));
+        }
         Ok(Run {
             requests: core.net.requests().log(),
+            unwatched: core.net.requests().unwatched(),
+            store: store_facts(cluster),
+            ended_at,
             output: output.last_lines(&source, "", lines).await,
             recording: cluster
                 .recording(trigger.is_some() && !ending.is_success())
@@ -232,6 +280,20 @@ impl<'a> Runner<'a> {
             ending,
             took,
         })
+    }
+}
+
+fn store_facts(cluster: &TemporaryCluster) -> StoreFacts {
+    let host = cluster.host();
+    let promise = host.store().map_or_else(
+        || host.info().mode.mode().promise(false),
+        |store| store.promise,
+    );
+    let lost = host.lost_writes();
+    StoreFacts {
+        nodes: cluster.state.nodes.len(),
+        promises_no_lost_acks: promise.no_lost_acks,
+        lost_writes: lost.count,
     }
 }
 

@@ -37,6 +37,28 @@ pub(in crate::proxy) enum Framing {
     UntilClose,
 }
 
+/// What comes next in a body that passes in pieces.
+#[derive(Clone, Copy)]
+pub(in crate::proxy) enum Rest {
+    Bytes(u64),
+    ChunkSize,
+    Chunk(u64),
+    ChunkEnd,
+    Trailer,
+}
+
+impl Framing {
+    /// Returns `None` for an empty body.
+    pub(in crate::proxy) fn rest(self) -> Option<Rest> {
+        match self {
+            Framing::Length(0) => None,
+            Framing::Length(length) => Some(Rest::Bytes(length as u64)),
+            Framing::Chunked => Some(Rest::ChunkSize),
+            Framing::UntilClose => Some(Rest::Bytes(u64::MAX)),
+        }
+    }
+}
+
 pub(in crate::proxy) struct RequestHead {
     pub(in crate::proxy) method: String,
     /// The path with its query.
@@ -86,7 +108,7 @@ impl RequestHead {
 }
 
 impl ResponseHead {
-    fn parse(bytes: &[u8], method: &str) -> Parsed<ResponseHead> {
+    pub(in crate::proxy) fn parse(bytes: &[u8], method: &str) -> Parsed<ResponseHead> {
         let mut headers = [EMPTY_HEADER; MAX_HEADERS];
         let mut response = httparse::Response::new(&mut headers);
         let parsed = ParserConfig::default()
@@ -209,6 +231,11 @@ impl<S: AsyncRead + Unpin> Reader<S> {
         self.bytes.is_empty()
     }
 
+    /// Returns the bytes that were read and not yet taken.
+    pub(in crate::proxy) fn buffered(&self) -> &[u8] {
+        &self.bytes
+    }
+
     /// Removes the message that was read.
     pub(in crate::proxy) fn take(&mut self) -> Frame {
         let length = std::mem::take(&mut self.parsed);
@@ -297,6 +324,29 @@ impl<S: AsyncRead + Unpin> Reader<S> {
         // Trailer fields end with an empty line.
         while !self.parse(parse_line).await? {}
         Ok(())
+    }
+
+    /// Reads the next piece of a body that passes as it arrives. Returns what remains of the body.
+    pub(in crate::proxy) async fn piece(&mut self, rest: Rest) -> Result<Option<Rest>, Stop> {
+        let mut skip = |length: u64| {
+            let skipped = length.min(self.bytes.len() as u64);
+            self.parsed = skipped as usize;
+            length - skipped
+        };
+        Ok(match rest {
+            Rest::Bytes(length) => Some(skip(length)).filter(|left| *left > 0).map(Rest::Bytes),
+            Rest::Chunk(length) => Some(match skip(length) {
+                0 => Rest::ChunkEnd,
+                left => Rest::Chunk(left),
+            }),
+            Rest::ChunkSize => Some(match self.parse(parse_chunk_size).await? {
+                0 => Rest::Trailer,
+                size => Rest::Chunk(size),
+            }),
+            Rest::ChunkEnd if self.parse(parse_line).await? => Some(Rest::ChunkSize),
+            Rest::ChunkEnd => return Err(Stop::Opaque),
+            Rest::Trailer => (!self.parse(parse_line).await?).then_some(Rest::Trailer),
+        })
     }
 
     pub(in crate::proxy) async fn content(&mut self, length: usize) -> Result<(), Stop> {

@@ -15,15 +15,16 @@ use std::sync::Arc;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
-use super::front::{Route, close_gracefully, splice};
+use super::front::{Route, close_gracefully};
 use super::sender::Sender;
-use crate::runtime::requests::Interruption;
+use crate::runtime::requests::{Answer, Interruption};
 use crate::wire::triggers::ClientRequest;
-use exchange::{Ending, Exchange, Lost};
+use exchange::{Ending, Exchange, Lost, Response};
 use framing::{Reader, RequestHead, Stop};
 
 pub(super) async fn serve(route: Arc<Route>, sender: Sender, stream: TcpStream) {
     let mut outer = Reader::new(stream, &route.proxy.memory);
+    let connection = route.proxy.net.requests().new_connection();
     loop {
         let head = match read_request(&mut outer).await {
             Ok(head) => head,
@@ -31,19 +32,26 @@ pub(super) async fn serve(route: Arc<Route>, sender: Sender, stream: TcpStream) 
             Err(_) if outer.is_empty() => return close_gracefully(outer.stream()),
             Err(_) => {
                 let read = outer.take_all();
-                return route.pass_bytes(sender, &read.bytes, outer.stream()).await;
+                return route
+                    .pass_bytes(sender, Some(connection), &read.bytes, outer.stream())
+                    .await;
             }
         };
         let is_counted = sender == Sender::Client && !head.is_observer && head.method != "OPTIONS";
         let describe = || ClientRequest::http(&route.node, &head.method, head.path());
-        let watched = is_counted.then(|| route.proxy.net.requests().begin(describe));
+        let watched = is_counted.then(|| route.proxy.net.requests().begin(connection, describe));
         let exchange = Exchange::new(route.clone(), &sender, head);
         let running = exchange.run(outer.take(), &mut outer);
         let result = match watched.flatten() {
             Some(watched) => {
-                watched
-                    .around(running, |result| result.as_ref().ok()?.status)
-                    .await
+                let read = |result: &Result<Response, Lost>| match result.as_ref().ok()? {
+                    Response {
+                        status: Some(status),
+                        ..
+                    } => Some(watched.request.http_answer(*status)),
+                    Response { frame, .. } => frame.as_ref().map(|_| Answer::unread(&route.node)),
+                };
+                watched.around(running, read).await
             }
             None => Ok(running.await),
         };
@@ -72,8 +80,16 @@ pub(super) async fn serve(route: Arc<Route>, sender: Sender, stream: TcpStream) 
             Ending::Close => return close_gracefully(outer.stream()),
             Ending::Reset => return,
             Ending::Bytes(inner) => {
-                let (read, inward) = (outer.take_all(), route.link_from(&sender));
-                return splice(&read.bytes, outer.stream(), inner, &inward).await;
+                let read = outer.take_all();
+                return route
+                    .splice(
+                        &sender,
+                        Some(connection),
+                        &read.bytes,
+                        outer.stream(),
+                        inner,
+                    )
+                    .await;
             }
         }
     }

@@ -2,103 +2,111 @@
 //! The bytes pass unchanged.
 //!
 //! ```text
-//! client ─▶ whole request ─▶ before ─▶ link ─▶ node
-//!                 └─ unanswered ─┐
-//! client ◀─ link ◀─ applied ◀─ answer ◀────────┘
+//! client ─▶ request ─▶ before ─▶ link ─▶ node
+//!              └──── unanswered ────┐
+//! client ◀─ link ◀─ applied or answered ◀─ answer
 //! ```
+//!
+//! `http` and `redis` give requests their names and effects. All other bytes go by `turns`, also the rest of a
+//! connection that a parser has given up.
 
+mod http;
+mod redis;
 mod resp;
+mod turns;
 
 use std::collections::VecDeque;
 use std::io;
 use std::pin::pin;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, stream};
-use tokio::io::AsyncRead;
+use tokio::io::{AsyncRead, AsyncReadExt, Chain};
 use tokio::net::TcpStream;
 use tokio::net::tcp::ReadHalf;
-use tokio::time::timeout;
 use tokio_util::io::StreamReader;
 use tokio_util::sync::CancellationToken;
 
 use super::front::{Route, carry_both_ways};
-use super::http::framing::{Frame, Framing, Reader, Stop};
+use super::http::framing::{Frame, Reader, Rest, Stop};
 use super::link::Link;
-use crate::runtime::requests::{Interruption, WatchedRequest};
-use crate::wire::triggers::{ClientRequest, Moment};
+use crate::runtime::requests::{Answer, Interruption, RequestWatch, WatchedRequest};
+use crate::wire::triggers::{ClientRequest, Moment, Protocol};
+use turns::Turns;
 
 /// So many pipelined messages share one write.
 const MESSAGES_PER_WRITE: usize = 64;
 
-/// After this time, a chunked request counts as a stream.
-const CHUNKED_TIMEOUT: Duration = Duration::from_secs(1);
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Protocol {
-    Http,
-    Redis,
-}
-
-impl Protocol {
-    /// Returns `None` for any other protocol, such as gRPC, and for one in which the node speaks first.
-    pub(super) async fn detect(client: &TcpStream, node: &TcpStream) -> Option<Protocol> {
-        let (mut start, mut greeting) = ([0; 4], [0]);
-        tokio::select! {
-            biased;
-            peeked = client.peek(&mut start) => peeked.ok()?,
-            _ = node.peek(&mut greeting) => return None,
-        };
-        match &start {
-            [b'*', ..] => Some(Protocol::Redis),
-            b"GET " | b"PUT " | b"POST" | b"DELE" | b"HEAD" | b"PATC" => Some(Protocol::Http),
-            _ => None,
-        }
-    }
-}
-
 /// What the two directions of a connection share.
 struct Connection<'a> {
     route: &'a Route,
+    number: u64,
     protocol: Protocol,
-    /// Oldest first; `None` for a request that nothing watches.
-    unanswered: Mutex<VecDeque<Option<Arc<WatchedRequest>>>>,
-    /// Set once further answers cannot be matched with requests.
-    is_opaque: AtomicBool,
+    state: Mutex<State>,
     client_ended: CancellationToken,
+}
+
+#[derive(Default)]
+struct State {
+    /// The requests that a parser has read, oldest first.
+    unanswered: VecDeque<Unanswered>,
+    /// Set once no parser can read further requests.
+    is_opaque: bool,
+    turns: Turns,
+}
+
+struct Unanswered {
+    /// Decides what the answer looks like, and what it means.
+    method: String,
+    watched: Option<Arc<WatchedRequest>>,
 }
 
 /// One direction of a connection.
 struct Side<'a> {
     connection: &'a Connection<'a>,
-    reader: Reader<ReadHalf<'a>>,
+    reader: Reader<Chain<&'a [u8], ReadHalf<'a>>>,
     is_client: bool,
+    /// What remains of an HTTP message.
+    body: Option<Rest>,
+    /// Whether messages to a subscriber come as plain arrays, as in version 2 of Redis's protocol.
+    is_subscribed: bool,
     is_opaque: bool,
-    has_ended: bool,
+    /// Why no bytes follow those that were read.
+    end: Option<Stop>,
 }
 
+/// Bytes, and the moment that a request reaches with them.
+enum Message {
+    Bytes(Frame),
+    Request(Frame, Option<Arc<WatchedRequest>>),
+    Answer(Frame, Arc<WatchedRequest>, Answer),
+}
+
+/// `http` numbers a connection on which the caller has given up reading HTTP, and `read` has the client's bytes that
+/// it has not passed on.
 pub(super) async fn splice(
     route: &Route,
-    protocol: Protocol,
+    http: Option<u64>,
+    read: &[u8],
     client: &mut TcpStream,
     node: &mut TcpStream,
     inward: &Link,
 ) {
+    let protocol = match http {
+        Some(_) => Protocol::Tcp,
+        None => detect(client, node).await,
+    };
     let connection = &Connection {
         route,
+        number: http.unwrap_or_else(|| route.proxy.net.requests().new_connection()),
         protocol,
-        unanswered: Mutex::default(),
-        is_opaque: AtomicBool::new(false),
+        state: Mutex::default(),
         client_ended: CancellationToken::new(),
     };
     let ((from_client, to_client), (from_node, to_node)) = (client.split(), node.split());
-    let requests = pin!(Side::new(connection, from_client, true).into_reader());
-    let answers = pin!(Side::new(connection, from_node, false).into_reader());
+    let requests = pin!(Side::new(connection, read, from_client, true).into_reader());
+    let answers = pin!(Side::new(connection, &[], from_node, false).into_reader());
     carry_both_ways(
         inward,
         (requests, to_node.as_ref()),
@@ -107,22 +115,64 @@ pub(super) async fn splice(
     .await;
 }
 
-impl Connection<'_> {
-    fn unanswered(&self) -> MutexGuard<'_, VecDeque<Option<Arc<WatchedRequest>>>> {
-        self.unanswered
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+/// Returns `Tcp` for a protocol without a parser, such as one in which the node speaks first.
+async fn detect(client: &TcpStream, node: &TcpStream) -> Protocol {
+    let (mut start, mut greeting) = ([0; 4], [0]);
+    tokio::select! {
+        biased;
+        _ = client.peek(&mut start) => {}
+        _ = node.peek(&mut greeting) => {}
     }
-
-    fn begin(&self, request: impl FnOnce() -> ClientRequest) -> Option<Arc<WatchedRequest>> {
-        let watched = self.route.proxy.net.requests().begin(request);
-        self.unanswered().push_back(watched.clone());
-        watched
+    match &start {
+        [b'*', b'0'..=b'9', ..] => Protocol::Redis,
+        b"GET " | b"PUT " | b"POST" | b"DELE" | b"HEAD" | b"PATC" | b"OPTI" => Protocol::Http1,
+        _ => Protocol::Tcp,
     }
 }
 
-/// A message, and the request that reaches a moment with it.
-type Message = (Frame, Option<Arc<WatchedRequest>>);
+impl Connection<'_> {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn watch(&self) -> &Arc<RequestWatch> {
+        self.route.proxy.net.requests()
+    }
+
+    /// Notes a request that a parser has read.
+    fn begin(
+        &self,
+        method: String,
+        request: impl FnOnce() -> ClientRequest,
+    ) -> Option<Arc<WatchedRequest>> {
+        let watched = self.watch().begin(self.number, request);
+        self.state().unanswered.push_back(Unanswered {
+            method,
+            watched: watched.clone(),
+        });
+        watched
+    }
+
+    /// Takes `frame` as the answer to the oldest request. `read` gets its method, and may say that it has no moment.
+    fn answer(
+        &self,
+        frame: Frame,
+        read: impl FnOnce(&str, &ClientRequest, &[u8]) -> Option<Answer>,
+    ) -> Message {
+        let oldest = self.state().unanswered.pop_front();
+        let Some(Unanswered {
+            method,
+            watched: Some(watched),
+        }) = oldest
+        else {
+            return Message::Bytes(frame);
+        };
+        match read(&method, &watched.request, &frame.bytes) {
+            Some(answer) => Message::Answer(frame, watched, answer),
+            None => Message::Bytes(frame),
+        }
+    }
+}
 
 impl Drop for Side<'_> {
     fn drop(&mut self) {
@@ -133,46 +183,54 @@ impl Drop for Side<'_> {
 }
 
 impl<'a> Side<'a> {
-    fn new(connection: &'a Connection<'a>, stream: ReadHalf<'a>, is_client: bool) -> Side<'a> {
+    fn new(
+        connection: &'a Connection<'a>,
+        read: &'a [u8],
+        stream: ReadHalf<'a>,
+        is_client: bool,
+    ) -> Side<'a> {
         Side {
             connection,
-            reader: Reader::new(stream, &connection.route.proxy.memory),
+            reader: Reader::new(read.chain(stream), &connection.route.proxy.memory),
             is_client,
-            is_opaque: false,
-            has_ended: false,
+            body: None,
+            is_subscribed: false,
+            is_opaque: connection.protocol == Protocol::Tcp,
+            end: None,
         }
     }
 
     fn into_reader(self) -> impl AsyncRead + 'a {
-        let frames = stream::unfold(self, |mut side| async { Some((side.next().await?, side)) });
+        let frames = stream::unfold(Some(self), |side| async {
+            let mut side = side?;
+            let frame = side.next().await?;
+            let rest = frame.is_ok().then_some(side);
+            Some((frame, rest))
+        });
         StreamReader::new(frames.ready_chunks(MESSAGES_PER_WRITE).flat_map(join))
     }
 
     /// Returns the next bytes to pass on; `None` at the end of the stream, and an error for a reset.
     async fn next(&mut self) -> Option<io::Result<Frame>> {
-        if self.has_ended {
-            return None;
-        }
-        let (frame, watched) = match self.read().await {
-            Ok(message) => message,
-            Err(Stop::Broken) => return self.reset(),
-            Err(stop) => {
-                (self.is_opaque, self.has_ended) = (true, stop == Stop::Closed);
-                self.connection.is_opaque.store(true, Ordering::Relaxed);
-                (self.reader.take_all(), None)
+        let reset = || Some(Err(io::ErrorKind::ConnectionReset.into()));
+        let passed = match self.read().await {
+            Ok(Message::Bytes(frame) | Message::Request(frame, None)) => Ok(frame),
+            Ok(Message::Request(frame, Some(watched))) => {
+                watched.reach(Moment::Before).await.map(|()| frame)
             }
+            Ok(Message::Answer(frame, watched, answer)) => {
+                let passed = watched.answer(answer).await;
+                if passed.is_ok() && watched.request.turn.is_some() {
+                    self.connection.state().turns.close();
+                }
+                passed.map(|()| frame)
+            }
+            Err(Stop::Broken) => return reset(),
+            Err(_) => return None,
         };
-        let moment = if self.is_client {
-            Moment::Before
-        } else {
-            Moment::Applied
-        };
-        let Some(watched) = watched else {
-            return Some(Ok(frame));
-        };
-        match watched.reach(moment).await {
-            Ok(()) => Some(Ok(frame)),
-            Err(Interruption::Reset) => self.reset(),
+        match passed {
+            Ok(frame) => Some(Ok(frame)),
+            Err(Interruption::Reset) => reset(),
             // A stream cannot skip a message, so all later ones are lost, too.
             Err(Interruption::Silence) => {
                 while self.is_client && self.reader.fill().await.is_ok() {
@@ -187,100 +245,53 @@ impl<'a> Side<'a> {
         }
     }
 
-    fn reset(&mut self) -> Option<io::Result<Frame>> {
-        self.has_ended = true;
-        Some(Err(io::ErrorKind::ConnectionReset.into()))
-    }
-
+    /// Fails only at the end of the stream.
     async fn read(&mut self) -> Result<Message, Stop> {
+        if let Some(end) = self.end {
+            return Err(end);
+        }
         if self.reader.is_empty() {
             self.reader.fill().await?;
         }
-        let connection = self.connection;
+        match self.parse().await {
+            Err(Stop::Broken) => return Err(Stop::Broken),
+            Err(stop) => self.end = (stop == Stop::Closed).then_some(stop),
+            message => return message,
+        }
+        self.is_opaque = true;
+        self.connection.state().is_opaque = true;
+        if self.is_client {
+            return Ok(self.turn());
+        }
+        if self.connection.state().unanswered.is_empty() {
+            return Ok(self.answer_to_turn().await);
+        }
+        let node = &self.connection.route.node;
+        let message = self
+            .connection
+            .answer(self.reader.take_all(), |_, _, _| Some(Answer::unread(node)));
+        // Nothing tells where the later answers begin.
+        self.connection.state().unanswered.clear();
+        Ok(message)
+    }
+
+    async fn parse(&mut self) -> Result<Message, Stop> {
+        if let Some(rest) = self.body.take() {
+            self.body = self.reader.piece(rest).await?;
+            return Ok(Message::Bytes(self.reader.take()));
+        }
         // The requests from before the change still get their answers.
-        let has_given_up = connection.is_opaque.load(Ordering::Relaxed)
-            && (self.is_client || connection.unanswered().is_empty());
-        match (connection.protocol, self.is_client) {
+        let has_given_up = {
+            let state = self.connection.state();
+            state.is_opaque && (self.is_client || state.unanswered.is_empty())
+        };
+        match (self.connection.protocol, self.is_client) {
             _ if self.is_opaque || has_given_up => Err(Stop::Opaque),
-            (Protocol::Http, true) => self.http_request().await,
-            (Protocol::Http, false) => Ok(self.http_answer()),
             (Protocol::Redis, true) => self.command().await,
             (Protocol::Redis, false) => self.reply().await,
+            (_, true) => self.http_request().await,
+            (_, false) => self.http_answer().await,
         }
-    }
-
-    async fn http_request(&mut self) -> Result<Message, Stop> {
-        let head = self.reader.request_head().await?;
-        if head.expects_continue {
-            return Err(Stop::Opaque);
-        }
-        let limit = if head.framing == Framing::Chunked {
-            CHUNKED_TIMEOUT
-        } else {
-            Duration::MAX
-        };
-        timeout(limit, self.reader.body(head.framing))
-            .await
-            .unwrap_or(Err(Stop::Opaque))?;
-        let frame = self.reader.take();
-        let watched = self.connection.begin(|| {
-            let request =
-                ClientRequest::http(&self.connection.route.node, &head.method, head.path());
-            ClientRequest {
-                key: request.key.clone().or_else(|| key_in_body(&frame.bytes)),
-                ..request
-            }
-        });
-        Ok((frame, watched))
-    }
-
-    /// Passes on whatever has arrived, because an answer may be a stream. Without pipelining, an answer begins a read.
-    fn http_answer(&mut self) -> Message {
-        let frame = self.reader.take_all();
-        let status = frame
-            .bytes
-            .strip_prefix(b"HTTP/1.")
-            .and_then(|rest| rest.get(2..5));
-        let status = status.and_then(|digits| str::from_utf8(digits).ok()?.parse().ok());
-        let watched = status.and_then(|status| {
-            let watched = self.connection.unanswered().pop_front()??;
-            watched.request.is_applied(status).then_some(watched)
-        });
-        (frame, watched)
-    }
-
-    async fn command(&mut self) -> Result<Message, Stop> {
-        resp::read_value(&mut self.reader).await?;
-        let frame = self.reader.take();
-        let mut words = resp::words(&frame.bytes);
-        let (name, argument) = (words.next(), words.next());
-        let Some(name) = name.filter(|name| resp::has_one_reply(name, argument)) else {
-            self.connection.is_opaque.store(true, Ordering::Relaxed);
-            drop(words);
-            return Ok((frame, None));
-        };
-        let watched = self.connection.begin(|| ClientRequest {
-            node: self.connection.route.node.clone(),
-            method: String::from_utf8_lossy(name).to_uppercase(),
-            path: None,
-            key: argument
-                .filter(|_| !resp::takes_password(name))
-                .map(|key| String::from_utf8_lossy(key).into_owned()),
-        });
-        drop(words);
-        Ok((frame, watched))
-    }
-
-    async fn reply(&mut self) -> Result<Message, Stop> {
-        resp::read_value(&mut self.reader).await?;
-        let frame = self.reader.take();
-        if resp::is_push(&frame.bytes) {
-            return Ok((frame, None));
-        }
-        let watched = self.connection.unanswered().pop_front().flatten();
-        let watched =
-            watched.filter(|watched| resp::is_applied(&watched.request.method, &frame.bytes));
-        Ok((frame, watched))
     }
 }
 
@@ -294,11 +305,4 @@ fn join(frames: Vec<io::Result<Frame>>) -> impl Stream<Item = io::Result<Bytes>>
         }
     }
     stream::iter([Ok(Bytes::from(bytes))].into_iter().chain(error))
-}
-
-/// Returns the field `key` of a JSON body, which holds base64 in the gateways of gRPC services such as etcd.
-fn key_in_body(request: &[u8]) -> Option<String> {
-    let head = request.windows(4).position(|bytes| bytes == b"\r\n\r\n")?;
-    let body: serde_json::Value = serde_json::from_slice(&request[head..]).ok()?;
-    String::from_utf8(STANDARD.decode(body.get("key")?.as_str()?).ok()?).ok()
 }

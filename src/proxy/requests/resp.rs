@@ -4,19 +4,6 @@ use tokio::io::AsyncRead;
 
 use crate::proxy::http::framing::{Parsed, Reader, Stop};
 
-/// After these commands, replies no longer match requests one to one.
-const STREAMING: [&str; 9] = [
-    "subscribe",
-    "psubscribe",
-    "ssubscribe",
-    "unsubscribe",
-    "punsubscribe",
-    "sunsubscribe",
-    "monitor",
-    "sync",
-    "psync",
-];
-
 /// The first line of a value.
 enum Head {
     /// So many bytes and a line end follow.
@@ -64,7 +51,7 @@ pub(super) async fn read_value(reader: &mut Reader<impl AsyncRead + Unpin>) -> R
     Ok(())
 }
 
-/// Returns the name and the arguments of a command.
+/// Returns the name and the arguments of a command, or the leading strings of a reply.
 pub(super) fn words(command: &[u8]) -> impl Iterator<Item = &[u8]> {
     let start = parse_head(command).ok().flatten().map(|(length, _)| length);
     let mut rest = &command[start.unwrap_or(command.len())..];
@@ -76,34 +63,6 @@ pub(super) fn words(command: &[u8]) -> impl Iterator<Item = &[u8]> {
         rest = rest.get(start + length + 2..)?;
         Some(word)
     })
-}
-
-fn is(word: &[u8], name: &str) -> bool {
-    word.eq_ignore_ascii_case(name.as_bytes())
-}
-
-pub(super) fn has_one_reply(name: &[u8], argument: Option<&[u8]>) -> bool {
-    let changes_replies = is(name, "client") && argument.is_some_and(|word| is(word, "reply"));
-    !changes_replies && !STREAMING.iter().any(|streaming| is(name, streaming))
-}
-
-/// Whether the first argument must stay out of reports.
-pub(super) fn takes_password(name: &[u8]) -> bool {
-    is(name, "auth")
-}
-
-pub(super) fn is_push(reply: &[u8]) -> bool {
-    reply.starts_with(b">")
-}
-
-pub(super) fn is_applied(command: &str, reply: &[u8]) -> bool {
-    let begins = |starts: &[&str]| {
-        starts
-            .iter()
-            .any(|start| reply.starts_with(start.as_bytes()))
-    };
-    let is_aborted = command == "EXEC" && begins(&["*-1", "_"]);
-    !is_aborted && !begins(&["-", "!", "+QUEUED"])
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Arms triggers, and turns one that fires into an ordinary fault of the node that received the request.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::engine::{Caller, EngineError};
@@ -13,7 +14,45 @@ use crate::runtime::requests::MAX_TRIGGERS;
 use crate::task;
 use crate::types::NodeId;
 use crate::wire::faults::FaultRequest;
-use crate::wire::triggers::{ClientRequest, Moment, RequestFault, Trigger, TriggerState};
+use crate::wire::triggers::{ClientRequest, Moment, RequestFault, TURN, Trigger, TriggerState};
+
+/// The methods of HTTP and WebDAV.
+const HTTP_METHODS: [&str; 18] = [
+    "GET",
+    "HEAD",
+    "POST",
+    "PUT",
+    "PATCH",
+    "DELETE",
+    "OPTIONS",
+    "CONNECT",
+    "TRACE",
+    "QUERY",
+    "PURGE",
+    "COPY",
+    "MOVE",
+    "LOCK",
+    "UNLOCK",
+    "MKCOL",
+    "PROPFIND",
+    "PROPPATCH",
+];
+
+/// Schemes of protocols that the proxy does not read. Any other name may stand for one that it does.
+const UNREAD_SCHEMES: [&str; 12] = [
+    "amqp",
+    "grpc",
+    "https",
+    "memcached",
+    "mongodb",
+    "mqtt",
+    "mysql",
+    "nats",
+    "postgres",
+    "postgresql",
+    "rediss",
+    "smtp",
+];
 
 fn node_fault(fault: RequestFault, node: &NodeId) -> Option<Fault> {
     let nodes = vec![Target::from(node.clone())];
@@ -43,12 +82,8 @@ impl ClusterCore {
                 store.engine
             )));
         }
-        let is_known =
-            |method: &String| ["GET", "HEAD", "PUT", "DELETE"].contains(&&*method.to_uppercase());
-        if self.host()?.store().is_none() && !trigger.method.as_ref().is_none_or(is_known) {
-            return Err(invalid_request(
-                "the methods of the built-in store are GET, HEAD, PUT and DELETE",
-            ));
+        if let Some(why) = self.why_never(&trigger)? {
+            return Err(invalid_request(&why));
         }
         self.net
             .requests()
@@ -59,6 +94,50 @@ impl ClusterCore {
                     "{MAX_TRIGGERS} triggers wait already; to remove them: {heal}"
                 ))
             })
+    }
+
+    /// Returns why no request to these nodes can fire `trigger`, or why its fault would do nothing.
+    fn why_never(&self, trigger: &Trigger) -> Result<Option<String>, EngineError> {
+        let host = self.host()?;
+        let (nodes, store) = (host.info().nodes, host.store());
+        if trigger.fault == RequestFault::Isolate && nodes.len() < 2 {
+            return Ok(Some(
+                "a single node cannot be isolated; use pause or kill".to_owned(),
+            ));
+        }
+        let lacks =
+            |methods: &[&str]| trigger.method.is_some() && !trigger.has_method_among(methods);
+        let Some(store) = store.filter(|store| !store.capabilities.in_process) else {
+            let why = "the methods of the built-in store are GET, HEAD, PUT and DELETE";
+            return Ok(lacks(&["GET", "HEAD", "PUT", "DELETE"]).then(|| why.to_owned()));
+        };
+        let scheme = nodes.first().and_then(|node| node.url.split(':').next());
+        // The scheme describes only the client port.
+        let has_one_port = store.addresses.values().all(BTreeMap::is_empty);
+        let why = match scheme.unwrap_or_default() {
+            _ if store.programs.is_some() && trigger.has_method_among(&["OPTIONS"]) => {
+                "OPTIONS does not count as a request".to_owned()
+            }
+            "http"
+                if has_one_port && lacks(&HTTP_METHODS) && !trigger.has_method_among(&[TURN]) =>
+            {
+                "the nodes speak HTTP: give one of its methods, such as POST".to_owned()
+            }
+            "redis" if trigger.has_method_among(&["HEAD", "POST", "PUT", "PATCH", "DELETE"]) => {
+                "the nodes speak Redis's protocol: give one of its commands, such as SET".to_owned()
+            }
+            scheme
+                if has_one_port
+                    && UNREAD_SCHEMES.contains(&scheme)
+                    && !trigger.can_fire_at_turn() =>
+            {
+                format!(
+                    "the proxy takes turns in {scheme}, and sees no method, key or effect; use --at before or --at answered, with --nth"
+                )
+            }
+            _ => return Ok(None),
+        };
+        Ok(Some(why))
     }
 
     /// Returns when `request` may go on.
@@ -95,7 +174,7 @@ impl ClusterCore {
                 self.revive_after(Duration::from_millis(time), node.clone())
             }
             // The proxy holds the answer of an engine, and would otherwise deliver it during the pause.
-            (RequestFault::Pause, _) if at == Moment::Applied => self.resumed(node).await,
+            (RequestFault::Pause, _) if at >= Moment::Applied => self.resumed(node).await,
             _ => {}
         }
         Ok(())

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use axum::extract::Request;
 use axum::response::Response;
-use http::Method;
+use http::{Method, StatusCode};
 
 use crate::runtime::net::Network;
 use crate::runtime::requests::{Interruption, WatchedRequest};
@@ -21,16 +21,19 @@ pub(crate) async fn around<F: Future<Output = Response>>(
     client: &ClientConnection,
     answer: impl FnOnce(Request) -> F,
 ) -> Response {
-    let Some(watched) = watch(net, id, &request) else {
+    let Some(watched) = watch(net, id, &request, client) else {
         return answer(request).await;
     };
     // A write takes it along to the node's task, which knows when the write is logged.
     request.extensions_mut().insert(watched.clone());
     let answering = answer(request);
-    match watched
-        .around(answering, |response| Some(response.status().as_u16()))
-        .await
-    {
+    // Our 503 follows no effect, so its loss is the same as that of the request.
+    let read = |response: &Response| {
+        let status = response.status();
+        (status != StatusCode::SERVICE_UNAVAILABLE)
+            .then(|| watched.request.http_answer(status.as_u16()))
+    };
+    match watched.around(answering, read).await {
         Ok(response) => return response,
         Err(Interruption::Reset) => client.reset(),
         Err(Interruption::Silence) => {}
@@ -38,10 +41,15 @@ pub(crate) async fn around<F: Future<Output = Response>>(
     pending().await
 }
 
-fn watch(net: &Network, id: &NodeId, request: &Request) -> Option<Arc<WatchedRequest>> {
+fn watch(
+    net: &Network,
+    id: &NodeId,
+    request: &Request,
+    client: &ClientConnection,
+) -> Option<Arc<WatchedRequest>> {
     if request.method() == Method::OPTIONS || request.headers().contains_key(OBSERVER_HEADER) {
         return None;
     }
     let describe = || ClientRequest::http(id, request.method().as_str(), request.uri().path());
-    net.requests().begin(describe)
+    net.requests().begin(client.number(), describe)
 }

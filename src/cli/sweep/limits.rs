@@ -1,0 +1,55 @@
+//! Finds what the points of a sweep leave untried, so that its result can say so.
+
+use serde::Serialize;
+
+use crate::cli::sweep::Sweep;
+use crate::cli::sweep::runner::Baseline;
+use crate::runtime::requests::LoggedRequest;
+use crate::text::format_count;
+use crate::wire::triggers::Moment;
+
+#[derive(Default, Serialize)]
+pub(super) struct Limits {
+    /// With any of these, the sweep cannot pass.
+    pub(super) doubts: Vec<String>,
+    pub(super) notes: Vec<String>,
+}
+
+impl Limits {
+    pub(super) fn of(args: &Sweep, baseline: &Baseline) -> Limits {
+        let (mut limits, unwatched) = (Limits::default(), baseline.run.unwatched);
+        let connections = |count: usize| format_count(count, "connection", "connections");
+        if !baseline.is_repeatable {
+            limits.doubts.push("no two runs without faults took the same turns, so some may have met no fault; stop the client's pings and polls, or give it one connection at a time".to_owned());
+        }
+        if unwatched.of_unknown_senders > 0 {
+            limits.doubts.push(format!(
+                "{} met no fault, because the sender closed before the proxy could tell a client from a node; let the client wait for an answer, or use --nodes 1",
+                connections(unwatched.of_unknown_senders)
+            ));
+        }
+        if unwatched.with_unasked_bytes > 0 {
+            limits.notes.push(format!(
+                "on {}, the node also sent bytes unasked or after a pause in an answer; no point loses only those",
+                connections(unwatched.with_unasked_bytes)
+            ));
+        }
+        if args.at.contains(&Moment::Applied) && !args.at.contains(&Moment::Answered) {
+            let is_left_out = |logged: &&LoggedRequest| logged.reached.contains(&Moment::Answered);
+            let left_out: Vec<_> = baseline.run.requests.iter().filter(is_left_out).collect();
+            // No turn is ever `applied`, so this selection would pass a whole connection unseen.
+            let turn = left_out.iter().find(|logged| logged.request.turn.is_some());
+            let list = if turn.is_some() {
+                &mut limits.doubts
+            } else {
+                &mut limits.notes
+            };
+            list.extend(turn.or(left_out.first()).map(|example| format!(
+                "--at leaves out {} that may follow an effect, such as that to {}; add the moment answered",
+                format_count(left_out.len(), "answer", "answers"),
+                example.request
+            )));
+        }
+        limits
+    }
+}
