@@ -226,6 +226,9 @@ impl FaultedRun {
             && !store.promises_no_lost_acks
             && matches!(ending, Ending::Exited(_))
             && requests.iter().enumerate().any(may_be_acknowledged);
-        is_possible.then(|| "the store, not the client, may have lost an acknowledged write, as its promise allows".to_owned())
+        is_possible.then(|| {
+            "the store may have lost an acknowledged write through no mistake of the client"
+                .to_owned()
+        })
     }
 }

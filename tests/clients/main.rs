@@ -6,6 +6,7 @@ mod support;
 mod command;
 mod interfaces;
 mod library;
+mod protocols;
 mod sweep;
 mod triggers;
 
