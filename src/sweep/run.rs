@@ -4,6 +4,7 @@ use std::fmt;
 use std::process::ExitStatus;
 use std::time::{Duration, SystemTime};
 
+use crate::engine::DesiredState;
 use crate::process::describe_exit;
 use crate::runtime::requests::{LoggedRequest, Unwatched};
 use crate::sweep::point::Point;
@@ -29,9 +30,10 @@ pub(crate) struct Run {
 
 /// What the store did in a run, and what it may do.
 pub(crate) struct StoreFacts {
-    pub(crate) nodes: usize,
+    /// At the end of the run.
+    pub(crate) nodes: Vec<DesiredState>,
     pub(crate) promises_no_lost_acks: bool,
-    /// The acknowledged writes that no running node holds.
+    /// How many acknowledged writes it has lost.
     pub(crate) lost_writes: u64,
 }
 
@@ -176,19 +178,29 @@ impl FaultedRun {
         if ending.is_success() || !self.point.fault.affects_node() {
             return ending.to_string();
         }
-        let waited = self
-            .run
-            .ended_at
-            .duration_since(self.fired_at)
-            .unwrap_or_default();
-        let absence = humantime::format_duration(self.absence);
-        if waited < self.absence {
-            format!(
-                "{ending} when {node} had been away for {:.1}s of {absence}",
+        let since_fault = |time: SystemTime| time.duration_since(self.fired_at).unwrap_or_default();
+        let mut states = self.run.store.nodes.iter();
+        let absence = match states.find(|state| state.id == *node) {
+            // A killed node also needs time to start.
+            Some(state) if self.point.fault == RequestFault::Kill => {
+                let runs = state.alive && state.crash.is_none();
+                humantime::parse_rfc3339(&state.since)
+                    .ok()
+                    .filter(|_| runs)
+                    .map(since_fault)
+            }
+            _ => Some(self.absence),
+        };
+        let waited = since_fault(self.run.ended_at);
+        match absence.filter(|absence| *absence <= waited) {
+            Some(absence) => format!(
+                "{ending}; {node} was away for {:.1} s",
+                absence.as_secs_f64()
+            ),
+            None => format!(
+                "{ending} when {node} had been away for {:.1} s",
                 waited.as_secs_f64()
-            )
-        } else {
-            format!("{ending}; {node} was away for {absence}")
+            ),
         }
     }
 
@@ -203,6 +215,15 @@ impl FaultedRun {
         if ending.is_success() {
             return None;
         }
+        for node in &store.nodes {
+            if let Some(why) = node.crash.as_ref().or(node.cannot_start.as_ref()) {
+                let why = why.split([';', '\n']).next().unwrap_or_default();
+                return Some(format!(
+                    "the store failed, because {} crashed ({why})",
+                    node.id
+                ));
+            }
+        }
         if store.lost_writes > 0 {
             let writes = format_count(
                 store.lost_writes,
@@ -212,11 +233,12 @@ impl FaultedRun {
             return Some(format!("the store, not the client, lost {writes}"));
         }
         let fault = self.point.fault;
-        let can_lose = fault == RequestFault::Kill || (fault.affects_node() && store.nodes > 1);
+        let can_lose =
+            fault == RequestFault::Kill || (fault.affects_node() && store.nodes.len() > 1);
         let may_be_acknowledged = |(position, logged): (usize, &LoggedRequest)| {
             // One node loses nothing that it acknowledges after its return, and a kill takes the answer with it.
             let is_at_risk =
-                position < self.position || (store.nodes > 1 && fault != RequestFault::Kill);
+                position < self.position || (store.nodes.len() > 1 && fault != RequestFault::Kill);
             is_at_risk
                 && logged.is_served()
                 && !logged.request.is_read()

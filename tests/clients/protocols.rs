@@ -187,9 +187,38 @@ fn client_that_gives_up_learns_how_long_the_node_was_away() {
         sentence,
         "the command exited 1 when node-1 had been away for ",
     );
+    assert!(sentence.starts_with("request 1"), "{sentence}");
+}
+
+#[test]
+fn node_that_cannot_return_is_named_before_the_client() {
+    let home = Home::new();
+    let recipe = till(&home, "lines", "tcp");
+    let once = r#"command = ["sh", "-c", 'mkdir once && exec "$@"', "sh", "#;
+    std::fs::write(
+        &recipe,
+        std::fs::read_to_string(&recipe)
+            .unwrap()
+            .replace("command = [", once),
+    )
+    .unwrap();
+    let script =
+        r#""$@" && exit; until cluster status | grep -q 'exited with code'; do :; done; false"#;
+    let client = [
+        "sh",
+        "-c",
+        script,
+        "sh",
+        PYTHON,
+        &file("till.py"),
+        "pay",
+        "lines",
+    ];
+    let up = format!("--nodes 1 --engine {recipe}");
+    let report = sweep(&home, &up, "--point 1:before:kill --for 1ms", &client, 1);
     assert!(
-        sentence.starts_with("request 1") && sentence.ends_with("s of 1m"),
-        "{sentence}"
+        first_failure(&report).starts_with("the store failed, because node-1 crashed"),
+        "{report}"
     );
 }
 

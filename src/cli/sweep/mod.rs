@@ -170,7 +170,7 @@ impl Sweep {
             return Err(CliError::new("too-many-requests", message)
                 .hint("sweep a shorter test, or use: cluster chaos -- COMMAND"));
         }
-        let mut points = point::all(requests, baseline.run.store.nodes);
+        let mut points = point::all(requests, baseline.run.store.nodes.len());
         points.retain(|point| {
             self.point.is_none_or(|wanted| wanted == *point)
                 && (self.faults.is_empty() || self.faults.contains(&point.fault))

@@ -289,11 +289,10 @@ fn store_facts(cluster: &TemporaryCluster) -> StoreFacts {
         || host.info().mode.mode().promise(false),
         |store| store.promise,
     );
-    let lost = host.lost_writes();
     StoreFacts {
-        nodes: cluster.state.nodes.len(),
+        nodes: host.desired_states(),
         promises_no_lost_acks: promise.no_lost_acks,
-        lost_writes: lost.count,
+        lost_writes: host.lost_writes().count,
     }
 }
 
