@@ -44,6 +44,7 @@
 // | 0 | `text` | escapes text for terminals; formats numbers and lists |
 // | 0 | `shell` | builds the commands that hints suggest, and quotes them |
 // | 0 | `task` | starts Tokio tasks |
+// | 0 | `own_connections` | tells the connections of this process from those of other programs |
 // | 0 | `check` | the checker of histories; it imports no other module, so it shares no bug with the store |
 // | 0 | `mutants` | deliberate bugs for testing the tests |
 // | 1 | `store` | the deterministic key-value state machine |
@@ -159,6 +160,7 @@ mod monitor;
 mod multi_leader;
 #[doc(hidden)]
 pub mod mutants;
+mod own_connections;
 #[doc(hidden)]
 pub mod plan;
 mod process;

@@ -166,7 +166,8 @@ impl Layout {
             ports.insert(name.clone(), PortPair { private, front });
             fronts.insert(name.clone(), reserved);
         }
-        for from in (0..count).filter(|from| spec.students.is_some() && *from != position) {
+        let has_front = |from| from != position || spec.has_shared_front(position);
+        for from in (0..count).filter(|from| spec.students.is_some() && has_front(*from)) {
             let (front, reserved) = self.claim_port()?;
             ports.insert(
                 link_port(from),

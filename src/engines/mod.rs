@@ -18,7 +18,7 @@ pub(crate) use boot::boot;
 pub(crate) use layout::stored_engine;
 pub(crate) use node::program;
 pub(crate) use spec::{BUILT_IN, EngineSpec};
-pub(crate) use student::{ELECTION_HINT, Part, StudentNode, Text};
+pub(crate) use student::{ELECTION_HINT, Entry, Files, Part, StudentNode, Text};
 
 use crate::runtime::BootError;
 

@@ -126,7 +126,7 @@ pub(super) struct NodeProcesses {
     pub(super) position: usize,
     /// Claims a private port that replaces the one of the layout.
     pub(super) claim: Option<UdpSocket>,
-    fronts: BTreeMap<String, Front>,
+    pub(super) fronts: BTreeMap<String, Front>,
     /// In the order of the recipe; empty while the node is dead.
     pub(super) running: Vec<Process>,
 }
@@ -266,6 +266,9 @@ impl NodeProcesses {
         }
         for (name, pair) in ports {
             self.fronts.remove(name);
+            if *name == link_port(self.position) && self.shared_front(self.position).is_none() {
+                continue;
+            }
             let port = ReservedPort::rebind(loopback(pair.front)).await?;
             self.fronts.insert(
                 name.clone(),

@@ -19,6 +19,7 @@ use super::link::Link;
 use super::requests;
 use super::sender::Sender;
 use super::{Proxy, http};
+use crate::own_connections;
 use crate::runtime::sockets::{ReservedPort, port_taken};
 use crate::task;
 use crate::types::NodeId;
@@ -170,7 +171,7 @@ impl Route {
         let outward = inward.reversed();
         let mut relay = std::pin::pin!(async {
             inward.wait_while_cut().await;
-            match TcpStream::connect(self.backend).await {
+            match own_connections::connect(self.backend).await {
                 Ok(inner) => self.splice(&sender, http, read, stream, inner).await,
                 Err(_) => outward.wait_while_cut().await,
             }

@@ -3,6 +3,7 @@
 mod bypass;
 mod front;
 mod http;
+mod leaks;
 mod link;
 mod listeners;
 mod processes;
@@ -46,6 +47,7 @@ pub(crate) struct Proxy {
     recorder: OnceLock<Recorder>,
     /// One permit for each byte of HTTP messages.
     memory: Arc<Semaphore>,
+    pub(crate) leaks: leaks::Leaks,
 }
 
 impl Proxy {
@@ -58,6 +60,7 @@ impl Proxy {
             starting: watch::Sender::default(),
             recorder: OnceLock::new(),
             memory: Arc::new(Semaphore::new(MESSAGE_MEMORY_BYTES)),
+            leaks: leaks::Leaks::default(),
         })
     }
 
@@ -110,10 +113,11 @@ impl Proxy {
 
     /// Describes each connection that now leads from one node straight to another.
     pub(crate) async fn bypasses(&self) -> Vec<String> {
-        if !Proxy::identifies_senders() {
-            return Vec::new();
+        let mut found = self.leaks.findings().await;
+        if Proxy::identifies_senders() {
+            found.extend(self.inspect(bypass::find).await);
         }
-        self.inspect(bypass::find).await
+        found
     }
 
     /// Runs `look`, which reads `/proc`, on a thread where it delays no traffic.

@@ -1,6 +1,8 @@
 //! `up --compose` runs the services of a file as processes.
 
 use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::Path;
 
 use predicates::str::contains;
 
@@ -72,4 +74,188 @@ fn failed_boot_prints_the_run_lines_and_does_not_run_them() {
         .stderr(contains("chapter.py"));
     }
     assert!(!fs::exists(format!("{project}/built")).unwrap());
+}
+
+/// Writes a project of two services that run `nodes/gossip.py`. `@` in `settings` stands for the service, and `%` for the
+/// other one.
+fn gossip_project(home: &Home, settings: &str) -> String {
+    let service = |own: &str, other: &str| {
+        let settings = settings.replace('@', own).replace('%', other);
+        format!("  {own}: {{build: ., expose: [4000], {settings}}}\n")
+    };
+    let services = format!(
+        "services:\n{}{}",
+        service("one", "two"),
+        service("two", "one")
+    );
+    let dockerfile = "FROM python\nWORKDIR /app\nCOPY . .\nCMD [\"python\", \"gossip.py\"]";
+    for (name, text) in [
+        ("compose.yml", &*services),
+        ("Dockerfile", dockerfile),
+        ("gossip.py", include_str!("nodes/gossip.py")),
+    ] {
+        fs::write(home.path().join(name), text).unwrap();
+    }
+    home.path().display().to_string()
+}
+
+/// Returns what the node has in a file of its working directory, or `None`.
+fn file_of(up: &Up, node: usize, name: &str) -> Option<String> {
+    let (status, _, body) = ask(&up.url(node), "GET", &format!("/file/{name}"), b"");
+    (status == 200).then_some(body)
+}
+
+#[test]
+fn node_changes_only_its_own_copy_which_lasts_until_a_wipe() {
+    let (home, outside) = (Home::new(), Home::new());
+    let script = "sed s/ID/$$NODE_ID/ conf > new; mv new conf; echo x >> node_modules/m; echo x >> /app/mounted; \
+        echo x >> linked/m; rm -f gone; test -f port || echo $$PORT > port; PORT=$$(cat port) python gossip.py";
+    let settings = format!("volumes: ['./conf:/app/mounted'], command: [sh, -c, '{script}']");
+    let project = gossip_project(&home, &settings);
+    let path = |name: &str| Path::new(&project).join(name);
+    fs::create_dir(path("node_modules")).unwrap();
+    symlink(outside.path(), path("linked")).unwrap();
+    let originals = [
+        ("conf", "ID\n"),
+        ("node_modules/m", ""),
+        ("linked/m", ""),
+        ("gone", ""),
+    ];
+    for (name, text) in originals {
+        fs::write(path(name), text).unwrap();
+    }
+    let up = Up::start(&["--compose", &project]);
+    assert_eq!(file_of(&up, 1, "conf").unwrap(), "one\n");
+    assert_eq!(file_of(&up, 2, "conf").unwrap(), "two\n");
+    assert_eq!(file_of(&up, 2, "gone"), None);
+    for (kill, lines) in [
+        (&["kill", "two"][..], "x\nx\n"),
+        (&["kill", "two", "--wipe"], "x\n"),
+        (&["kill", "two"], "x\nx\n"),
+    ] {
+        up.says(kill);
+        up.says(&["revive", "two"]);
+        assert_eq!(file_of(&up, 2, "node_modules/m").unwrap(), lines);
+    }
+    for (name, text) in originals {
+        assert_eq!(fs::read_to_string(path(name)).unwrap(), text);
+    }
+    assert!(!path("port").exists());
+}
+
+#[test]
+fn data_directory_keeps_what_nodes_wrote_and_gets_the_changes_of_the_project() {
+    let (home, data) = (Home::new(), Home::new());
+    let settings = "environment: [STATE_FILE=/var/lib/state], \
+        command: [sh, -c, 'echo x >> \"$$STATE_FILE\"; cp \"$$STATE_FILE\" seen; python gossip.py']";
+    let project = gossip_project(&home, settings);
+    let run = |version: &str| {
+        fs::write(home.path().join("version"), version).unwrap();
+        let mut up = Up::start(&[
+            "--compose",
+            &project,
+            "--data-dir",
+            data.path().to_str().unwrap(),
+        ]);
+        assert_eq!(file_of(&up, 1, "version").unwrap(), version);
+        let seen = file_of(&up, 1, "seen").unwrap();
+        up.says(&["down"]);
+        up.ended();
+        seen
+    };
+    assert_eq!([run("1"), run("2")], ["x\n", "x\nx\n"]);
+    // A data directory without copies holds the file itself.
+    fs::remove_dir_all(data.path().join("node-1.files")).unwrap();
+    fs::write(data.path().join("node-1/state"), "old\n").unwrap();
+    assert_eq!(run("3"), "old\nx\n");
+}
+
+#[cfg(target_os = "linux")]
+mod own_address {
+    use super::*;
+
+    const TOLD: &str = "told other nodes its private port";
+
+    fn start(home: &Home, variables: &str) -> Up {
+        let project = gossip_project(home, &format!("environment: [{variables}]"));
+        Up::start(&["--compose", &project])
+    }
+
+    /// Makes the first node ask its peer for an address and call that. Returns that address, or "lost".
+    fn call(up: &Up) -> String {
+        ask(&up.url(1), "GET", "/call", b"").2
+    }
+
+    fn assert_cut_stops_calls(up: &Up) {
+        assert_ne!(call(up), "lost");
+        up.says(&["cut", "one", "two"]);
+        assert_eq!(ask(&up.url(1), "GET", "/call?hurry", b"").2, "lost");
+        up.says(&["heal"]);
+        assert_ne!(call(up), "lost");
+    }
+
+    #[test]
+    fn told_address_is_the_one_in_peers_and_meets_the_faults() {
+        let home = Home::new();
+        let up = start(&home, "'SELF=http://@:4000', 'PEERS=http://%:4000'");
+        assert_eq!(call(&up), ask(&up.url(1), "GET", "/peers", b"").2);
+        up.says(&["kill", "two"]);
+        up.says(&["revive", "two"]);
+        assert_cut_stops_calls(&up);
+    }
+
+    #[test]
+    fn program_that_binds_its_address_runs_and_meets_the_faults() {
+        let home = Home::new();
+        let up = start(&home, "'BIND=@:4000', 'PEERS=http://%:4000'");
+        up.says(&["kill", "two"]);
+        up.says(&["revive", "two"]);
+        assert_cut_stops_calls(&up);
+    }
+
+    #[test]
+    fn one_short_connection_to_a_bound_address_is_a_bypass() {
+        let home = Home::new();
+        let up = start(
+            &home,
+            "'BIND=@:4000', 'SELF=http://@:4000', 'PEERS=http://%:4000'",
+        );
+        call(&up);
+        await_that("the bypass", || up.says(&["status"]).contains(TOLD));
+        up.run(&["isolate", "one"])
+            .assert()
+            .failure()
+            .stderr(contains(TOLD));
+    }
+
+    fn exec(home: &Home, variables: &str) -> Up {
+        let program = format!("{}/gossip.py", gossip_project(home, ""));
+        Up::start(&["--exec", &format!("{variables} python3 '{program}'")])
+    }
+
+    #[test]
+    fn private_port_is_a_bypass_only_once_a_node_uses_it() {
+        let home = Home::new();
+        let up = exec(&home, "SELF=http://127.0.0.1:$PORT");
+        for _ in 0..2 {
+            ask(&up.url(1), "GET", "/learn", b"");
+            up.says(&["status"]);
+        }
+        up.says(&["isolate", "node-3"]);
+        call(&up);
+        await_that("the bypass", || up.says(&["status"]).contains(TOLD));
+    }
+
+    #[test]
+    fn node_that_uses_the_link_of_another_meets_its_own_faults() {
+        let home = Home::new();
+        // node-1 learns from node-2 the address of the link from node-2 to node-3.
+        let up = exec(&home, "SELF=${PEERS#*,}");
+        assert_ne!(call(&up), "lost");
+        up.says(&["cut", "node-2", "node-3"]);
+        assert_ne!(call(&up), "lost");
+        up.says(&["heal"]);
+        up.says(&["cut", "node-1", "node-3"]);
+        assert_eq!(ask(&up.url(1), "GET", "/call?hurry", b"").2, "lost");
+    }
 }

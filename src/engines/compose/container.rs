@@ -3,11 +3,15 @@
 use std::path::{Path, PathBuf};
 
 use super::dockerfile::{self, Image};
-use super::paths::{self, Origins};
+use super::layers::Layers;
 use super::service::{Build, Service, Volume};
-use super::{Env, Project};
+use super::{Env, Project, paths, patterns};
+use crate::engines::{Entry, Files};
 use crate::shell::quote_path;
 use crate::types::NodeId;
+
+/// A directory with such files is a package of the program, even if it is called `store`.
+const CODE_ENDINGS: [&str; 8] = ["class", "go", "java", "js", "mjs", "py", "rb", "ts"];
 
 /// What Docker would run, with the addresses and paths of a container.
 pub(super) struct Container {
@@ -21,9 +25,11 @@ pub(super) struct Container {
     pub(super) port: Option<u16>,
     pub(super) published_port: Option<u16>,
     pub(super) workdir: PathBuf,
-    pub(super) origins: Origins,
-    /// The directories for which the node's data directory stands.
-    pub(super) data: Vec<PathBuf>,
+    pub(super) files: Files,
+    /// The directories that Docker would keep data in.
+    pub(super) volumes: Vec<PathBuf>,
+    /// The volume for which the node's data directory stands.
+    pub(super) data: Option<PathBuf>,
 }
 
 impl Container {
@@ -54,26 +60,39 @@ impl Container {
                     .as_deref()
                     .map_or(image.workdir.as_path(), Path::new),
             ),
-            origins: image.origins.clone(),
-            data: image.volumes.clone(),
+            files: Files::default(),
+            volumes: image.volumes.clone(),
+            data: None,
             env,
             port,
             published_port,
         };
+        let mut layers = Layers::default();
+        let settings = container.command.iter().chain(container.env.values());
+        layers
+            .mentions
+            .extend(settings.flat_map(|text| [text, " "]));
         match build {
-            Some(build) => container.use_build(build, image, project),
+            Some(build) => {
+                layers.add_image(build, &image, project)?;
+                // Docker would not find the program, but the user can only mean the one in the context.
+                if image.copies.is_empty()
+                    && service.volumes.iter().all(|volume| volume.source.is_none())
+                {
+                    layers.add(&container.workdir, &build.context, 0, true)?;
+                }
+                Container::describe_build(build, image, project);
+            }
             None => container.use_mounted_program(service, project)?,
         }
         if container.command.is_empty() {
             return Err("it has no command; add `command`, or CMD to its Dockerfile".to_owned());
         }
-        container.mount(&service.volumes, project);
+        container.mount(&service.volumes, layers, project)?;
         Ok(container)
     }
 
-    fn use_build(&mut self, build: &Build, image: Image, project: &mut Project) {
-        self.origins
-            .add_default(image.workdir, build.context.clone());
+    fn describe_build(build: &Build, image: Image, project: &mut Project) {
         project.ignored.extend(image.ignored);
         if !image.runs.is_empty() {
             project.note(format!(
@@ -121,39 +140,69 @@ impl Container {
             || words.take_while(|word| !word.starts_with("--")).any(holds)
     }
 
-    fn mount(&mut self, volumes: &[Volume], project: &mut Project) {
+    fn mount(
+        &mut self,
+        volumes: &[Volume],
+        mut layers: Layers,
+        project: &mut Project,
+    ) -> Result<(), String> {
+        let data_dir = self
+            .env
+            .get("DATA_DIR")
+            .map(|path| paths::join(&self.workdir, path));
+        let mut volumes = Vec::from_iter(volumes);
+        // An inner mount lies over an outer one.
+        volumes.sort_by_key(|volume| &volume.target);
         for volume in volumes {
-            let is_program = self.has_program_in(volume);
-            let source = volume
-                .source
-                .as_ref()
-                .filter(|source| is_program || volume.is_read_only || source.is_file());
-            let Some(source) = source else {
-                self.data.push(volume.target.clone());
+            let Some(source) = &volume.source else {
+                self.volumes.push(volume.target.clone());
                 continue;
             };
-            self.origins.add(volume.target.clone(), source.clone());
-            if !is_program {
+            let contents = patterns::expand(&source.join("*"));
+            let has_files = !contents.is_empty();
+            let has_code = contents
+                .iter()
+                .any(|file| paths::has_ending(file, &CODE_ENDINGS));
+            let is_data = !has_files
+                || data_dir
+                    .as_ref()
+                    .is_some_and(|path| path.starts_with(&volume.target))
+                || !has_code
+                    && (paths::looks_like_data(&volume.target) || paths::looks_like_data(source));
+            if !is_data || volume.is_read_only || source.is_file() || self.has_program_in(volume) {
+                layers.add(&volume.target, source, 0, false)?;
+                continue;
+            }
+            if has_files {
                 project.note(format!(
-                    "warning: {} is not mounted: the program finds it only through a variable or an argument",
+                    "warning: {} starts empty in each node, without the files that are mounted there; add :ro to get a copy of them",
                     volume.target.display()
                 ));
             }
+            layers.files.empty(&volume.target);
+            self.volumes.push(volume.target.clone());
         }
-        self.data.extend(
-            self.env
-                .get("DATA_DIR")
-                .map(|path| paths::join(&self.workdir, path)),
-        );
+        self.files = layers.files;
+        self.files.insert(&self.workdir, Entry::Directory);
+        self.files.insert(Path::new("/tmp"), Entry::Directory);
+        self.place_data(data_dir);
+        Ok(())
+    }
+
+    /// The other volumes are directories of the node's copy, which last just as long.
+    fn place_data(&mut self, data_dir: Option<PathBuf>) {
         // Such volumes hold the program, not its data.
-        self.data
-            .retain(|path| !self.workdir.starts_with(path) && !path.ends_with("node_modules"));
-        for path in &self.data {
-            project.note(format!(
-                "note: each node's DATA_DIR replaces {} in variables and arguments, but not in the program's code",
-                path.display()
-            ));
+        let is_data =
+            |path: &PathBuf| !self.workdir.starts_with(path) && !path.ends_with("node_modules");
+        self.volumes.retain(is_data);
+        let is_empty = |path: &&PathBuf| !self.files.has_contents(path);
+        let first = self.volumes.iter().find(is_empty).cloned();
+        self.data = data_dir.filter(is_data).or(first);
+        if let Some(path) = &self.data {
+            self.files.insert(path, Entry::Data);
         }
+        let outputs = self.volumes.iter().map(|path| (path.clone(), true));
+        self.files.outputs.extend(outputs);
     }
 }
 

@@ -4,11 +4,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::Env;
-use super::paths::{self, Origins};
 use super::service::Build;
 use super::variables::Interpolator;
+use super::{paths, patterns};
 
 const MAX_INSTRUCTIONS: usize = 500;
+/// Each stage can double the copies of the one before.
+const MAX_COPIES: usize = 2000;
+/// The usual images have these directories of programs, in this order in `PATH`.
+pub(super) const BIN_DIRECTORIES: [&str; 6] = [
+    "/usr/local/sbin",
+    "/usr/local/bin",
+    "/usr/sbin",
+    "/usr/bin",
+    "/sbin",
+    "/bin",
+];
 
 /// One stage of a build.
 #[derive(Clone, Default)]
@@ -17,16 +28,38 @@ pub(super) struct Image {
     pub(super) command: Vec<String>,
     pub(super) env: Env,
     pub(super) workdir: PathBuf,
-    pub(super) origins: Origins,
+    pub(super) copies: Vec<Copied>,
     pub(super) exposed: Vec<u16>,
     pub(super) volumes: Vec<PathBuf>,
     /// The `RUN` lines of this stage and of those that it uses, by line number.
     pub(super) runs: BTreeMap<usize, String>,
+    /// Whether a `RUN` line has changed this stage itself.
+    pub(super) has_own_runs: bool,
     pub(super) ignored: BTreeSet<String>,
     name: String,
     args: Env,
     shell: Vec<String>,
     has_own_command: bool,
+}
+
+/// One source of a `COPY`.
+#[derive(Clone)]
+pub(super) struct Copied {
+    /// A path or a pattern on this machine.
+    pub(super) origin: PathBuf,
+    pub(super) target: PathBuf,
+    pub(super) is_from_context: bool,
+    is_into_directory: bool,
+}
+
+impl Copied {
+    /// Returns where the image has `origin`, which matches this source.
+    pub(super) fn place(&self, origin: &Path, has_directory: bool) -> PathBuf {
+        if !origin.is_dir() && (self.is_into_directory || has_directory) {
+            return self.target.join(origin.file_name().unwrap_or_default());
+        }
+        self.target.clone()
+    }
 }
 
 struct Instruction {
@@ -168,6 +201,7 @@ impl Builder<'_> {
                 self.image.workdir = paths::join(&self.image.workdir, path);
             }
             "RUN" => {
+                self.image.has_own_runs = true;
                 let text = split_flags(text).1;
                 let joined = exec_form(text)
                     .and_then(|words| shlex::try_join(words.iter().map(String::as_str)).ok());
@@ -283,19 +317,31 @@ impl Builder<'_> {
         let stage = from.map(|name| self.stage(&name).unwrap_or_default());
         let mut sources = self.words(text)?;
         let target = sources.pop().ok_or("write COPY SOURCE TARGET")?;
+        let inside = paths::join(&self.image.workdir, &target);
+        let is_into_directory = target.ends_with(['/', '.'])
+            || inside == self.image.workdir
+            || BIN_DIRECTORIES.iter().any(|path| inside == Path::new(path));
+        let context = &self.build.context;
         for source in sources {
-            let origin = match &stage {
-                Some(stage) => stage.origin(&paths::join("/", &source), &self.build.context),
-                None if source.contains("://") => None,
-                None => Some(paths::join(
-                    &self.build.context,
-                    source.trim_start_matches('/'),
-                )),
+            let copy = |origin| Copied {
+                origin,
+                target: inside.clone(),
+                is_from_context: stage.is_none(),
+                is_into_directory,
             };
-            if let Some(origin) = origin {
-                self.image.place(origin, &target);
-            } else {
+            let copies = match &stage {
+                Some(stage) => stage.copies_of(&paths::join("/", &source), context, copy),
+                None if source.contains("://") => Vec::new(),
+                None => vec![copy(paths::join(context, source.trim_start_matches('/')))],
+            };
+            if copies.is_empty() {
                 self.image.ignored.insert(format!("the copy of {source}"));
+            }
+            self.image.copies.extend(copies);
+            if self.image.copies.len() > MAX_COPIES {
+                return Err(format!(
+                    "the image is made of more than {MAX_COPIES} copies"
+                ));
             }
         }
         self.image
@@ -363,26 +409,44 @@ fn take_char(rest: &mut &str) -> Option<char> {
 }
 
 impl Image {
-    /// The user runs the `RUN` lines in `context`, so it holds what they would leave in the working directory.
-    fn origin(&self, path: &Path, context: &Path) -> Option<PathBuf> {
-        let mut origins = self.origins.clone();
-        if self.workdir.is_absolute() {
-            origins.add_default(self.workdir.clone(), context.to_owned());
+    /// Returns the layers that make up `path` in this stage, moved to where `copy` puts it. The user runs the `RUN` lines
+    /// in `context`, so it holds what they would leave in the working directory.
+    fn copies_of(
+        &self,
+        path: &Path,
+        context: &Path,
+        copy: impl Fn(PathBuf) -> Copied,
+    ) -> Vec<Copied> {
+        let built = path.strip_prefix(&self.workdir).ok();
+        let built = built.filter(|_| self.workdir.is_absolute());
+        let built = built.map(|rest| paths::join(context, rest));
+        let is_from_context = path == self.workdir;
+        let mut layers = Vec::from_iter(built.map(|origin| Copied {
+            is_from_context,
+            ..copy(origin)
+        }));
+        for own in &self.copies {
+            let place = own.place(&own.origin, false);
+            if let Ok(rest) = path.strip_prefix(&place) {
+                let is_from_context = own.is_from_context && path == place;
+                layers.push(Copied {
+                    is_from_context,
+                    ..copy(paths::join(&own.origin, rest))
+                });
+            } else if let Ok(rest) = own.target.strip_prefix(path) {
+                let target = paths::join(copy(PathBuf::new()).target, rest);
+                layers.push(Copied {
+                    target,
+                    ..own.clone()
+                });
+            }
         }
-        origins.expected(path)
-    }
-
-    fn place(&mut self, mut origin: PathBuf, target: &str) {
-        let mut inside = paths::join(&self.workdir, target);
-        let name = origin.file_name().unwrap_or_default();
-        if name.to_string_lossy().contains(['*', '?', '[']) {
-            // The directory of a pattern has all files that match it, but its other files hide nothing.
-            origin.pop();
-            return self.origins.add_default(inside, origin);
+        // If none exists, one remains for the warning.
+        let expected = layers.last().cloned();
+        layers.retain(|layer| !patterns::expand(&layer.origin).is_empty());
+        if layers.is_empty() {
+            layers.extend(expected);
         }
-        if !origin.is_dir() && (target.ends_with(['/', '.']) || inside == self.workdir) {
-            inside.push(name);
-        }
-        self.origins.add(inside, origin);
+        layers
     }
 }

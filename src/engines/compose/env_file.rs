@@ -5,10 +5,10 @@ use std::path::Path;
 use super::variables::Interpolator;
 use super::{Env, read};
 
-/// Adds the variables of a file to `env`. A value may use those of `outer`, then those of `env`.
+/// Adds the variables of a file to `env`. A value may use those of the scopes `outer`, then those of `env`.
 pub(super) fn load(
     path: &Path,
-    outer: &Env,
+    outer: &[&Env],
     env: &mut Env,
     interpolator: &mut Interpolator,
 ) -> Result<(), String> {
@@ -16,7 +16,7 @@ pub(super) fn load(
     let mut rest = text.trim_start();
     while !rest.is_empty() {
         let before = &text[..text.len() - rest.len()];
-        let entry = take_entry(&mut rest, &[outer, env], interpolator);
+        let entry = take_entry(&mut rest, &[outer, &[env]].concat(), interpolator);
         env.extend(entry.map_err(|why| {
             format!(
                 "{}, line {}: {why}",
@@ -24,50 +24,62 @@ pub(super) fn load(
                 before.split('\n').count()
             )
         })?);
-        rest = rest.split_once('\n').unwrap_or_default().1.trim_start();
+        rest = rest.trim_start();
     }
     Ok(())
 }
 
 /// Reads `format: raw`, in which quotes and dollar signs mean nothing.
-pub(super) fn load_raw(path: &Path, env: &mut Env) -> Result<(), String> {
+pub(super) fn load_raw(path: &Path, outer: &Env, env: &mut Env) -> Result<(), String> {
     for line in read(path)?.lines().map(str::trim_start) {
-        if let Some((name, value)) = line.split_once('=').filter(|_| !line.starts_with('#')) {
+        let inherited = || Some((line, outer.get(line)?.as_str()));
+        let entry = line.split_once('=').or_else(inherited);
+        if let Some((name, value)) = entry.filter(|_| !line.starts_with('#')) {
             env.insert(name.to_owned(), value.to_owned());
         }
     }
     Ok(())
 }
 
-/// Leaves `rest` on the last line of the entry.
 fn take_entry(
     rest: &mut &str,
     scopes: &[&Env],
     interpolator: &mut Interpolator,
 ) -> Result<Option<(String, String)>, String> {
     if rest.starts_with('#') {
+        take_line(rest);
         return Ok(None);
     }
     let (name, after) = rest.split_at(rest.find(['=', ':', '\n']).unwrap_or(rest.len()));
-    let name = name.strip_prefix("export ").unwrap_or(name).trim();
-    if name.is_empty() || name.contains(char::is_whitespace) {
+    let exported = name.strip_prefix("export");
+    let name = exported
+        .filter(|name| name.starts_with([' ', '\t']))
+        .unwrap_or(name)
+        .trim();
+    if name.is_empty() || name.contains(|c: char| !c.is_alphanumeric() && !"_.-[]".contains(c)) {
         return Err("write NAME=VALUE".to_owned());
     }
     let Some(after) = after.strip_prefix(['=', ':']) else {
-        return Ok(scopes[0]
-            .get(name)
-            .map(|value| (name.to_owned(), value.clone())));
+        *rest = after;
+        let value = scopes.iter().find_map(|scope| scope.get(name));
+        return Ok(value.map(|value| (name.to_owned(), value.clone())));
     };
-    *rest = after.trim_start_matches([' ', '\t']);
+    *rest = after.trim_start_matches([' ', '\t', '\u{a0}']);
     let value = match rest.chars().next() {
         Some('\'') => take_quoted(rest, '\'')?,
         Some('"') => interpolator.fill(&take_quoted(rest, '"')?, scopes)?,
         _ => {
-            let line = after.lines().next().unwrap_or_default();
-            interpolator.fill(line.split(" #").next().unwrap_or(line).trim(), scopes)?
+            let line = take_line(rest);
+            interpolator.fill(line.split(" #").next().unwrap_or(line).trim_end(), scopes)?
         }
     };
     Ok(Some((name.to_owned(), value)))
+}
+
+fn take_line<'t>(rest: &mut &'t str) -> &'t str {
+    let (line, after) = rest.split_once('\n').unwrap_or((rest, ""));
+    *rest = after;
+    line
 }
 
 fn take_quoted(rest: &mut &str, quote: char) -> Result<String, String> {
@@ -79,14 +91,20 @@ fn take_quoted(rest: &mut &str, quote: char) -> Result<String, String> {
             return Ok(value);
         }
         let escaped = if c == '\\' { chars.next() } else { None };
-        match (quote, escaped) {
-            (_, None) | ('"', Some('\\')) => value.push(c),
-            ('"', Some('n')) => value.push('\n'),
-            ('"', Some('r')) => value.push('\r'),
-            ('"', Some('t')) => value.push('\t'),
-            ('"', Some('$')) => value.push_str("$$"),
-            (_, Some(next)) if next == quote => value.push(quote),
-            (_, Some(next)) => value.extend([c, next]),
+        let control = escaped.and_then(|letter| "abtnvfr".find(letter));
+        let octal = chars.as_str().get(..3);
+        let octal = octal.and_then(|digits| u8::from_str_radix(digits, 8).ok());
+        match (quote, escaped, control, octal) {
+            (_, None, ..) | ('"', Some('\\'), ..) => value.push(c),
+            // These letters stand for the characters 7 to 13.
+            ('"', _, Some(place), _) => value.push(char::from(7 + place as u8)),
+            ('"', Some('0'), _, Some(code @ 1..)) => {
+                value.push(code.into());
+                chars.nth(2);
+            }
+            ('"', Some('$'), ..) => value.push_str("$$"),
+            (_, Some(next), ..) if next == quote => value.push(quote),
+            (_, Some(next), ..) => value.extend([c, next]),
         }
     }
     Err(format!("the value has no closing {quote}"))

@@ -4,12 +4,18 @@
 mod container;
 mod dockerfile;
 mod env_file;
+mod hosts;
+mod layers;
+mod literals;
 mod paths;
+mod patterns;
 mod rewrite;
+mod scalars;
 mod service;
 #[cfg(test)]
 mod tests;
 mod variables;
+mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -111,7 +117,7 @@ impl Project {
         if defaults.is_file() {
             env_file::load(
                 &defaults,
-                &shell,
+                &[&shell],
                 &mut project.variables,
                 &mut project.interpolator,
             )?;
@@ -134,9 +140,26 @@ impl Project {
         }
         containers.sort_by(|a, b| a.id.cmp(&b.id));
         container::check_distinct(&containers)?;
-        let node =
-            |own: &Container| rewrite::node(own, &containers, self).map_err(in_service(&own.name));
-        containers.iter().map(node).collect()
+        service::warn_of_shared_volumes(&services, self);
+        let mut rewritten = Vec::new();
+        for own in &containers {
+            rewritten.push(rewrite::node(own, &containers, self).map_err(in_service(&own.name))?);
+        }
+        let (nodes, alone): (Vec<_>, Vec<_>) = rewritten.into_iter().unzip();
+        let positions = || 0..nodes.len();
+        let has_links =
+            positions().any(|from| positions().any(|to| from != to && nodes[from].reaches(to)));
+        for ((own, node), alone) in containers.iter().zip(&nodes).zip(alone) {
+            alone
+                .iter()
+                .try_for_each(|name| name.check(node, &containers, has_links, self))
+                .and_then(|()| literals::check(own, node, &containers, has_links, self))
+                .map_err(in_service(&own.name))?;
+        }
+        if !has_links && nodes.len() > 1 {
+            self.note("warning: the nodes cannot reach each other, because no variable or argument has the address of another service; add one such as PEERS=http://node2:4000".to_owned());
+        }
+        Ok(nodes)
     }
 
     fn services(&mut self, text: &str) -> Result<Vec<Service>, String> {
@@ -250,7 +273,7 @@ fn parse_yaml(text: &str) -> Result<Value, String> {
     }
     // Compose passes `yes` and `on` to a program as they are written.
     let options = serde_saphyr::options! { strict_booleans: true, with_snippet: false };
-    serde_saphyr::from_str_with_options(text, options).map_err(|error| {
+    serde_saphyr::from_str_with_options(&scalars::quote_numbers(text), options).map_err(|error| {
         format!(
             "invalid YAML: {}",
             error.render_with_formatter(&serde_saphyr::UserMessageFormatter)

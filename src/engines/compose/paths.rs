@@ -1,6 +1,21 @@
-//! Finds the files of a container in the project.
+//! Reads paths, and the names of the settings that hold them.
 
 use std::path::{Component, Path, PathBuf};
+
+/// These words in the name of a variable, an option or a file say what it holds.
+pub(super) const DATA_WORDS: [&str; 11] = [
+    "data",
+    "db",
+    "file",
+    "log",
+    "logs",
+    "snapshots",
+    "sqlite",
+    "state",
+    "storage",
+    "store",
+    "wal",
+];
 
 /// Joins two paths, and resolves `.` and `..` without the file system.
 pub(super) fn join(base: impl AsRef<Path>, path: impl AsRef<Path>) -> PathBuf {
@@ -15,39 +30,29 @@ pub(super) fn join(base: impl AsRef<Path>, path: impl AsRef<Path>) -> PathBuf {
     joined
 }
 
-/// Paths in a container with their origins on this machine, from `COPY` and bind mounts. A later one hides an earlier one.
-#[derive(Clone, Default)]
-pub(super) struct Origins(Vec<(PathBuf, PathBuf)>);
+pub(super) fn is_pattern(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default();
+    name.to_string_lossy().contains(['*', '?', '['])
+}
 
-impl Origins {
-    pub(super) fn add(&mut self, inside: PathBuf, origin: PathBuf) {
-        self.0.push((inside, origin));
+pub(super) fn looks_like_data(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let is_word = |word: &str| DATA_WORDS.contains(&word);
+    match name.rsplit_once('.') {
+        Some((stem, "json")) => is_word(stem),
+        Some((_, ending)) => is_word(ending),
+        None => !path.is_file() && name.split(|c: char| !c.is_alphabetic()).any(is_word),
     }
+}
 
-    /// Gives `inside` an origin that all others hide.
-    pub(super) fn add_default(&mut self, inside: PathBuf, origin: PathBuf) {
-        self.0.insert(0, (inside, origin));
-    }
+pub(super) fn has_ending(path: &Path, endings: &[&str]) -> bool {
+    path.extension()
+        .is_some_and(|own| endings.iter().any(|ending| own == *ending))
+}
 
-    pub(super) fn existing(&self, path: &Path) -> Option<PathBuf> {
-        self.candidates(path)
-            .map(|(_, origin)| origin)
-            .find(|origin| origin.exists())
-    }
-
-    /// Also finds a file that a `RUN` line has yet to make. A copy into `/` says nothing about such a file.
-    pub(super) fn expected(&self, path: &Path) -> Option<PathBuf> {
-        let missing = || {
-            self.candidates(path)
-                .find(|(inside, _)| inside.parent().is_some())
-        };
-        self.existing(path)
-            .or_else(|| missing().map(|(_, origin)| origin))
-    }
-
-    fn candidates(&self, path: &Path) -> impl Iterator<Item = (&PathBuf, PathBuf)> {
-        self.0.iter().rev().filter_map(move |(inside, origin)| {
-            Some((inside, join(origin, path.strip_prefix(inside).ok()?)))
-        })
-    }
+/// Whether the name of a variable or an option has one of `words`.
+pub(super) fn names(label: &str, words: &[&str]) -> bool {
+    label
+        .split(['_', '-'])
+        .any(|part| words.iter().any(|word| word.eq_ignore_ascii_case(part)))
 }

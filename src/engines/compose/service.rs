@@ -1,10 +1,11 @@
 //! Reads one entry of `services`, in the short and the long spellings of its settings.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use serde_json::Value;
 
-use super::{Env, Project, env_file, paths, read};
+use super::{Env, Project, env_file, paths, read, words};
 
 const USED: [&str; 15] = [
     "build",
@@ -35,6 +36,8 @@ const REFUSED: [(&str, &str); 4] = [
     ),
     ("volumes_from", "each node has a DATA_DIR of its own"),
 ];
+const TMPFS_WARNING: &str =
+    "warning: a tmpfs keeps its files when its node is killed, unlike in Docker; use kill --wipe";
 
 pub(super) struct Service {
     pub(super) name: String,
@@ -68,8 +71,30 @@ pub(super) struct Port {
 pub(super) struct Volume {
     /// The path on this machine, for a bind mount.
     pub(super) source: Option<PathBuf>,
+    /// The name of the volume or the path of the mount, as written. Empty for an anonymous volume.
+    name: String,
     pub(super) target: PathBuf,
     pub(super) is_read_only: bool,
+}
+
+/// Programs may talk through a volume that they share. A mount of the project's code says nothing about that.
+pub(super) fn warn_of_shared_volumes(services: &[Service], project: &mut Project) {
+    let mut users = BTreeMap::new();
+    for service in services {
+        for volume in &service.volumes {
+            let is_data = volume.source.is_none() || paths::looks_like_data(&volume.target);
+            if is_data
+                && !volume.is_read_only
+                && !volume.name.is_empty()
+                && *users.entry(&volume.name).or_insert(&service.name) != &service.name
+            {
+                project.note(format!(
+                    "warning: in Docker the services share the volume {}, and here each node has its own",
+                    volume.name
+                ));
+            }
+        }
+    }
 }
 
 impl Service {
@@ -97,6 +122,9 @@ impl Service {
             ));
         }
         project.ignore_others(entry, "", &USED);
+        if !entry["tmpfs"].is_null() {
+            project.note(TMPFS_WARNING.to_owned());
+        }
         let volumes = items(&entry["volumes"])
             .iter()
             .map(|item| volume(item, project));
@@ -107,8 +135,8 @@ impl Service {
             links: texts(entry, "links")?,
             image: text(entry, "image")?,
             build: build(&entry["build"], project)?,
-            entrypoint: words(entry, "entrypoint")?,
-            command: words(entry, "command")?,
+            entrypoint: command(entry, "entrypoint", project)?,
+            command: command(entry, "command", project)?,
             working_dir: text(entry, "working_dir")?,
             env: environment(entry, project)?,
             ports: ports(entry, project)?,
@@ -200,8 +228,8 @@ fn build(entry: &Value, project: &mut Project) -> Result<Option<Build>, String> 
 }
 
 fn environment(entry: &Value, project: &mut Project) -> Result<Env, String> {
-    let mut env = Env::new();
-    env.extend(text(entry, "hostname")?.map(|name| ("HOSTNAME".to_owned(), name)));
+    let (mut own, mut env) = (Env::new(), Env::new());
+    assign(entry, "environment", &project.variables, &mut own)?;
     for file in items(&entry["env_file"]) {
         let path = paths::join(
             &project.directory,
@@ -211,17 +239,20 @@ fn environment(entry: &Value, project: &mut Project) -> Result<Env, String> {
             continue;
         }
         if file["format"] == "raw" {
-            env_file::load_raw(&path, &mut env)?;
+            env_file::load_raw(&path, &project.variables, &mut env)?;
         } else {
             env_file::load(
                 &path,
-                &project.variables,
+                &[&project.variables, &own],
                 &mut env,
                 &mut project.interpolator,
             )?;
         }
     }
     assign(entry, "environment", &project.variables, &mut env)?;
+    if let Some(name) = text(entry, "hostname")? {
+        env.entry("HOSTNAME".to_owned()).or_insert(name);
+    }
     Ok(env)
 }
 
@@ -305,7 +336,10 @@ fn short_port(item: &Value) -> Result<String, String> {
     ))
 }
 
-fn volume(item: &Value, project: &Project) -> Result<Volume, String> {
+fn volume(item: &Value, project: &mut Project) -> Result<Volume, String> {
+    if item["type"] == "tmpfs" {
+        project.note(TMPFS_WARNING.to_owned());
+    }
     let on_machine = |source: &str| paths::join(&project.directory, source);
     if item.is_object() {
         return Ok(Volume {
@@ -317,6 +351,7 @@ fn volume(item: &Value, project: &Project) -> Result<Volume, String> {
                 "/",
                 text(item, "target")?.ok_or("an entry of `volumes` has no `target`")?,
             ),
+            name: text(item, "source")?.unwrap_or_default(),
             is_read_only: item["read_only"] == true,
         });
     }
@@ -326,19 +361,28 @@ fn volume(item: &Value, project: &Project) -> Result<Volume, String> {
     Ok(Volume {
         source: source.starts_with(['.', '/']).then(|| on_machine(source)),
         target: paths::join("/", target),
+        name: source.to_owned(),
         is_read_only: modes.split(',').any(|mode| mode == "ro"),
     })
 }
 
-/// Compose splits a string as a shell does, but starts no shell.
-fn words(entry: &Value, key: &str) -> Result<Option<Vec<String>>, String> {
-    match &entry[key] {
-        Value::Null => Ok(None),
-        Value::String(line) => shlex::split(line)
-            .map(Some)
-            .ok_or(format!("`{key}` has a quote that is not closed")),
-        _ => texts(entry, key).map(Some),
+fn command(entry: &Value, key: &str, project: &mut Project) -> Result<Option<Vec<String>>, String> {
+    let line = match &entry[key] {
+        Value::Null => return Ok(None),
+        Value::String(line) => line,
+        _ => return texts(entry, key).map(Some),
+    };
+    let advice = "for a shell, write sh -c '…'";
+    let (words, dropped) = words::split(line).ok_or(format!(
+        "`{key}` has a quote that is not closed, or a parenthesis; {advice}"
+    ))?;
+    if !dropped.is_empty() {
+        project.note(format!(
+            "warning: `{key}` ends before {:.60}, as in Docker; {advice}",
+            format!("{:?}", dropped.trim())
+        ));
     }
+    Ok(Some(words))
 }
 
 fn items(value: &Value) -> &[Value] {

@@ -6,12 +6,14 @@ use crate::engines::{Part, Text};
 const DOCKERFILE: &str =
     "FROM python\nWORKDIR /app\nCOPY . .\nEXPOSE 4000\nCMD [\"python\", \"src/node.py\"]\n";
 
-/// The first node as text, in which `~` is the project's directory.
+/// The first node as text, in which `~` is the root of its copy.
 #[derive(Debug)]
 struct First {
     command: String,
     env: Env,
     directory: String,
+    /// Each file of the container, with its origin in the project.
+    files: Env,
     published: Option<u16>,
     notes: String,
 }
@@ -31,16 +33,19 @@ fn try_load(yaml: &str, files: &[(&str, &str)]) -> Result<First, String> {
     .iter()
     .chain(files)
     {
+        fs::create_dir_all(root.join(name).parent().unwrap()).unwrap();
         fs::write(root.join(name), text).unwrap();
     }
     let shell = [("SET", "shell"), ("EMPTY", ""), ("PATH", "/bin")]
         .map(|(name, value)| (name.into(), value.into()));
     let Compose { nodes, notes } = load_with(&root.join("compose.yml"), shell.into())?;
-    let short = |text: &str| text.replace(root.to_str().unwrap(), "~");
+    let short = |text: &str| text.replace(&format!("{}/", root.display()), "");
     let part = |part: &Part| match part {
         Part::Literal(text) => short(text),
         Part::OwnPort => "<port>".to_owned(),
         Part::DataDir => "<data>".to_owned(),
+        Part::Root => "~".to_owned(),
+        Part::PortOf(position) => format!("<port of {}>", nodes[*position].id),
         Part::LinkTo(position) => format!("<{}>", nodes[*position].id),
     };
     let show = |text: &Text| text.iter().map(part).collect::<String>();
@@ -52,6 +57,18 @@ fn try_load(yaml: &str, files: &[(&str, &str)]) -> Result<First, String> {
             .map(|(name, text)| (name.clone(), show(text)))
             .collect(),
         directory: short(nodes[0].directory.to_str().unwrap()),
+        files: nodes[0]
+            .files
+            .as_ref()
+            .unwrap()
+            .origins()
+            .map(|(inside, origin)| {
+                (
+                    inside.display().to_string(),
+                    short(origin.to_str().unwrap()),
+                )
+            })
+            .collect(),
         published: nodes[0].published_port,
         notes: short(&notes.join("\n")),
     })
@@ -112,7 +129,7 @@ fn environment_overrides_env_files_which_override_the_image() {
             ),
             (
                 "one",
-                "\u{feff}# it's\r\nA=1\r\nexport B = b # why\nE='$B\\t'\nF=\"$B\\t\n#\\$B\" # why\nGONE=1\nSET",
+                "\u{feff}# it's\r\nA=1\r\nexport B = bb # why\nE='$B\\t'\nF=\"$B\\t\n#\\$B\" # why\nGONE=1\nSET",
             ),
             ("raw", "G=\"$B\""),
         ],
@@ -120,7 +137,14 @@ fn environment_overrides_env_files_which_override_the_image() {
     assert_eq!(
         Vec::from_iter(node.env.values()),
         [
-            "x=y", "b", "c d", "c d e", "$B\\t", "b\t\n#$B", "\"$B\"", "shell"
+            "x=y",
+            "bb",
+            "c d",
+            "c d e",
+            "$B\\t",
+            "bb\t\n#$B",
+            "\"$B\"",
+            "shell"
         ]
     );
 }
@@ -142,11 +166,11 @@ fn addresses_of_nodes_become_links() {
             ),
             ("PEERS", "'[\"http://b:4000\"]'", "[\"http://<b>\"]"),
             ("SELF", "http://a:4000", "http://<a>"),
+            ("MODE", "b", "b"),
             ("BIND", "0.0.0.0:4000", "0.0.0.0:<port>"),
             ("HTTP_PORT", "4000", "<port>"),
             ("TIMEOUT", "4000", "4000"),
             ("A", "web:4000", "web:4000"),
-            ("LEADER", "b", "b"),
         ],
     );
 }
@@ -154,24 +178,28 @@ fn addresses_of_nodes_become_links() {
 #[test]
 fn paths_of_data_never_name_this_machine() {
     assert_variables(
-        "volumes: ['disk:/disk', {type: bind, source: ./a, target: /app/kept}]",
+        "volumes: ['disk:/disk', {type: bind, source: ./a, target: /kept}]",
         &[
             ("DATA_DIR", "/etc", "<data>"),
             ("DATA_DIR", ".", "<data>"),
             ("A", "/disk/x.db", "<data>/x.db"),
-            ("A", "./kept/", "<data>/"),
-            ("A", "/var/lib/x.json", "<data>/x.json"),
-            ("LOG_DIR", "/logs", "<data>"),
-            ("STATE_FILE", "/app/x", "<data>/x"),
+            ("A", "/kept/", "~/kept/"),
+            ("A", "/var/lib/x.json", "~/var/lib/x.json"),
+            ("LOG_DIR", "/logs", "~/logs"),
+            ("STATE_FILE", "/app/x", "~/app/x"),
+            (
+                "STATE_FILE",
+                "/etc/no-such-store/x",
+                "~/etc/no-such-store/x",
+            ),
+            ("HOSTS_FILE", "/etc/passwd", "/etc/passwd"),
             ("A", "sqlite:////disk/x.db", "sqlite:///<data>/x.db"),
-            ("STATE_FILE", "/app/src/node.py", "<data>/node.py"),
-            ("STORE_DIR", "src", "<data>"),
-            ("DB_PATH", "x.db", "<data>/x.db"),
+            ("DB_PATH", "x.db", "x.db"),
             ("LOG_INTERVAL", "0.5", "0.5"),
             ("A", "/status", "/status"),
             ("LOG_FILE", "/dev/stdout", "/dev/stdout"),
-            ("PYTHONPATH", "/app:/app/src", "~:~/src"),
-            ("PATH", "/app/src:/opt/bin", "~/src:/bin"),
+            ("PYTHONPATH", "/app:/app/src", "~/app:~/app/src"),
+            ("PATH", "/app/src:/opt/bin", "~/app/src:/bin"),
         ],
     );
 }
@@ -214,15 +242,19 @@ fn commands_get_local_programs_paths_and_ports() {
     for (command, expected) in [
         (
             "/usr/local/bin/python /app/src/node.py",
-            "python3|~/src/node.py",
+            "python3|~/app/src/node.py",
         ),
         (
             "x --port=4000 --timeout 4000 --data-dir /x --peers b:4000",
-            "x|--port=<port>|--timeout|4000|--data-dir|<data>|--peers|<b>",
+            "x|--port=<port>|--timeout|4000|--data-dir|~/x|--peers|<b>",
         ),
         (
             "sh -c 'cd /app && exec python x \"/data\" b:$$PORT 2>/dev/null'",
-            "sh|-c|cd '~' && exec python3 x \"\"\"$DATA_DIR\"\"\" <b> 2>/dev/null",
+            r#"sh|-c|cd "$CONTAINER_ROOT"/app && exec python3 x """$CONTAINER_ROOT""/data" <b> 2>/dev/null"#,
+        ),
+        (
+            r#"sh -c 'rm -r /cache/* src; sed -i "s/@A@/data/;/x/d" /etc/x; x >/out'"#,
+            r#"sh|-c|rm -r "$CONTAINER_ROOT"/cache/* src; sed -i "s/@A@/data/;/x/d" "$CONTAINER_ROOT"/etc/x; x >"$CONTAINER_ROOT"/out"#,
         ),
     ] {
         assert_eq!(first(&format!("command: {command}"), &[]).command, expected);
@@ -231,36 +263,266 @@ fn commands_get_local_programs_paths_and_ports() {
 
 #[test]
 fn files_are_found_where_copy_takes_them() {
-    for (lines, directory, command) in [
+    let project = [
+        ("tools/check", ""),
+        ("out", ""),
+        ("dist/a.js", ""),
+        ("data/old.json", ""),
+    ];
+    for (lines, command, files) in [
         (
-            "WORKDIR /a\nCOPY src .\nCMD python node.py",
-            "~/src",
+            "WORKDIR /a\nCOPY src .\nCOPY tools .\nCMD python node.py",
             "/bin/sh|-c|python3 node.py",
+            "/a/check /a/node.py",
         ),
         (
-            "COPY --chown=1 src/node.py .\nCMD [\"x\", \"node.py\"]",
-            "~",
-            "x|~/src/node.py",
+            "COPY --chown=1 src/node.py .\nCMD [\"./node.py\"]",
+            "~/node.py",
+            "/node.py",
         ),
         (
-            "COPY . /a\nWORKDIR /a\nWORKDIR src\nCMD [\"./node.py\"]",
-            "~/src",
-            "~/src/node.py",
+            "COPY tools /a/\nCOPY out /a\nCOPY src/*.p[x-z] /b/\nCMD [\"x\"]",
+            "x",
+            "/a/check /a/out /b/node.py",
+        ),
+        (
+            "COPY tools/ /usr/local/bin/\nCMD [\"node\"]",
+            "node",
+            "/usr/local/bin/check",
         ),
         (
             "WORKDIR /s\nFROM y\nCOPY --from=0 /s/out /bin/kv\nCMD [\"/bin/kv\"]",
-            "~",
-            "~/out",
+            "~/bin/kv",
+            "/bin/kv",
         ),
         (
-            "WORKDIR /s\nFROM y\nCOPY --from=0 /s/out /usr/local/bin/\nCMD [\"out\"]",
-            "~",
-            "~/out",
+            "WORKDIR /s\nFROM y\nCOPY --from=0 /s/out /usr/local/bin\nCMD [\"out\"]",
+            "out",
+            "/usr/local/bin/out",
+        ),
+        (
+            "COPY src /s/lib\nCOPY out /s/\nFROM y\nCOPY --from=0 /s /a\nCMD [\"x\"]",
+            "x",
+            "/a/lib/node.py /a/out",
+        ),
+        (
+            "WORKDIR /a\nCOPY src src\nRUN mkdir data && tsc\nCMD [\"x\"]",
+            "x",
+            "/a/dist/a.js /a/src/node.py",
         ),
     ] {
-        let node = first("", &[("Dockerfile", &format!("FROM x\n{lines}"))]);
-        assert_eq!((&*node.directory, &*node.command), (directory, command));
+        let dockerfile = format!("FROM x\n{lines}");
+        let node = first("", &[&project[..], &[("Dockerfile", &dockerfile)]].concat());
+        assert_eq!(
+            (&*node.command, &*listing(&node)),
+            (command, files),
+            "{lines}"
+        );
     }
+}
+
+fn listing(node: &First) -> String {
+    Vec::from_iter(node.files.keys().cloned()).join(" ")
+}
+
+#[test]
+fn programs_that_are_copied_into_the_image_come_first_in_its_path() {
+    let dockerfile = "FROM node\nCOPY src/ /usr/local/bin/\nCMD [\"node\"]";
+    let node = first("", &[("Dockerfile", dockerfile)]);
+    assert_eq!(node.env["PATH"], "~/usr/local/bin:/bin");
+}
+
+#[test]
+fn dockerignore_leaves_out_all_but_the_results_of_run_lines() {
+    let files = |run: &str| {
+        let dockerfile = format!("FROM x\nWORKDIR /a\nCOPY . .\n{run}\nCMD x");
+        let ignore =
+            "# why\n.*\nDockerfile\n*.yml\n**/*.log\n/data/\nnode_modules\ndocs\n!docs/keep*";
+        let mut project = vec![("Dockerfile", &*dockerfile), (".dockerignore", ignore)];
+        let others = [
+            "src/x.log",
+            "data/x",
+            "node_modules/m/x.log",
+            "docs/y",
+            "docs/keep.txt",
+            "venv/pyvenv.cfg",
+            "kept/engine.json",
+        ];
+        project.extend(others.map(|name| (name, r#"{"engine": "your-node", "nodes": []}"#)));
+        listing(&first("", &project))
+    };
+    assert_eq!(files(""), "/a/docs/keep.txt /a/src/node.py");
+    assert_eq!(
+        files("RUN npm ci"),
+        "/a/docs/keep.txt /a/node_modules/m/x.log /a/src/node.py"
+    );
+}
+
+#[test]
+fn bind_mounts_lie_over_the_image_unless_they_hold_data() {
+    let node = first(
+        "volumes: ['./a.json:/app/conf.json', './conf:/conf', './data1:/disk', './store:/store']",
+        &[
+            ("a.json", ""),
+            ("conf.json", ""),
+            ("conf/x", ""),
+            ("store/x.py", ""),
+            ("data1/x", ""),
+        ],
+    );
+    assert_eq!(node.files["/app/conf.json"], "a.json");
+    assert_eq!(node.files["/conf/x"], "conf/x");
+    assert_eq!(node.files["/store/x.py"], "store/x.py");
+    assert!(!node.files.contains_key("/disk/x"));
+    assert!(node.notes.contains("/disk starts empty"), "{}", node.notes);
+}
+
+#[test]
+fn project_beyond_the_size_limit_is_refused() {
+    let project = tempfile::tempdir().unwrap();
+    let file = project.path().join("compose.yml");
+    fs::write(&file, pair("")).unwrap();
+    fs::write(project.path().join("Dockerfile"), DOCKERFILE).unwrap();
+    let big = File::create(project.path().join("big")).unwrap();
+    big.set_len(513 << 20).unwrap();
+    let error = load_with(&file, Env::new()).unwrap_err();
+    assert!(error.contains("big they exceed 512 MiB"), "{error}");
+    fs::write(project.path().join(".dockerignore"), "big").unwrap();
+    load_with(&file, Env::new()).unwrap();
+}
+
+/// The expected values here and in the next two tests are those of `docker-compose config` 5.5.1.
+#[test]
+fn unquoted_scalars_get_the_values_of_compose() {
+    let changed = "01=1 08540=8540 010=8 -010=-8 0o17=15 0X1f=31 -0b11=-3 +12=12 1__000=1000 2.0=2 2.50=2.5 .5=0.5 5.=5 \
+        1E3=1000 0.00001=1e-05 100000.0=100000 1000000.0=1e+06 1234567.5=1.2345675e+06 089999999=8.9999999e+07 \
+        -0.0=-0 18446744073709551616=1.8446744073709552e+19 True=true FALSE=false '010'=010 \"2.0\"=2.0";
+    let kept =
+        "0 0.0001 9223372036854775808 1e400 1:30 1.2.3 _1 0x ._5 inf tRUE yes OFF 2024-13-45 -x's";
+    let cases = changed.split(' ').map(|case| case.split_once('=').unwrap());
+    let cases = cases
+        .chain(kept.split(' ').map(|text| (text, text)))
+        .chain([
+            ("!!str 010", "010"),
+            ("&é 010 # 010", "8"),
+            ("2024-1-2", "2024-01-02 00:00:00 +0000 UTC"),
+            ("2024-01-02T03:04:05.50Z", "2024-01-02 03:04:05.5 +0000 UTC"),
+            (
+                "2024-01-02T03:04:05+02:00",
+                "2024-01-02 03:04:05 +0200 +0200",
+            ),
+        ]);
+    for (value, expected) in cases {
+        assert_variables("", &[("A", value, expected)]);
+    }
+}
+
+#[test]
+fn env_files_get_the_values_of_compose() {
+    for (text, expected) in [
+        ("A=kv-${OWN}", "kv-1"),
+        ("OWN=9\nA=$OWN", "1"),
+        ("SET=file\nA=$SET", "shell"),
+        ("B=1\nB=2\nA=$B$C\nC=3", "2"),
+        ("A= #c", "#c"),
+        ("A=a\t#c #d", "a\t#c"),
+        ("B='x' A=2", "2"),
+        ("export\tA: 010", "010"),
+        (r#"A="\a\v\0101\x41\c\\n""#, "\x07\x0bA\\x41\\c\\n"),
+        (r"A='x\'y\\'", r"x'y\\"),
+    ] {
+        let node = first("env_file: e\nenvironment: {OWN: 01}", &[("e", text)]);
+        assert_eq!(node.env["A"], expected, "{text}");
+    }
+}
+
+#[test]
+fn command_strings_are_split_as_compose_does() {
+    for (line, expected) in [
+        ("x --quiet > /dev/null 2>&1", "x|--quiet"),
+        ("x 2>y", "x"),
+        ("x 2b>y", "x|2b"),
+        ("x && y", "x"),
+        ("x ';'; y", "x|;"),
+        ("x v#w '' c\\ d 'e'\"f\"", "x|v#w||c d|ef"),
+        (">\n  x #y", "x|#y"),
+        (r#"x "1\n2" '3\n4' "\$$y""#, "x|1\n2|3\\n4|$y"),
+        ("x $$(y; z) `y z`", "x|$(y; z)|`y z`"),
+    ] {
+        assert_eq!(first(&format!("command: {line}"), &[]).command, expected);
+    }
+    let notes = first("command: x && y", &[]).notes;
+    assert!(notes.contains(r#"ends before "&& y""#), "{notes}");
+}
+
+#[test]
+fn host_is_replaced_together_with_its_port() {
+    let node = first(
+        "environment: {LEADER_HOST: b, LEADER_PORT: 4000, MY_HOST: a, MY_PORT: 4000, HTTP_PORT: 4000}",
+        &[],
+    );
+    assert_eq!(
+        Vec::from_iter(node.env.values()),
+        [
+            "<port>",
+            "127.0.0.1",
+            "<port of b>",
+            "localhost",
+            "<port of a>"
+        ]
+    );
+    for (command, expected) in [
+        (
+            "x --seed-host=bee --seed-port 4000 --port 4000",
+            "x|--seed-host=127.0.0.1|--seed-port|<port of b>|--port|<port>",
+        ),
+        ("x a 4000 b 4000", "x|a|<port>|127.0.0.1|<port of b>"),
+        (
+            "sh -c 'echo b; nc -z b 4000; x 4000'",
+            "sh|-c|echo b; nc -z 127.0.0.1 <port of b>; x <port>",
+        ),
+    ] {
+        assert_eq!(first(&format!("command: {command}"), &[]).command, expected);
+    }
+}
+
+#[test]
+fn name_that_is_an_id_stays() {
+    let settings = "environment: {NODE_ID: a, LEADER: b, LEADER_ID: b, MEMBERS: 'a,b', PEERS: 'b:4000'}\ncommand: x a --peer-ids b";
+    let node = first(settings, &[]);
+    assert_eq!(
+        Vec::from_iter(node.env.values()),
+        ["b", "b", "a,b", "a", "<b>"]
+    );
+    assert_eq!(node.command, "x|a|--peer-ids|b");
+}
+
+#[test]
+fn literals_that_work_only_in_a_container_are_refused_or_named() {
+    let code = [(
+        "src/node.py",
+        "get('PEERS', 'http://b:4000'); open('/disk/x')",
+    )];
+    for (settings, expected) in [
+        ("", "src/node.py names b:4000"),
+        (
+            "environment: [PEERS=b:4000]\nvolumes: ['v:/disk']",
+            "src/node.py names /disk",
+        ),
+    ] {
+        let error = try_load(&pair(settings), &code).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+    let notes = first(
+        "environment: [PEERS=b:4000, D=/disk]\nvolumes: ['v:/disk']",
+        &code,
+    )
+    .notes;
+    assert!(
+        notes.contains("names a service") && !notes.contains("/disk"),
+        "{notes}"
+    );
+    assert!(first("", &[]).notes.contains("cannot reach each other"));
 }
 
 #[test]
@@ -293,8 +555,9 @@ fn image_runs_if_its_program_is_in_the_project() {
     );
     assert_eq!(
         (&*node.directory, &*node.command),
-        ("~/src", "python3|node.py")
+        ("/a", "python3|node.py")
     );
+    assert_eq!(node.files["/a/node.py"], "src/node.py");
 }
 
 #[test]
@@ -311,7 +574,20 @@ fn refusals_give_the_reason() {
         ("command:\u{a0}x", "line 5 has a no-break space"),
         ("```", "line 5 is a Markdown fence"),
         ("environment: [A: 1]", "- NAME=VALUE"),
-        ("command: sh -c 'true;rm -r /app/src'", "runs rm"),
+        ("command: sh -c 'true;rm -r ~/.kv'", "home directory"),
+        ("command: x (y)", "a parenthesis"),
+        (
+            "environment: [LEADER_HOST=b, PEERS=b:4000]",
+            "b has no port in LEADER_HOST",
+        ),
+        ("environment: ['NODES=a,b']", "b has no port in NODES"),
+        ("environment: [OTHER=b]", "write b:4000"),
+        (
+            "environment: ['PEER_HOSTS=a,b', PEER_PORT=4000]",
+            "b has no port in PEER_HOSTS",
+        ),
+        ("command: x --join store-b", "store-b has no port in --join"),
+        ("command: x a b", "b has no port in the command"),
         ("extends: b", "`extends`"),
         ("deploy: {replicas: 3}", "3 replicas"),
         ("command: ''", "no command"),
@@ -334,13 +610,6 @@ fn refusals_give_the_reason() {
             try_load(&pair(settings), &[("long", &long), ("doubling", &doubling)]).unwrap_err();
         assert!(error.contains(reason), "{error}");
     }
-}
-
-#[test]
-fn copy_of_a_pattern_does_not_move_the_working_directory() {
-    let dockerfile = "FROM python\nWORKDIR /app\nCOPY src/ .\nCOPY requirements*.txt ./\nCMD [\"python\", \"-m\", \"node\"]\n";
-    let node = first("environment: {PORT: 4000}", &[("Dockerfile", dockerfile)]);
-    assert_eq!(node.directory.trim_end_matches('/'), "~/src");
 }
 
 #[test]

@@ -1,11 +1,14 @@
 //! Describes nodes that run a user's own program under the chapter's contract.
 #![doc = include_str!("README.md")]
 
+mod addresses;
+mod files;
 mod start;
 mod warnings;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::engines::EngineSpec;
@@ -13,6 +16,8 @@ use crate::engines::recipe::{Client, Recipe};
 use crate::faults::target::Target;
 use crate::types::NodeId;
 use crate::wire::programs::Programs;
+
+pub(crate) use files::{Entry, Files};
 
 pub(super) const START_HINT: &str = "the program must keep running, listen on 127.0.0.1 at the port in the variable PORT, and answer \
     GET /status with JSON; for a node to start from, type: cluster init python";
@@ -27,11 +32,15 @@ pub(crate) struct StudentNode {
     pub(crate) alias: Option<String>,
     /// The program and its arguments. No shell reads them.
     pub(crate) command: Vec<Text>,
+    /// A path of the container, if the node has `files`.
     pub(crate) directory: PathBuf,
+    pub(crate) files: Option<Arc<Files>>,
     /// `PORT` and `DATA_DIR` are always replaced. `NODE_ID` and `PEER_IDS` are added if they are missing.
     pub(crate) env: BTreeMap<String, Text>,
     /// The port for clients, unless the cluster is to take free ports.
     pub(crate) published_port: Option<u16>,
+    /// No other container has the port of this one, so the program may find itself in a list by its `PORT`.
+    pub(crate) has_unique_port: bool,
 }
 
 /// A text with parts that are known only when the node starts.
@@ -42,8 +51,12 @@ pub(crate) enum Part {
     Literal(String),
     OwnPort,
     DataDir,
-    /// `127.0.0.1:PORT` of the link from this node to the node at that position.
+    /// The directory of the node's files, which stands for the `/` of its container.
+    Root,
+    /// `127.0.0.1:PORT`, by which this node knows the node at that position.
     LinkTo(usize),
+    /// The port of that address.
+    PortOf(usize),
 }
 
 #[derive(Debug, Clone)]
@@ -72,7 +85,9 @@ impl Students {
                 .into(),
             directory: ".".into(),
             env: [("PEERS".to_owned(), peers.join(&literal(",")))].into(),
+            files: None,
             published_port: None,
+            has_unique_port: false,
         }
     }
 }

@@ -1,11 +1,12 @@
 //! Starts a user's program, and names the cause if it does not become a node.
 
 use std::ffi::OsString;
+use std::io;
 use std::net::{Ipv6Addr, SocketAddr};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tokio::io::AsyncWriteExt;
-use tokio::net::TcpStream;
 use tokio::process::Command;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -14,7 +15,8 @@ use crate::client::store::StoreClient;
 use crate::engines::layout::{claim_port, is_unused, link_port, loopback};
 use crate::engines::node::{NodeProcesses, command_for};
 use crate::engines::recipe::{CLIENT_PORT, ProcessRecipe};
-use crate::engines::student::{Part, StudentNode, Students, Text};
+use crate::engines::student::{Part, StudentNode, Students, Text, files};
+use crate::own_connections;
 use crate::task;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -41,20 +43,17 @@ impl NodeProcesses {
         let (environment, began) = (self.environment.clone(), Instant::now());
         let recipe = &environment.spec.recipe.processes[0];
         let node = students.node(self.position, environment.layout.nodes.len());
-        let port = self.unused_port()?;
-        let command = self.student_command(&node, port)?;
-        let program = command.as_std().get_program().to_owned();
-        let spawned =
-            std::fs::create_dir_all(self.directory()).and_then(|()| self.spawn(command, recipe));
-        spawned.map_err(|error| {
-            format!(
-                "{}: cannot start {} in {}: {error}",
-                self.id,
-                program.display(),
-                node.directory.display()
-            )
-        })?;
-        let address = self.wait_until_listening(port).await?;
+        let is_fresh = !self.directory().exists();
+        let address = loop {
+            let address = self.launch(&node).await?;
+            if self.shared_front(self.position) != Some(address.port()) {
+                break address;
+            }
+            self.undo_start(is_fresh)
+                .await
+                .map_err(|error| format!("{}: cannot use its directory: {error}", self.id))?;
+        };
+        self.declare_ports(address.port());
         self.move_fronts(address)
             .await
             .map_err(|error| format!("{}: cannot keep its ports: {error}", self.id))?;
@@ -62,6 +61,77 @@ impl NodeProcesses {
             environment.warn("slow", || format!("{} took {} s to listen, and each revive will take as long; build the program beforehand if you can", self.id, began.elapsed().as_secs()));
         }
         self.open_fronts(recipe).await
+    }
+
+    /// Returns the address on which the program listens.
+    async fn launch(&mut self, node: &StudentNode) -> Result<SocketAddr, String> {
+        let environment = self.environment.clone();
+        let former = environment.proxy.leaks.private_port(&self.id);
+        self.prepare_directory(node, former.is_none())
+            .await
+            .map_err(|error| format!("{}: cannot make its directory: {error}", self.id))?;
+        let former_claim = self.claim.take();
+        let port = self.unused_port()?;
+        let mut ports = vec![port];
+        if node.files.is_some() {
+            // An earlier start may have written its port into a file of the copy.
+            ports.extend([self.private_port(CLIENT_PORT)].into_iter().chain(former));
+        }
+        if let Some(own) = self
+            .shared_front(self.position)
+            .filter(|_| former.is_none())
+        {
+            // The port stays free until the program listens, to see whether the program binds it.
+            self.fronts.remove(&link_port(self.position));
+            ports.push(own);
+        }
+        if former.is_none() {
+            self.declare_ports(port);
+        }
+        let command = self.student_command(node, port)?;
+        let program = command.as_std().get_program().to_owned();
+        self.spawn(command, &environment.spec.recipe.processes[0])
+            .map_err(|error| {
+                let program = Path::new(&program);
+                let inside = program
+                    .strip_prefix(self.root())
+                    .map(|path| Path::new("/").join(path));
+                format!(
+                    "{}: cannot start {} in {}: {error}",
+                    self.id,
+                    inside.as_deref().unwrap_or(program).display(),
+                    node.directory.display()
+                )
+            })?;
+        ports.dedup();
+        let address = self.wait_until_listening(&ports).await?;
+        if former == Some(address.port()) {
+            self.claim = former_claim;
+        }
+        Ok(address)
+    }
+
+    /// The copy is beside the data directory, which starts empty.
+    fn root(&self) -> PathBuf {
+        self.directory().with_extension("files")
+    }
+
+    /// A revived node finds its copy as it left it, unless a wipe has removed its data directory.
+    async fn prepare_directory(&self, node: &StudentNode, is_boot: bool) -> io::Result<()> {
+        let (root, data) = (self.root(), self.directory());
+        match node.files.clone().filter(|_| is_boot || !data.exists()) {
+            Some(files) => tokio::task::spawn_blocking(move || files.copy(&root, &data)).await?,
+            None => std::fs::create_dir_all(data),
+        }
+    }
+
+    /// Ends a program that has bound its shared front. It may have stored addresses that its next start does not get.
+    async fn undo_start(&mut self, is_fresh: bool) -> io::Result<()> {
+        self.kill().await;
+        if is_fresh {
+            tokio::fs::remove_dir_all(self.directory()).await?;
+        }
+        std::fs::write(self.binding_mark(), "")
     }
 
     /// The connections of a killed program linger, and keep one without `SO_REUSEADDR` from its former port.
@@ -81,9 +151,16 @@ impl NodeProcesses {
             .next()
             .ok_or_else(|| format!("{} has no command", self.id))?;
         let mut command = command_for(&program, self.recipe());
+        if node.files.is_some() {
+            let directory = files::within(&self.root(), &node.directory);
+            command
+                .current_dir(&directory)
+                .env("PWD", directory)
+                .env_remove("OLDPWD")
+                .env("CONTAINER_ROOT", self.root());
+        }
         command
             .args(words)
-            .current_dir(&node.directory)
             .env("NODE_ID", self.id.as_str())
             .env("PYTHONUNBUFFERED", "1")
             .envs(search_path().map(|path| ("PATH", path)))
@@ -103,11 +180,9 @@ impl NodeProcesses {
             Part::Literal(text) => text.clone(),
             Part::OwnPort => port.to_string(),
             Part::DataDir => self.directory().display().to_string(),
-            Part::LinkTo(to) if *to == self.position => loopback(port).to_string(),
-            Part::LinkTo(to) => {
-                loopback(self.environment.layout.nodes[*to][&link_port(self.position)].front)
-                    .to_string()
-            }
+            Part::Root => self.root().display().to_string(),
+            Part::LinkTo(to) => self.address_of(*to, port).to_string(),
+            Part::PortOf(to) => self.address_of(*to, port).port().to_string(),
         };
         text.iter().map(expand).collect()
     }
@@ -124,12 +199,16 @@ impl NodeProcesses {
         (entries.count() == ids.len()).then(|| ids.join(","))
     }
 
-    async fn wait_until_listening(&self, port: u16) -> Result<SocketAddr, String> {
+    /// The first of `ports` is `PORT`.
+    async fn wait_until_listening(&self, ports: &[u16]) -> Result<SocketAddr, String> {
+        let port = ports[0];
         let (began, limit) = (Instant::now(), self.environment.spec.recipe.timers.start);
         let (mut searched, mut findings) = (began, 0);
         while began.elapsed() < limit {
-            if let Some(address) = listening_address(port).await {
-                return Ok(address);
+            for port in ports {
+                if let Some(address) = listening_address(*port).await {
+                    return Ok(address);
+                }
             }
             self.check_running(port).await?;
             if searched.elapsed() > SEARCH_INTERVAL {
@@ -231,7 +310,9 @@ fn search_path() -> Option<OsString> {
 /// A program that listens on `localhost` may get either address.
 async fn listening_address(port: u16) -> Option<SocketAddr> {
     for address in [loopback(port), (Ipv6Addr::LOCALHOST, port).into()] {
-        if let Ok(Ok(mut stream)) = timeout(SEARCH_INTERVAL, TcpStream::connect(address)).await {
+        if let Ok(Ok(mut stream)) =
+            timeout(SEARCH_INTERVAL, own_connections::connect(address)).await
+        {
             // A connection without a request crashes some hand-written servers.
             let request =
                 format!("GET /status HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");

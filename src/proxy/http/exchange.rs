@@ -10,6 +10,7 @@ use tokio::time::{sleep, timeout};
 
 use super::framing::{Frame, Framing, Reader, RequestHead, Stop};
 use crate::faults::{Delivery, MessageClass};
+use crate::own_connections;
 use crate::proxy::front::Route;
 use crate::proxy::sender::Sender;
 use crate::recording::http_messages::{HttpExchange, HttpPart, HttpRecord};
@@ -61,6 +62,8 @@ impl Response {
 
 pub(super) struct Exchange {
     route: Arc<Route>,
+    /// The port of the front.
+    front: u16,
     head: RequestHead,
     is_between_nodes: bool,
     summary: Arc<HttpExchange>,
@@ -68,7 +71,12 @@ pub(super) struct Exchange {
 }
 
 impl Exchange {
-    pub(super) fn new(route: Arc<Route>, sender: &Sender, head: RequestHead) -> Arc<Exchange> {
+    pub(super) fn new(
+        route: Arc<Route>,
+        sender: &Sender,
+        front: u16,
+        head: RequestHead,
+    ) -> Arc<Exchange> {
         let from = match sender {
             Sender::Node(node) => node,
             _ => route.proxy.net.clients(),
@@ -79,6 +87,7 @@ impl Exchange {
             is_between_nodes: matches!(sender, Sender::Node(node) if *node != route.node),
             began: Instant::now(),
             route,
+            front,
             head,
         })
     }
@@ -129,9 +138,9 @@ impl Exchange {
         }
     }
 
-    /// As with the built-in store, `cluster status` sees a node that no client reaches.
+    /// As with the built-in store, `cluster status` sees a node that no client reaches. No link leads from a node to itself.
     fn is_exempt(&self) -> bool {
-        self.head.is_observer && !self.is_between_nodes
+        self.head.is_observer && !self.is_between_nodes || self.summary.from == self.summary.to
     }
 
     /// Waits while a message is on its link. Returns how much later a duplicate arrives, if there is one.
@@ -151,6 +160,8 @@ impl Exchange {
             return Ok(None);
         }
         if self.is_between_nodes {
+            let leaks = &self.route.proxy.leaks;
+            leaks.read(from, self.front, &frame.bytes).await;
             net.count(self.summary.class == Some(MessageClass::Heartbeats));
         }
         let transmission = net.http_transmission(from, to, self.head.path(), frame.bytes.len());
@@ -181,7 +192,7 @@ impl Exchange {
 
     /// Opens a connection for this request alone: a server with one thread serves no other while one is open.
     async fn call(&self, part: HttpPart, request: Arc<Frame>) -> Response {
-        let Ok(mut inner) = TcpStream::connect(self.route.backend).await else {
+        let Ok(mut inner) = own_connections::connect(self.route.backend).await else {
             self.record(part, &request, self.began, DeliveryStatus::Unreachable);
             return Response::RESET;
         };

@@ -22,7 +22,12 @@ use crate::wire::triggers::ClientRequest;
 use exchange::{Ending, Exchange, Lost, Response};
 use framing::{Reader, RequestHead, Stop};
 
-pub(super) async fn serve(route: Arc<Route>, sender: Sender, stream: TcpStream) {
+pub(super) async fn serve(route: Arc<Route>, sender: Sender, mut stream: TcpStream) {
+    let sender = route.true_sender(sender, &stream).await;
+    if sender == Sender::Unknown {
+        return route.pass_bytes(sender, None, &[], &mut stream).await;
+    }
+    let front = stream.local_addr().map_or(0, |front| front.port());
     let mut outer = Reader::new(stream, &route.proxy.memory);
     let connection = route.proxy.net.requests().new_connection();
     loop {
@@ -31,6 +36,7 @@ pub(super) async fn serve(route: Arc<Route>, sender: Sender, stream: TcpStream) 
             Err(Stop::Broken) => return,
             Err(_) if outer.is_empty() => return close_gracefully(outer.stream()),
             Err(_) => {
+                watch_both(&route, &sender).await;
                 let read = outer.take_all();
                 return route
                     .pass_bytes(sender, Some(connection), &read.bytes, outer.stream())
@@ -40,7 +46,7 @@ pub(super) async fn serve(route: Arc<Route>, sender: Sender, stream: TcpStream) 
         let is_counted = sender == Sender::Client && !head.is_observer && head.method != "OPTIONS";
         let describe = || ClientRequest::http(&route.node, &head.method, head.path());
         let watched = is_counted.then(|| route.proxy.net.requests().begin(connection, describe));
-        let exchange = Exchange::new(route.clone(), &sender, head);
+        let exchange = Exchange::new(route.clone(), &sender, front, head);
         let running = exchange.run(outer.take(), &mut outer);
         let result = match watched.flatten() {
             Some(watched) => {
@@ -80,6 +86,7 @@ pub(super) async fn serve(route: Arc<Route>, sender: Sender, stream: TcpStream) 
             Ending::Close => return close_gracefully(outer.stream()),
             Ending::Reset => return,
             Ending::Bytes(inner) => {
+                watch_both(&route, &sender).await;
                 let read = outer.take_all();
                 return route
                     .splice(
@@ -92,6 +99,14 @@ pub(super) async fn serve(route: Arc<Route>, sender: Sender, stream: TcpStream) 
                     .await;
             }
         }
+    }
+}
+
+/// Bytes that the proxy does not read may hold the private port of either node.
+async fn watch_both(route: &Route, sender: &Sender) {
+    if let Sender::Node(node) = sender {
+        route.proxy.leaks.watch(node).await;
+        route.proxy.leaks.watch(&route.node).await;
     }
 }
 

@@ -8,12 +8,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use hyper_util::client::legacy::connect::{Connection, HttpInfo};
 use reqwest::{Client, Method, StatusCode};
 use tokio::sync::{Semaphore, watch};
 
 use crate::client::data::{RequestError, WriteOptions, WriteOutcome, encode_key};
 use crate::client::store::bytes::{compact, from_stored, to_stored};
 use crate::client::store::{Page, RawEntry, Scan, StoreClient};
+use crate::own_connections;
 use crate::types::NodeId;
 use crate::value::{Key, Value};
 use crate::wire::data::{Consistency, NodeStatus};
@@ -67,6 +69,7 @@ pub(crate) fn connect(
         // An idle connection would occupy a server that has one thread.
         .pool_max_idle_per_host(0)
         .http1_title_case_headers()
+        .connector_layer(tower::util::MapResponseLayer::new(note_connection))
         .build();
     let nodes = nodes
         .into_iter()
@@ -76,6 +79,16 @@ pub(crate) fn connect(
         nodes: nodes.collect(),
         is_raft,
     }))
+}
+
+/// Keeps a connection to a private port from counting as a bypass.
+fn note_connection<C: Connection>(connection: C) -> C {
+    let mut extras = http::Extensions::new();
+    connection.connected().get_extras(&mut extras);
+    if let Some(ends) = extras.get::<HttpInfo>() {
+        own_connections::note(ends.local_addr().port(), ends.remote_addr().port());
+    }
+    connection
 }
 
 impl ChapterClient {

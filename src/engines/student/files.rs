@@ -1,0 +1,138 @@
+//! Gives a node its own copy of the files that its container would have, so that it never writes into the project.
+//!
+//! ```text
+//! node-1/                 DATA_DIR
+//! node-1.files/app/…      the container's /app
+//! node-1.files/data       a symbolic link to node-1/, for the volume /data
+//! ```
+//!
+//! Dependencies are copied too: `npm install` or `rm` would write through a link.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File, Metadata};
+use std::io;
+use std::os::unix::fs::{MetadataExt, symlink};
+use std::path::{Path, PathBuf};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Entry {
+    Directory,
+    /// A copy of this file of the machine.
+    File(PathBuf),
+    Link(PathBuf),
+    /// The node's data directory.
+    Data,
+}
+
+/// All paths are those of the container, and absolute.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Files {
+    /// In this order, a directory comes directly before its contents.
+    entries: BTreeMap<PathBuf, Entry>,
+    /// Where the settings tell the program to write, each with whether it is a directory.
+    pub(crate) outputs: Vec<(PathBuf, bool)>,
+}
+
+/// Returns where the copy at `root` has a path of the container.
+pub(super) fn within(root: &Path, path: &Path) -> PathBuf {
+    root.join(path.strip_prefix("/").unwrap_or(path))
+}
+
+impl Files {
+    /// Returns the entry that this one replaces. A directory merges with a directory.
+    pub(crate) fn insert(&mut self, path: &Path, entry: Entry) -> Option<Entry> {
+        if let Some(parent) = path.parent().filter(|parent| !self.is_directory(parent)) {
+            self.insert(parent, Entry::Directory);
+        }
+        if entry != Entry::Directory {
+            self.empty(path);
+        }
+        self.entries.insert(path.to_owned(), entry)
+    }
+
+    pub(crate) fn empty(&mut self, directory: &Path) {
+        if self.has_contents(directory) {
+            self.entries
+                .retain(|path, _| path == directory || !path.starts_with(directory));
+        }
+    }
+
+    pub(crate) fn contains(&self, path: &Path) -> bool {
+        self.entries.contains_key(path)
+    }
+
+    pub(crate) fn is_directory(&self, path: &Path) -> bool {
+        self.entries.get(path) == Some(&Entry::Directory)
+    }
+
+    pub(crate) fn has_contents(&self, directory: &Path) -> bool {
+        let next = self.entries.range(directory.to_owned()..).nth(1);
+        next.is_some_and(|(path, _)| path.starts_with(directory))
+    }
+
+    /// Returns each file with its origin.
+    pub(crate) fn origins(&self) -> impl Iterator<Item = (&Path, &Path)> {
+        self.entries.iter().filter_map(|(path, entry)| match entry {
+            Entry::File(origin) => Some((&**path, &**origin)),
+            _ => None,
+        })
+    }
+
+    /// Makes the copy at `root`. If `data` has outlived an earlier cluster, the copy keeps what the node has written, and
+    /// gets the files that the user has changed since.
+    pub(super) fn copy(&self, root: &Path, data: &Path) -> io::Result<()> {
+        if !data.exists() && root.exists() {
+            fs::remove_dir_all(root)?;
+        }
+        let predates_copies = data.exists() && !root.exists();
+        for (path, entry) in &self.entries {
+            let named = |error: io::Error| io::Error::other(format!("{}: {error}", path.display()));
+            place(entry, &within(root, path), data).map_err(named)?;
+        }
+        fs::create_dir_all(data)?;
+        for (path, is_directory) in &self.outputs {
+            let target = within(root, path);
+            if target.symlink_metadata().is_ok() {
+                continue;
+            }
+            fs::create_dir_all(target.parent().unwrap_or(root))?;
+            // A data directory without a copy beside it holds all outputs itself.
+            let former = data.join(path.file_name().unwrap_or_default());
+            match (predates_copies, is_directory) {
+                (true, true) => symlink(data, target)?,
+                (true, false) if former.exists() => symlink(former, target)?,
+                (false, true) => fs::create_dir(target)?,
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+fn place(entry: &Entry, target: &Path, data: &Path) -> io::Result<()> {
+    let changed = |file: &Metadata| (file.ctime(), file.ctime_nsec());
+    if let Ok(present) = target.symlink_metadata() {
+        let is_outdated = match entry {
+            Entry::File(origin) => {
+                fs::metadata(origin).is_ok_and(|file| changed(&file) > changed(&present))
+            }
+            _ => true,
+        };
+        if present.is_dir() || !is_outdated {
+            return Ok(());
+        }
+        fs::remove_file(target)?;
+    }
+    match entry {
+        Entry::Directory => fs::create_dir(target),
+        // An editor may have removed its temporary file since the list was made.
+        Entry::File(origin) if !origin.exists() => Ok(()),
+        Entry::File(origin) => {
+            fs::copy(origin, target)?;
+            // `make` compares these times.
+            File::open(target)?.set_modified(fs::metadata(origin)?.modified()?)
+        }
+        Entry::Link(path) => symlink(path, target),
+        Entry::Data => symlink(data, target),
+    }
+}
