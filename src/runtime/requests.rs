@@ -45,7 +45,7 @@ struct State {
 pub(crate) struct Unwatched {
     /// The sender closed before the proxy could tell whether it was a client.
     pub(crate) of_unknown_senders: usize,
-    /// The node sent bytes while no turn waited for an answer.
+    /// The node sent bytes that neither begin an answer nor count as a message.
     pub(crate) with_unasked_bytes: usize,
 }
 
@@ -170,7 +170,7 @@ impl RequestWatch {
         let request = self.is_active().then(request)?;
         let mut state = self.lock();
         for armed in state.triggers.iter_mut().filter(|armed| armed.waits()) {
-            let is_unmatched = request.turn.is_some() && !armed.state.trigger.can_fire_at_turn();
+            let is_unmatched = request.is_turn() && !armed.state.trigger.can_fire_at_turn();
             armed.state.unmatched_turns += u64::from(is_unmatched);
         }
         let log = state

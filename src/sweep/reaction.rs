@@ -34,8 +34,9 @@ impl ClientRequest {
     }
 
     fn repeats(&self, other: &ClientRequest) -> bool {
-        (self.kind(), &self.path, &self.key, self.turn)
-            == (other.kind(), &other.path, &other.key, other.turn)
+        let key = |request: &ClientRequest| request.script.clone().or(request.key.clone());
+        (self.kind(), &self.path, key(self), self.turn)
+            == (other.kind(), &other.path, key(other), other.turn)
     }
 }
 

@@ -33,6 +33,8 @@ pub(crate) struct StoreFacts {
     /// At the end of the run.
     pub(crate) nodes: Vec<DesiredState>,
     pub(crate) promises_no_lost_acks: bool,
+    /// What no fault reaches, each as a sentence.
+    pub(crate) bypasses: Vec<String>,
     /// How many acknowledged writes it has lost.
     pub(crate) lost_writes: u64,
 }

@@ -55,6 +55,7 @@ impl fmt::Display for Traffic {
 fn turns(requests: &[LoggedRequest]) -> BTreeMap<Turn, &LoggedRequest> {
     let turns = requests
         .iter()
+        .filter(|logged| logged.request.is_turn())
         .filter_map(|logged| Some((logged.request.turn?, logged)));
     turns.collect()
 }
@@ -66,15 +67,18 @@ pub(crate) fn has_turns(requests: &[LoggedRequest]) -> bool {
 /// Returns whether two runs without faults took the same turns. If so, `second` keeps only the sizes on which they agree:
 /// the others depend on random values, and tell nothing about a shift.
 pub(crate) fn confirm_turns(first: &[LoggedRequest], second: &mut [LoggedRequest]) -> bool {
-    let first = turns(first);
-    let moments = |(turn, logged): (&Turn, &&LoggedRequest)| (*turn, logged.reached.len());
-    if !first
-        .iter()
-        .map(moments)
-        .eq(turns(second).iter().map(moments))
-    {
+    let shape = |requests: &[LoggedRequest]| {
+        let shape = requests
+            .iter()
+            .filter_map(|logged| Some((logged.request.turn?, logged.reached.clone())));
+        let mut shape: Vec<_> = shape.collect();
+        shape.sort();
+        shape
+    };
+    if shape(first) != shape(second) {
         return false;
     }
+    let first = turns(first);
     for logged in second {
         let other = logged.request.turn.and_then(|turn| first[&turn].size);
         logged.size = logged.size.filter(|size| Some(*size) == other);

@@ -11,7 +11,7 @@ use crate::types::NodeId;
 /// The most characters of a key or a path that a description quotes.
 const QUOTED_CHARACTERS: usize = 80;
 
-/// The methods of a turn, and of a message that Redis sends to a subscriber.
+/// The methods of a turn, and of what a node sends unasked: to a subscriber of Redis, or long after the answer to a turn.
 pub(crate) const TURN: &str = "TURN";
 pub(crate) const MESSAGE: &str = "MESSAGE";
 
@@ -124,11 +124,14 @@ pub(crate) struct TriggerList {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ClientRequest {
     pub(crate) node: NodeId,
-    /// An HTTP method, a command of Redis in capitals, `MESSAGE` for a message to a subscriber, or `TURN`.
+    /// An HTTP method, a command of Redis in capitals, `TURN`, or `MESSAGE` for what the node sends unasked.
     pub(crate) method: String,
     /// The path of an HTTP request, unless it only names the key.
     pub(crate) path: Option<String>,
     pub(crate) key: Option<String>,
+    /// Names a script of Redis by its first key, or else by its code. `key` has its text or its hash.
+    #[serde(default)]
+    pub(crate) script: Option<String>,
     #[serde(default)]
     pub(crate) protocol: Protocol,
     /// Null if the proxy reads the request.
@@ -176,12 +179,15 @@ impl Trigger {
         let has_method = |method: &String| method.eq_ignore_ascii_case(&request.method);
         match &self.key {
             Some(key) => {
-                self.method.as_ref().is_none_or(has_method)
-                    && request.key.as_ref().or(request.path.as_ref()) == Some(key)
+                let names = [
+                    request.key.as_ref().or(request.path.as_ref()),
+                    request.script.as_ref(),
+                ];
+                self.method.as_ref().is_none_or(has_method) && names.contains(&Some(key))
             }
             // Clients ask for the status, or greet, before they get to their keys.
             None => {
-                let counts = request.key.is_some() || request.turn.is_some();
+                let counts = request.key.is_some() || request.is_turn();
                 self.method.as_ref().map_or(counts, has_method)
             }
         }
@@ -214,7 +220,7 @@ impl Trigger {
         } else if self.at == Moment::Applied && self.has_method_among(&SUBSCRIPTIONS) {
             Err("a subscription has only the moments before and answered")
         } else if self.at != Moment::Answered && self.has_method_among(&[MESSAGE]) {
-            Err("a message to a subscriber has only the moment answered")
+            Err("a message of a node has only the moment answered")
         } else {
             Ok(())
         }
@@ -256,6 +262,7 @@ impl ClientRequest {
             method: method.to_owned(),
             path: None,
             key: None,
+            script: None,
             protocol,
             turn: None,
             outcome: None,
@@ -264,6 +271,10 @@ impl ClientRequest {
 
     pub(crate) fn is_read(&self) -> bool {
         matches!(&*self.method, "GET" | "HEAD" | "OPTIONS")
+    }
+
+    pub(crate) fn is_turn(&self) -> bool {
+        self.turn.is_some() && self.method == TURN
     }
 
     /// Whether both ask for the same, at whichever node.
@@ -310,11 +321,24 @@ impl fmt::Display for Protocol {
 impl fmt::Display for ClientRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(Turn { connection, number }) = self.turn {
-            let protocol = self.protocol;
-            return write!(f, "turn {number} of connection {connection} ({protocol})");
+            let (protocol, after) = (
+                self.protocol,
+                if self.is_turn() {
+                    ""
+                } else {
+                    "a message after "
+                },
+            );
+            return write!(
+                f,
+                "{after}turn {number} of connection {connection} ({protocol})"
+            );
         }
         f.write_str(&cut(&self.method, QUOTED_CHARACTERS))?;
-        let mut words = self.path.iter().chain(&self.key);
+        let mut words = self
+            .path
+            .iter()
+            .chain(self.script.as_ref().or(self.key.as_ref()));
         words.try_for_each(|word| write!(f, " {}", cut(word, QUOTED_CHARACTERS)))
     }
 }

@@ -118,6 +118,26 @@ fn turns_find_a_double_payment_inside_tls() {
 }
 
 #[test]
+fn answer_that_begins_before_the_effect_is_also_lost_after_it() {
+    let report = sweep_till(
+        &Home::new(),
+        "--faults reset --at answered",
+        &["lines", "slowly"],
+        1,
+    );
+    assert_has(
+        &report["failures"].to_string(),
+        "request 2, a message after turn 1 of connection 1 (TCP), left node-1",
+    );
+    sweep_till(
+        &Home::new(),
+        "--point 2:applied:reset",
+        &["http", "slowly"],
+        1,
+    );
+}
+
+#[test]
 fn point_behind_other_turns_than_without_faults_is_not_reached() {
     let report = sweep_till(
         &Home::new(),

@@ -7,6 +7,7 @@ its payment after an error. With the option `id`, the till then counts it once.
 import http.client
 import os
 import pathlib
+import select
 import socket
 import socketserver
 import ssl
@@ -21,16 +22,25 @@ def book(name):
     payments.add(name or len(payments))
 
 
-class Lines(socketserver.StreamRequestHandler):
+class Handler(socketserver.StreamRequestHandler):
+    def waits_for_client(self, start, seconds):
+        """Begins the answer before the payment, and returns whether the client stays."""
+        self.wfile.write(start)
+        return not select.select([self.connection], [], [], seconds)[0]
+
+
+class Lines(Handler):
     def handle(self):
         self.wfile.write(b"ready\n")
         for line in self.rfile:
             if line.startswith(b"pay"):
-                book(line[3:].strip())
+                if b"slowly" in line and not self.waits_for_client(b"working", 0.6):
+                    return
+                book(line[3:].replace(b"slowly", b"").strip())
             self.wfile.write(b"%d\n" % len(payments))
 
 
-class Http(BaseHTTPRequestHandler):
+class Http(BaseHTTPRequestHandler, Handler):
     protocol_version = "HTTP/1.1"
 
     def answer(self, status):
@@ -45,8 +55,13 @@ class Http(BaseHTTPRequestHandler):
 
     def do_POST(self):
         """Answers with the status that the path names."""
-        book(self.rfile.read(int(self.headers["Content-Length"])).strip())
-        self.answer(int(self.path[1:]))
+        name = self.rfile.read(int(self.headers["Content-Length"])).strip()
+        if self.path != "/slowly":
+            book(name)
+            self.answer(int(self.path[1:]))
+        elif self.waits_for_client(b"HTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\n", 0.05):
+            book(name)
+            self.wfile.write(b"%d" % len(payments))
 
 
 def serve():
@@ -70,7 +85,7 @@ def over_lines(port, lines):
         for line in lines:
             stream.sendall(line + b"\n")
             answer = answers.readline()
-    return int(answer)
+    return int(answer.removeprefix(b"working"))
 
 
 def over_http(port, name):
@@ -83,7 +98,7 @@ def over_http(port, name):
 
 def pay():
     port, name = int(os.environ["CLUSTER_URLS"].rsplit(":", 1)[1]), b"p1" if "id" in options else b""
-    lines = [b"pay " + name]
+    lines = [b"pay " + name + b" slowly" * ("slowly" in options)]
     if "shifts" in options:
         with open("runs", "ab") as runs:
             runs.write(b".")

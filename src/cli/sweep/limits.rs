@@ -19,6 +19,10 @@ impl Limits {
     pub(super) fn of(args: &Sweep, baseline: &Baseline) -> Limits {
         let (mut limits, unwatched) = (Limits::default(), baseline.run.unwatched);
         let connections = |count: usize| format_count(count, "connection", "connections");
+        let bypasses = baseline.run.store.bypasses.iter();
+        limits.doubts.extend(
+            bypasses.map(|bypass| format!("faults cannot reach the whole cluster: {bypass}")),
+        );
         if !baseline.is_repeatable {
             limits.doubts.push("no two runs without faults took the same turns, so some may have met no fault; stop the client's pings and polls, or give it one connection at a time".to_owned());
         }
@@ -30,7 +34,7 @@ impl Limits {
         }
         if unwatched.with_unasked_bytes > 0 {
             limits.notes.push(format!(
-                "on {}, the node also sent bytes unasked or after a pause in an answer; no point loses only those",
+                "on {}, the node also sent a stream or bytes unasked; no point loses only those",
                 connections(unwatched.with_unasked_bytes)
             ));
         }

@@ -221,7 +221,9 @@ impl<'a> Runner<'a> {
             .await
             .map_err(not_ready)?;
         let (core, store) = (cluster.host().core(), cluster.host().store());
-        let armed = trigger.map(|trigger| core.arm(trigger.clone())).transpose();
+        let armed = trigger
+            .map(|trigger| core.arm_for_seen_request(trigger.clone()))
+            .transpose();
         let armed = armed.map_err(|error| CliError::new("unsupported", error.to_string()))?;
         core.net.requests().begin_sweep();
         let mut command = self.command.below_shell(&cluster.state, store.as_ref());
@@ -258,11 +260,13 @@ impl<'a> Runner<'a> {
         } else {
             OUTPUT_LINES.0
         };
-        if trigger.is_some_and(|trigger| trigger.fault.affects_node())
-            && let Some(bypass) = cluster
-                .host()
-                .store()
-                .and_then(|store| store.bypasses.into_iter().next())
+        if trigger.is_none() {
+            // This looks for bypasses now, and the store then lists them.
+            let _ = cluster.host().check_links().await;
+        }
+        let store = store_facts(cluster);
+        if let Some(bypass) = store.bypasses.first()
+            && trigger.is_some_and(|trigger| trigger.fault.affects_node())
         {
             let message = format!("the fault may have missed a part of the node: {bypass}");
             return Err(CliError::new("refused", message));
@@ -270,7 +274,7 @@ impl<'a> Runner<'a> {
         Ok(Run {
             requests: core.net.requests().log(),
             unwatched: core.net.requests().unwatched(),
-            store: store_facts(cluster),
+            store,
             ended_at,
             output: output.last_lines(&source, "", lines).await,
             recording: cluster
@@ -291,6 +295,7 @@ fn store_facts(cluster: &TemporaryCluster) -> StoreFacts {
     );
     StoreFacts {
         nodes: host.desired_states(),
+        bypasses: host.store().map(|store| store.bypasses).unwrap_or_default(),
         promises_no_lost_acks: promise.no_lost_acks,
         lost_writes: host.lost_writes().count,
     }

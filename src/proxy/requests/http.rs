@@ -3,9 +3,10 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use tokio::time::{Instant, timeout};
 
-use super::{Message, Side};
-use crate::proxy::http::framing::{Framing, ResponseHead, Stop};
+use super::{MAX_HELD_BYTES, MAX_HELD_TIME, Message, Side};
+use crate::proxy::http::framing::{Frame, Framing, ResponseHead, Rest, Stop};
 use crate::wire::triggers::ClientRequest;
 
 /// A request with a body of at most this size waits until it is whole, so that the body can give it a key.
@@ -46,9 +47,45 @@ impl Side<'_> {
             Some(framing) => self.body = framing.rest(),
             None => connection.state().is_opaque = true,
         }
-        Ok(connection.answer(frame, |_, request, _| {
+        connection.state().answered_at = Some(Instant::now());
+        let mut message = connection.answer(frame, |_, request, _| {
             Some(request.http_answer(head.status))
-        }))
+        });
+        if let Message::Answer(frame, watched, answer) = &mut message
+            && watched.would_fire(answer.moment)
+        {
+            // A server may send its head before it acts.
+            self.end = timeout(MAX_HELD_TIME, self.hold_body(frame))
+                .await
+                .ok()
+                .and_then(Result::err);
+            self.end.take_if(|stop| *stop == Stop::Opaque);
+        }
+        Ok(message)
+    }
+
+    async fn hold_body(&mut self, held: &mut Frame) -> Result<(), Stop> {
+        while let Some(rest) = self.body.filter(|_| held.bytes.len() < MAX_HELD_BYTES) {
+            if self.reader.is_empty() {
+                self.reader.fill().await?;
+            }
+            self.body = self.reader.piece(rest).await?;
+            held.bytes.extend(self.reader.take().bytes);
+        }
+        Ok(())
+    }
+
+    pub(super) async fn http_piece(&mut self, rest: Rest) -> Result<Message, Stop> {
+        self.body = self.reader.piece(rest).await?;
+        let state = &mut *self.connection.state();
+        if !self.is_client
+            && state
+                .answered_at
+                .is_some_and(|began| began.elapsed() > MAX_HELD_TIME)
+        {
+            self.connection.note_unwatched(state);
+        }
+        Ok(Message::Bytes(self.reader.take()))
     }
 }
 

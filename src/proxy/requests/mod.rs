@@ -19,12 +19,14 @@ use std::collections::VecDeque;
 use std::io;
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, stream};
 use tokio::io::{AsyncRead, AsyncReadExt, Chain};
 use tokio::net::TcpStream;
 use tokio::net::tcp::ReadHalf;
+use tokio::time::Instant;
 use tokio_util::io::StreamReader;
 use tokio_util::sync::CancellationToken;
 
@@ -37,6 +39,10 @@ use turns::Turns;
 
 /// So many pipelined messages share one write.
 const MESSAGES_PER_WRITE: usize = 64;
+
+/// Before a trigger fires, an answer may wait for its rest, since the effect may come with that. These are the limits.
+const MAX_HELD_TIME: Duration = Duration::from_millis(500);
+const MAX_HELD_BYTES: usize = 1 << 20;
 
 /// What the two directions of a connection share.
 struct Connection<'a> {
@@ -54,6 +60,9 @@ struct State {
     /// Set once no parser can read further requests.
     is_opaque: bool,
     turns: Turns,
+    /// When the node began its latest answer in HTTP.
+    answered_at: Option<Instant>,
+    has_unwatched_bytes: bool,
 }
 
 struct Unanswered {
@@ -71,6 +80,7 @@ struct Side<'a> {
     body: Option<Rest>,
     /// Whether messages to a subscriber come as plain arrays, as in version 2 of Redis's protocol.
     is_subscribed: bool,
+    is_in_transaction: bool,
     is_opaque: bool,
     /// Why no bytes follow those that were read.
     end: Option<Stop>,
@@ -153,6 +163,23 @@ impl Connection<'_> {
         watched
     }
 
+    /// Takes `frame` as a message that the node sends unasked.
+    fn message(&self, frame: Frame, request: impl FnOnce() -> ClientRequest) -> Message {
+        let answer = || Answer::answered(format!("left {}", self.route.node));
+        match self.watch().begin(self.number, request) {
+            Some(watched) => Message::Answer(frame, watched, answer()),
+            None => Message::Bytes(frame),
+        }
+    }
+
+    /// Notes bytes of the node at which no trigger can fire.
+    fn note_unwatched(&self, state: &mut State) {
+        if !std::mem::replace(&mut state.has_unwatched_bytes, true) {
+            self.watch()
+                .note_unwatched(|unwatched| unwatched.with_unasked_bytes += 1);
+        }
+    }
+
     /// Takes `frame` as the answer to the oldest request. `read` gets its method, and may say that it has no moment.
     fn answer(
         &self,
@@ -195,6 +222,7 @@ impl<'a> Side<'a> {
             is_client,
             body: None,
             is_subscribed: false,
+            is_in_transaction: false,
             is_opaque: connection.protocol == Protocol::Tcp,
             end: None,
         }
@@ -220,7 +248,7 @@ impl<'a> Side<'a> {
             }
             Ok(Message::Answer(frame, watched, answer)) => {
                 let passed = watched.answer(answer).await;
-                if passed.is_ok() && watched.request.turn.is_some() {
+                if passed.is_ok() && watched.request.is_turn() {
                     self.connection.state().turns.close();
                 }
                 passed.map(|()| frame)
@@ -258,7 +286,7 @@ impl<'a> Side<'a> {
             Err(stop) => self.end = (stop == Stop::Closed).then_some(stop),
             message => return message,
         }
-        self.is_opaque = true;
+        (self.is_opaque, self.body) = (true, None);
         self.connection.state().is_opaque = true;
         if self.is_client {
             return Ok(self.turn());
@@ -276,9 +304,8 @@ impl<'a> Side<'a> {
     }
 
     async fn parse(&mut self) -> Result<Message, Stop> {
-        if let Some(rest) = self.body.take() {
-            self.body = self.reader.piece(rest).await?;
-            return Ok(Message::Bytes(self.reader.take()));
+        if let Some(rest) = self.body {
+            return self.http_piece(rest).await;
         }
         // The requests from before the change still get their answers.
         let has_given_up = {

@@ -15,7 +15,9 @@ const WRITES: &str = "APPEND DECR DECRBY GETSET HINCRBY HINCRBYFLOAT HMSET HSET 
 /// These change data unless their reply is an error, nil, 0 or empty.
 const CONDITIONAL_WRITES: &str = "BLMOVE BLPOP BRPOP BRPOPLPUSH BZPOPMAX BZPOPMIN DEL EXPIRE GETDEL HDEL HSETNX LMOVE LPOP \
     LREM MSETNX PEXPIRE RENAMENX RPOP RPOPLPUSH SADD SET SETNX SMOVE SPOP SREM UNLINK XACK XADD ZPOPMAX ZPOPMIN ZREM";
-const SCRIPTS: &str = "EVAL EVAL_RO EVALSHA EVALSHA_RO FCALL FCALL_RO";
+const SCRIPTS: &str = "EVAL EVAL_RO EVALSHA EVALSHA_RO";
+/// Stands for any command between `MULTI` and its end.
+const IN_TRANSACTION: &str = "IN MULTI";
 /// After these, replies no longer match commands.
 const STREAMS: &str = "MONITOR PSYNC SYNC";
 
@@ -33,10 +35,21 @@ impl Side<'_> {
             return Err(Stop::Opaque);
         }
         resp::read_value(&mut self.reader).await?;
-        let (name, kind) = name_and_kind(self.reader.buffered()).ok_or(Stop::Opaque)?;
+        let (name, mut kind) = name_and_kind(self.reader.buffered()).ok_or(Stop::Opaque)?;
+        match &*name {
+            "MULTI" => self.is_in_transaction = true,
+            "EXEC" | "DISCARD" | "RESET" => self.is_in_transaction = false,
+            _ if self.is_in_transaction => IN_TRANSACTION.clone_into(&mut kind),
+            _ => {}
+        }
         let frame = self.reader.take();
         let watched = self.connection.begin(kind, || ClientRequest {
-            key: key(&name, &frame.bytes),
+            // A password must stay out of reports.
+            key: resp::words(&frame.bytes)
+                .nth(1)
+                .filter(|_| name != "AUTH")
+                .map(text),
+            script: is_among(&name, SCRIPTS).then(|| script_name(&frame.bytes)),
             ..ClientRequest::new(&self.connection.route.node, Protocol::Redis, &name)
         });
         Ok(Message::Request(frame, watched))
@@ -79,21 +92,14 @@ impl Side<'_> {
 
     fn message(&self, frame: Frame, kind: &str) -> Message {
         let node = &self.connection.route.node;
-        let channel = resp::words(&frame.bytes).nth(if kind == "PMESSAGE" { 2 } else { 1 });
+        let channel = resp::words(&frame.bytes)
+            .nth(if kind == "PMESSAGE" { 2 } else { 1 })
+            .map(text);
         let request = || ClientRequest {
-            key: channel.map(text),
+            key: channel,
             ..ClientRequest::new(node, Protocol::Redis, MESSAGE)
         };
-        match self
-            .connection
-            .watch()
-            .begin(self.connection.number, request)
-        {
-            Some(watched) => {
-                Message::Answer(frame, watched, Answer::answered(format!("left {node}")))
-            }
-            None => Message::Bytes(frame),
-        }
+        self.connection.message(frame, request)
     }
 }
 
@@ -112,17 +118,12 @@ fn name_and_kind(command: &[u8]) -> Option<(String, String)> {
     Some((name.clone(), kind.to_owned()))
 }
 
-/// Returns the first argument. A script has its first key instead, or without keys its code.
-fn key(name: &str, command: &[u8]) -> Option<String> {
+/// Returns the first key of a script, or without keys its code.
+fn script_name(command: &[u8]) -> String {
     let mut arguments = resp::words(command).skip(1);
-    // A password must stay out of reports.
-    let first = text(arguments.next().filter(|_| name != "AUTH")?);
-    if !is_among(name, SCRIPTS) {
-        return Some(first);
-    }
-    match (arguments.next(), arguments.next()) {
-        (Some(count), Some(key)) if count != b"0" => Some(text(key)),
-        _ => Some(without_comments(&first)),
+    match (arguments.next(), arguments.next(), arguments.next()) {
+        (_, Some(count), Some(key)) if count != b"0" => text(key),
+        (code, ..) => without_comments(&text(code.unwrap_or_default())),
     }
 }
 
@@ -153,7 +154,7 @@ fn answer(kind: &str, reply: &[u8]) -> Option<Answer> {
             .any(|start| reply.starts_with(start.as_bytes()))
     };
     let is_nil = begins(&["$-1", "*-1", "_"]);
-    Some(if begins(&["+QUEUED"]) {
+    Some(if kind == IN_TRANSACTION && begins(&["+QUEUED"]) {
         return None;
     } else if begins(&["-", "!"]) {
         Answer::answered("was answered with an error")
@@ -214,7 +215,12 @@ mod tests {
                 "-LIMIT\r\n",
                 Some((Answered, "was answered with an error")),
             ),
-            (&["incr", "k"], "+QUEUED\r\n", None),
+            (&["in multi"], "+QUEUED\r\n", None),
+            (
+                &["eval", "x", "0"],
+                "+QUEUED\r\n",
+                Some((Applied, WAS_EXECUTED)),
+            ),
         ] {
             let (_, kind) = name_and_kind(&command(words)).unwrap();
             let read = answer(&kind, reply.as_bytes());
@@ -226,14 +232,10 @@ mod tests {
     }
 
     #[test]
-    fn script_is_named_by_its_key_or_its_code_and_a_password_by_nothing() {
+    fn script_is_named_by_its_key_or_its_code() {
         let script = "#!lua\n--[[\n  Adds a job.\n]]\nlocal n = 1 -- one\n\nreturn n";
-        let named = |words: &[&str]| key(words[0], &command(words));
-        assert_eq!(named(&["EVAL", script, "1", "jobs", "x"]).unwrap(), "jobs");
-        assert_eq!(
-            named(&["EVAL", script, "0", "x"]).unwrap(),
-            "local n = 1 return n"
-        );
-        assert_eq!(named(&["AUTH", "secret"]), None);
+        let named = |words: &[&str]| script_name(&command(words));
+        assert_eq!(named(&["EVAL", script, "1", "jobs", "x"]), "jobs");
+        assert_eq!(named(&["EVAL", script, "0", "x"]), "local n = 1 return n");
     }
 }

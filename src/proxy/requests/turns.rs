@@ -3,24 +3,30 @@
 //! Where both sides send at once, a race would decide where a turn ends. So while turns are counted, an answer waits
 //! until the connection has been quiet for a moment, and all that the client sends meanwhile joins the turn. In HTTP/2,
 //! the frames that manage the connection, such as pings, pass at once and belong to no turn.
+//!
+//! The first bytes from the node may be no real answer, such as a session ticket of TLS. So what it sends after a
+//! silence counts as a *message*, at which a trigger can fire too.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
 
-use super::{Message, Side};
+use super::{MAX_HELD_BYTES, MAX_HELD_TIME, Message, Side};
 use crate::proxy::http::framing::Frame;
 use crate::runtime::requests::{Answer, WatchedRequest};
-use crate::wire::triggers::{ClientRequest, Moment, Protocol, TURN, Turn};
+use crate::wire::triggers::{ClientRequest, MESSAGE, Moment, Protocol, TURN, Turn};
 
 /// How long the connection must be quiet before an answer passes.
 const QUIET: Duration = Duration::from_millis(20);
 /// The same before a trigger fires. The first bytes of an answer may only acknowledge the request, before its effect.
 const QUIET_BEFORE_FAULT: Duration = Duration::from_millis(100);
-/// An answer that is a stream waits for at most so many quiet times, and with at most so many bytes.
-const MAX_WAITS: u32 = 5;
-const MAX_HELD_BYTES: usize = 1 << 20;
+/// Otherwise an answer that is a stream waits for at most this time.
+const MAX_WAIT: Duration = Duration::from_millis(100);
+/// Bytes that follow an answer after this silence are a message. A fault at the answer already waits for earlier ones.
+const MESSAGE_GAP: Duration = Duration::from_millis(80);
+/// How many messages after one turn count. The length of an endless stream differs in each run.
+const MAX_MESSAGES: usize = 3;
 
 const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// A record of the handshake, in any version.
@@ -32,7 +38,9 @@ pub(super) struct Turns {
     latest: Option<(Turn, Protocol)>,
     open: Option<OpenTurn>,
     last_heard: Option<Instant>,
-    has_unasked_bytes: bool,
+    /// When the client last got bytes, and how many messages have followed the latest answer.
+    last_passed: Option<Instant>,
+    messages: usize,
     client_frames: Http2Frames,
     node_frames: Http2Frames,
 }
@@ -54,7 +62,7 @@ struct Http2Frames {
 
 impl Turns {
     pub(super) fn close(&mut self) {
-        self.open = None;
+        (self.open, self.last_passed, self.messages) = (None, Some(Instant::now()), 0);
     }
 
     /// Returns how many of the next `bytes` of the node say something.
@@ -150,47 +158,61 @@ impl Side<'_> {
     /// Takes the bytes of the node.
     pub(super) async fn answer_to_turn(&mut self) -> Message {
         let (mut frame, connection) = (self.reader.take_all(), self.connection);
-        let Some(watched) = self.answered_turn(&frame.bytes) else {
-            return Message::Bytes(frame);
+        let open = {
+            let turns = &mut connection.state().turns;
+            // What comes before the first turn is a greeting.
+            if turns.hear_node(&frame.bytes) == 0 || turns.latest.is_none() {
+                return Message::Bytes(frame);
+            }
+            turns.open.as_ref().map(|open| open.watched.clone())
+        };
+        let watched = match open {
+            Some(Some(watched)) => watched,
+            Some(None) => {
+                connection.state().turns.close();
+                return Message::Bytes(frame);
+            }
+            None => return self.after_answer(frame),
         };
         if connection.watch().counts_turns() {
-            self.hold(&mut frame, QUIET).await;
+            self.hold(&mut frame, QUIET, MAX_WAIT).await;
         }
         let answer = Answer {
             size: connection.state().turns.open.as_ref().map(|open| open.size),
             ..Answer::unread(&connection.route.node)
         };
         if watched.would_fire(Moment::Answered) {
-            self.hold(&mut frame, QUIET_BEFORE_FAULT).await;
+            self.hold(&mut frame, QUIET_BEFORE_FAULT, MAX_HELD_TIME)
+                .await;
         }
         Message::Answer(frame, watched, answer)
     }
 
-    /// Returns the turn that these bytes of the node answer, if anything watches it.
-    fn answered_turn(&self, bytes: &[u8]) -> Option<Arc<WatchedRequest>> {
-        let turns = &mut self.connection.state().turns;
-        // What comes before the first turn is a greeting.
-        if turns.hear_node(bytes) == 0 || turns.latest.is_none() {
-            return None;
-        }
-        let Some(open) = &turns.open else {
-            if !std::mem::replace(&mut turns.has_unasked_bytes, true) {
-                self.connection
-                    .watch()
-                    .note_unwatched(|unwatched| unwatched.with_unasked_bytes += 1);
-            }
-            return None;
+    fn after_answer(&self, frame: Frame) -> Message {
+        let state = &mut *self.connection.state();
+        let turns = &mut state.turns;
+        let is_late = turns
+            .last_passed
+            .replace(Instant::now())
+            .is_some_and(|last| last.elapsed() >= MESSAGE_GAP);
+        let Some((turn, protocol)) = turns
+            .latest
+            .filter(|_| is_late && turns.messages < MAX_MESSAGES)
+        else {
+            self.connection.note_unwatched(state);
+            return Message::Bytes(frame);
         };
-        open.watched.clone().or_else(|| {
-            turns.close();
-            None
+        turns.messages += 1;
+        self.connection.message(frame, || ClientRequest {
+            turn: Some(turn),
+            ..ClientRequest::new(&self.connection.route.node, protocol, MESSAGE)
         })
     }
 
     /// Adds the bytes of the node to `held`, until both sides have been silent for `quiet`.
-    async fn hold(&mut self, held: &mut Frame, quiet: Duration) {
+    async fn hold(&mut self, held: &mut Frame, quiet: Duration, limit: Duration) {
         let mut last_heard = Instant::now();
-        let limit = last_heard + MAX_WAITS * quiet;
+        let limit = last_heard + limit;
         while self.end.is_none() && held.bytes.len() < MAX_HELD_BYTES {
             last_heard = last_heard.max(
                 self.connection

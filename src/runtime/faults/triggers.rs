@@ -16,27 +16,10 @@ use crate::types::NodeId;
 use crate::wire::faults::FaultRequest;
 use crate::wire::triggers::{ClientRequest, Moment, RequestFault, TURN, Trigger, TriggerState};
 
-/// The methods of HTTP and WebDAV.
-const HTTP_METHODS: [&str; 18] = [
-    "GET",
-    "HEAD",
-    "POST",
-    "PUT",
-    "PATCH",
-    "DELETE",
-    "OPTIONS",
-    "CONNECT",
-    "TRACE",
-    "QUERY",
-    "PURGE",
-    "COPY",
-    "MOVE",
-    "LOCK",
-    "UNLOCK",
-    "MKCOL",
-    "PROPFIND",
-    "PROPPATCH",
-];
+/// The registered methods of HTTP, and two that caches use.
+const HTTP_METHODS: &str = "ACL BAN BASELINE-CONTROL BIND CHECKIN CHECKOUT CONNECT COPY DELETE GET HEAD LABEL LINK LOCK \
+    MERGE MKACTIVITY MKCALENDAR MKCOL MKREDIRECTREF MKWORKSPACE MOVE OPTIONS ORDERPATCH PATCH POST PROPFIND PROPPATCH PURGE \
+    PUT QUERY REBIND REPORT SEARCH TRACE UNBIND UNCHECKOUT UNLINK UNLOCK UPDATE UPDATEREDIRECTREF VERSION-CONTROL";
 
 /// Schemes of protocols that the proxy does not read. Any other name may stand for one that it does.
 const UNREAD_SCHEMES: [&str; 12] = [
@@ -73,6 +56,14 @@ fn node_fault(fault: RequestFault, node: &NodeId) -> Option<Fault> {
 impl ClusterCore {
     pub(crate) fn arm(&self, trigger: Trigger) -> Result<TriggerState, EngineError> {
         trigger.check().map_err(invalid_request)?;
+        self.check_moment(&trigger)?;
+        if let Some(why) = self.why_never(&trigger)? {
+            return Err(invalid_request(&why));
+        }
+        self.arm_for_seen_request(trigger)
+    }
+
+    fn check_moment(&self, trigger: &Trigger) -> Result<(), EngineError> {
         check_duration(trigger.for_ms)?;
         if let Some(store) = self.host()?.store()
             && let Some(why) = store.capabilities.trigger_refusal(trigger.at)
@@ -82,9 +73,15 @@ impl ClusterCore {
                 store.engine
             )));
         }
-        if let Some(why) = self.why_never(&trigger)? {
-            return Err(invalid_request(&why));
-        }
+        Ok(())
+    }
+
+    /// Arms a trigger for a request that an earlier run has seen, whatever its method.
+    pub(crate) fn arm_for_seen_request(
+        &self,
+        trigger: Trigger,
+    ) -> Result<TriggerState, EngineError> {
+        self.check_moment(&trigger)?;
         self.net
             .requests()
             .arm(trigger, self.host.clone())
@@ -119,7 +116,9 @@ impl ClusterCore {
                 "OPTIONS does not count as a request".to_owned()
             }
             "http"
-                if has_one_port && lacks(&HTTP_METHODS) && !trigger.has_method_among(&[TURN]) =>
+                if has_one_port
+                    && lacks(&Vec::from_iter(HTTP_METHODS.split(' ')))
+                    && !trigger.has_method_among(&[TURN]) =>
             {
                 "the nodes speak HTTP: give one of its methods, such as POST".to_owned()
             }
