@@ -1,12 +1,16 @@
-//! Notices when a user's node tells another node a port that was meant for itself alone, and follows what comes of it.
+//! Notices when a user's node tells a node or a client a port that was meant for itself alone, and follows what comes of it.
 //!
-//! - The port of a link: from then on that front identifies each sender, so every node meets its own faults.
+//! - The port of a link: from then on that front identifies each sender, so each meets its own faults.
 //! - A private port: from then on each connection to it must be one of ours. The bypass check misses a short
 //!   connection, but Linux lists it in the state TIME-WAIT for a minute after its end.
 //!
-//! A port counts as told when its digits are in a message between nodes, or when the node sends bytes that are no text.
-//! That alone is no finding: many programs report an address that no node uses.
+//! A port counts as told when its digits are in a message of the node, or when the node sends bytes that are no text.
+//! That alone is no finding: many programs report an address that nobody uses.
+//!
+//! An ended connection has no process. So if a node has its private address in its list of all nodes, and may call it,
+//! only that whole address counts as told.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -40,6 +44,7 @@ struct State {
 
 struct PrivatePort {
     port: u16,
+    may_call_itself: bool,
     watched: OnceCell<()>,
 }
 
@@ -55,12 +60,22 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Leaks {
     /// Declares the port on which `node` listens, and those of its links to the other nodes.
-    pub(crate) fn declare(&self, node: &NodeId, port: u16, links: impl Iterator<Item = u16>) {
+    pub(crate) fn declare(
+        &self,
+        node: &NodeId,
+        port: u16,
+        may_call_itself: bool,
+        links: impl Iterator<Item = u16>,
+    ) {
         let is_new = self.private_port(node) != Some(port);
         let mut state = lock(&self.state);
         if is_new {
             let watched = OnceCell::new();
-            let private = Arc::new(PrivatePort { port, watched });
+            let private = Arc::new(PrivatePort {
+                port,
+                may_call_itself,
+                watched,
+            });
             state.private.insert(node.clone(), private);
         }
         for link in links {
@@ -72,42 +87,51 @@ impl Leaks {
         Some(lock(&self.state).private.get(node)?.port)
     }
 
-    /// Reads a message from `from` to another node before it arrives. It travels through the front at the port `front`.
+    /// Reads a message from `from` to a node or a client before it arrives. It travels through the front at the port `front`.
     pub(super) async fn read(&self, from: &NodeId, front: u16, message: &[u8]) {
-        let Ok(text) = str::from_utf8(message) else {
-            return self.watch(from).await;
-        };
+        let text = String::from_utf8_lossy(message);
+        if matches!(text, Cow::Owned(_)) {
+            self.watch(from, false).await;
+        }
         let own = self.private_port(from);
         let numbers = message.split(|byte| !byte.is_ascii_digit());
         let ports = numbers.filter(|digits| digits.len() == 5);
         let ports = ports.filter_map(|digits| str::from_utf8(digits).ok()?.parse().ok());
         // Each request has the port of its own front in `Host`.
         for port in BTreeSet::<u16>::from_iter(ports.filter(|port| *port != front)) {
+            let has_host = |host: &&str| text.contains(&format!("{host}:{port}"));
+            let is_address = || ["127.0.0.1", "localhost"].iter().any(has_host);
             if own == Some(port) {
-                self.watch(from).await;
+                self.watch(from, is_address()).await;
             }
             let state = &mut *lock(&self.state);
             let link = state.links.get_mut(&port).map(|is_told| *is_told = true);
-            let is_address = |host: &&str| text.contains(&format!("{host}:{port}"));
-            if (link.is_some() || own == Some(port))
-                && !Proxy::identifies_senders()
-                && ["127.0.0.1", "localhost"].iter().any(is_address)
+            if (link.is_some() || own == Some(port)) && !Proxy::identifies_senders() && is_address()
             {
                 state.findings.insert(format!(
-                    "{from} told other nodes its port {port}, and this system does not show whether they use it"
+                    "{from} told others its port {port}, and this system does not show whether they use it"
                 ));
             }
         }
     }
 
+    /// A client that speaks another protocol may learn the port of any link.
+    pub(super) fn suspect_links(&self) {
+        lock(&self.state)
+            .links
+            .values_mut()
+            .for_each(|is_told| *is_told = true);
+    }
+
     /// From now on, each connection to the private port of `node` that is not ours is a finding.
-    pub(super) async fn watch(&self, node: &NodeId) {
-        let Some(private) = lock(&self.state).private.get(node).cloned() else {
+    pub(super) async fn watch(&self, node: &NodeId, is_address_told: bool) {
+        let private = lock(&self.state).private.get(node).cloned();
+        let Some(private) = private.filter(|port| is_address_told || !port.may_call_itself) else {
             return;
         };
         let begin = async || {
             own_connections::watch(private.port);
-            // No other node knew the port so far.
+            // Nobody else knew the port so far.
             for earlier in connections(vec![private.port]).await {
                 own_connections::note(earlier.other, private.port);
             }
@@ -115,7 +139,7 @@ impl Leaks {
         private.watched.get_or_init(begin).await;
     }
 
-    pub(super) async fn findings(&self) -> Vec<String> {
+    pub(crate) async fn findings(&self) -> Vec<String> {
         let mut watched = lock(&self.state).private.clone();
         watched.retain(|_, private| private.watched.initialized());
         let listed = connections(watched.values().map(|private| private.port).collect()).await;
@@ -123,7 +147,7 @@ impl Leaks {
         for (node, private) in &watched {
             if has_stranger(private.port, &listed) {
                 found.push(format!(
-                    "{node} told other nodes its private port, and then got a connection that did not pass the proxy"
+                    "{node} told others its private port, and then got a connection that did not pass the proxy"
                 ));
             }
         }
@@ -189,6 +213,7 @@ impl Route {
         let (_turn, sender) = tokio::join!(leaks.order.lock(), self.proxy.sender(source, front));
         match sender {
             Sender::Node(_) => {}
+            Sender::Client if Proxy::identifies_senders() => {}
             _ if !is_shared => return owner,
             Sender::Unknown if self.link_from(&sender).is_cut() => {
                 let mut state = lock(&leaks.state);

@@ -170,11 +170,65 @@ fn data_directory_keeps_what_nodes_wrote_and_gets_the_changes_of_the_project() {
     assert_eq!(run("3"), "old\nx\n");
 }
 
+#[test]
+fn node_has_its_own_home_environment_and_directories_but_the_tools_of_the_user() {
+    let (home, user) = (Home::new(), Home::new());
+    let script = "(cd; rm victim; echo x > made); sh venv/bin/pip; git rev-parse --git-dir > seen; \
+        cat ~/made $$PYENV_ROOT/version ../node_modules/m >> seen; ls -d logs/old $$DATA_DIR/wal > /dev/null && python gossip.py";
+    let project = gossip_project(&home, &format!("command: [sh, -c, '{script}']"));
+    let top = Path::new(&project).canonicalize().unwrap();
+    let context = top.join("server");
+    let pip = format!("rm '{}/venv/pyvenv.cfg'", context.display());
+    let dockerfile = "FROM python\nWORKDIR /app\nENV DATA_DIR=/data\nCOPY . .\nRUN mkdir -p $DATA_DIR/wal logs && cd logs && mkdir old";
+    for (path, text) in [
+        (user.path().join("victim"), ""),
+        (user.path().join(".pyenv/version"), "3\n"),
+        (top.join("node_modules/m"), "m\n"),
+        (top.join(".git/HEAD"), "ref: refs/heads/main\n"),
+        (top.join(".git/objects/none"), ""),
+        (top.join(".git/refs/none"), ""),
+        (context.join("venv/pyvenv.cfg"), ""),
+        (context.join("venv/bin/pip"), &pip),
+        (context.join("Dockerfile"), dockerfile),
+    ] {
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
+    }
+    for name in ["compose.yml", "gossip.py"] {
+        fs::rename(top.join(name), context.join(name)).unwrap();
+    }
+    let run = |arguments: &[&str]| {
+        let mut command = cluster_in(home.path(), arguments);
+        command
+            .current_dir(&context)
+            .env("HOME", user.path())
+            .env_remove("PYENV_ROOT");
+        command.assert().success();
+    };
+    run(&[
+        "up",
+        "--detach",
+        "--port",
+        "0",
+        "--control-port",
+        "0",
+        "--compose",
+        ".",
+        "--data-dir",
+        "../state",
+    ]);
+    run(&["down"]);
+    let copy = top.join("state/node-1.files/app");
+    assert_eq!(fs::read_to_string(copy.join("seen")).unwrap(), "x\n3\nm\n");
+    assert!(user.path().join("victim").exists());
+    assert!(context.join("venv/pyvenv.cfg").exists() && !copy.join("venv/pyvenv.cfg").exists());
+}
+
 #[cfg(target_os = "linux")]
 mod own_address {
     use super::*;
 
-    const TOLD: &str = "told other nodes its private port";
+    const TOLD: &str = "told others its private port";
 
     fn start(home: &Home, variables: &str) -> Up {
         let project = gossip_project(home, &format!("environment: [{variables}]"));
@@ -243,6 +297,49 @@ mod own_address {
         }
         up.says(&["isolate", "node-3"]);
         call(&up);
+        await_that("the bypass", || up.says(&["status"]).contains(TOLD));
+    }
+
+    #[test]
+    fn node_may_call_its_own_entry_in_a_list() {
+        let home = Home::new();
+        let project = gossip_project(&home, "");
+        let service = |name, port| {
+            format!(
+                "  {name}: {{build: ., environment: [PORT={port}, 'PEERS=http://one:4001,http://two:4002']}}\n"
+            )
+        };
+        let services = format!(
+            "services:\n{}{}",
+            service("one", 4001),
+            service("two", 4002)
+        );
+        fs::write(home.path().join("compose.yml"), services).unwrap();
+        let up = Up::start(&["--compose", &project]);
+        for node in [1, 2, 1, 2] {
+            assert_eq!(ask(&up.url(node), "GET", "/everyone", b"").0, 200);
+        }
+        up.says(&["isolate", "one"]);
+    }
+
+    #[test]
+    fn client_that_is_sent_to_a_link_stays_a_client_and_to_a_private_port_is_a_bypass() {
+        let home = Home::new();
+        let up = exec(&home, "SELF=http://127.0.0.1:$PORT");
+        let peers = ask(&up.url(1), "GET", "/peers", b"").2;
+        up.says(&["cut", "node-1", "node-2"]);
+        assert_eq!(
+            ask(peers.split(',').next().unwrap(), "GET", "/peers", b"").0,
+            200
+        );
+        ask(
+            &ask(&up.url(1), "GET", "/self", b"").2,
+            "GET",
+            "/peers",
+            b"",
+        );
+        up.says(&["kill", "node-1"]);
+        up.says(&["revive", "node-1"]);
         await_that("the bypass", || up.says(&["status"]).contains(TOLD));
     }
 

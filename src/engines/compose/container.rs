@@ -13,6 +13,9 @@ use crate::types::NodeId;
 /// A directory with such files is a package of the program, even if it is called `store`.
 const CODE_ENDINGS: [&str; 8] = ["class", "go", "java", "js", "mjs", "py", "rb", "ts"];
 
+/// What is installed in the user's home directory, and has no variable that leads a tool there.
+const HOME_PACKAGES: [&str; 3] = [".gem", ".local/share/gem", "Library/Python"];
+
 /// What Docker would run, with the addresses and paths of a container.
 pub(super) struct Container {
     pub(super) name: String,
@@ -72,6 +75,11 @@ impl Container {
         layers
             .mentions
             .extend(settings.flat_map(|text| [text, " "]));
+        let mut words = container
+            .command
+            .iter()
+            .flat_map(|text| text.split([' ', '/']));
+        layers.runs_cargo = words.any(|word| word == "cargo");
         match build {
             Some(build) => {
                 layers.add_image(build, &image, project)?;
@@ -89,7 +97,46 @@ impl Container {
             return Err("it has no command; add `command`, or CMD to its Dockerfile".to_owned());
         }
         container.mount(&service.volumes, layers, project)?;
+        container.link_outer_modules(build.map_or(&project.directory, |build| &build.context));
+        container.add_home(project);
+        container.place_data(project);
         Ok(container)
+    }
+
+    /// Node.js also looks above the program, where a workspace installs its packages.
+    fn link_outer_modules(&mut self, context: &Path) {
+        let has_own = self.files.contains(&self.workdir.join("node_modules"));
+        let above = context.ancestors().skip(usize::from(has_own));
+        let found = above
+            .map(|path| path.join("node_modules"))
+            .find(|path| path.is_dir());
+        let inside = Path::new("/node_modules");
+        if let Some(found) = found.filter(|_| !self.files.contains(inside)) {
+            self.files.insert(inside, Entry::Link(found));
+        }
+    }
+
+    fn add_home(&mut self, project: &Project) {
+        let home = paths::join("/", self.env.get("HOME").map_or("/root", String::as_str));
+        self.files.insert(&home, Entry::Directory);
+        let Some(users) = project.variables.get("HOME").map(Path::new) else {
+            return;
+        };
+        for name in HOME_PACKAGES.into_iter().chain([".tool-versions"]) {
+            let (origin, inside) = (users.join(name), home.join(name));
+            if origin.exists() && !self.files.contains(&inside) {
+                let entry = if origin.is_dir() {
+                    Entry::Link
+                } else {
+                    Entry::File
+                };
+                self.files.insert(&inside, entry(origin));
+            }
+        }
+    }
+
+    fn data_dir(&self) -> Option<PathBuf> {
+        Some(paths::join(&self.workdir, self.env.get("DATA_DIR")?))
     }
 
     fn describe_build(build: &Build, image: Image, project: &mut Project) {
@@ -146,10 +193,9 @@ impl Container {
         mut layers: Layers,
         project: &mut Project,
     ) -> Result<(), String> {
-        let data_dir = self
-            .env
-            .get("DATA_DIR")
-            .map(|path| paths::join(&self.workdir, path));
+        let data_dir = self.data_dir();
+        let named = volumes.iter().filter(|volume| volume.source.is_none());
+        let named = Vec::from_iter(named.map(|volume| &*volume.target));
         let mut volumes = Vec::from_iter(volumes);
         // An inner mount lies over an outer one.
         volumes.sort_by_key(|volume| &volume.target);
@@ -170,7 +216,7 @@ impl Container {
                 || !has_code
                     && (paths::looks_like_data(&volume.target) || paths::looks_like_data(source));
             if !is_data || volume.is_read_only || source.is_file() || self.has_program_in(volume) {
-                layers.add(&volume.target, source, 0, false)?;
+                layers.mount(&volume.target, source, &named)?;
                 continue;
             }
             if has_files {
@@ -182,23 +228,32 @@ impl Container {
             layers.files.empty(&volume.target);
             self.volumes.push(volume.target.clone());
         }
-        self.files = layers.files;
+        self.files = layers.finish(project);
         self.files.insert(&self.workdir, Entry::Directory);
         self.files.insert(Path::new("/tmp"), Entry::Directory);
-        self.place_data(data_dir);
         Ok(())
     }
 
     /// The other volumes are directories of the node's copy, which last just as long.
-    fn place_data(&mut self, data_dir: Option<PathBuf>) {
+    fn place_data(&mut self, project: &mut Project) {
         // Such volumes hold the program, not its data.
         let is_data =
             |path: &PathBuf| !self.workdir.starts_with(path) && !path.ends_with("node_modules");
         self.volumes.retain(is_data);
         let is_empty = |path: &&PathBuf| !self.files.has_contents(path);
         let first = self.volumes.iter().find(is_empty).cloned();
-        self.data = data_dir.filter(is_data).or(first);
+        self.data = self.data_dir().filter(is_data).or(first);
         if let Some(path) = &self.data {
+            if let Some((file, _)) = self
+                .files
+                .origins()
+                .find(|(file, _)| file.starts_with(path))
+            {
+                project.note(format!(
+                    "warning: DATA_DIR starts empty in each node, without {}; if the program needs that file, keep it in another directory",
+                    file.display()
+                ));
+            }
             self.files.insert(path, Entry::Data);
         }
         let outputs = self.volumes.iter().map(|path| (path.clone(), true));

@@ -11,6 +11,10 @@ use super::{paths, patterns};
 const MAX_INSTRUCTIONS: usize = 500;
 /// Each stage can double the copies of the one before.
 const MAX_COPIES: usize = 2000;
+/// `ADD` unpacks these.
+const ARCHIVES: [&str; 8] = [
+    ".tar", ".tar.bz2", ".tar.gz", ".tar.xz", ".tar.zst", ".tbz2", ".tgz", ".txz",
+];
 /// The usual images have these directories of programs, in this order in `PATH`.
 pub(super) const BIN_DIRECTORIES: [&str; 6] = [
     "/usr/local/sbin",
@@ -33,6 +37,8 @@ pub(super) struct Image {
     pub(super) volumes: Vec<PathBuf>,
     /// The `RUN` lines of this stage and of those that it uses, by line number.
     pub(super) runs: BTreeMap<usize, String>,
+    /// What `RUN mkdir` makes.
+    pub(super) directories: Vec<PathBuf>,
     /// Whether a `RUN` line has changed this stage itself.
     pub(super) has_own_runs: bool,
     pub(super) ignored: BTreeSet<String>,
@@ -195,7 +201,7 @@ impl Builder<'_> {
             "ARG" => self.declare(text)?,
             _ if self.stages.is_empty() => return Err("a Dockerfile begins with FROM".to_owned()),
             "ENV" => self.set(text)?,
-            "COPY" | "ADD" => self.copy(text)?,
+            "COPY" | "ADD" => self.copy(text, keyword == "ADD")?,
             "WORKDIR" => {
                 let path = self.value(text)?;
                 self.image.workdir = paths::join(&self.image.workdir, path);
@@ -205,9 +211,9 @@ impl Builder<'_> {
                 let text = split_flags(text).1;
                 let joined = exec_form(text)
                     .and_then(|words| shlex::try_join(words.iter().map(String::as_str)).ok());
-                self.image
-                    .runs
-                    .insert(*line, joined.unwrap_or(text.to_owned()));
+                let script = joined.unwrap_or(text.to_owned());
+                self.make_directories(&script);
+                self.image.runs.insert(*line, script);
             }
             "CMD" => {
                 self.image.command = self.command(text)?;
@@ -304,8 +310,36 @@ impl Builder<'_> {
         Ok(())
     }
 
-    fn copy(&mut self, text: &str) -> Result<(), String> {
+    fn make_directories(&mut self, script: &str) {
+        let mut current = self.image.workdir.clone();
+        for command in script.split(['&', '|', ';', '\n']) {
+            let words = self.words(command.trim()).unwrap_or_default();
+            let Some((program, operands)) = words.split_first() else {
+                continue;
+            };
+            let is_path = |word: &&String| {
+                !word.starts_with('-')
+                    && word.parse::<u32>().is_err()
+                    && !word.contains(['>', '{', '~', '('])
+            };
+            for word in operands.iter().filter(is_path) {
+                match program.as_str() {
+                    "cd" => current = paths::join(&current, word),
+                    "mkdir" => self.image.directories.push(paths::join(&current, word)),
+                    _ => {}
+                }
+            }
+        }
+    }
+
+    fn copy(&mut self, text: &str, unpacks: bool) -> Result<(), String> {
         let (flags, text) = split_flags(text);
+        let selects = |flag: &&&str| flag.starts_with("--parents") || flag.starts_with("--exclude");
+        if let Some(flag) = flags.iter().find(selects) {
+            return Err(format!(
+                "{flag} is not supported; name each target in full, and leave files out with .dockerignore"
+            ));
+        }
         if text.starts_with("<<") {
             return Err(
                 "this file exists only in the image; save it in the project, and COPY it"
@@ -332,6 +366,11 @@ impl Builder<'_> {
             let copies = match &stage {
                 Some(stage) => stage.copies_of(&paths::join("/", &source), context, copy),
                 None if source.contains("://") => Vec::new(),
+                None if unpacks && ARCHIVES.iter().any(|ending| source.ends_with(ending)) => {
+                    return Err(format!(
+                        "only Docker unpacks {source}; unpack it in the project, and COPY its files"
+                    ));
+                }
                 None => vec![copy(paths::join(context, source.trim_start_matches('/')))],
             };
             if copies.is_empty() {

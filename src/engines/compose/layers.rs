@@ -2,8 +2,11 @@
 //!
 //! The user runs the `RUN` lines in the context, and nothing tells what they made there. So an image with such lines
 //! also gets what looks like the result of a build, even if `.dockerignore` or `COPY` leaves that out.
+//!
+//! A directory of dependencies or results has limits of its own. Beyond them, the nodes share it through a link.
 
-use std::fs::{self, Metadata};
+use std::collections::BTreeSet;
+use std::fs::{self, File, Metadata};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
@@ -39,6 +42,11 @@ pub(super) struct Layers {
     pub(super) files: Files,
     /// The text that may name a result of the build: commands, variables and `RUN` lines.
     pub(super) mentions: String,
+    /// Whether the command runs Cargo, which would build everything again without its intermediate files.
+    pub(super) runs_cargo: bool,
+    unreadable: BTreeSet<PathBuf>,
+    linked: BTreeSet<PathBuf>,
+    is_in_dependencies: bool,
     context: PathBuf,
     ignore: Ignore,
     has_runs: bool,
@@ -54,7 +62,12 @@ impl Layers {
         project: &mut Project,
     ) -> Result<(), String> {
         self.ignore = Ignore::load(&build.context, &build.file_name)?;
-        (self.context, self.has_runs) = (build.context.clone(), !image.runs.is_empty());
+        (self.context, self.has_runs) = (
+            build.context.clone(),
+            !image.runs.is_empty() || self.runs_cargo,
+        );
+        let made = image.directories.iter().map(|path| (path.clone(), true));
+        self.files.outputs.extend(made);
         self.mentions
             .extend(image.runs.values().flat_map(|run| [" ", run]));
         self.mentions += &super::read(&self.context.join("package.json")).unwrap_or_default();
@@ -78,12 +91,42 @@ impl Layers {
             for origin in origins {
                 let is_filtered = copy.is_from_context;
                 if !is_filtered || origin.is_dir() || !self.is_ignored(&origin) {
-                    let inside = copy.place(&origin, self.files.is_directory(&copy.target));
+                    let has_directory = self.files.is_directory(&copy.target)
+                        || image.directories.contains(&copy.target);
+                    let inside = copy.place(&origin, has_directory);
                     self.add(&inside, &origin, 0, is_filtered)?;
                 }
             }
         }
         Ok(())
+    }
+
+    /// `volumes` are the targets that keep the files of the image.
+    pub(super) fn mount(
+        &mut self,
+        target: &Path,
+        source: &Path,
+        volumes: &[&Path],
+    ) -> Result<(), String> {
+        self.files.hide(target, volumes);
+        (self.bytes, self.visited) = (0, 0);
+        self.add(target, source, 0, false)
+    }
+
+    pub(super) fn finish(self, project: &mut Project) -> Files {
+        if let Some(path) = self.unreadable.first() {
+            project.note(format!(
+                "warning: the nodes start without what you may not read, such as {}",
+                path.display()
+            ));
+        }
+        for path in &self.linked {
+            project.note(format!(
+                "warning: {} is too large to copy, so the nodes share it, and what they change there changes your project",
+                path.display()
+            ));
+        }
+        self.files
     }
 
     /// `depth` says how far `origin` is below the source of its layer.
@@ -99,7 +142,17 @@ impl Layers {
             return Ok(());
         }
         match fs::metadata(origin) {
+            Ok(found)
+                if found.is_dir() && !self.is_in_dependencies && holds_dependencies(origin) =>
+            {
+                self.add_dependencies(inside, origin, depth, is_filtered);
+                Ok(())
+            }
             Ok(found) if found.is_dir() => self.add_directory(inside, origin, depth, is_filtered),
+            Ok(found) if found.is_file() && File::open(origin).is_err() => {
+                self.unreadable.insert(origin.to_owned());
+                Ok(())
+            }
             Ok(found) if found.is_file() => {
                 let entry = Entry::File(origin.to_owned());
                 if self.files.insert(inside, entry.clone()) != Some(entry) {
@@ -109,6 +162,20 @@ impl Layers {
             }
             _ => Ok(()),
         }
+    }
+
+    fn add_dependencies(&mut self, inside: &Path, origin: &Path, depth: usize, is_filtered: bool) {
+        let outside = (self.bytes, self.visited, false);
+        (self.bytes, self.visited, self.is_in_dependencies) = (0, 0, true);
+        if self.linked.contains(origin)
+            || self
+                .add_directory(inside, origin, depth, is_filtered)
+                .is_err()
+        {
+            self.files.insert(inside, Entry::Link(origin.to_owned()));
+            self.linked.insert(origin.to_owned());
+        }
+        (self.bytes, self.visited, self.is_in_dependencies) = outside;
     }
 
     fn add_directory(
@@ -121,9 +188,11 @@ impl Layers {
         if self.files.insert(inside, Entry::Directory).is_none() {
             self.count(origin, 0)?;
         }
-        let failed = |error| format!("cannot read {}: {error}", origin.display());
-        for entry in fs::read_dir(origin).map_err(failed)? {
-            let entry = entry.map_err(failed)?;
+        let Ok(entries) = fs::read_dir(origin) else {
+            self.unreadable.insert(origin.to_owned());
+            return Ok(());
+        };
+        for entry in entries.flatten() {
             let path = entry.path();
             if path.is_dir() && self.is_needless(&path) || is_filtered && self.is_ignored(&path) {
                 continue;
@@ -169,7 +238,9 @@ impl Layers {
     fn is_needless(&self, directory: &Path) -> bool {
         let is_one_of = |names: &[&str]| names.iter().any(|name| directory.ends_with(name));
         is_one_of(&[".git", "__pycache__"])
-            || is_one_of(&CARGO_DIRECTORIES) && directory.with_file_name(".cargo-lock").exists()
+            || is_one_of(&CARGO_DIRECTORIES)
+                && !self.runs_cargo
+                && directory.with_file_name(".cargo-lock").exists()
             || directory.join("pyvenv.cfg").exists() && !self.is_mentioned(directory)
             || stored_engine(directory).is_some()
     }
@@ -196,6 +267,13 @@ impl Layers {
             .split(|c: char| !c.is_alphanumeric() && !"_-.".contains(c));
         words.any(|word| path.file_name().is_some_and(|name| name == word))
     }
+}
+
+fn holds_dependencies(directory: &Path) -> bool {
+    BUILT_DIRECTORIES
+        .iter()
+        .any(|name| directory.ends_with(name))
+        || directory.join("pyvenv.cfg").exists()
 }
 
 fn is_executable(file: &Metadata) -> bool {

@@ -103,7 +103,8 @@ impl<'a> Rewriter<'a> {
                 "DATA_DIR" => vec![Part::DataDir],
                 "NODE_ID" | "PEER_IDS" | "HOSTNAME" => literal(value),
                 "PATH" => continue,
-                "HOME" | "PYTHONHOME" | "JAVA_HOME" | "VIRTUAL_ENV" => {
+                "HOME" => in_copy(&paths::join("/", value), ""),
+                "PYTHONHOME" | "JAVA_HOME" | "VIRTUAL_ENV" => {
                     self.project.ignored.insert(format!("the variable {name}"));
                     continue;
                 }
@@ -381,11 +382,6 @@ impl<'a> Rewriter<'a> {
         }
         let is_file = FILE_PROGRAMS.contains(&self.program)
             || before.trim_end_matches([' ', '"', '\'']).ends_with('>');
-        let is_home = before.ends_with('~')
-            || before.ends_with(['$', '{']) && text.split('/').next() == Some("HOME");
-        if is_home && (is_file || self.program == "sed") {
-            return Err("its command changes files in the home directory, which is yours and not that of a container; use $DATA_DIR or a relative path".to_owned());
-        }
         if before.ends_with(['$', '{', '}', ')', '*', '~']) {
             return Ok(None);
         }
@@ -509,7 +505,7 @@ impl<'a> Rewriter<'a> {
         let text = word.text;
         // The operand before a word says nothing about it.
         let is_named = word.source == Source::Variable
-            || word.label.starts_with('-')
+            || word.label.starts_with('-') && !word.before.trim_end().ends_with('>')
             || word.before.ends_with('=');
         let label = if is_named { word.label } else { "" };
         let path = paths::join(&self.own.workdir, text);

@@ -389,6 +389,84 @@ fn project_beyond_the_size_limit_is_refused() {
     assert!(error.contains("big they exceed 512 MiB"), "{error}");
     fs::write(project.path().join(".dockerignore"), "big").unwrap();
     load_with(&file, Env::new()).unwrap();
+
+    let modules = project.path().join("node_modules");
+    fs::create_dir(&modules).unwrap();
+    fs::rename(project.path().join("big"), modules.join("addon")).unwrap();
+    let Compose { nodes, notes } = load_with(&file, Env::new()).unwrap();
+    assert!(notes.concat().contains("node_modules is too large to copy"));
+    let files = nodes[0].files.as_ref().unwrap();
+    let inside = Path::new("/app/node_modules");
+    assert!(files.contains(inside) && !files.is_directory(inside));
+}
+
+#[test]
+fn mount_hides_the_image_except_in_a_volume() {
+    let dockerfile = "FROM x\nWORKDIR /a\nCOPY old .\nRUN npm ci\nCMD x";
+    let files = [
+        ("Dockerfile", dockerfile),
+        ("old", ""),
+        ("node_modules/m", ""),
+    ];
+    let listed = |volumes| listing(&first(volumes, &files));
+    assert_eq!(listed("volumes: ['./src:/a']"), "/a/node.py");
+    assert_eq!(
+        listed("volumes: ['./src:/a', /a/node_modules]"),
+        "/a/node.py /a/node_modules/m"
+    );
+}
+
+#[test]
+fn only_a_command_that_runs_cargo_gets_its_intermediate_files() {
+    let files = [
+        ("target/debug/.cargo-lock", ""),
+        ("target/debug/deps/x", ""),
+    ];
+    let has = |command| {
+        first(command, &files)
+            .files
+            .contains_key("/app/target/debug/deps/x")
+    };
+    assert!(has("command: cargo run") && !has("command: target/debug/kv"));
+}
+
+#[test]
+fn copy_that_differs_from_docker_is_refused_or_named() {
+    for (line, expected) in [
+        ("COPY --parents src/node.py .", "--parents is not supported"),
+        (
+            "COPY --exclude=*.md src .",
+            "--exclude=*.md is not supported",
+        ),
+        ("ADD a.tar.gz .", "only Docker unpacks a.tar.gz"),
+        ("COPY src /data/", "without /data/node.py"),
+    ] {
+        let dockerfile = format!("FROM x\nENV DATA_DIR=/data\n{line}\nCMD x");
+        let loaded = try_load(&pair(""), &[("Dockerfile", &dockerfile)]);
+        let said = loaded.map_or_else(|error| error, |node| node.notes);
+        assert!(said.contains(expected), "{said}");
+    }
+}
+
+#[test]
+fn unreadable_directory_is_left_out_with_a_warning() {
+    use std::os::unix::fs::PermissionsExt;
+    let project = tempfile::tempdir().unwrap();
+    let (file, locked) = (
+        project.path().join("compose.yml"),
+        project.path().join("pg"),
+    );
+    fs::write(&file, pair("volumes: ['.:/app']")).unwrap();
+    fs::write(project.path().join("Dockerfile"), DOCKERFILE).unwrap();
+    fs::create_dir(&locked).unwrap();
+    fs::set_permissions(&locked, fs::Permissions::from_mode(0o000)).unwrap();
+    let notes = load_with(&file, Env::new()).unwrap().notes.concat();
+    // Root reads everything.
+    assert_eq!(
+        notes.contains("you may not read"),
+        fs::read_dir(&locked).is_err()
+    );
+    fs::set_permissions(&locked, fs::Permissions::from_mode(0o700)).unwrap();
 }
 
 /// The expected values here and in the next two tests are those of `docker-compose config` 5.5.1.
@@ -574,7 +652,6 @@ fn refusals_give_the_reason() {
         ("command:\u{a0}x", "line 5 has a no-break space"),
         ("```", "line 5 is a Markdown fence"),
         ("environment: [A: 1]", "- NAME=VALUE"),
-        ("command: sh -c 'true;rm -r ~/.kv'", "home directory"),
         ("command: x (y)", "a parenthesis"),
         (
             "environment: [LEADER_HOST=b, PEERS=b:4000]",

@@ -85,9 +85,12 @@ impl NodeProcesses {
         let links = others
             .filter(|(to, _)| *to != self.position)
             .map(|(_, ports)| ports[&link_port(self.position)].front);
-        self.environment
-            .proxy
-            .leaks
-            .declare(&self.id, private, links);
+        let spec = &self.environment.spec;
+        let may_call_itself = !spec.has_shared_front(self.position)
+            && spec
+                .listed_nodes()
+                .is_some_and(|nodes| nodes[self.position].reaches(self.position));
+        let leaks = &self.environment.proxy.leaks;
+        leaks.declare(&self.id, private, may_call_itself, links);
     }
 }

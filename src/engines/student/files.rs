@@ -6,7 +6,7 @@
 //! node-1.files/data       a symbolic link to node-1/, for the volume /data
 //! ```
 //!
-//! Dependencies are copied too: `npm install` or `rm` would write through a link.
+//! Dependencies are copied too unless they are huge: `npm install` or `rm` would write through a link.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata};
@@ -55,6 +55,16 @@ impl Files {
             self.entries
                 .retain(|path, _| path == directory || !path.starts_with(directory));
         }
+    }
+
+    /// Removes what a mount at `directory` hides. The volumes in it keep their files.
+    pub(crate) fn hide(&mut self, directory: &Path, volumes: &[&Path]) {
+        let is_kept = |path: &Path| {
+            let mut inner = volumes.iter().filter(|inner| inner.starts_with(directory));
+            inner.any(|inner| path.starts_with(inner) || inner.starts_with(path))
+        };
+        self.entries
+            .retain(|path, _| !path.starts_with(directory) || is_kept(path));
     }
 
     pub(crate) fn contains(&self, path: &Path) -> bool {
@@ -129,10 +139,33 @@ fn place(entry: &Entry, target: &Path, data: &Path) -> io::Result<()> {
         Entry::File(origin) if !origin.exists() => Ok(()),
         Entry::File(origin) => {
             fs::copy(origin, target)?;
+            relocate_script(origin, target)?;
             // `make` compares these times.
             File::open(target)?.set_modified(fs::metadata(origin)?.modified()?)
         }
         Entry::Link(path) => symlink(path, target),
         Entry::Data => symlink(data, target),
+    }
+}
+
+/// The scripts of a virtual environment name it by its absolute path, so a copy of `pip` would change the original.
+fn relocate_script(origin: &Path, target: &Path) -> io::Result<()> {
+    let environment = |script: &Path| {
+        let bin = script.parent().filter(|parent| parent.ends_with("bin"))?;
+        Some(bin.parent()?.to_owned())
+    };
+    let old = environment(origin).filter(|old| old.join("pyvenv.cfg").exists());
+    let (Some(old), Some(new)) = (old, environment(target)) else {
+        return Ok(());
+    };
+    let old = old.canonicalize()?.display().to_string();
+    match fs::read_to_string(target) {
+        Ok(text) if text.contains(&old) => {
+            // The script may be read-only.
+            fs::remove_file(target)?;
+            fs::write(target, text.replace(&old, &new.to_string_lossy()))?;
+            fs::set_permissions(target, fs::metadata(origin)?.permissions())
+        }
+        _ => Ok(()),
     }
 }

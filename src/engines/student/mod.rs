@@ -3,6 +3,7 @@
 
 mod addresses;
 mod files;
+mod home;
 mod start;
 mod warnings;
 

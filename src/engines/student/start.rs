@@ -15,7 +15,7 @@ use crate::client::store::StoreClient;
 use crate::engines::layout::{claim_port, is_unused, link_port, loopback};
 use crate::engines::node::{NodeProcesses, command_for};
 use crate::engines::recipe::{CLIENT_PORT, ProcessRecipe};
-use crate::engines::student::{Part, StudentNode, Students, Text, files};
+use crate::engines::student::{Part, StudentNode, Students, Text, files, home};
 use crate::own_connections;
 use crate::task;
 
@@ -53,6 +53,8 @@ impl NodeProcesses {
                 .await
                 .map_err(|error| format!("{}: cannot use its directory: {error}", self.id))?;
         };
+        // This keeps what has reached the former private port, which a new one replaces.
+        environment.proxy.leaks.findings().await;
         self.declare_ports(address.port());
         self.move_fronts(address)
             .await
@@ -158,6 +160,7 @@ impl NodeProcesses {
                 .env("PWD", directory)
                 .env_remove("OLDPWD")
                 .env("CONTAINER_ROOT", self.root());
+            home::confine(&mut command, &self.root());
         }
         command
             .args(words)

@@ -11,6 +11,7 @@ use tokio::time::{sleep, timeout};
 use super::framing::{Frame, Framing, Reader, RequestHead, Stop};
 use crate::faults::{Delivery, MessageClass};
 use crate::own_connections;
+use crate::proxy::Proxy;
 use crate::proxy::front::Route;
 use crate::proxy::sender::Sender;
 use crate::recording::http_messages::{HttpExchange, HttpPart, HttpRecord};
@@ -159,9 +160,14 @@ impl Exchange {
         if self.is_exempt() {
             return Ok(None);
         }
-        if self.is_between_nodes {
+        // Where senders are unknown, a told address ends all verdicts. An error that only names the leader must not.
+        let may_lead_client = matches!(part, HttpPart::Response(status)
+            if Proxy::identifies_senders() || matches!(status, Some(300..400)));
+        if self.is_between_nodes || may_lead_client {
             let leaks = &self.route.proxy.leaks;
             leaks.read(from, self.front, &frame.bytes).await;
+        }
+        if self.is_between_nodes {
             net.count(self.summary.class == Some(MessageClass::Heartbeats));
         }
         let transmission = net.http_transmission(from, to, self.head.path(), frame.bytes.len());

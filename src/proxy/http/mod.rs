@@ -36,6 +36,9 @@ pub(super) async fn serve(route: Arc<Route>, sender: Sender, mut stream: TcpStre
             Err(Stop::Broken) => return,
             Err(_) if outer.is_empty() => return close_gracefully(outer.stream()),
             Err(_) => {
+                if sender == Sender::Client {
+                    route.proxy.leaks.suspect_links();
+                }
                 watch_both(&route, &sender).await;
                 let read = outer.take_all();
                 return route
@@ -105,9 +108,9 @@ pub(super) async fn serve(route: Arc<Route>, sender: Sender, mut stream: TcpStre
 /// Bytes that the proxy does not read may hold the private port of either node.
 async fn watch_both(route: &Route, sender: &Sender) {
     if let Sender::Node(node) = sender {
-        route.proxy.leaks.watch(node).await;
-        route.proxy.leaks.watch(&route.node).await;
+        route.proxy.leaks.watch(node, false).await;
     }
+    route.proxy.leaks.watch(&route.node, false).await;
 }
 
 async fn read_request(outer: &mut Reader<TcpStream>) -> Result<RequestHead, Stop> {

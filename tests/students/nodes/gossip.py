@@ -38,6 +38,8 @@ ROUTES = {
     "/self": lambda: os.environ.get("SELF", ""),
     "/peers": lambda: ",".join(PEERS),
     "/learn": learn,
+    "/port": lambda: os.environ["PORT"],
+    "/everyone": lambda: ",".join(urlopen(peer + "/port").read().decode() for peer in PEERS),
     "/call": lambda: call(30),
     "/call?hurry": lambda: call(0.5),
 }
