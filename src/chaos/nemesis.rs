@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use futures_util::future::join_all;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -69,6 +70,8 @@ impl Nemesis {
     pub(super) async fn play(self: Arc<Nemesis>, steps: Vec<TimedStep>, stop: CancellationToken) {
         // Membership changes may take long. The faults do not wait for them.
         let mut operators = JoinSet::new();
+        // A revived process may wait for nodes that a later step revives.
+        let mut healers = JoinSet::new();
         for timed in steps {
             tokio::select! {
                 () = self.driver.observer.clock.until(timed.at) => {}
@@ -79,7 +82,14 @@ impl Nemesis {
                     number,
                     fault,
                     seed,
-                } => self.inject(number, fault, seed).await,
+                } => {
+                    std::mem::take(&mut healers).join_all().await;
+                    self.inject(number, fault, seed).await;
+                }
+                PlanStep::Heal(number) if self.driver.store().is_some() => {
+                    let nemesis = self.clone();
+                    healers.spawn(async move { nemesis.heal_fault(number).await });
+                }
                 PlanStep::Heal(number) => self.heal_fault(number).await,
                 PlanStep::Operate {
                     operation,
@@ -95,6 +105,7 @@ impl Nemesis {
         // Healing first lets a pending membership change find a leader. The run then waits for it,
         // so that no node joins after the end.
         self.heal_all().await;
+        healers.join_all().await;
         operators.join_all().await;
     }
 
@@ -205,18 +216,19 @@ impl Nemesis {
 
     async fn end(&self, injected: &InjectedFault) -> Result<(), String> {
         self.set_paused(&injected.fault, false);
-        let mut result = self.driver.heal(&injected.names).await;
-        for node in &injected.fault.node_ids() {
-            let revived = match injected.fault {
+        let healed = self.driver.heal(&injected.names).await;
+        let nodes = injected.fault.node_ids();
+        // The processes of one node may wait for those of another.
+        let revived = join_all(nodes.iter().map(|node| async move {
+            match injected.fault {
                 Fault::Kill { .. } | Fault::CorruptTail { .. } => {
                     self.driver.revive(node, false).await
                 }
                 Fault::FailSync { .. } => self.restart_if_failed(node).await,
                 _ => Ok(()),
-            };
-            result = result.and(revived);
-        }
-        result
+            }
+        }));
+        revived.await.into_iter().fold(healed, Result::and)
     }
 
     /// The events may lag behind, so this asks the cluster whether the node has already restarted.
@@ -231,8 +243,13 @@ impl Nemesis {
 
     pub(super) async fn heal_all(&self) {
         let numbers: Vec<u32> = self.active().keys().copied().collect();
-        for number in numbers {
-            self.heal_fault(number).await;
+        if self.driver.store().is_some() {
+            // A revived node may wait for the end of another fault.
+            join_all(numbers.into_iter().map(|number| self.heal_fault(number))).await;
+        } else {
+            for number in numbers {
+                self.heal_fault(number).await;
+            }
         }
         // Also heals faults that the cluster still has although healing them one by one failed.
         let _ = self.driver.heal_all().await;

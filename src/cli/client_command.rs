@@ -8,7 +8,6 @@ use std::path::Path;
 use std::process::ExitStatus;
 
 use futures_util::future::OptionFuture;
-use rustix::process::{Pid, Signal, kill_process};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
 use signal_hook::iterator::SignalsInfo;
 use signal_hook::iterator::exfiltrator::WithRawSiginfo;
@@ -18,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cli::error::CliError;
 use crate::cli::shutdown_signal::IGNORES_HANGUP;
-use crate::process::find_program;
+use crate::process::{Process, STOP_GRACE, find_program};
 use crate::registry::StateFile;
 use crate::wire::store::StoreInfo;
 
@@ -62,21 +61,34 @@ impl<'a> ClientCommand<'a> {
         if exists { CANNOT_START } else { NOT_FOUND }
     }
 
-    pub(super) fn direct(self, state: &StateFile, store: Option<&StoreInfo>) -> Command {
+    pub(super) fn direct(self, state: &StateFile, store: Option<&StoreInfo>) -> ForegroundCommand {
         let mut command = Command::new(&self.0[0]);
         command.args(&self.0[1..]).envs(environment(state, store));
-        command
+        ForegroundCommand {
+            command,
+            prints_to_stderr: false,
+        }
     }
 
-    /// Puts a shell above the command. That stays in its process group, even if the command leaves it as `timeout` does.
+    /// Puts a shell above the command. That gives it no input, and joins its two outputs.
     pub(super) fn below_shell(self, state: &StateFile, store: Option<&StoreInfo>) -> Command {
         let mut command = Command::new("/bin/sh");
         command
-            .args(["-c", "\"$@\" 2>&1; exit $?", "sh"])
+            .args([
+                "-c",
+                "exec </dev/null 2>/dev/null; \"$@\" 2>&1; exit $?",
+                "sh",
+            ])
             .args(self.0);
         command.envs(environment(state, store));
         command
     }
+}
+
+/// A command that shares our terminal.
+pub(super) struct ForegroundCommand {
+    command: Command,
+    prints_to_stderr: bool,
 }
 
 fn environment(state: &StateFile, store: Option<&StoreInfo>) -> Vec<(String, OsString)> {
@@ -121,10 +133,8 @@ fn path_with_this_program() -> Option<(String, OsString)> {
 }
 
 /// Sends the standard output of `command` to our standard error, which keeps a report in JSON apart from it.
-pub(super) fn print_to_stderr(command: &mut Command) {
-    if let Ok(stderr) = std::io::stderr().as_fd().try_clone_to_owned() {
-        command.stdout(stderr);
-    }
+pub(super) fn print_to_stderr(command: &mut ForegroundCommand) {
+    command.prints_to_stderr = true;
 }
 
 /// Returns the exit code that a shell would report.
@@ -171,31 +181,45 @@ impl Signals {
     }
 
     /// Runs `command` with our terminal, and passes on all signals. `terminate` sends it SIGTERM.
+    ///
+    /// Its descendants end with it. They run on only after an undisturbed success, since one may be the user's browser
+    /// or build server.
     pub(super) async fn run(
         mut self,
-        mut command: Command,
-        terminate: Option<&CancellationToken>,
+        command: ForegroundCommand,
+        mut terminate: Option<&CancellationToken>,
     ) -> Result<ExitStatus, CliError> {
-        let failed = |error| CliError::system("cannot run the command", &error);
-        let mut child = command.spawn().map_err(|error| {
-            failed(error)
+        let (stdout, stderr) = (std::io::stdout(), std::io::stderr());
+        let output = if command.prints_to_stderr {
+            stderr.as_fd()
+        } else {
+            stdout.as_fd()
+        };
+        let process = Process::foreground(&command.command, output).map_err(|error| {
+            CliError::system("cannot run the command", &error)
                 .hint("a script needs a first line that names its interpreter, such as #!/bin/sh")
         })?;
-        let mut terminate = terminate;
-        loop {
+        let mut is_disturbed = false;
+        let status = loop {
             let signal = tokio::select! {
-                status = child.wait() => return status.map_err(failed),
-                Some(received) = self.0.recv() => Signal::from_named_raw(received.signal).filter(|_| !received.is_from_keys),
+                biased;
+                Some(received) = self.0.recv() => Some(received.signal).filter(|_| !received.is_from_keys),
                 Some(()) = OptionFuture::from(terminate.map(CancellationToken::cancelled)) => {
                     terminate = None;
-                    Some(Signal::TERM)
+                    Some(SIGTERM)
                 }
+                status = process.program_exited() => break status,
             };
-            let pid = child.id().and_then(|id| Pid::from_raw(id as i32));
-            if let Some((pid, signal)) = pid.zip(signal) {
-                // This fails only if the command has just ended.
-                let _ = kill_process(pid, signal);
+            is_disturbed = true;
+            if let Some(signal) = signal {
+                process.signal(signal);
             }
+        };
+        if status.success() && !is_disturbed {
+            process.release().await;
+        } else {
+            process.stop(STOP_GRACE).await;
         }
+        Ok(status)
     }
 }

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use crate::cli::args::GlobalArgs;
 use crate::cli::command_line::CommandLine;
 use crate::cli::error::CliError;
-use crate::cli::launch::{is_ready, own_failover, poll_interval};
+use crate::cli::launch::{is_ready, own_failover, poll_interval, repeat_notices};
 use crate::cli::report::INTERRUPTED;
 use crate::cli::shutdown_signal::ShutdownSignal;
 use crate::cli::target::RunningCluster;
@@ -33,10 +33,13 @@ const NOTE_DELAY: Duration = Duration::from_secs(3);
 
 pub(super) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     // This checks the options before anything starts.
-    let is_own = up
-        .launch(global)?
-        .engine
-        .is_some_and(|spec| spec.store().programs.is_some());
+    let engine = up.launch(global)?.engine;
+    let is_own = (engine.as_ref()).is_some_and(|spec| spec.store().programs.is_some());
+    // The boot of an engine has limits of its own, and its error names what it waited for.
+    let boot_limit = BOOT_TIMEOUT
+        + engine
+            .as_ref()
+            .map_or(Duration::ZERO, |spec| spec.recipe.longest_boot());
     let mut shutdown = ShutdownSignal::new()?;
     if shutdown.is_received() {
         return Err(CliError::silent(INTERRUPTED));
@@ -75,15 +78,15 @@ pub(super) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
                     Some(failover) if waited > 2 * failover => {
                         return Err(no_election_error(&running, store.as_deref(), status));
                     }
-                    None if began.elapsed() > leader_timeout(&status) => {
+                    None if waited > leader_timeout(&status) => {
                         return Err(no_leader_error(&running, &status));
                     }
                     _ => {}
                 }
             }
-            StartupState::NotRunning if began.elapsed() > BOOT_TIMEOUT => {
+            StartupState::NotRunning if began.elapsed() > boot_limit => {
                 let _ = child.kill();
-                let message = format!("the cluster did not start within {BOOT_TIMEOUT:?}");
+                let message = format!("the cluster did not start within {boot_limit:?}");
                 return Err(CliError::new("boot-failed", message)
                     .hint(format!("see its log: {}", log.path().display())));
             }
@@ -101,6 +104,8 @@ pub(super) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     for warning in store.iter().flat_map(|store| store.program_warnings()) {
         out::note(global, &format!("warning: {warning}"));
     }
+    let own_log = running.state.log.as_ref().map(std::fs::read_to_string);
+    repeat_notices(&own_log.and_then(Result::ok).unwrap_or_default());
     // The background process warns only in its log.
     up.warn(global);
     let state = &running.state;

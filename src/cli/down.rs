@@ -1,5 +1,7 @@
 //! `down`: stops a cluster.
 
+use std::fs::File;
+use std::io::{self, Seek, SeekFrom};
 use std::time::Duration;
 
 use clap::Args;
@@ -8,17 +10,18 @@ use tokio::time::Instant;
 use crate::cli::args::GlobalArgs;
 use crate::cli::command_line::CommandLine;
 use crate::cli::error::CliError;
+use crate::cli::launch::repeat_notices;
 use crate::cli::running_process::RunningProcess;
 use crate::cli::{out, target};
 use crate::client::control::ControlError;
 use crate::registry::{self, ClusterName};
 
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Stop the cluster; data in memory is lost
 ///
-/// An attached cluster is only detached: its nodes keep running.
+/// Processes of nodes get SIGTERM, and SIGKILL a few seconds later. An attached cluster is only detached: its nodes keep running.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster down
@@ -48,6 +51,10 @@ pub(super) async fn run(args: &Down, global: &GlobalArgs) -> Result<(), CliError
         .await?
         .filter(|store| store.capabilities.attached);
     let process = RunningProcess::open(running.state.pid);
+    let log = running.state.log.as_ref().map(File::open);
+    let log = log
+        .and_then(Result::ok)
+        .filter(|log| (&*log).seek(SeekFrom::End(0)).is_ok());
     match running.control.down().await {
         // The process may end before its response has left. The wait below shows whether it has stopped.
         Ok(()) | Err(ControlError::Unreachable) => {}
@@ -65,6 +72,9 @@ pub(super) async fn run(args: &Down, global: &GlobalArgs) -> Result<(), CliError
             );
         }
         tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    if let Some(Ok(last_words)) = log.map(io::read_to_string) {
+        repeat_notices(&last_words);
     }
     if let Some(store) = attached {
         if global.json {

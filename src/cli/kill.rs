@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use clap::Args;
 use clap_complete::engine::ArgValueCandidates;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesOrdered;
 use serde::Serialize;
 use tokio::time::timeout_at;
 
@@ -116,8 +118,7 @@ async fn run(args: &Nodes, global: &GlobalArgs, change: NodeChange) -> Result<()
     let running = target::find_running(global)?;
     let chosen = choose(args, &running, change).await?;
     let limit = Deadline::new(args.timeout);
-    let mut done = Vec::new();
-    for node in &chosen {
+    let change_node = async |node: &NodeId| {
         let changing = async {
             match change {
                 NodeChange::Kill(damage) => running.control.kill(node, damage).await,
@@ -137,11 +138,36 @@ async fn run(args: &Nodes, global: &GlobalArgs, change: NodeChange) -> Result<()
             })?,
             false => changing.await,
         };
-        let changed = changed.map_err(|error| running.to_error(error))?;
-        if !global.json {
-            out::print(&describe(&changed, change))?;
+        changed.map_err(|error| running.to_error(error))
+    };
+    // The processes of one node may wait for those of another.
+    let is_engine = running
+        .store()
+        .await?
+        .is_some_and(|store| !store.capabilities.in_process);
+    let at_once = if is_engine { chosen.len().max(1) } else { 1 };
+    let mut done = Vec::new();
+    for nodes in chosen.chunks(at_once) {
+        let mut changes: FuturesOrdered<_> = nodes.iter().map(&change_node).collect();
+        let mut failure = Ok(());
+        while let Some(changed) = changes.next().await {
+            match changed {
+                Ok(changed) if global.json => done.push(changed),
+                Ok(changed) => {
+                    out::print(&describe(&changed, change, is_engine))?;
+                    done.push(changed);
+                }
+                Err(error) => failure = failure.and(Err(error)),
+            }
         }
-        done.push(changed);
+        failure?;
+    }
+    if change.kills() && !global.json {
+        // Each note covers all nodes that were dead by then.
+        let notes = done.iter().filter_map(|changed| changed.note.as_ref());
+        if let Some(note) = notes.max_by_key(|note| note.len()) {
+            out::note(global, &format!("note: {note}"));
+        }
     }
     if done.is_empty() && !global.json {
         let state = if change.kills() { "up" } else { "dead" };
@@ -168,7 +194,7 @@ struct Settled<'a> {
     leader: Option<&'a Option<NodeId>>,
 }
 
-fn describe(changed: &NodeChanged, change: NodeChange) -> String {
+fn describe(changed: &NodeChanged, change: NodeChange, is_engine: bool) -> String {
     let node = &changed.node;
     let text = match (change, changed.changed) {
         (NodeChange::Kill(DiskDamage::Wipe), _) => format!("{node} killed, and its disk destroyed"),
@@ -180,7 +206,8 @@ fn describe(changed: &NodeChanged, change: NodeChange) -> String {
         (NodeChange::Revive { .. }, true) => format!("{node} revived"),
         (NodeChange::Revive { .. }, false) => format!("{node} was up already"),
     };
-    match &changed.note {
+    match changed.note.as_ref().filter(|_| !change.kills()) {
+        Some(note) if is_engine => format!("{text}, but {note}"),
         Some(note) => format!("{text}, but it may not vote: {note}"),
         None => text,
     }

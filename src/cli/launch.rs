@@ -1,9 +1,10 @@
 //! Boots a cluster of any store, and says when it is ready.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use crate::cli::error::CliError;
+use crate::cli::out;
 use crate::cli::up::boot_error;
 use crate::engines::{self, EngineSpec, StartError};
 use crate::harness::cluster_observation::ClusterObservation;
@@ -36,7 +37,7 @@ impl From<ClusterOptions> for Launch {
 impl Launch {
     pub(super) async fn boot(self) -> Result<Arc<dyn NodeHost>, CliError> {
         if let Some(spec) = self.engine {
-            return engines::boot(spec, &self.options)
+            return engines::boot(spec, &self.options, notify)
                 .await
                 .map_err(start_error);
         }
@@ -61,6 +62,25 @@ impl Launch {
         }
         Ok(Cluster::boot(self.options).await.map_err(boot_error)?)
     }
+}
+
+/// Begins the lines that `up --detach` and `down` pass on from the log of the background process.
+const NOTICE: &str = "notice: ";
+
+/// Prints `sentence` once, however many clusters this process boots.
+pub(super) fn notify(sentence: String) {
+    static SHOWN: Mutex<Vec<String>> = Mutex::new(Vec::new());
+    let mut shown = SHOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    if !shown.contains(&sentence) {
+        out::warn(&format!("{NOTICE}{sentence}"));
+        shown.push(sentence);
+    }
+}
+
+/// Prints the notices in a part of a log.
+pub(super) fn repeat_notices(log: &str) {
+    let notices = log.lines().filter(|line| line.starts_with(NOTICE));
+    notices.for_each(out::warn);
 }
 
 /// Whether all nodes that answer follow one leader, as far as the store shows that.

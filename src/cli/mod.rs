@@ -62,6 +62,7 @@ use clap_complete::CompleteEnv;
 
 use crate::cli::args::GlobalArgs;
 use crate::cli::error::CliError;
+use crate::process;
 
 /// Run, break, watch and judge a replicated key-value store on one machine, in one process.
 #[derive(Parser)]
@@ -140,13 +141,20 @@ enum Command {
 
 /// Runs the command line and returns its exit code.
 pub fn main() -> ExitCode {
+    if let Some(code) = process::supervise_if_asked() {
+        return code;
+    }
     CompleteEnv::with_factory(command).complete();
     let cli = match parse() {
         Ok(cli) => cli,
         Err(error) => return error::usage(&error),
     };
     cli.global.choose_colour();
-    match run(&cli) {
+    let result = run(&cli);
+    if let Some(sentence) = process::left_behind() {
+        launch::notify(sentence);
+    }
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => error
             .for_target(&cli.global, cli.command.peers())

@@ -219,7 +219,17 @@ impl TemporaryCluster {
     }
 
     pub(super) async fn stop(self) {
+        self.cluster.discard().await;
+        self.stop_server().await;
+    }
+
+    /// Stops the cluster as `down` does.
+    pub(super) async fn stop_gently(self) {
         self.cluster.stop().await;
+        self.stop_server().await;
+    }
+
+    async fn stop_server(self) {
         self.stop.cancel();
         // The server ends by itself after the cancellation. How it ended does not matter.
         let _ = self.server.await;

@@ -71,7 +71,8 @@ const BUILT_IN_ONLY: [&str; 14] = [
 /// Without --data-dir, the data is in memory and is lost then.
 ///
 /// With a COMMAND after --, the cluster runs on free ports under a unique name, and ends with that command. The command
-/// gets CLUSTER_URLS, CLUSTER_NAME, CLUSTER_CONTROL_URL and CLUSTER_TOKEN, and its exit code is passed on.
+/// gets CLUSTER_URLS, CLUSTER_NAME, CLUSTER_CONTROL_URL and CLUSTER_TOKEN, and its exit code is passed on. Its
+/// descendants end with it if it fails or gets a signal.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster up --nodes 3

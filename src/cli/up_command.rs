@@ -36,7 +36,7 @@ pub(super) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     let command = command.direct(&cluster.state, cluster.host().store().as_ref());
     let status = signals.run(command, Some(&down)).await;
     let recording = cluster.recording(up.html.is_some()).await;
-    cluster.stop().await;
+    cluster.stop_gently().await;
     let saved = up.html.as_ref().map(|file| match &recording {
         Some(recording) => out::write(file, &page::saved(recording)),
         None => Err(

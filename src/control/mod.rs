@@ -308,7 +308,7 @@ async fn kill<E: Engine>(
         NodeState::Killed,
         move |engine, caller, id| async move {
             let changed = engine.kill(&caller, &id, damage).await?;
-            Ok((changed, None))
+            Ok((changed, crate::process::left_behind()))
         },
     )
     .await

@@ -11,20 +11,23 @@ use crate::engines::host::ProcessHost;
 use crate::engines::layout::{Layout, ReservedFronts, loopback};
 use crate::engines::node::{self, Environment, NodeProcesses};
 use crate::engines::recipe::{CLIENT_PORT, Client};
+use crate::engines::startup::{self, POLL_INTERVAL, Step};
 use crate::engines::student::START_HINT;
 use crate::engines::template::{NodePorts, PortPair};
 use crate::engines::{EngineSpec, StartError};
-use crate::process::{Guardian, OutputLog};
+use crate::process::{self, Guardian, OutputLog};
 use crate::proxy::Proxy;
 use crate::runtime::ClusterOptions;
 use crate::runtime::host::NodeHost;
 use crate::runtime::net::Network;
 use crate::types::NodeId;
 
-/// Boots all nodes or none. Returns once they are ready, which may be before they have a leader.
+/// Boots all nodes or none. Returns once they are ready, which may be before they have a leader. `notify` gets what the
+/// user should know of a boot that has succeeded.
 pub(crate) async fn boot(
     spec: EngineSpec,
     options: &ClusterOptions,
+    notify: fn(String),
 ) -> Result<Arc<dyn NodeHost>, StartError> {
     let hint = if spec.students.is_some() {
         START_HINT
@@ -48,6 +51,8 @@ pub(crate) async fn boot(
             .map(|ports| watch::Sender::new(loopback(ports[CLIENT_PORT].private)))
             .collect(),
         warnings: watch::Sender::default(),
+        listened: watch::Sender::default(),
+        escapes: watch::Sender::new(unreachable_descendants().into_iter().collect()),
         spec,
         layout,
         guardian,
@@ -58,7 +63,9 @@ pub(crate) async fn boot(
         environment.proxy.record_into(recorder.clone());
     }
     let started = async {
-        let nodes = start_nodes(&environment, fronts).await?;
+        let mut nodes = start_nodes(&environment, fronts).await?;
+        let notices = startup::finish_boot(&mut nodes).into_iter();
+        notices.chain(unreachable_descendants()).for_each(notify);
         let clients = connect(&environment).await?;
         if let (Some(_), Some(clients)) = (&environment.spec.students, &clients) {
             try_join_all(
@@ -81,6 +88,12 @@ pub(crate) async fn boot(
     }
 }
 
+fn unreachable_descendants() -> Option<String> {
+    let sentence = "this system cannot follow a process that leaves its process group, so faults may miss a part of a \
+        node; a verdict needs Linux";
+    (!process::reaches_descendants()).then(|| sentence.to_owned())
+}
+
 async fn start_nodes(
     environment: &Arc<Environment>,
     fronts: Vec<ReservedFronts>,
@@ -94,10 +107,39 @@ async fn start_nodes(
         .map_err(|error| error.to_string())?;
     for process in &environment.spec.recipe.processes {
         try_join_all(nodes.iter_mut().map(|node| node.start(process))).await?;
-        try_join_all(nodes.iter().map(|node| node.open_fronts(process))).await?;
-        try_join_all(nodes.iter().map(|node| node.wait_until_ready(process))).await?;
+        if environment.spec.students.is_some() {
+            continue;
+        }
+        if process.creates.is_some() {
+            await_step(&mut nodes, Step::Create).await?;
+        }
+        await_step(&mut nodes, Step::Listen).await?;
+        if process.ready.is_some() {
+            await_step(&mut nodes, Step::Answer).await?;
+        }
     }
     Ok(nodes)
+}
+
+/// Waits until all nodes have taken `step`. Those that have go on opening fronts, which the others may need.
+async fn await_step(nodes: &mut [NodeProcesses], step: Step) -> Result<(), String> {
+    nodes.iter_mut().for_each(|node| node.begin(step));
+    let mut waiting = vec![true; nodes.len()];
+    loop {
+        let polls = nodes.iter_mut().zip(&mut waiting);
+        try_join_all(polls.map(async |(node, is_waiting)| {
+            node.look_after().await?;
+            *is_waiting = *is_waiting && node.awaited().await?.is_some();
+            Ok::<_, String>(())
+        }))
+        .await?;
+        if !waiting.contains(&true) {
+            return Ok(());
+        }
+        // A look for a path is cheap, and all nodes wait for its result.
+        let divisor = if step == Step::Create { 5 } else { 1 };
+        tokio::time::sleep(POLL_INTERVAL / divisor).await;
+    }
 }
 
 async fn connect(environment: &Environment) -> Result<Option<StoreClients>, String> {

@@ -7,15 +7,18 @@ use std::time::{Duration, SystemTime};
 use async_trait::async_trait;
 use futures_util::future::{join_all, select_all};
 use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
 
 use crate::client::store::StoreClients;
 use crate::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::engines::description;
 use crate::engines::node::{Environment, NodeProcesses};
+use crate::engines::startup::POLL_INTERVAL;
 use crate::event::Event;
 use crate::faults::{DiskDamage, Fault};
 use crate::monitor::Monitor;
-use crate::process::Process;
+use crate::process::STOP_GRACE;
 use crate::rng::Rng;
 use crate::runtime::boot::random_seed;
 use crate::runtime::clock::rfc3339;
@@ -41,6 +44,10 @@ pub(super) struct ProcessHost {
     slots: Vec<Arc<Slot>>,
     /// Absent without a store client.
     monitor: OnceLock<Arc<Monitor>>,
+    keeps_data: bool,
+    /// Ends the starts that are under way.
+    stopping: CancellationToken,
+    weak_self: Weak<ProcessHost>,
 }
 
 struct Slot {
@@ -90,12 +97,21 @@ impl Slot {
         Ok(processes)
     }
 
-    /// Ends the other processes of a node after one has failed, so that `revive` starts it as a whole.
-    async fn crash(&self, core: &ClusterCore, processes: &mut NodeProcesses, why: String) {
+    /// Whether the node is dead, and no start is under way.
+    fn is_dead(&self) -> bool {
+        let desired = lock(&self.desired);
+        (!desired.alive || desired.crash.is_some()) && self.processes.try_lock().is_ok()
+    }
+
+    /// Ends the other processes of a node after one has failed, so that `revive` starts it as a whole. Returns `why`
+    /// without the name of the node.
+    async fn crash(&self, core: &ClusterCore, processes: &mut NodeProcesses, why: &str) -> String {
+        let why = why.trim_start_matches(&format!("{}: ", self.id)).to_owned();
         self.set_desired(true, Some(why.clone()));
         core.end_pause_of_killed(&self.id);
         processes.kill().await;
-        core.report(Some(self.id.clone()), Event::Crashed { why });
+        core.report(Some(self.id.clone()), Event::Crashed { why: why.clone() });
+        why
     }
 }
 
@@ -127,6 +143,9 @@ impl ProcessHost {
                 .map(Slot::new)
                 .collect(),
             monitor: OnceLock::new(),
+            keeps_data: options.data_dir.is_some(),
+            stopping: CancellationToken::new(),
+            weak_self: host.clone(),
             environment,
             info,
         });
@@ -142,27 +161,18 @@ impl ProcessHost {
         Ok(host)
     }
 
-    /// Reports that a node listens, and later if one of its processes exits.
+    /// Reports that a node runs, and watches it until it dies.
     fn announce(&self, slot: &Arc<Slot>, processes: &NodeProcesses) {
         let url = lock(&slot.desired).url.clone();
         self.core
             .report(Some(slot.id.clone()), Event::Listening { url });
-        let exit = select_all(
-            processes
-                .running
-                .iter()
-                .map(|process| Box::pin(process.exited())),
-        );
-        let (core, slot) = (self.core.clone(), Arc::downgrade(slot));
-        task::spawn(async move {
-            exit.await;
-            let Some(slot) = slot.upgrade() else { return };
-            let mut processes = slot.processes.lock().await;
-            // A kill has removed its processes by now.
-            if let Some(why) = processes.exit().await {
-                slot.crash(&core, &mut processes, why).await;
-            }
-        });
+        let (host, id) = (self.weak_self.clone(), slot.id.clone());
+        task::spawn(watch_node(host, id, processes.deaths));
+    }
+
+    /// Whether a fault or a dead node may keep a node from starting.
+    fn is_impaired(&self) -> bool {
+        !self.core.faults().is_empty() || self.slots.iter().any(|slot| slot.is_dead())
     }
 
     fn slot(&self, id: &NodeId) -> Result<&Arc<Slot>, EngineError> {
@@ -182,22 +192,63 @@ impl ProcessHost {
         known.first().cloned()
     }
 
-    /// Does not wait for `ready`, which may need other nodes.
-    async fn start_again(&self, processes: &mut NodeProcesses) -> Result<(), String> {
-        for process in &self.environment.spec.recipe.processes {
-            processes.start(process).await?;
-            processes.open_fronts(process).await?;
+    /// Returns what the node waits for, if it seems to need nodes that are away. Its start then goes on in
+    /// [`watch_node`].
+    async fn start_again(&self, processes: &mut NodeProcesses) -> Result<Option<String>, String> {
+        let began = Instant::now();
+        let first = &self.environment.spec.recipe.processes[0];
+        processes.start(first).await?;
+        while let Some(awaited) = processes.advance(self.is_impaired()).await? {
+            if began.elapsed() > processes.slack() && self.is_impaired() {
+                return Ok(Some(format!(
+                    "{awaited}, and may need other nodes for that"
+                )));
+            }
+            sleep(POLL_INTERVAL).await;
         }
-        Ok(())
+        Ok(None)
     }
 
-    async fn signal(&self, id: &NodeId, send: fn(&Process)) -> Result<(), EngineError> {
-        let processes = self.slot(id)?.take_turn(&Caller::default()).await?;
+    async fn set_paused(&self, id: &NodeId, is_paused: bool) -> Result<(), EngineError> {
+        let mut processes = self.slot(id)?.take_turn(&Caller::default()).await?;
         if processes.running.is_empty() {
             return Err(self.core.node_is_dead(id));
         }
-        processes.running.iter().for_each(send);
+        processes.set_paused(is_paused).await;
         Ok(())
+    }
+
+    async fn stop_within(&self, grace: Duration) {
+        self.core.report(None, Event::Stopping);
+        self.stopping.cancel();
+        join_all(
+            self.slots
+                .iter()
+                .map(|slot| async { slot.processes.lock().await.stop(grace).await }),
+        )
+        .await;
+        self.environment.guardian.stop().await;
+    }
+}
+
+/// Completes the start of a node, opens its late fronts, and reports its crash. Ends with its next death.
+async fn watch_node(host: Weak<ProcessHost>, id: NodeId, deaths: u64) -> Option<()> {
+    loop {
+        let (interval, exit) = {
+            let host = host.upgrade()?;
+            let slot = host.slot(&id).ok()?;
+            let mut processes = slot.processes.lock().await;
+            if processes.deaths != deaths {
+                return None;
+            }
+            if let Err(why) = processes.advance(host.is_impaired()).await {
+                slot.crash(&host.core, &mut processes, &why).await;
+                return None;
+            }
+            let exits = processes.running.iter().map(|it| Box::pin(it.exited()));
+            (processes.poll_interval(), select_all(exits))
+        };
+        let _ = timeout(interval, exit).await;
     }
 }
 
@@ -272,19 +323,28 @@ impl NodeHost for ProcessHost {
         let slot = self.slot(id)?;
         let mut processes = slot.take_turn(caller).await?;
         let changed = processes.running.is_empty();
+        let mut awaited = None;
         if changed {
-            if let Err(why) = self.start_again(&mut processes).await {
-                let why = why.trim_start_matches(&format!("{id}: "));
-                slot.crash(&self.core, &mut processes, why.to_owned()).await;
-                return Err(system(id, "cannot start again", io::Error::other(why)));
-            }
+            let started = self
+                .stopping
+                .run_until_cancelled(self.start_again(&mut processes));
+            awaited = match started.await.ok_or(EngineError::Stopping)? {
+                Ok(awaited) => awaited,
+                Err(why) => {
+                    let why = slot.crash(&self.core, &mut processes, &why).await;
+                    return Err(system(id, "cannot start again", io::Error::other(why)));
+                }
+            };
             slot.set_desired(true, None);
             self.core.report(Some(id.clone()), Event::Revived);
             self.announce(slot, &processes);
         }
         let untrusted =
             force_voter.then(|| "--bootstrap affects only the built-in store".to_owned());
-        Ok(Revived { changed, untrusted })
+        Ok(Revived {
+            changed,
+            untrusted: untrusted.or(awaited),
+        })
     }
 
     // The capabilities leave the pause as the only fault of a node.
@@ -293,11 +353,11 @@ impl NodeHost for ProcessHost {
     }
 
     async fn inject_on_node(&self, id: &NodeId, _pause: &Fault) -> Result<(), EngineError> {
-        self.signal(id, Process::pause).await
+        self.set_paused(id, true).await
     }
 
     async fn heal_on_node(&self, id: &NodeId, _pause: &Fault) -> Result<(), EngineError> {
-        match self.signal(id, Process::resume).await {
+        match self.set_paused(id, false).await {
             // The node has died, which ends a pause too.
             Err(EngineError::Refused(_)) => Ok(()),
             resumed => resumed,
@@ -346,6 +406,10 @@ impl NodeHost for ProcessHost {
 
     fn store(&self) -> Option<StoreInfo> {
         let mut store = lock(&self.store).clone();
+        let escapes = self.environment.escapes.borrow().clone();
+        store
+            .bypasses
+            .extend(escapes.into_iter().take(MAX_BYPASSES));
         if let (Some(programs), Some(monitor)) = (&mut store.programs, self.monitor.get()) {
             programs.warnings = self.environment.program_warnings(monitor);
         }
@@ -361,13 +425,15 @@ impl NodeHost for ProcessHost {
     }
 
     async fn stop(&self) {
-        self.core.report(None, Event::Stopping);
-        join_all(
-            self.slots
-                .iter()
-                .map(|slot| async { slot.processes.lock().await.stop().await }),
-        )
-        .await;
-        self.environment.guardian.stop().await;
+        self.stop_within(STOP_GRACE).await;
+    }
+
+    async fn discard(&self) {
+        let grace = if self.keeps_data {
+            STOP_GRACE
+        } else {
+            Duration::ZERO
+        };
+        self.stop_within(grace).await;
     }
 }

@@ -11,6 +11,7 @@ mod node;
 mod preview;
 pub(crate) mod recipe;
 mod spec;
+mod startup;
 mod student;
 mod template;
 

@@ -1,34 +1,26 @@
-//! The processes of one node: starts them, waits until they are ready, and ends them.
+//! The processes of one node: starts, pauses and ends them, and opens and closes their fronts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::net::{SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::process::Command;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout};
 
 use crate::engines::layout::{Layout, ReservedFronts, link_port, loopback};
 use crate::engines::recipe::ProcessRecipe;
+use crate::engines::startup::{Boot, Progress, Step};
 use crate::engines::{EngineSpec, StartError};
 use crate::process::{Guardian, OutputLog, Process, describe_exit, find_program};
 use crate::proxy::{Front, Proxy};
-use crate::runtime::sockets::ReservedPort;
+use crate::runtime::sockets::{self, ReservedPort};
 use crate::text::{clean, cut};
 use crate::types::NodeId;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// How long one check of readiness waits for more of the answer.
-const ANSWER_TIMEOUT: Duration = Duration::from_millis(200);
-/// The most bytes of that answer that are searched.
-const MAX_ANSWER: usize = 64 << 10;
 /// How much of the output of a process an error quotes: lines, and characters of each.
 const QUOTED: (usize, usize) = (5, 300);
 const QUOTED_AROUND_STACK: usize = 12;
@@ -45,6 +37,10 @@ pub(super) struct Environment {
     pub(super) backends: Vec<watch::Sender<SocketAddr>>,
     /// One sentence for each topic.
     pub(super) warnings: watch::Sender<BTreeMap<&'static str, String>>,
+    /// The names of the ports that have listened on any node.
+    pub(super) listened: watch::Sender<BTreeSet<String>>,
+    /// One sentence for each process that signals have not reached.
+    pub(super) escapes: watch::Sender<BTreeSet<String>>,
 }
 
 impl Environment {
@@ -129,6 +125,11 @@ pub(super) struct NodeProcesses {
     fronts: BTreeMap<String, Front>,
     /// In the order of the recipe; empty while the node is dead.
     pub(super) running: Vec<Process>,
+    pub(super) is_paused: bool,
+    /// How often the node has died.
+    pub(super) deaths: u64,
+    pub(super) progress: Progress,
+    pub(super) boot: Boot,
 }
 
 impl NodeProcesses {
@@ -151,6 +152,10 @@ impl NodeProcesses {
             fronts,
             running: Vec::new(),
             claim: None,
+            is_paused: false,
+            deaths: 0,
+            progress: Progress::default(),
+            boot: Boot::begin(),
         })
     }
 
@@ -162,7 +167,7 @@ impl NodeProcesses {
             .join(NodeId::nth(self.position + 1).as_str())
     }
 
-    fn fill(&self, template: &str) -> String {
+    pub(super) fn fill(&self, template: &str) -> String {
         self.environment.fill(self.position, template)
     }
 
@@ -170,7 +175,14 @@ impl NodeProcesses {
         self.environment.layout.nodes[self.position][name].private
     }
 
-    /// Starts the next process, and waits until it listens.
+    pub(super) fn backend(&self, port: &str) -> SocketAddr {
+        match self.environment.spec.students {
+            Some(_) => *self.environment.backends[self.position].borrow(),
+            None => loopback(self.private_port(port)),
+        }
+    }
+
+    /// Starts the next process. Only for a user's own program does this wait until it listens.
     pub(super) async fn start(&mut self, recipe: &ProcessRecipe) -> Result<(), String> {
         if let Some(students) = &self.environment.clone().spec.students {
             return self.start_student(students).await;
@@ -181,18 +193,10 @@ impl NodeProcesses {
             .and_then(|()| self.spawn(self.command(&program, recipe), recipe));
         spawned
             .map_err(|error| format!("{}: cannot start {}: {error}", self.id, program.display()))?;
-        if let Some(path) = &recipe.creates {
-            let path = self.directory().join(self.fill(path));
-            self.wait_until(recipe, &format!("create {}", path.display()), || async {
-                path.exists()
-            })
-            .await?;
-        }
-        for port in recipe.ports.iter().map(|name| self.private_port(name)) {
-            let listens = || async { TcpStream::connect(loopback(port)).await.is_ok() };
-            self.wait_until(recipe, &format!("listen on {}", loopback(port)), listens)
-                .await?;
-        }
+        self.begin(match recipe.creates {
+            Some(_) => Step::Create,
+            None => Step::Listen,
+        });
         Ok(())
     }
 
@@ -230,7 +234,7 @@ impl NodeProcesses {
 
     pub(super) fn spawn(
         &mut self,
-        mut command: Command,
+        command: Command,
         recipe: &ProcessRecipe,
     ) -> std::io::Result<()> {
         let Environment {
@@ -239,22 +243,19 @@ impl NodeProcesses {
             output,
             ..
         } = &*self.environment;
-        command
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped());
         let _starting = proxy.starting();
-        let mut process = guardian.spawn(command)?;
+        let mut process = guardian.spawn_server(command)?;
+        process.stdin = None;
         output.capture(&self.id, &recipe.name, &mut process);
         self.running.push(process);
-        proxy.set_groups(
-            &self.id,
-            self.running
-                .iter()
-                .flat_map(|process| [process.id(), process.group()])
-                .collect(),
-        );
+        self.register();
         Ok(())
+    }
+
+    /// Tells the proxy which processes make up the node.
+    pub(super) fn register(&self) {
+        let ids = self.running.iter().flat_map(Process::ids);
+        self.environment.proxy.set_groups(&self.id, ids.collect());
     }
 
     /// Leads all fronts, which must be closed, to `backend`.
@@ -275,55 +276,35 @@ impl NodeProcesses {
         Ok(())
     }
 
-    pub(super) async fn open_fronts(&self, recipe: &ProcessRecipe) -> Result<(), String> {
-        let has_links = self.environment.spec.students.is_some();
-        for (_, front) in self
-            .fronts
-            .iter()
-            .filter(|(name, _)| has_links || recipe.ports.contains(name))
-        {
-            front.open().await.map_err(|error| {
-                format!("{}: cannot listen on {}: {error}", self.id, front.address())
-            })?;
+    /// Opens the fronts of a process whose ports all listen.
+    pub(super) async fn open_fronts(&mut self, recipe: &ProcessRecipe) -> Result<(), String> {
+        for port in &recipe.ports {
+            self.open_port(port).await?;
         }
         Ok(())
     }
 
-    pub(super) async fn wait_until_ready(&self, recipe: &ProcessRecipe) -> Result<(), String> {
-        let Some(ready) = &recipe.ready else {
-            return Ok(());
-        };
-        let (port, request) = (self.private_port(&recipe.ports[0]), self.fill(&ready.send));
-        let expected: Vec<String> = ready.expect.iter().map(|text| self.fill(text)).collect();
-        let is_ready = || async { answer_with(port, &request, &expected).await.is_some() };
-        self.wait_until(recipe, &format!("answer with {:?}", expected[0]), is_ready)
-            .await
-    }
-
-    async fn wait_until<F: Future<Output = bool>>(
-        &self,
-        recipe: &ProcessRecipe,
-        what: &str,
-        holds: impl Fn() -> F,
-    ) -> Result<(), String> {
-        let limit = self.environment.spec.recipe.timers.start;
-        let deadline = Instant::now() + limit;
-        while !timeout(limit, holds()).await.unwrap_or(false) {
-            if let Some(why) = self.exit().await {
-                return Err(format!("{}: {why}", self.id));
-            }
-            if Instant::now() >= deadline {
-                let (limit, lines) = (
-                    humantime::format_duration(limit),
-                    self.last_lines(recipe).await,
-                );
-                return Err(format!(
-                    "{}: {} did not {what} within {limit}{lines}",
-                    self.id, recipe.name
-                ));
-            }
-            sleep(POLL_INTERVAL).await;
+    /// Opens the fronts that lead to `port`, which listens. Fails if the listener is not this node.
+    pub(super) async fn open_port(&mut self, port: &str) -> Result<(), String> {
+        let (environment, backend) = (&self.environment, self.backend(port));
+        if (environment.proxy.has_foreign_listener(&self.id, backend)).await {
+            let holder = sockets::owner(backend.port());
+            return Err(format!(
+                "{}: its port {port} ({backend}) is held by {}, which is not a process of this node, so no fault would reach it",
+                self.id,
+                clean(holder.as_deref().unwrap_or("another program"))
+            ));
         }
+        let has_links = environment.spec.students.is_some();
+        for (_, front) in (self.fronts.iter()).filter(|(name, _)| has_links || *name == port) {
+            front.open().await.map_err(|error| {
+                format!("{}: cannot listen on {}: {error}", self.id, front.address())
+            })?;
+        }
+        self.progress.open.insert(port.to_owned());
+        environment.listened.send_modify(|ports| {
+            ports.insert(port.to_owned());
+        });
         Ok(())
     }
 
@@ -373,40 +354,55 @@ impl NodeProcesses {
         format!("; its last lines:{}", lines.collect::<String>())
     }
 
+    pub(super) async fn set_paused(&mut self, is_paused: bool) {
+        self.is_paused = is_paused;
+        if is_paused {
+            join_all(self.running.iter().map(Process::pause)).await;
+        } else {
+            join_all(self.running.iter().map(Process::resume)).await;
+        }
+        self.note_escapes();
+    }
+
+    fn note_escapes(&self) {
+        let recipes = &self.environment.spec.recipe.processes;
+        for (process, ProcessRecipe { name, .. }) in self.running.iter().zip(recipes) {
+            let describe = |why: String| {
+                format!(
+                    "faults miss a part of {name} on {}: {}",
+                    self.id,
+                    clean(&why)
+                )
+            };
+            let sentences = process.escapes().into_iter().map(describe);
+            (self.environment.escapes).send_modify(|escapes| escapes.extend(sentences));
+        }
+    }
+
     /// Closes the fronts first, so that a client never connects to a node that is already dead.
     pub(super) async fn kill(&mut self) {
         join_all(self.fronts.values().map(Front::close)).await;
         join_all(self.running.iter().map(Process::kill)).await;
-        self.running.clear();
-        self.environment.proxy.set_groups(&self.id, Vec::new());
+        self.forget_processes();
     }
 
-    /// Kills the node for good, and frees its ports.
-    pub(super) async fn stop(&mut self) {
-        self.kill().await;
+    /// Ends the node for good, and frees its ports. Its processes have `grace` to stop by themselves.
+    pub(super) async fn stop(&mut self, grace: Duration) {
+        join_all(self.fronts.values().map(Front::close)).await;
+        join_all(self.running.iter().map(|process| process.stop(grace))).await;
+        self.forget_processes();
         self.fronts.clear();
+    }
+
+    fn forget_processes(&mut self) {
+        self.note_escapes();
+        self.running.clear();
+        self.register();
+        (self.is_paused, self.progress) = (false, Progress::default());
+        self.deaths += 1;
     }
 
     pub(super) fn is_stopped(&self) -> bool {
         self.fronts.is_empty()
     }
-}
-
-async fn answer_with(port: u16, request: &str, expected: &[String]) -> Option<()> {
-    let mut stream = TcpStream::connect(loopback(port)).await.ok()?;
-    stream.write_all(request.as_bytes()).await.ok()?;
-    let mut answer = Vec::with_capacity(MAX_ANSWER);
-    while answer.len() < MAX_ANSWER
-        && timeout(ANSWER_TIMEOUT, stream.read_buf(&mut answer))
-            .await
-            .ok()?
-            .ok()?
-            > 0
-    {
-        let answer = String::from_utf8_lossy(&answer);
-        if expected.iter().any(|text| answer.contains(text)) {
-            return Some(());
-        }
-    }
-    None
 }

@@ -49,6 +49,8 @@ pub(crate) struct ProcessRecipe {
     /// How to get the program.
     pub(crate) install: Option<String>,
     pub(super) ports: Vec<String>,
+    /// Those of `ports` that no start waits for.
+    late_ports: Vec<String>,
     pub(super) env: BTreeMap<String, String>,
     /// Inherited variables with these prefixes do not reach the process.
     pub(super) unset: Vec<String>,
@@ -216,6 +218,15 @@ impl Recipe {
         self.processes.iter().flat_map(|process| &process.ports)
     }
 
+    /// Each process has three steps, and each step has the limit `start`.
+    pub(crate) fn longest_boot(&self) -> Duration {
+        3 * self.timers.start * self.processes.len() as u32
+    }
+
+    pub(super) fn is_late(&self, port: &String) -> bool {
+        (self.processes.iter()).any(|process| process.late_ports.contains(port))
+    }
+
     pub(crate) fn promise(&self) -> Promise {
         let promise = &self.promise;
         let parts = [
@@ -256,6 +267,11 @@ impl ProcessRecipe {
         let name = &self.name;
         if self.command.is_empty() {
             return Err(format!("the process {name} has no `command`"));
+        }
+        if let Some(port) = (self.late_ports.iter()).find(|port| !self.ports.contains(port)) {
+            return Err(format!(
+                "the process {name} lists {port:?} in `late-ports`, but not in `ports`"
+            ));
         }
         if self
             .ready

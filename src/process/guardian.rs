@@ -1,43 +1,40 @@
-//! The guardian, which cleans up when this process ends in any way.
+//! The guardian, which starts supervisors, and removes the temporary directories when this process ends in any way.
 
 use std::fs::{self, DirBuilder};
-use std::io::{self, PipeReader, PipeWriter, Write};
+use std::io::{self, Write};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::fs::DirBuilderExt;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::sync::{Arc, Mutex, Weak};
 
-use super::group::{Group, Process};
+use tokio::process::{ChildStderr, ChildStdin, ChildStdout, Command};
+
 use super::lock;
+use super::supervised::{Kind, Process, Supervisor};
+use super::supervisor::{self, Launch};
 
-/// Its orders hold only numbers and names that we made. It repeats a removal, because a dying program may still add a
-/// file, or may have left a read-only directory.
+/// Its orders hold only names that we made. It repeats a removal, because a program may have left a read-only
+/// directory.
 const GUARDIAN: &str = include_str!("guardian.sh");
-
-/// Survives the signals that a script sends to its own group.
-const ANCHOR: &str =
-    "trap '' HUP INT QUIT TERM USR1 USR2 TSTP TTIN TTOU; read -r _; kill -s KILL 0";
 
 /// Starts processes and makes directories, none of which outlives it.
 pub(crate) struct Guardian {
     /// The directory that holds the temporary ones.
     parent: PathBuf,
     shell: Arc<GuardianShell>,
-    /// Reaches its end once both this process and the guardian's shell have ended.
-    lifeline: PipeReader,
-    _lifeline_writer: PipeWriter,
     guarded: Mutex<Guarded>,
 }
 
 #[derive(Default)]
 struct Guarded {
     is_stopped: bool,
-    groups: Vec<Weak<Group>>,
+    supervisors: Vec<Weak<Supervisor>>,
     directories: Vec<PathBuf>,
 }
 
-pub(super) struct GuardianShell(Mutex<Child>);
+struct GuardianShell(Mutex<Child>);
 
 impl Guardian {
     pub(crate) fn start() -> io::Result<Arc<Guardian>> {
@@ -47,23 +44,25 @@ impl Guardian {
     pub(super) fn start_in(parent: PathBuf) -> io::Result<Arc<Guardian>> {
         // The dot gives an empty TMPDIR a meaning.
         let parent = std::path::absolute(parent.join("."))?;
-        let (lifeline, writer) = io::pipe()?;
         let mut path = std::ffi::OsString::from("/usr/bin:/bin:");
         path.extend(std::env::var_os("PATH"));
         // The script travels in the environment to keep the line in `ps` short.
-        let child = shell("eval \"$SCRIPT\"", "guardian")
+        let child = std::process::Command::new("/bin/sh")
+            .args(["-c", "eval \"$SCRIPT\"", "guardian"])
+            .env_clear()
             .env("SCRIPT", GUARDIAN)
             .env("PARENT", &parent)
             .env("PATH", path)
             .stdin(Stdio::piped())
-            .stdout(writer.try_clone()?)
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .current_dir("/")
+            .process_group(0)
             .spawn()
             .map_err(|error| explained("cannot start /bin/sh", &error))?;
         Ok(Arc::new(Guardian {
             parent,
             shell: Arc::new(GuardianShell(Mutex::new(child))),
-            lifeline,
-            _lifeline_writer: writer,
             guarded: Mutex::default(),
         }))
     }
@@ -75,7 +74,7 @@ impl Guardian {
         let random = getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?;
         let name = format!("cluster-{random:016x}");
         // The order comes first, so that the directory is never unguarded.
-        self.shell.order("remove", &name);
+        self.shell.remove_at_end(&name);
         let path = self.parent.join(name);
         DirBuilder::new()
             .mode(0o700)
@@ -91,53 +90,78 @@ impl Guardian {
         Ok(path)
     }
 
-    /// Starts `command` in a new process group.
-    pub(crate) fn spawn(
+    /// Starts the program of `command` with its arguments, variables and directory, and with a pipe for each stream.
+    /// Its exit ends its descendants.
+    pub(crate) fn spawn(self: &Arc<Self>, command: Command) -> io::Result<Process> {
+        self.spawn_piped(&command, Kind::Client)
+    }
+
+    /// Like [`spawn`](Guardian::spawn), but the descendants of a program that exits with code 0 run on in its place.
+    pub(crate) fn spawn_server(self: &Arc<Self>, command: Command) -> io::Result<Process> {
+        self.spawn_piped(&command, Kind::Server)
+    }
+
+    fn spawn_piped(self: &Arc<Self>, command: &Command, kind: Kind) -> io::Result<Process> {
+        let (stdin, stdout, stderr) = (io::pipe()?, io::pipe()?, io::pipe()?);
+        let streams = [stdin.0.as_fd(), stdout.1.as_fd(), stderr.1.as_fd()];
+        let mut process = self.supervise(command, streams, kind)?;
+        process.stdin = Some(ChildStdin::from_std(OwnedFd::from(stdin.1).into())?);
+        process.stdout = Some(ChildStdout::from_std(OwnedFd::from(stdout.0).into())?);
+        process.stderr = Some(ChildStderr::from_std(OwnedFd::from(stderr.0).into())?);
+        Ok(process)
+    }
+
+    fn supervise(
         self: &Arc<Self>,
-        mut command: tokio::process::Command,
+        command: &Command,
+        streams: [BorrowedFd; 3],
+        kind: Kind,
     ) -> io::Result<Process> {
         let mut guarded = lock(&self.guarded);
         guarded.check_running()?;
-        let anchor = tokio::process::Command::from(shell(ANCHOR, "anchor"))
-            .stdin(self.lifeline.try_clone()?)
-            .spawn()?;
-        let group = Group::guard(anchor, self.shell.clone());
-        // The child holds a copy of the pipe of orders until its `exec`, and joins the group before that. So the
-        // guardian cannot act too early, even if this process dies right here.
-        let child = command.process_group(group.id()).spawn()?;
-        guarded.groups.retain(|group| group.strong_count() > 0);
-        guarded.groups.push(Arc::downgrade(&group));
-        Ok(Process::supervise(child, group, self.clone()))
+        let (group, orders) = self.shell.group_and_orders()?;
+        let launch = Launch::new(command.as_std(), Some(group))?;
+        let mut supervisor = Command::from(supervisor::command()?);
+        supervisor.stderr(orders).process_group(0);
+        let process = Process::start(supervisor, (launch, streams), kind, Some(self.clone()))?;
+        let supervisors = &mut guarded.supervisors;
+        supervisors.retain(|supervisor| supervisor.strong_count() > 0);
+        supervisors.push(Arc::downgrade(&process.supervisor));
+        Ok(process)
     }
 
-    /// Kills all processes, removes all directories, and refuses new ones.
+    /// Ends all processes, removes all directories, and refuses new ones.
     pub(crate) async fn stop(&self) {
-        let (groups, directories) = self.kill_groups();
-        for group in groups {
-            group.gone().await;
+        let (supervisors, directories) = self.hang_up();
+        for supervisor in supervisors {
+            supervisor.gone().await;
         }
         let shell = self.shell.clone();
         let _ = tokio::task::spawn_blocking(move || shell.finish(&directories)).await;
     }
 
-    fn kill_groups(&self) -> (Vec<Arc<Group>>, Vec<PathBuf>) {
+    fn hang_up(&self) -> (Vec<Arc<Supervisor>>, Vec<PathBuf>) {
         let mut guarded = lock(&self.guarded);
         guarded.is_stopped = true;
-        let groups: Vec<_> = guarded.groups.iter().filter_map(Weak::upgrade).collect();
-        groups.iter().for_each(|group| group.kill());
-        (groups, std::mem::take(&mut guarded.directories))
+        let supervisors = guarded.supervisors.iter().filter_map(Weak::upgrade);
+        let supervisors: Vec<_> = supervisors.collect();
+        for supervisor in &supervisors {
+            supervisor.hang_up();
+        }
+        (supervisors, std::mem::take(&mut guarded.directories))
     }
 
-    /// Does to the shell what the death of this process does.
+    /// Does to the supervisors and the shell what the death of this process does.
     #[cfg(test)]
     pub(super) fn abandon(&self) {
+        self.hang_up();
         self.shell.finish(&[]);
     }
 }
 
 impl Drop for Guardian {
     fn drop(&mut self) {
-        let (_, directories) = self.kill_groups();
+        let (_, directories) = self.hang_up();
         self.shell.finish(&directories);
     }
 }
@@ -152,11 +176,18 @@ impl Guarded {
 }
 
 impl GuardianShell {
-    /// Ignores a shell that someone has killed: the anchors then end the groups.
-    pub(super) fn order(&self, order: &str, word: &str) {
+    /// Ignores a shell that someone has killed.
+    fn remove_at_end(&self, name: &str) {
         if let Some(orders) = &mut lock(&self.0).stdin {
-            let _ = orders.write_all(format!("{order} {word}\n").as_bytes());
+            let _ = orders.write_all(format!("remove {name}\n").as_bytes());
         }
+    }
+
+    /// Returns the process group of the shell, and a copy of the pipe whose end starts the clean-up.
+    fn group_and_orders(&self) -> io::Result<(u32, OwnedFd)> {
+        let shell = lock(&self.0);
+        let orders = shell.stdin.as_ref().expect("the guardian has not stopped");
+        Ok((shell.id(), orders.as_fd().try_clone_to_owned()?))
     }
 
     /// Ends the orders, waits for the clean-up, and removes what a killed shell has left.
@@ -166,18 +197,6 @@ impl GuardianShell {
             let _ = fs::remove_dir_all(directory);
         }
     }
-}
-
-/// Prepares a shell in a new group, which holds neither our output nor our working directory.
-fn shell(script: &str, name: &str) -> Command {
-    let mut command = Command::new("/bin/sh");
-    command
-        .args(["-c", script, name])
-        .env_clear()
-        .current_dir("/");
-    command.stdout(Stdio::null()).stderr(Stdio::null());
-    command.process_group(0);
-    command
 }
 
 fn explained(what: &str, error: &io::Error) -> io::Error {

@@ -1,35 +1,45 @@
 //! Child processes that never outlive this one, and what they print.
 //!
 //! ```text
-//! this process ──orders──▶ guardian ──lifeline──▶ anchor + program + its children   (one process group)
-//!                                   └─lifeline──▶ anchor + program + its children
+//! this process ─┬─socket──▶ supervisor ──▶ program ──▶ children, daemons
+//!               ├─socket──▶ supervisor ──▶ program ──▶ …
+//!               └─pipe────▶ guardian       (each supervisor holds this pipe too)
 //! ```
 //!
-//! No handler runs after `kill -9`, but the kernel closes our pipes. The *guardian*, a shell in a process group of its
-//! own, then reads the end of its orders, kills the groups and removes the temporary directories.
+//! A *supervisor* is this executable again, as the parent of one program. It is a child subreaper, so a process that
+//! leaves its group or loses its parent stays its descendant. It pauses, resumes and kills all of them on our orders,
+//! and lives until none remains.
 //!
-//! An *anchor* is an idle shell that leads a group, so the id of a group is not the id of its program. The anchor lets
-//! the guardian know the group before the program starts. It also keeps the system from reusing the id while the
-//! guardian may signal it. If the guardian was killed too, the anchor kills its own group.
-//!
-//! A program that leaves its group is killed. A child of it that leaves, as a daemon does, is out of reach.
+//! No handler runs after `kill -9`, but the kernel closes our descriptors. Each supervisor then reads the end of its
+//! socket, and ends its descendants. Once the last supervisor has exited, the *guardian*, a shell, reads the end of its
+//! pipe, and removes the temporary directories.
 
-mod group;
 mod guardian;
 mod output;
+mod shared_memory;
+mod supervised;
+mod supervisor;
+pub(crate) mod table;
 #[cfg(test)]
 mod tests;
+mod tree;
 
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use rustix::fs::{Access, access};
 
-pub(crate) use group::Process;
 pub(crate) use guardian::Guardian;
 pub(crate) use output::OutputLog;
+pub(crate) use shared_memory::left_behind;
+pub(crate) use supervised::Process;
+pub(crate) use supervisor::supervise_if_asked;
+
+/// How long processes may take to stop after SIGTERM, when a person ends them.
+pub(crate) const STOP_GRACE: Duration = Duration::from_secs(2);
 
 /// Packages put servers here, but the `PATH` of an ordinary user often lacks these directories.
 const SBIN: [&str; 4] = [
@@ -38,6 +48,14 @@ const SBIN: [&str; 4] = [
     "/sbin",
     "/opt/homebrew/sbin",
 ];
+
+/// Whether this system lets a supervisor keep and list its descendants. Otherwise signals reach one process group.
+pub(crate) fn reaches_descendants() -> bool {
+    #[cfg(target_os = "linux")]
+    return rustix::process::child_subreaper().is_ok() && Path::new("/proc/self/task").exists();
+    #[cfg(not(target_os = "linux"))]
+    false
+}
 
 /// Returns words such as "exited with code 3".
 pub(crate) fn describe_exit(status: ExitStatus) -> String {

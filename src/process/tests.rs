@@ -1,5 +1,4 @@
 use std::os::unix::fs::PermissionsExt;
-use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,22 +9,24 @@ use super::output::{MAX_LINE_BYTES, MAX_NODE_BYTES};
 use super::*;
 use crate::types::NodeId;
 
+/// The other tests start this executable as their supervisor, and it has no other entry.
+#[test]
+#[ignore = "an entry point"]
+fn supervisor() {
+    supervise_if_asked();
+}
+
 fn start(guardian: &Arc<Guardian>, script: &str) -> Process {
     let mut command = Command::new("/bin/sh");
-    command
-        .args(["-c", script])
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped());
+    command.args(["-c", script]);
     guardian.spawn(command).unwrap()
 }
 
-/// Starts a program with a child. The pipe ends only when both are gone.
+/// Starts a program with a child, which on Linux is a daemon. The pipe ends only when both are gone.
 async fn family(guardian: &Arc<Guardian>, then: &str) -> (Process, ChildStdout) {
-    let mut process = start(
-        guardian,
-        &format!("trap '' HUP TERM; sleep 100 & echo; {then}"),
-    );
+    let wrapper = if reaches_descendants() { "setsid" } else { "" };
+    let child = format!("({wrapper} sh -c 'echo; exec sleep 100' &)");
+    let mut process = start(guardian, &format!("trap '' HUP TERM; {child}; {then}"));
     let mut pipe = process.stdout.take().unwrap();
     pipe.read_u8().await.unwrap();
     (process, pipe)
@@ -55,8 +56,8 @@ async fn print(log: &OutputLog, name: &str, script: &str, last: &str) {
 #[tokio::test]
 async fn kill_drop_and_exit_end_the_children_of_a_program() {
     let guardian = Guardian::start().unwrap();
-    let (process, pipe) = family(&guardian, "wait").await;
-    process.pause();
+    let (process, pipe) = family(&guardian, "read -r _").await;
+    process.pause().await;
     process.kill().await;
     assert_eq!(
         describe_exit(process.exit_status().unwrap()),
@@ -64,17 +65,18 @@ async fn kill_drop_and_exit_end_the_children_of_a_program() {
     );
     assert_ends(pipe).await;
 
-    let (process, pipe) = family(&guardian, "wait").await;
+    let (process, pipe) = family(&guardian, "read -r _").await;
     drop(process);
     assert_ends(pipe).await;
 
-    let (process, pipe) = family(&guardian, "exit 3").await;
+    let (mut process, pipe) = family(&guardian, "read -r _; exit 3").await;
+    process.stdin = None;
     assert_eq!(describe_exit(process.exited().await), "exited with code 3");
     assert_ends(pipe).await;
 }
 
 #[tokio::test]
-async fn abandoned_guardian_ends_paused_groups_and_removes_only_its_directories() {
+async fn abandoned_guardian_ends_paused_processes_and_removes_only_its_directories() {
     let parent = tempfile::Builder::new()
         .prefix("a b'\"$(x)*\n")
         .tempdir()
@@ -87,10 +89,10 @@ async fn abandoned_guardian_ends_paused_groups_and_removes_only_its_directories(
         directory.metadata().unwrap().permissions().mode() & 0o777,
         0o700
     );
-    let (paused, first) = family(&guardian, "wait").await;
-    let (forgotten, _) = family(&guardian, "wait").await;
-    let (_running, last) = family(&guardian, "wait").await;
-    paused.pause();
+    let (paused, first) = family(&guardian, "read -r _").await;
+    let (forgotten, _) = family(&guardian, "read -r _").await;
+    let (_running, last) = family(&guardian, "read -r _").await;
+    paused.pause().await;
     forgotten.kill().await;
     guardian.abandon();
     assert_ends(first).await;
@@ -107,7 +109,7 @@ async fn stop_and_drop_clean_up_before_they_return() {
             .spawn(Command::new(directory.join("missing")))
             .is_err()
     );
-    let (process, _pipe) = family(&guardian, "wait").await;
+    let (process, _pipe) = family(&guardian, "read -r _").await;
     guardian.stop().await;
     assert!(process.exit_status().is_some() && !directory.exists());
     assert!(guardian.spawn(Command::new("true")).is_err());
@@ -149,14 +151,79 @@ fn only_executable_files_are_programs() {
     }
 }
 
+#[tokio::test]
+async fn stop_wakes_a_paused_program_for_sigterm_and_kills_one_that_ignores_it() {
+    let guardian = Guardian::start().unwrap();
+    let mut process = start(&guardian, "trap 'exit 7' TERM; echo; read -r _");
+    process.stdout.take().unwrap().read_u8().await.unwrap();
+    process.pause().await;
+    process.stop(Duration::from_secs(60)).await;
+    assert_eq!(process.exit_status().unwrap().code(), Some(7));
+
+    let (process, pipe) = family(&guardian, "read -r _").await;
+    process.stop(Duration::from_millis(50)).await;
+    assert_eq!(process.exit_status().unwrap().signal(), Some(9));
+    assert_ends(pipe).await;
+}
+
+#[tokio::test]
+async fn killed_supervisor_is_an_escape_and_takes_the_group_along() {
+    let mut process = start(
+        &Guardian::start().unwrap(),
+        "read -r _; kill -9 $PPID; sleep 100",
+    );
+    process.stdin = None;
+    process.exited().await;
+    assert!(process.escapes()[0].contains("supervisor was killed"));
+    assert_ends(process.stdout.take().unwrap()).await;
+}
+
 #[cfg(target_os = "linux")]
 #[tokio::test]
-async fn program_that_leaves_its_group_is_killed_with_the_reason() {
-    print(
-        &OutputLog::default(),
-        "server",
-        "exec timeout 30 sleep 30",
-        output::ESCAPED,
-    )
-    .await;
+async fn pause_stops_processes_that_fork_and_daemonize_meanwhile() {
+    let script = "for n in 1 2; do setsid sh -c 'echo; while :; do (setsid sleep 0.05 &); done' & done; wait";
+    let mut process = start(&Guardian::start().unwrap(), script);
+    let mut pipe = process.stdout.take().unwrap();
+    pipe.read_u16().await.unwrap();
+    for _ in 0..10 {
+        process.pause().await;
+        let tree = table::take_trees(&mut table::all().unwrap(), &process.ids()[1..]);
+        assert!(tree.len() > 3);
+        assert!(tree[1..].iter().all(|it| it.has_only_threads_in("TZD")));
+        process.resume().await;
+    }
+    process.kill().await;
+    assert_eq!(process.escapes(), [""; 0]);
+    assert_ends(pipe).await;
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn pause_and_kill_catch_a_process_that_keeps_changing_its_id() {
+    let hops = "import os\nprint(flush=True)\nfor _ in range(20000):\n  if os.fork(): os._exit(0)\n  os.setsid()";
+    let mut process = start(
+        &Guardian::start().unwrap(),
+        &format!("python3 -ISc '{hops}'; read -r _"),
+    );
+    let mut pipe = process.stdout.take().unwrap();
+    pipe.read_u8().await.unwrap();
+    process.pause().await;
+    let tree = table::take_trees(&mut table::all().unwrap(), &process.ids()[1..]);
+    assert!(tree[1..].iter().all(|it| it.has_only_threads_in("TZD")));
+    process.resume().await;
+    process.kill().await;
+    assert_eq!(process.escapes(), [""; 0]);
+    assert_ends(pipe).await;
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn shell_with_job_control_does_not_notice_a_pause() {
+    let script = r#"exec bash -c 'set -m; sh -c "echo; read -r _; exit 5"; exit $?'"#;
+    let mut process = start(&Guardian::start().unwrap(), script);
+    process.stdout.take().unwrap().read_u8().await.unwrap();
+    process.pause().await;
+    process.resume().await;
+    process.stdin = None;
+    assert_eq!(process.exited().await.code(), Some(5));
 }

@@ -28,7 +28,7 @@ use crate::types::NodeId;
 pub(crate) use front::Front;
 use sender::Sender;
 
-/// The process groups of each node, and the ids of its programs, where a search for a socket begins.
+/// The ids of the programs and the supervisors of each node. A node consists of these and their descendants.
 type Groups = BTreeMap<NodeId, Vec<u32>>;
 
 /// Each connection takes two file descriptors, and the usual limit is 1,024.
@@ -94,7 +94,7 @@ impl Proxy {
         let _ = self.recorder.set(recorder);
     }
 
-    /// Replaces the process groups of `node`. A group must stay listed until its processes are gone.
+    /// Replaces the processes of `node`. A supervisor must stay listed until its descendants are gone.
     pub(crate) fn set_groups(&self, node: &NodeId, groups: Vec<u32>) {
         self.groups.send_modify(|all| {
             all.insert(node.clone(), groups);

@@ -35,7 +35,14 @@ pub(super) fn inode(local: SocketAddr, remote: SocketAddr) -> Option<u64> {
 
 /// Returns at least the established and the listening sockets.
 pub(super) fn all() -> io::Result<Vec<Socket>> {
-    diag::all().or_else(|_| from_proc())
+    diag::all(1 << ESTABLISHED | 1 << LISTENING).or_else(|_| from_proc())
+}
+
+/// Returns the listening sockets, which the kernel finds much faster than the connections.
+pub(super) fn listening() -> io::Result<Vec<Socket>> {
+    let mut sockets = diag::all(1 << LISTENING).or_else(|_| from_proc())?;
+    sockets.retain(|socket| socket.state == LISTENING);
+    Ok(sockets)
 }
 
 fn from_proc() -> io::Result<Vec<Socket>> {
@@ -108,21 +115,24 @@ mod diag {
                 IpAddr::V6(ip) => ends[ip_at..][..16].copy_from_slice(&ip.octets()),
             }
         }
-        query(if local.is_ipv4() { AF_INET } else { AF_INET6 }, Some(ends))
+        let family = if local.is_ipv4() { AF_INET } else { AF_INET6 };
+        query(family, Some(ends), u32::MAX)
     }
 
-    pub(super) fn all() -> io::Result<Vec<Socket>> {
-        Ok([query(AF_INET, None)?, query(AF_INET6, None)?].concat())
+    /// `states` has one bit for each wanted state.
+    pub(super) fn all(states: u32) -> io::Result<Vec<Socket>> {
+        Ok([
+            query(AF_INET, None, states)?,
+            query(AF_INET6, None, states)?,
+        ]
+        .concat())
     }
 
     /// Returns an `nlmsghdr` and an `inet_diag_req_v2`.
-    fn request(family: u8, ends: Option<Ends>) -> Vec<u8> {
-        let (flags, states) = match ends {
-            Some(_) => (NLM_F_REQUEST, u32::MAX),
-            None => (
-                NLM_F_REQUEST | NLM_F_DUMP,
-                1 << ESTABLISHED | 1 << LISTENING,
-            ),
+    fn request(family: u8, ends: Option<Ends>, states: u32) -> Vec<u8> {
+        let flags = match ends {
+            Some(_) => NLM_F_REQUEST,
+            None => NLM_F_REQUEST | NLM_F_DUMP,
         };
         let (sequence_and_port, any_interface, no_cookie) = ([0; 8], [0; 4], [0xff; 8]);
         [
@@ -139,14 +149,14 @@ mod diag {
         .concat()
     }
 
-    fn query(family: u8, ends: Option<Ends>) -> io::Result<Vec<Socket>> {
+    fn query(family: u8, ends: Option<Ends>, states: u32) -> io::Result<Vec<Socket>> {
         let kernel = net::socket_with(
             AddressFamily::NETLINK,
             SocketType::DGRAM,
             SocketFlags::CLOEXEC,
             Some(netlink::SOCK_DIAG),
         )?;
-        net::send(&kernel, &request(family, ends), SendFlags::empty())?;
+        net::send(&kernel, &request(family, ends, states), SendFlags::empty())?;
         let (mut datagram, mut sockets) = (vec![0; MAX_DATAGRAM_BYTES], Vec::new());
         loop {
             let (length, _) = net::recv(&kernel, &mut datagram[..], RecvFlags::empty())?;
@@ -201,10 +211,10 @@ mod diag {
     use super::*;
 
     pub(super) fn one(_: SocketAddr, _: SocketAddr) -> io::Result<Vec<Socket>> {
-        all()
+        all(u32::MAX)
     }
 
-    pub(super) fn all() -> io::Result<Vec<Socket>> {
+    pub(super) fn all(_states: u32) -> io::Result<Vec<Socket>> {
         Err(io::ErrorKind::Unsupported.into())
     }
 }
@@ -237,7 +247,7 @@ mod tests {
                 inode,
             };
             assert_eq!(diag::one(local, remote).unwrap(), [expected]);
-            assert!(diag::all().unwrap().contains(&expected));
+            assert!(diag::all(1 << ESTABLISHED).unwrap().contains(&expected));
             assert!(from_proc().unwrap().contains(&expected));
         }
     }

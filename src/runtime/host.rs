@@ -94,6 +94,11 @@ pub(crate) trait NodeHost: Send + Sync + 'static {
 
     /// Reports that the cluster stops, ends all nodes and frees their ports.
     async fn stop(&self);
+
+    /// Like [`stop`](NodeHost::stop), but kills processes at once if that loses nothing and leaves nothing behind.
+    async fn discard(&self) {
+        self.stop().await;
+    }
 }
 
 fn fixed_members() -> EngineError {

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::Value as Json;
 
-use crate::support::{BINARY, Home, Up, await_that, clean};
+use crate::support::{BINARY, Home, Up, await_that, clean, descendants, process_state};
 
 /// Wraps a server in a shell, which prints escapes and invalid UTF-8, and has a second child.
 const WRAPPED: &str = r#"
@@ -38,34 +38,6 @@ fn start() -> Up {
     up
 }
 
-struct Running {
-    parent: u32,
-    group: u32,
-    is_paused: bool,
-}
-
-fn running() -> Vec<Running> {
-    let table = Command::new("ps")
-        .args(["-A", "-o", "ppid,pgid,stat"])
-        .output()
-        .unwrap();
-    let row = |line: &str| {
-        let mut fields = line.split_whitespace();
-        Some(Running {
-            parent: fields.next()?.parse().ok()?,
-            group: fields.next()?.parse().ok()?,
-            is_paused: fields
-                .next()
-                .filter(|state| !state.starts_with('Z'))?
-                .starts_with('T'),
-        })
-    };
-    String::from_utf8_lossy(&table.stdout)
-        .lines()
-        .filter_map(row)
-        .collect()
-}
-
 fn has_data(up: &Up) -> bool {
     let mut entries = fs::read_dir(up.home.path()).unwrap().flatten();
     entries.any(|entry| entry.file_name().to_string_lossy().starts_with("cluster-"))
@@ -74,21 +46,14 @@ fn has_data(up: &Up) -> bool {
 fn assert_leaves_nothing(kill: impl Fn(&Up)) {
     let up = start();
     up.says(&["pause", "node-2"]);
-    let children = running()
-        .into_iter()
-        .filter(|it| it.parent == up.child.id());
-    let groups: Vec<u32> = children.map(|child| child.group).collect();
-    let ours = || {
-        running()
-            .into_iter()
-            .filter(|it| groups.contains(&it.group))
-    };
+    let ours = descendants(up.child.id());
+    let states = || ours.iter().filter_map(|pid| process_state(*pid));
     await_that("a paused shell and its two children", || {
-        ours().filter(|it| it.is_paused).count() == 3
+        states().filter(|state| *state == 'T').count() == 3
     });
     assert!(has_data(&up));
     kill(&up);
-    await_that("the end of all processes", || ours().count() == 0);
+    await_that("the end of all processes", || states().count() == 0);
     assert!(!has_data(&up));
 }
 

@@ -332,6 +332,35 @@ pub fn signal(pid: u32, name: &str) {
     assert!(status.expect("kill").success());
 }
 
+/// Returns the id, the parent and the state letter of each process that is no zombie.
+fn processes() -> Vec<(u32, u32, char)> {
+    let table = Process::new("ps")
+        .args(["-A", "-o", "pid,ppid,stat"])
+        .output();
+    let row = |line: &str| {
+        let mut fields = line.split_whitespace();
+        let (pid, parent) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
+        let state = fields.next()?.chars().next()?;
+        (state != 'Z').then_some((pid, parent, state))
+    };
+    let table = String::from_utf8(table.expect("ps").stdout).expect("text");
+    table.lines().filter_map(row).collect()
+}
+
+/// Returns `T` for a stopped process, and `None` for one that has ended.
+pub fn process_state(pid: u32) -> Option<char> {
+    Some(processes().into_iter().find(|row| row.0 == pid)?.2)
+}
+
+pub fn descendants(ancestor: u32) -> Vec<u32> {
+    let (table, mut found, mut next) = (processes(), vec![ancestor], 0);
+    while let Some(&parent) = found.get(next) {
+        found.extend(table.iter().filter(|row| row.1 == parent).map(|row| row.0));
+        next += 1;
+    }
+    found.split_off(1)
+}
+
 /// Runs `curl -s` and returns its output.
 pub fn curl(arguments: &[&str]) -> String {
     let output = Process::new("curl")

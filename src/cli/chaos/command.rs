@@ -7,7 +7,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::chaos::live::LiveRun;
 use crate::chaos::verdict::{BrokenPromise, Verdict};
-use crate::cli::client_command::Signals;
+use crate::cli::client_command::{ForegroundCommand, Signals};
 use crate::cli::error::CliError;
 use crate::harness::recorded_run::RecordedRun;
 use crate::process::describe_exit;
@@ -20,7 +20,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// `requests` is given if the command is the only client of a cluster in this process.
 pub(super) async fn play_under(
     live: &LiveRun,
-    command: tokio::process::Command,
+    command: ForegroundCommand,
     store: Option<&StoreInfo>,
     requests: Option<&RequestWatch>,
 ) -> Result<(RecordedRun, ExitStatus), CliError> {
