@@ -1,18 +1,22 @@
-"""The row that compares this build with another one of `cluster`, such as that of the commit before a change."""
+"""The rows that compare this build with another one of `cluster`, such as that of the commit before a change."""
 
 import argparse
 import os
 import shutil
 import statistics
+import subprocess
 import tempfile
+import time
 from collections.abc import Callable
 from functools import partial
 
+import clients
 import h2load
 import kit
 from basic import quiet
 from durable import last_index
 from kit import Up, pairs, preload, report, wrk
+from proxied import first_put, running
 from simulated import LOADED, simulated
 
 Measure = Callable[[str], h2load.Load]
@@ -20,7 +24,6 @@ Measure = Callable[[str], h2load.Load]
 
 
 def builds(options: argparse.Namespace) -> None:
-    assert options.other, "name the other build: scripts/bench builds --other PATH"
     measures: dict[str, Measure] = {
         "PUT/s, default mode": partial(requests, options, "PUT"),
         "GET/s, default mode": partial(requests, options, "GET"),
@@ -29,10 +32,46 @@ def builds(options: argparse.Namespace) -> None:
         "loaded simulation, times real time": simulation,
     }
     for what, measure in measures.items():
-        found = pairs(partial(measure, kit.CLUSTER), partial(measure, options.other), options.pairs)
-        spread = f"{found['ratios'][0]:.2f} to {found['ratios'][-1]:.2f}"
-        value = f"{found['ours']:,.2f} beside {found['other']:,.2f}: {statistics.median(found['ratios']):.2f} ({spread})"
-        report("builds", f"{what}, beside the other build", value, "-", None, **found)
+        compare("builds", what, measure, options.other, options.pairs)
+
+
+def starts(options: argparse.Namespace) -> None:
+    """Measures what starts processes. Less is better."""
+    kit.installed("etcd", "etcd-server")
+    measures: list[tuple[str, Measure, int]] = [
+        ("ms from `up --engine etcd` to the first put", etcd_boot, 4 * options.runs),
+        ("ms for `up --engine etcd -- true`", partial(command, ["--engine", "etcd"]), 4 * options.runs),
+        ("ms for `up -- true`", partial(command, []), 4 * options.runs),
+        ("s for the sweep of 300 points", sweep, options.pairs),
+    ]
+    for what, measure, count in measures:
+        compare("starts", what, measure, options.other, count)
+
+
+def compare(row: str, what: str, measure: Measure, other: str | None, count: int) -> None:
+    assert other, f"name the other build: scripts/bench {row} --other PATH"
+    found = pairs(partial(measure, kit.CLUSTER), partial(measure, other), count)
+    spread = f"{found['ratios'][0]:.2f} to {found['ratios'][-1]:.2f}"
+    value = f"{found['ours']:,.2f} beside {found['other']:,.2f}: {statistics.median(found['ratios']):.2f} ({spread})"
+    report(row, f"{what}, beside the other build", value, "-", None, **found)
+
+
+def etcd_boot(program: str) -> h2load.Load:
+    with running(Up(3, "--engine", "etcd", program=(program,))) as up:
+        seconds, _ = first_put(up.nodes[0], up.started)
+    return 1000 * seconds, {}
+
+
+def command(flags: list[str], program: str) -> h2load.Load:
+    started = time.perf_counter()
+    subprocess.run([program, "up", *flags, "--", "true"], check=True)
+    return 1000 * (time.perf_counter() - started), {}
+
+
+def sweep(program: str) -> h2load.Load:
+    seconds, found = clients.sweep_300_points(program)
+    assert found["verdict"] == "passed" and len(found["points"]) == 300, f"{program}: {found['verdict']}"
+    return seconds, {}
 
 
 def requests(options: argparse.Namespace, method: str, program: str) -> h2load.Load:
