@@ -286,6 +286,8 @@ impl NodeProcesses {
 
     /// Opens the fronts that lead to `port`, which listens. Fails if the listener is not this node.
     pub(super) async fn open_port(&mut self, port: &str) -> Result<(), String> {
+        // By now the id of the program is known.
+        self.register();
         let (environment, backend) = (&self.environment, self.backend(port));
         if (environment.proxy.has_foreign_listener(&self.id, backend)).await {
             let holder = sockets::owner(backend.port());

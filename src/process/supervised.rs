@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
-use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command};
 use tokio::sync::watch;
 
@@ -21,6 +21,8 @@ use super::supervisor::{self, Launch, Order, Report};
 
 /// How often a supervisor that owes an answer gets SIGCONT, in case someone has stopped it.
 const WAKE_INTERVAL: Duration = Duration::from_secs(1);
+/// The exit code of shells for a program that cannot start.
+const CANNOT_START: i32 = 126;
 
 /// Decides what the exit of a program means for its descendants.
 #[derive(Clone, Copy, PartialEq)]
@@ -38,7 +40,6 @@ pub(crate) struct Process {
     pub(crate) stdin: Option<ChildStdin>,
     pub(crate) stdout: Option<ChildStdout>,
     pub(crate) stderr: Option<ChildStderr>,
-    id: u32,
     pub(super) supervisor: Arc<Supervisor>,
     _guardian: Option<Arc<Guardian>>,
 }
@@ -53,6 +54,8 @@ pub(super) struct Supervisor {
 
 #[derive(Default)]
 struct State {
+    /// The id of the program, once the supervisor has told it.
+    id: Option<u32>,
     done: u64,
     program: Option<ExitStatus>,
     /// Set when the supervisor has ended.
@@ -71,7 +74,8 @@ impl Process {
         Process::start(supervisor, (launch, streams), Kind::Foreground, None)
     }
 
-    /// Starts `supervisor`, and waits until that has started the program.
+    /// Starts `supervisor`, and waits until that has started the program, unless the caller cannot
+    /// need the answer. The wait blocks this thread, which a busy machine turns into a stall of the proxy.
     pub(super) fn start(
         mut supervisor: Command,
         (launch, streams): (Launch, [BorrowedFd; 3]),
@@ -82,11 +86,13 @@ impl Process {
         let child = supervisor.stdin(OwnedFd::from(other_end)).spawn()?;
         drop(supervisor);
         launch.send(&socket, streams)?;
-        let mut answer = [0; 4];
-        let no_answer = |_| io::Error::other("its supervisor ended at once");
-        socket.read_exact(&mut answer).map_err(no_answer)?;
-        let answer = i32::from_ne_bytes(answer);
-        let id = u32::try_from(answer).map_err(|_| io::Error::from_raw_os_error(-answer))?;
+        let mut state = State::default();
+        if kind == Kind::Foreground || !launch.is_sure_to_start() {
+            let mut answer = [0; 4];
+            let no_answer = |_| io::Error::other("its supervisor ended at once");
+            socket.read_exact(&mut answer).map_err(no_answer)?;
+            state.id = Some(program_id(answer)?);
+        }
         socket.set_nonblocking(true)?;
         let reports = tokio::net::UnixStream::from_std(socket.try_clone()?)?;
         let pid = child.id().and_then(|id| Pid::from_raw(id as i32));
@@ -94,14 +100,13 @@ impl Process {
             id: pid.expect("a new child has an id"),
             socket,
             asked: AtomicU64::new(0),
-            state: watch::Sender::default(),
+            state: watch::Sender::new(state),
         });
         crate::task::spawn(supervisor.clone().follow(child, reports, kind));
         Ok(Process {
             stdin: None,
             stdout: None,
             stderr: None,
-            id,
             supervisor,
             _guardian: guardian,
         })
@@ -111,9 +116,9 @@ impl Process {
     pub(crate) fn ids(&self) -> Vec<u32> {
         let state = self.supervisor.state.borrow();
         let supervisor = self.supervisor.id.as_raw_nonzero().get().unsigned_abs();
-        let ids = [(self.id, state.program), (supervisor, state.ended)];
+        let ids = [(state.id, state.program), (Some(supervisor), state.ended)];
         let running = ids.into_iter().filter(|(_, status)| status.is_none());
-        running.map(|(id, _)| id).collect()
+        running.filter_map(|(id, _)| id).collect()
     }
 
     /// Signals only the program.
@@ -176,6 +181,11 @@ impl Process {
     }
 }
 
+fn program_id(answer: [u8; 4]) -> io::Result<u32> {
+    let answer = i32::from_ne_bytes(answer);
+    u32::try_from(answer).map_err(|_| io::Error::from_raw_os_error(-answer))
+}
+
 impl Drop for Process {
     fn drop(&mut self) {
         self.supervisor.hang_up();
@@ -223,8 +233,22 @@ impl Supervisor {
         found.expect("the supervisor holds the sender")
     }
 
-    async fn follow(self: Arc<Self>, mut child: Child, socket: tokio::net::UnixStream, kind: Kind) {
-        let (mut lines, mut last) = (BufReader::new(socket).lines(), None);
+    async fn follow(
+        self: Arc<Self>,
+        mut child: Child,
+        mut socket: tokio::net::UnixStream,
+        kind: Kind,
+    ) {
+        let (mut answer, mut last) = ([0; 4], None);
+        if self.state.borrow().id.is_none() && socket.read_exact(&mut answer).await.is_ok() {
+            let id = program_id(answer).ok();
+            last = id
+                .is_none()
+                .then(|| ExitStatus::from_raw(CANNOT_START << 8));
+            self.state
+                .send_modify(|state| (state.id, state.program) = (id, last));
+        }
+        let mut lines = BufReader::new(socket).lines();
         while let Ok(Some(line)) = lines.next_line().await
             && let Ok(report) = serde_json::from_str(&line)
         {

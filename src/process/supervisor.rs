@@ -6,11 +6,13 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
-use std::io::{self, BufRead, IoSlice, IoSliceMut, Write};
+use std::fs::File;
+use std::io::{self, BufRead, IoSlice, IoSliceMut, Read, Write};
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::time::{Duration, Instant};
@@ -116,6 +118,16 @@ impl Launch {
         })
     }
 
+    /// Whether the program is a binary that only a lack of resources can keep from starting.
+    pub(super) fn is_sure_to_start(&self) -> bool {
+        let (program, mut magic) = (Path::new(&self.words[0]), [0; 4]);
+        program.is_absolute()
+            && super::executable(program).is_some()
+            && self.directory.iter().all(|path| Path::new(path).is_dir())
+            && File::open(program).is_ok_and(|mut file| file.read_exact(&mut magic).is_ok())
+            && magic == *b"\x7fELF"
+    }
+
     pub(super) fn send(&self, socket: &UnixStream, streams: [BorrowedFd; 3]) -> io::Result<()> {
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(3))];
         let mut rights = SendAncillaryBuffer::new(&mut space);
@@ -175,7 +187,19 @@ fn run() -> io::Result<()> {
     let signals = Signals::new([SIGCHLD, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2])?;
     let handle = signals.handle();
     let events = listen(signals)?;
+    let errors = File::from(streams[2].try_clone()?);
     let program = launch.spawn(streams);
+    if let Err(error) = &program
+        && launch.other_group.is_some()
+    {
+        // `cluster` may not wait for the answer, but it quotes the output of the program.
+        let _ = writeln!(
+            &errors,
+            "cannot start {}: {error}",
+            launch.words[0].display()
+        );
+    }
+    drop(errors);
     let answer = match &program {
         Ok(pid) => pid.as_raw_nonzero().get(),
         Err(error) => -error.raw_os_error().unwrap_or(Errno::INVAL.raw_os_error()),

@@ -166,6 +166,19 @@ async fn stop_wakes_a_paused_program_for_sigterm_and_kills_one_that_ignores_it()
     assert_ends(pipe).await;
 }
 
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn binary_that_fails_to_start_exits_with_the_reason() {
+    let mut command = Command::new("/bin/sh");
+    command.arg("x".repeat(1 << 18));
+    let mut process = Guardian::start().unwrap().spawn(command).unwrap();
+    assert_eq!(process.exited().await.code(), Some(126));
+    let (mut pipe, mut reason) = (process.stderr.take().unwrap(), String::new());
+    pipe.read_to_string(&mut reason).await.unwrap();
+    assert!(reason.starts_with("cannot start /bin/sh: Argument list too long"));
+    assert_eq!(process.escapes(), [""; 0]);
+}
+
 #[tokio::test]
 async fn killed_supervisor_is_an_escape_and_takes_the_group_along() {
     let mut process = start(
