@@ -34,6 +34,8 @@ use super::tree::{self, SIGNAL_TIMEOUT};
 const NAME: &str = "(supervisor)";
 /// How long processes may take to stop while a kill would leave their shared memory behind.
 const SHARED_MEMORY_TIMEOUT: Duration = Duration::from_secs(5);
+/// A server that restarts itself has no shared memory for a moment.
+const SHARED_MEMORY_GAP: Duration = Duration::from_millis(200);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 #[derive(Serialize, Deserialize)]
@@ -321,15 +323,15 @@ impl Supervisor {
     /// Signals all descendants, because a wrapper passes nothing on and PostgreSQL would wait for its sessions.
     fn stop(&mut self, grace: Duration) {
         let (began, mut segments, mut has_asked) = (Instant::now(), BTreeSet::new(), false);
+        let mut limit = grace;
         while self.reap() {
             let members = tree::members();
             segments.extend(shared_memory::mapped_by(&members));
-            let limit = if segments.iter().any(Segment::exists) {
-                grace.max(SHARED_MEMORY_TIMEOUT)
-            } else {
-                grace
-            };
-            if began.elapsed() >= limit {
+            let elapsed = began.elapsed();
+            if segments.iter().any(Segment::exists) {
+                limit = grace.max(SHARED_MEMORY_TIMEOUT.min(elapsed + SHARED_MEMORY_GAP));
+            }
+            if elapsed >= limit {
                 tree::kill(&members);
                 break;
             }

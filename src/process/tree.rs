@@ -54,12 +54,17 @@ pub(super) fn has_group() -> bool {
     group().is_some_and(|group| test_kill_process_group(group).is_ok())
 }
 
-/// Signals children first, so that a parent that wakes up finds no stopped child.
+/// Signals children first, so that a parent that wakes up finds no stopped child. SIGTERM goes to parents first, because
+/// a server takes the end of a child for a crash unless it is stopping itself.
 pub(super) fn send_to_all(members: &[Entry], signal: Signal) {
     if members.is_empty() {
         send_to_group(signal);
     }
-    for member in members.iter().rev() {
+    let mut order: Vec<&Entry> = members.iter().collect();
+    if signal != Signal::TERM {
+        order.reverse();
+    }
+    for member in order {
         send(member, signal);
     }
 }
