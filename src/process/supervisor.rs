@@ -322,10 +322,10 @@ impl Supervisor {
 
     /// Signals all descendants, because a wrapper passes nothing on and PostgreSQL would wait for its sessions.
     fn stop(&mut self, grace: Duration) {
-        let (began, mut segments, mut has_asked) = (Instant::now(), BTreeSet::new(), false);
+        let (began, mut segments, mut asked) = (Instant::now(), BTreeSet::new(), BTreeSet::new());
         let mut limit = grace;
         while self.reap() {
-            let members = tree::members();
+            let mut members = tree::members();
             segments.extend(shared_memory::mapped_by(&members));
             let elapsed = began.elapsed();
             if segments.iter().any(Segment::exists) {
@@ -335,9 +335,24 @@ impl Supervisor {
                 tree::kill(&members);
                 break;
             }
-            if !std::mem::replace(&mut has_asked, true) {
+            if asked.is_empty() {
                 tree::send_to_all(&members, Signal::TERM);
                 tree::send_to_all(&members, Signal::CONT);
+                asked.extend(
+                    members
+                        .iter()
+                        .map(|member| member.pid)
+                        .chain([std::process::id()]),
+                );
+            }
+            // PostgreSQL may replace a worker that we have asked, and then waits for the new one for good. Other new
+            // processes are left alone, because they may be part of the clean-up.
+            members.retain(|member| {
+                !asked.contains(&member.pid)
+                    && !shared_memory::mapped_by(std::slice::from_ref(member)).is_empty()
+            });
+            if !members.is_empty() {
+                tree::send_to_all(&members, Signal::TERM);
             }
             let _ = self.events.recv_timeout(POLL_INTERVAL);
         }
