@@ -265,7 +265,7 @@ impl Supervisor {
                 Event::ChildChanged => {}
                 Event::Order(Order::Signal(signal)) => self.signal(Signal::from_named_raw(signal)),
                 Event::Order(Order::Pause) => {
-                    if let Some(name) = tree::pause() {
+                    if let Some(name) = tree::pause(|| _ = self.reap()) {
                         self.report_escape(&name, "SIGSTOP");
                     }
                     self.report(&Report::Done);

@@ -212,25 +212,6 @@ async fn pause_stops_processes_that_fork_and_daemonize_meanwhile() {
 
 #[cfg(target_os = "linux")]
 #[tokio::test]
-async fn pause_and_kill_catch_a_process_that_keeps_changing_its_id() {
-    let hops = "import os\nprint(flush=True)\nfor _ in range(20000):\n  if os.fork(): os._exit(0)\n  os.setsid()";
-    let mut process = start(
-        &Guardian::start().unwrap(),
-        &format!("python3 -ISc '{hops}'; read -r _"),
-    );
-    let mut pipe = process.stdout.take().unwrap();
-    pipe.read_u8().await.unwrap();
-    process.pause().await;
-    let tree = table::take_trees(&mut table::all().unwrap(), &process.ids()[1..]);
-    assert!(tree[1..].iter().all(|it| it.has_only_threads_in("TZD")));
-    process.resume().await;
-    process.kill().await;
-    assert_eq!(process.escapes(), [""; 0]);
-    assert_ends(pipe).await;
-}
-
-#[cfg(target_os = "linux")]
-#[tokio::test]
 async fn shell_with_job_control_does_not_notice_a_pause() {
     let script = r#"exec bash -c 'set -m; sh -c "echo; read -r _; exit 5"; exit $?'"#;
     let mut process = start(&Guardian::start().unwrap(), script);

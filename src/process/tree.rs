@@ -16,8 +16,10 @@ use super::table::{self, Entry};
 
 /// A process that gets no CPU time, or hangs in the kernel, takes a while to obey a signal.
 pub(super) const SIGNAL_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a pause waits for a parent before it stops the children, and for a thread that sleeps in the kernel.
-const PARENT_TIMEOUT: Duration = Duration::from_millis(250);
+/// How long a pause waits for a thread that sleeps in the kernel.
+const KERNEL_TIMEOUT: Duration = Duration::from_millis(250);
+/// After so many listings with new processes, a pause no longer stops parents first.
+const ORDERLY_ROUNDS: usize = 3;
 const POLL_INTERVAL: Duration = Duration::from_micros(200);
 
 /// The states of a thread that is stopped or has ended.
@@ -76,7 +78,7 @@ pub(super) fn stop_newcomers(members: &[Entry]) {
     known.insert(std::process::id());
     let began = Instant::now();
     let pids = table::pids().into_iter().flatten();
-    for pid in pids.take_while(|_| began.elapsed() < PARENT_TIMEOUT) {
+    for pid in pids.take_while(|_| began.elapsed() < SIGNAL_TIMEOUT) {
         if !known.contains(&pid)
             && let Some(entry) = Entry::of(pid).filter(|entry| known.contains(&entry.parent))
         {
@@ -95,50 +97,63 @@ pub(super) fn kill(members: &[Entry]) {
     send_to_group(Signal::KILL);
 }
 
-/// Stops all descendants, and returns the name of one that runs on. The caller must not reap meanwhile: the zombies reveal a
-/// process that forks and exits faster than a listing.
-pub(super) fn pause() -> Option<String> {
+/// Stops all descendants, and returns the name of one that runs on. `reap` runs only between listings, so a process that
+/// forks and exits during one shows at least as a new zombie.
+pub(super) fn pause(mut reap: impl FnMut()) -> Option<String> {
     if !super::reaches_descendants() {
         send_to_group(Signal::STOP);
         return None;
     }
     let began = Instant::now();
-    let (mut signalled, mut forbidden) = (BTreeSet::new(), BTreeSet::new());
-    loop {
-        let members = members();
-        let parents: BTreeSet<u32> = members.iter().map(|member| member.parent).collect();
-        let is_late = || began.elapsed() > PARENT_TIMEOUT;
-        let states = if is_late() {
-            stop_newcomers(&members);
+    let has_stopped = |member: &Entry| {
+        let is_late = began.elapsed() > KERNEL_TIMEOUT;
+        member.has_only_threads_in(if is_late {
             STOPPED_OR_IN_KERNEL
         } else {
             STOPPED
-        };
-        let mut is_settled = true;
+        })
+    };
+    let (mut signalled, mut forbidden, mut growths) = (BTreeSet::new(), BTreeSet::new(), 0);
+    loop {
+        // A slow listing is no escape: only one that begins after the limit may end the pause.
+        let is_last = began.elapsed() > SIGNAL_TIMEOUT;
+        let members = members();
+        if growths >= ORDERLY_ROUNDS {
+            stop_newcomers(&members);
+        }
+        let parents: BTreeSet<u32> = members.iter().map(|member| member.parent).collect();
+        let (known, mut is_settled) = (signalled.len(), true);
         for member in &members {
             let is_new = signalled.insert((member.pid, member.started));
-            if !is_new && (forbidden.contains(&member.pid) || member.has_only_threads_in(states)) {
+            if !is_new && (forbidden.contains(&member.pid) || has_stopped(member)) {
                 continue;
             }
             is_settled = false;
             if !send(member, Signal::STOP) {
                 forbidden.insert(member.pid);
+                continue;
             }
             // A shell with job control would take a stopped child for one that has ended.
             while parents.contains(&member.pid)
-                && !is_late()
-                && !member.has_only_threads_in(STOPPED)
+                && !has_stopped(member)
+                && began.elapsed() < SIGNAL_TIMEOUT / 2
             {
                 sleep(POLL_INTERVAL);
             }
         }
-        if is_settled || began.elapsed() > SIGNAL_TIMEOUT {
-            let runs = |member: &Entry| !member.has_only_threads_in(STOPPED_OR_IN_KERNEL);
-            let running = members.iter().find(|member| runs(member));
-            return running
-                .or(members.last().filter(|_| !is_settled))
-                .map(|member| member.name.clone());
+        let has_grown = signalled.len() > known;
+        if is_settled || is_last {
+            let runs = |member: &&Entry| !member.has_only_threads_in(STOPPED_OR_IN_KERNEL);
+            let running = members
+                .iter()
+                .find(runs)
+                .or(members.last().filter(|_| has_grown));
+            return running.map(|member| member.name.clone());
         }
-        sleep(POLL_INTERVAL.max(began.elapsed() / 20));
+        growths += usize::from(has_grown);
+        reap();
+        if !has_grown {
+            sleep(POLL_INTERVAL.max(began.elapsed() / 20));
+        }
     }
 }
