@@ -228,11 +228,16 @@ impl Source {
     }
 }
 
-/// Removes the line ending, replaces invalid UTF-8, and ends a line that is too long with `…`.
+/// Removes the line ending and escape sequences such as colours, replaces invalid UTF-8, and ends a line that is too
+/// long with `…`.
 fn line_text(bytes: &[u8]) -> Box<str> {
     let bytes = bytes.strip_suffix(b"\n").unwrap_or(bytes);
-    let text = String::from_utf8_lossy(bytes.strip_suffix(b"\r").unwrap_or(bytes));
-    if text.len() <= MAX_LINE_BYTES {
+    let mut text = String::from_utf8_lossy(bytes.strip_suffix(b"\r").unwrap_or(bytes));
+    let is_whole = text.len() <= MAX_LINE_BYTES;
+    if text.contains('\x1b') {
+        text = anstream::adapter::strip_str(&text).to_string().into();
+    }
+    if is_whole {
         return text.into();
     }
     let kept = (0..=MAX_LINE_BYTES - '…'.len_utf8())
