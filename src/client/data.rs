@@ -5,6 +5,7 @@ use std::time::Duration;
 use reqwest::header::{HeaderMap, HeaderValue};
 use reqwest::{Client, Method, RequestBuilder, Response, StatusCode};
 
+use crate::types::Role;
 use crate::value::{Key, Value};
 use crate::wire::data::{
     Consistency, ENTRY_HEADER, FailedResponse, NodeStatus, NotLeaderResponse, OBSERVER_HEADER,
@@ -135,14 +136,23 @@ impl DataClient {
             (_, Some(_)) => format!("?prefix={}", encode_key(prefix)),
             _ => String::new(),
         };
-        Ok(self
-            .status_with(url, &query)
-            .await?
-            .keys
-            .unwrap_or_default())
+        /// Other stores have longer keys than a [`Key`] accepts from JSON.
+        #[derive(serde::Deserialize)]
+        struct Listing {
+            #[serde(rename = "role")]
+            _role: Role,
+            keys: Option<Vec<String>>,
+        }
+        let listing: Listing = self.status_with(url, &query).await?;
+        let keys = listing.keys.unwrap_or_default();
+        Ok(keys.iter().map(|key| Key::new(key)).collect())
     }
 
-    async fn status_with(&self, url: &str, query: &str) -> Result<NodeStatus, RequestError> {
+    async fn status_with<T: serde::de::DeserializeOwned>(
+        &self,
+        url: &str,
+        query: &str,
+    ) -> Result<T, RequestError> {
         let response = send(self.request(Method::GET, url, &format!("/status{query}"))).await?;
         let body = text(response).await?;
         serde_json::from_str(&body).map_err(|_| match split_token(url) {

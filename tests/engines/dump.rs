@@ -58,3 +58,15 @@ fn bytes_survive_from_redis_to_etcd() {
         assert!(curl(&["-X", method, &url]).contains("unauthorized"));
     }
 }
+
+#[test]
+fn keys_lists_a_key_that_is_too_long_for_the_built_in_store() {
+    let up = Up::start(&["--engine", "etcd", "--nodes", "1"]);
+    let long = "x".repeat(6000);
+    let lines = [&long, "y"].map(|key| format!("{{\"key\":\"{key}\",\"value\":1}}\n"));
+    up.run(&["import"])
+        .write_stdin(lines.concat())
+        .assert()
+        .success();
+    assert_eq!(up.says(&["keys"]), format!("{long}\ny"));
+}

@@ -101,7 +101,9 @@ impl Answer {
         let role = self
             .field("role")
             .and_then(|role: String| serde_json::from_value(role.to_lowercase().into()).ok());
-        let keys: Option<Vec<Key>> = self.field("keys");
+        // A program may hold longer keys than a `Key` accepts from JSON.
+        let keys: Option<Vec<String>> = self.field("keys");
+        let keys: Option<Vec<Key>> = keys.map(|all| all.iter().map(|key| Key::new(key)).collect());
         Ok(NodeStatus {
             node_id: node.clone(),
             role: role.ok_or_else(|| {
