@@ -19,7 +19,7 @@ pub(crate) struct ClusterObservation {
 pub(crate) enum Agreement {
     #[default]
     LeaderAndTerm,
-    /// Terms only rank several leaders.
+    /// Terms only rank several leaders, or may lag: etcd keeps the old one after a snapshot, until the next write.
     Leader,
     /// The nodes report no roles.
     Nothing,
@@ -91,13 +91,15 @@ impl From<&NodeRow> for NodeObservation {
 impl ClusterObservation {
     /// `store` is `None` for the built-in store.
     pub(crate) fn of(status: &ClusterStatus, store: Option<&StoreInfo>) -> ClusterObservation {
+        // Only the contract of a user's own program demands that followers report the leader's term.
+        let shares_term = store.is_some_and(|store| store.programs.is_some());
         ClusterObservation {
             nodes: status.members().map(NodeObservation::from).collect(),
             lost: status.lost.count,
             sites: store.map(|store| store.sites.clone()).unwrap_or_default(),
             agreement: match store.map(|store| &store.capabilities.client) {
                 None => Agreement::LeaderAndTerm,
-                Some(Some(client)) if client.leaders && client.terms => Agreement::LeaderAndTerm,
+                Some(Some(client)) if client.leaders && shares_term => Agreement::LeaderAndTerm,
                 Some(Some(client)) if client.leaders => Agreement::Leader,
                 Some(_) => Agreement::Nothing,
             },

@@ -96,6 +96,26 @@ fn exact_number_of_losses_is_not_checked_and_does_not_pass() {
 }
 
 #[test]
+fn etcd_member_that_caught_up_by_snapshot_agrees_in_its_old_term() {
+    let puts: Vec<String> = (0..10)
+        .map(|n| format!("put = {{ key = 'key-{n}', value = {n} }}"))
+        .collect();
+    let mut steps =
+        vec!["after = 'leader'\nbind = { behind = 'follower', others = 'rest' }\nkill = 'behind'"];
+    steps.extend(puts.iter().map(String::as_str));
+    // A restart makes etcd forget the entries before its snapshot.
+    steps.extend([
+        "bind = { old = 'leader' }\nkill = ['old', 'others']",
+        "revive = ['old', 'others']",
+        "after = { settled = true, up = 2 }\nrevive = 'behind'",
+        "eventually = { equal = true, up = 3 }",
+    ]);
+    let flags = ["--engine", "etcd", "--set", "snapshot-count=4"];
+    let report = report(run(&scenario(&steps), &flags), 0);
+    assert_eq!(report["notChecked"], serde_json::json!([]));
+}
+
+#[test]
 fn bypass_during_a_run_gives_no_verdict() {
     let home = Home::new();
     // From its second start on, a node replicates from the private port of node-1.
