@@ -121,7 +121,7 @@ fn lost_write_convicts_only_if_promised_or_expected() {
     store.promise.no_lost_acks = false;
     assert_verdict(&store, Expect::Promised, &run, "kept");
     assert_verdict(&store, Expect::NoLostAcks, &run, "broken: no acknowledged");
-    store.promise.converges = false;
+    (store.promise.converges, store.promise.one_leader_per_term) = (false, false);
     assert_verdict(
         &store,
         Expect::Promised,
@@ -145,7 +145,7 @@ fn bypass_allows_no_verdict() {
 }
 
 #[test]
-fn probed_leaders_neither_convict_nor_acquit() {
+fn leaders_without_terms_neither_convict_nor_acquit() {
     let mut run = run("1");
     run.events = vec![leads(1, 0), leads(2, 1)];
     assert_verdict(&store(), Expect::Promised, &run, "kept");
@@ -155,6 +155,32 @@ fn probed_leaders_neither_convict_nor_acquit() {
         &run,
         "unknown: not checked: one leader",
     );
+}
+
+#[test]
+fn second_leader_of_a_term_convicts_unless_a_disk_was_lost() {
+    let (mut store, mut run) = (store(), run("1"));
+    let client = store.capabilities.client.as_mut().unwrap();
+    (client.leaders, client.terms) = (true, true);
+    run.nodes = vec![NodeId::nth(1), NodeId::nth(2)];
+    assert_verdict(
+        &store,
+        Expect::OneLeader,
+        &run,
+        "unknown: not checked: one leader: no probe",
+    );
+    run.events = vec![leads(1, 0)];
+    assert_verdict(&store, Expect::OneLeader, &run, "kept");
+    assert!(!assert_verdict(&store, Expect::Promised, &run, "kept").contains(&Check::OneLeader));
+    run.events.push(leads(2, 1));
+    for expect in [Expect::Promised, Expect::OneLeader] {
+        assert_verdict(&store, expect, &run, "broken: election safety");
+    }
+    run.events.push(TimedEvent {
+        event: Event::Wiped,
+        ..leads(2, 2)
+    });
+    assert!(assert_verdict(&store, Expect::Promised, &run, "kept").contains(&Check::OneLeader));
 }
 
 #[test]

@@ -6,7 +6,8 @@ use std::fmt;
 use serde::Serialize;
 
 use crate::chaos::siblings;
-use crate::chaos::verdict::Judge;
+use crate::chaos::verdict::{Judge, check_overlap, why_terms_prove_nothing};
+use crate::event::Event;
 use crate::harness::recorded_run::RecordedRun;
 use crate::plan::Expect;
 use crate::wire::data::Consistency;
@@ -93,9 +94,10 @@ impl Judge<'_> {
                 );
             }
         }
-        if is_promised(promise.one_leader_per_term) || expect == Expect::OneLeader {
-            let why = "the nodes report no elections, and probes see leaders late or not at all";
-            add(Check::OneLeader, why.to_owned());
+        if self.demands_one_leader(&promise)
+            && let Some(why) = self.why_leaders_unchecked(store, run)
+        {
+            add(Check::OneLeader, why);
         }
         if self.demands_convergence(&promise)
             && let Some(why) = why_not_compared(store, run)
@@ -109,6 +111,26 @@ impl Judge<'_> {
         found
     }
 
+    fn why_leaders_unchecked(&self, store: &StoreInfo, run: &RecordedRun) -> Option<String> {
+        if let Some(why) = why_terms_prove_nothing(store, run) {
+            return Some(why.to_owned());
+        }
+        let mut events = run.events.iter();
+        // Before a run, there is no node yet.
+        if !run.nodes.is_empty() && !events.any(|timed| matches!(timed.event, Event::Leader { .. }))
+        {
+            return Some("no probe saw a leader".to_owned());
+        }
+        let overlap =
+            check_overlap(self.plan, run).filter(|_| self.plan.expect == Expect::OneLeader);
+        overlap.map(|overlap| {
+            format!(
+                "it seems that {}, but a node that fails its probes keeps its last role",
+                overlap.description
+            )
+        })
+    }
+
     /// Returns why `run` shows nothing of what is expected, if that is so.
     pub(crate) fn why_uncheckable(&self, run: &RecordedRun) -> Option<String> {
         let (store, promise) = (self.store?, self.promise(run));
@@ -116,6 +138,7 @@ impl Judge<'_> {
             expect if promise.siblings && orders_reads(expect) => Check::OrderOfReads,
             Expect::Promised if promise.linearizable || promise.no_lost_acks => Check::LostWrites,
             Expect::Promised if promise.converges => Check::Convergence,
+            Expect::Promised if promise.one_leader_per_term => Check::OneLeader,
             Expect::Promised => {
                 let engine = &store.engine;
                 return Some(format!(

@@ -135,10 +135,7 @@ impl<'a> Judge<'a> {
         }
         let single = promise.siblings.then(|| siblings::with_single_values(run));
         let (whole, run) = (run, single.as_ref().unwrap_or(run));
-        // A probe can pair a new leader with the term before, so only the nodes' own events are proof.
-        if self.store.is_none()
-            && let Some(broken) = check_leaders(plan, promise, run)
-        {
+        if let Some(broken) = self.check_leaders(promise, run) {
             return Verdict::Broken(broken);
         }
         if run.is_shared
@@ -172,10 +169,9 @@ impl<'a> Judge<'a> {
     }
 
     pub(super) fn promise(&self, run: &RecordedRun) -> Promise {
-        let has_lost_disks = run.events.iter().any(|event| event.event == Event::Wiped);
         match self.store {
             Some(store) => store.promise.clone(),
-            None => self.plan.mode.promise(has_lost_disks),
+            None => self.plan.mode.promise(has_lost_disks(run)),
         }
     }
 
@@ -190,6 +186,31 @@ impl<'a> Judge<'a> {
             Expect::Promised => promise.converges,
             Expect::Eventual => true,
             _ => self.store.is_none(),
+        }
+    }
+
+    /// Checks that no term has two leaders and, if expected, that no two nodes act as leaders at the same time.
+    fn check_leaders(&self, promise: &Promise, run: &RecordedRun) -> Option<BrokenPromise> {
+        let is_expected = self.plan.expect == Expect::OneLeader;
+        match self.store {
+            None if is_expected => check_terms(run)
+                .or_else(|| check_overlap(self.plan, run))
+                .or_else(|| check_acknowledging_leaders(run)),
+            None if promise.one_leader_per_term => check_terms(run),
+            Some(store)
+                if self.demands_one_leader(promise)
+                    && why_terms_prove_nothing(store, run).is_none() =>
+            {
+                check_terms(run)
+            }
+            _ => None,
+        }
+    }
+
+    pub(super) fn demands_one_leader(&self, promise: &Promise) -> bool {
+        match self.plan.expect {
+            Expect::Promised => promise.one_leader_per_term,
+            expect => expect == Expect::OneLeader,
         }
     }
 
@@ -272,12 +293,26 @@ fn is_attached(store: Option<&StoreInfo>) -> bool {
     store.is_some_and(|store| store.capabilities.attached)
 }
 
-/// Checks that no term has two leaders and, if expected, that no two nodes act as leaders at the
-/// same time.
-fn check_leaders(plan: &Plan, promise: &Promise, run: &RecordedRun) -> Option<BrokenPromise> {
-    if !promise.one_leader_per_term && plan.expect != Expect::OneLeader {
-        return None;
+fn has_lost_disks(run: &RecordedRun) -> bool {
+    run.events.iter().any(|event| event.event == Event::Wiped)
+}
+
+/// Returns why the leaders that probes saw say nothing about the safety of elections, if that is so.
+pub(super) fn why_terms_prove_nothing(
+    store: &StoreInfo,
+    run: &RecordedRun,
+) -> Option<&'static str> {
+    let client = store.capabilities.client.as_ref();
+    if !client.is_some_and(|client| client.leaders && client.terms) {
+        Some("the store client does not report both leaders and terms")
+    } else if has_lost_disks(run) {
+        Some("a node that lost its disk may vote twice in one term")
+    } else {
+        None
     }
+}
+
+fn check_terms(run: &RecordedRun) -> Option<BrokenPromise> {
     let mut leaders: BTreeMap<Term, &NodeId> = BTreeMap::new();
     for event in &run.events {
         let (Event::Leader { term }, Some(node)) = (&event.event, &event.node) else {
@@ -289,17 +324,17 @@ fn check_leaders(plan: &Plan, promise: &Promise, run: &RecordedRun) -> Option<Br
             return Some(BrokenPromise::new("election safety", description));
         }
     }
-    if plan.expect != Expect::OneLeader {
-        return None;
-    }
+    None
+}
+
+pub(super) fn check_overlap(plan: &Plan, run: &RecordedRun) -> Option<BrokenPromise> {
     let min_duration = 2 * plan.scale.election_timeout;
-    let two_leaders = node_states::two_leaders(run, min_duration).map(|(a, b, at)| {
+    node_states::two_leaders(run, min_duration).map(|(a, b, at)| {
         let at = at as f64 / 1e6;
         let description =
             format!("{a} and {b} both lead at {at:.3} s, each for more than two election timeouts");
         BrokenPromise::new("one leader", description)
-    });
-    two_leaders.or_else(|| check_acknowledging_leaders(run))
+    })
 }
 
 /// Finds a write that was acknowledged by an old leader although a later leader had acknowledged

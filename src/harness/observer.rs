@@ -10,6 +10,7 @@ use tokio_util::sync::CancellationToken;
 use crate::client::control::{ControlClient, ControlError};
 use crate::event::Event;
 use crate::faults::target::Resolver;
+use crate::harness::cluster_observation::ClusterObservation;
 use crate::harness::recorded_run::TimedEvent;
 use crate::plan::Micros;
 use crate::types::{LeaderTerm, NodeId, Role};
@@ -221,13 +222,23 @@ impl KnownState {
         };
         let is_unavailable = |row: &&crate::wire::control::NodeRow| row.state != NodeState::Up;
         let unavailable = status.nodes.iter().filter(is_unavailable);
+        // No event reports the term of an engine's first leader, which a later one must not claim.
+        let observed = ClusterObservation::from(status);
+        let first = observed
+            .settled_leader()
+            .filter(|_| status.info.mode.is_none());
+        let first = first.map(|leader| TimedEvent {
+            at: 0,
+            node: Some(leader.id.clone()),
+            event: Event::Leader { term: leader.term },
+        });
         KnownState {
             nodes: status.nodes.iter().map(address).collect(),
             leaders: status.nodes.iter().filter_map(leader_term).collect(),
             unavailable: unavailable.map(|row| row.id.clone()).collect(),
             wiping: BTreeSet::new(),
             lost_disks: BTreeSet::new(),
-            events: Vec::new(),
+            events: first.into_iter().collect(),
             seq: status.last_event,
         }
     }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Instant, SystemTime};
 
+use super::PROBE_INTERVAL;
 use crate::event::Event;
 use crate::types::{NodeId, Role, Term};
 use crate::wire::data::NodeStatus;
@@ -22,6 +23,8 @@ pub(super) struct Roles {
 struct KnownNode {
     /// The node that it follows, or itself, and the term.
     leader: Option<(NodeId, Term)>,
+    /// The term that it claims to lead, and since when, until a later probe confirms that.
+    doubted: Option<(Term, SystemTime)>,
     answers: bool,
     /// When its disk was wiped, unless it has had a leader since.
     wiped: Option<SystemTime>,
@@ -60,11 +63,35 @@ impl Roles {
         let Some(answer) = answer else {
             return Vec::new();
         };
+        if has_terms && self.doubts(node, answer, now) {
+            return Vec::new();
+        }
         let leader = match answer.role {
             Role::Leader => Some(node.clone()),
             _ => answer.leader_id.clone().filter(|leader| leader != node),
         };
         self.set_leader(node, leader, if has_terms { answer.term } else { 0 }, now)
+    }
+
+    /// A node that changes its role while it answers may pair the role of one term with another term, which would
+    /// look like a second leader. So a claim that could be such a pair counts only if it lasts for an interval.
+    fn doubts(&mut self, node: &NodeId, answer: &NodeStatus, now: SystemTime) -> bool {
+        let is_odd = |period: &LeaderPeriod| {
+            if period.node == *node {
+                period.until.is_none() && period.term != answer.term
+            } else {
+                period.term >= answer.term
+            }
+        };
+        let known = self.nodes.entry(node.clone()).or_default();
+        let is_new = known.leader != Some((node.clone(), answer.term));
+        let earlier = known.doubted.take();
+        if answer.role != Role::Leader || !is_new || !self.periods.iter().any(is_odd) {
+            return false;
+        }
+        let earlier = earlier.filter(|(term, _)| *term == answer.term);
+        let (_, since) = *known.doubted.insert(earlier.unwrap_or((answer.term, now)));
+        now < since + PROBE_INTERVAL
     }
 
     fn set_leader(
@@ -165,7 +192,12 @@ mod tests {
 
     /// Applies an answer of node-1.
     fn probe(roles: &mut Roles, leader: Option<usize>, term: Term, has_terms: bool) -> Vec<Event> {
-        let answer = NodeStatus {
+        let answer = answer(leader, term);
+        roles.apply_probe(&answer.node_id, Some(&answer), has_terms, SystemTime::now())
+    }
+
+    fn answer(leader: Option<usize>, term: Term) -> NodeStatus {
+        NodeStatus {
             node_id: NodeId::nth(1),
             role: if leader == Some(1) {
                 Role::Leader
@@ -177,8 +209,24 @@ mod tests {
             total_keys: 0,
             keys: None,
             detail: None,
+        }
+    }
+
+    #[test]
+    fn role_with_the_term_of_another_leader_counts_only_if_it_lasts() {
+        let mut roles = Roles::default();
+        let mut leads = |node, term, intervals| {
+            let now = SystemTime::UNIX_EPOCH + PROBE_INTERVAL * intervals;
+            let events =
+                roles.apply_probe(&NodeId::nth(node), Some(&answer(Some(1), term)), true, now);
+            events == [Event::Leader { term }]
         };
-        roles.apply_probe(&answer.node_id, Some(&answer), has_terms, SystemTime::now())
+        assert!(leads(1, 1, 0));
+        // The old role with a new term, and a new role with the old term.
+        assert!(!leads(1, 2, 1) && !leads(2, 1, 1));
+        assert!(leads(2, 2, 2));
+        assert!(!leads(3, 2, 3) && !leads(3, 2, 3));
+        assert!(leads(3, 2, 4));
     }
 
     #[test]
