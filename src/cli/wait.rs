@@ -12,13 +12,14 @@ use crate::cli::out;
 use crate::cli::status::{self, status_table};
 use crate::cli::target::{self, Peers, unknown_node};
 use crate::client::cluster_status::Remedy;
+use crate::client::control::ControlError;
 use crate::faults::target::Target;
 use crate::harness::cluster_observation::ClusterObservation;
 use crate::harness::condition::{
-    Condition, NO_ROLES, NOT_COMPARED, POLL_INTERVAL, default_timeout,
+    Condition, NO_ROLES, NOT_COMPARED, POLL_INTERVAL, default_timeout, with_cause,
 };
 use crate::wire::control::ClusterStatus;
-use crate::wire::store::StoreInfo;
+use crate::wire::store::{NOT_OBSERVED, StoreInfo};
 use crate::wire::visible::{Visible, WithStore};
 
 /// Wait for a leader, for equal data, or for the state of a node
@@ -74,11 +75,14 @@ pub(super) async fn run(args: &Wait, global: &GlobalArgs) -> Result<(), CliError
     }
     let limit = Deadline::new(args.timeout.unwrap_or(default_timeout(store)));
     let status = poll_until(first, global, &args.peers, limit, async |status| {
-        let is_equal = conditions.contains(&Condition::Equal)
-            && has_equal_data(status, store, global)
-                .await?
-                .ok_or_else(|| CliError::new("unsupported", NOT_COMPARED))?;
-        Ok(Condition::unmet(&conditions, status, store, is_equal))
+        let is_equal = if conditions.contains(&Condition::Equal) {
+            let compared = compare(status, store, global).await?.transpose();
+            compared.ok_or_else(|| CliError::new("unsupported", NOT_COMPARED))?
+        } else {
+            Ok(false)
+        };
+        let unmet = Condition::unmet(&conditions, status, store, is_equal == Ok(true));
+        Ok(unmet.map(|unmet| with_cause(unmet, is_equal.as_ref().err())))
     })
     .await?;
     match global.json {
@@ -90,18 +94,29 @@ pub(super) async fn run(args: &Wait, global: &GlobalArgs) -> Result<(), CliError
     }
 }
 
-/// Returns whether the running nodes hold the same data; `None` if that cannot be seen.
+/// Returns whether the running nodes are known to hold the same data; `None` if waiting will not show that.
 pub(super) async fn has_equal_data(
     status: &ClusterStatus,
     store: Option<&StoreInfo>,
     global: &GlobalArgs,
 ) -> Result<Option<bool>, CliError> {
+    Ok(compare(status, store, global).await?.unwrap_or(Some(false)))
+}
+
+/// The inner error says why a node cannot be read at present.
+async fn compare(
+    status: &ClusterStatus,
+    store: Option<&StoreInfo>,
+    global: &GlobalArgs,
+) -> Result<Result<Option<bool>, String>, CliError> {
     if store.is_none() {
-        return Ok(Some(ClusterObservation::from(status).has_equal_logs()));
+        return Ok(Ok(Some(ClusterObservation::from(status).has_equal_logs())));
     }
     let running = target::find_running(global)?;
-    let answer = running.control.has_equal_data().await;
-    answer.map_err(|error| running.to_error(error))
+    match running.control.has_equal_data().await {
+        Err(ControlError::Rejected(error)) if error.code == NOT_OBSERVED => Ok(Err(error.message)),
+        answer => answer.map(Ok).map_err(|error| running.to_error(error)),
+    }
 }
 
 /// A timeout, and the moment at which it ends.

@@ -74,6 +74,21 @@ pub(crate) fn row(node: DesiredState, answer: Result<NodeStatus, RequestError>) 
     }
 }
 
+/// Names a node that runs, or may run, and gives no status. `store` is `None` for the built-in store.
+pub(crate) fn why_unobserved<'a>(
+    mut rows: impl Iterator<Item = &'a NodeRow>,
+    store: Option<&StoreInfo>,
+) -> Option<String> {
+    // Only of its own processes does `cluster` know that they run although their ports refuse.
+    let has_processes = store.is_some_and(|store| !store.capabilities.attached);
+    let row = rows.find(|row| match row.state {
+        NodeState::Silent => true,
+        NodeState::Down => has_processes && row.crash.is_none() && row.cannot_start.is_none(),
+        NodeState::Up | NodeState::Killed | NodeState::Paused => false,
+    })?;
+    Some(format!("{} gives no status", row.id))
+}
+
 /// Builds the cluster's status from the rows of its nodes.
 pub fn summarize(
     info: ClusterInfoBrief,

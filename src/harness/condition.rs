@@ -4,6 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+use crate::client::cluster_status;
 use crate::harness::cluster_observation::ClusterObservation;
 use crate::types::Role;
 use crate::wire::control::{ClusterStatus, NodeState};
@@ -80,7 +81,8 @@ impl Condition {
         )
     }
 
-    /// Names the conditions that do not hold. The status of an engine does not show whether it `has_equal_data`.
+    /// Names the conditions that do not hold, or that cannot be seen. The status of an engine does not show whether it
+    /// `has_equal_data`.
     pub(crate) fn unmet(
         conditions: &[Condition],
         status: &ClusterStatus,
@@ -88,6 +90,7 @@ impl Condition {
         has_equal_data: bool,
     ) -> Option<String> {
         let holds = |condition: &Condition| match condition {
+            _ if condition.why_unobserved(status, store).is_some() => false,
             Condition::Leader => ClusterObservation::of(status, store)
                 .settled_leader()
                 .is_some(),
@@ -110,9 +113,37 @@ impl Condition {
             }
             _ => condition.to_string(),
         };
+        let explain = |condition: &Condition| match condition.why_unobserved(status, store) {
+            Some(why) => format!("{}, which is unknown because {why}", describe(condition)),
+            None => describe(condition),
+        };
         unmet
-            .map(describe)
+            .map(explain)
             .reduce(|all, one| format!("{all} and {one}"))
+    }
+
+    /// Names a running node that the condition covers, and that cannot be seen.
+    fn why_unobserved(&self, status: &ClusterStatus, store: Option<&StoreInfo>) -> Option<String> {
+        let is_attached = store.is_some_and(|store| store.capabilities.attached);
+        let silent = || cluster_status::why_unobserved(status.members(), store);
+        match self {
+            // A silent node that someone else runs is as likely paused or switched off.
+            Condition::Leader if status.info.pid.is_some() && !is_attached => silent(),
+            Condition::Equal => silent().or_else(|| {
+                let mut rows = status.members().filter(|_| store.is_none());
+                let row = rows.find(|row| row.answer.is_some() && row.detail().is_none())?;
+                Some(format!("{} does not report its log", row.id))
+            }),
+            Condition::Leader | Condition::Node(..) => None,
+        }
+    }
+}
+
+/// Adds to the unmet conditions why the data of the nodes could not be read.
+pub(crate) fn with_cause(unmet: String, unread: Option<&String>) -> String {
+    match unread.filter(|why| !unmet.contains(*why)) {
+        Some(why) => format!("{unmet}; whether the data is equal is unknown: {why}"),
+        None => unmet,
     }
 }
 

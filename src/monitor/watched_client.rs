@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use http::{HeaderMap, Method, StatusCode};
 
 use crate::client::data::{RequestError, WriteOptions, WriteOutcome};
+use crate::client::store::digest::Digest;
 use crate::client::store::{Page, RawEntry, Scan, StoreClient};
 use crate::monitor::Shared;
 use crate::recording::{EndedOperation, WriteCounters};
@@ -195,6 +196,10 @@ impl StoreClient for WatchedClient {
 
     async fn scan(&self, node: &NodeId, scan: &Scan) -> Result<Page, RequestError> {
         self.inner.scan(node, scan).await
+    }
+
+    async fn digest(&self, node: &NodeId) -> Result<Digest, RequestError> {
+        self.inner.digest(node).await
     }
 
     async fn put_all(&self, node: &NodeId, entries: &[RawEntry]) -> Result<(), RequestError> {

@@ -13,6 +13,9 @@ use crate::wire::triggers::Moment;
 /// Marks the gateway's answer for a node whose port refuses connections.
 pub(crate) const REFUSED_HEADER: &str = "x-cluster-refused";
 
+/// The code of the error that says why the data of a node could not be read.
+pub(crate) const NOT_OBSERVED: &str = "not-observed";
+
 /// Why a cluster takes no operations through the gateway.
 pub(crate) const NO_CLIENT: &str =
     "this cluster has no store client; use the store's own client, or add [client] to its recipe";

@@ -146,3 +146,64 @@ fn scan_takes_a_prefix_as_text_and_refuses_other_types_by_name() {
         assert!(error_of(&up, command).1.contains("\"queue\" holds a list"));
     }
 }
+
+#[test]
+fn nodes_are_compared_in_all_types_and_databases_whatever_their_encoding() {
+    let up = Up::start(&["--engine", "redis", "--nodes", "2"]);
+    let run = |node, line: &str| redis_cli(&up, node, &line.split(' ').collect::<Vec<_>>());
+    for setting in [
+        "replica-read-only no",
+        "hash-max-ziplist-entries 0",
+        "set-max-intset-entries 0",
+        "zset-max-ziplist-entries 0",
+    ] {
+        assert_eq!(run(2, &format!("CONFIG SET {setting}")), "OK");
+    }
+    let fill = "for n = 50, 1, -1 do
+        redis.call('HSET', 'hash', 'f' .. n, n); redis.call('SADD', 'set', n); redis.call('ZADD', 'zset', n / 7, n)
+        redis.call('RPUSH', 'list', n); redis.call('XADD', 'stream', 51 - n, 'n', n); redis.call('PFADD', 'hll', n)
+    end
+    for n = 1, 600 do redis.call('SET', '\\255' .. n, '\\0\\254', 'EX', 3600) end
+    redis.call('SELECT', 3); redis.call('SET', 'far', 1)";
+    assert_eq!(redis_cli(&up, 1, &["EVAL", fill, "0"]), "");
+    up.says(&["wait", "equal"]);
+    assert_ne!(
+        run(1, "OBJECT ENCODING hash"),
+        run(2, "OBJECT ENCODING hash")
+    );
+    let is_equal = || up.run(&["wait", "equal", "--timeout", "1ms"]).ok().is_ok();
+    for (change, undo) in [
+        ("HSET hash f1 2", "HSET hash f1 1"),
+        ("SADD set 0", "SREM set 0"),
+        ("ZADD zset 9 7", "ZADD zset 1 7"),
+        ("RPOPLPUSH list list", "LMOVE list list LEFT RIGHT"),
+        ("XADD stream 99 n 0", "XDEL stream 99"),
+        ("EXPIRE set 3600", "PERSIST set"),
+        ("-n 3 SET far 2", "-n 3 SET far 1"),
+        ("-n 5 SET new 1", "-n 5 DEL new"),
+    ] {
+        run(2, change);
+        assert!(!is_equal(), "{change}");
+        run(2, undo);
+        up.says(&["wait", "equal"]);
+    }
+    run(2, "PFCOUNT hll");
+    up.says(&["wait", "equal"]);
+    up.says(&["put", "far", "here"]);
+    assert_eq!(run(1, "GET far"), "here");
+
+    run(2, "ACL SETUSER default -scan");
+    let (_, message) = error_of(&up, &["wait", "equal", "--timeout", "1ms"]);
+    assert!(
+        message.contains("unknown: the keys of node-2 cannot be read: it answered NOPERM"),
+        "{message}"
+    );
+    run(2, "ACL SETUSER default -info");
+    for condition in ["equal", "leader"] {
+        let (_, message) = error_of(&up, &["wait", condition, "--timeout", "1ms"]);
+        assert!(
+            message.contains("unknown because node-2 gives no status"),
+            "{message}"
+        );
+    }
+}

@@ -2,6 +2,7 @@
 
 pub(crate) mod bytes;
 pub(crate) mod chapter;
+pub(crate) mod digest;
 pub(crate) mod etcd;
 pub(crate) mod program;
 pub(crate) mod redis;
@@ -12,6 +13,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
+use self::digest::Digest;
 use crate::client::data::{RequestError, WriteOptions, WriteOutcome};
 use crate::types::NodeId;
 use crate::value::{Key, Value};
@@ -69,6 +71,21 @@ pub(crate) trait StoreClient: Send + Sync {
     /// Returns one page of the keys that `node` holds.
     async fn scan(&self, _node: &NodeId, _scan: &Scan) -> Result<Page, RequestError> {
         Err(unsupported("list keys"))
+    }
+
+    /// Reads all data of `node`, for a comparison with other nodes.
+    async fn digest(&self, node: &NodeId) -> Result<Digest, RequestError> {
+        let (mut scan, mut digest) = (Scan::default(), Digest::default());
+        loop {
+            let page = self.scan(node, &scan).await?;
+            for entry in page.entries {
+                digest.add(entry.key, entry.value, false);
+            }
+            scan.cursor = page.next;
+            if scan.cursor.is_none() {
+                return Ok(digest);
+            }
+        }
     }
 
     /// Writes `entries` in their order, byte for byte. After an error any of them may have been written.

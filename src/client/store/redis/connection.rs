@@ -86,7 +86,7 @@ impl Connection {
         self.send_all(&commands).await.map(into_array)
     }
 
-    async fn send_all(&mut self, commands: &[Cmd]) -> Result<Vec<Reply>, RequestError> {
+    pub(super) async fn send_all(&mut self, commands: &[Cmd]) -> Result<Vec<Reply>, RequestError> {
         let why = match timeout(REPLY_TIMEOUT, self.exchange(commands)).await {
             Ok(Ok(replies)) => return Ok(replies),
             Ok(Err(error)) if error.is_io_error() => "the connection broke before an answer came",

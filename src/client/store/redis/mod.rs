@@ -3,6 +3,7 @@
 //! Redis keeps no versions, so the version of a key is a hash of its value.
 
 mod connection;
+mod digest;
 mod probe;
 mod scan;
 
@@ -13,7 +14,8 @@ use async_trait::async_trait;
 use redis::{Cmd, FromRedisValue, ToRedisArgs, Value as Reply, cmd};
 
 use self::connection::{Connection, Pool};
-use self::probe::{SentinelView, ServerView};
+use self::probe::{MASTER_NAME, SentinelView, ServerView};
+use super::digest::Digest;
 use super::{Endpoint, Page, RawEntry, Scan, StoreClient, bytes, unsupported};
 use crate::client::data::{RequestError, WriteOptions, WriteOutcome};
 use crate::text;
@@ -88,8 +90,10 @@ impl StoreClient for RedisClient {
     async fn probe(&self, node: &NodeId) -> Result<NodeStatus, RequestError> {
         let node = self.node(node)?;
         let server = ServerView::fetch(&node.server).await?;
-        let sentinel = SentinelView::fetch(&node.sentinel).await;
-        let sentinel = sentinel.as_ref();
+        // Without this answer, the node would seem to disagree about the leader.
+        let sentinel = SentinelView::fetch(&node.sentinel).await.ok_or_else(|| {
+            RequestError::Unavailable(format!("its sentinel gives no state of {MASTER_NAME}"))
+        })?;
         Ok(NodeStatus {
             node_id: node.id.clone(),
             role: if server.is_master {
@@ -97,8 +101,8 @@ impl StoreClient for RedisClient {
             } else {
                 Role::Follower
             },
-            term: sentinel.map_or(0, |view| view.term(&server, &node.advertised)),
-            leader_id: sentinel.and_then(|view| self.node_at(view.leader(&server)?)),
+            term: sentinel.term(&server, &node.advertised),
+            leader_id: sentinel.leader(&server).and_then(|at| self.node_at(at)),
             total_keys: server.keys,
             keys: None,
             detail: None,
@@ -162,6 +166,10 @@ impl StoreClient for RedisClient {
 
     async fn scan(&self, node: &NodeId, scan: &Scan) -> Result<Page, RequestError> {
         scan::page(&self.node(node)?.server, scan).await
+    }
+
+    async fn digest(&self, node: &NodeId) -> Result<Digest, RequestError> {
+        digest::read(&self.node(node)?.server).await
     }
 
     async fn put_all(&self, node: &NodeId, entries: &[RawEntry]) -> Result<(), RequestError> {

@@ -7,7 +7,7 @@ use super::{command, parse};
 use crate::client::data::RequestError;
 use crate::types::Term;
 
-const MASTER_NAME: &str = "mymaster";
+pub(super) const MASTER_NAME: &str = "mymaster";
 
 pub(super) struct ServerView {
     pub(super) is_master: bool,
