@@ -184,6 +184,43 @@ fn second_leader_of_a_term_convicts_unless_a_disk_was_lost() {
 }
 
 #[test]
+fn leader_that_no_node_replaces_is_named_as_an_untested_failover() {
+    let (store, plan, mut run) = (store(), plan(), run("1"));
+    let nodes = vec![NodeId::nth(1).into()];
+    run.faults = vec![RecordedFault::new(
+        1,
+        Fault::Pause { nodes },
+        String::new(),
+        10,
+    )];
+    (run.nodes, run.schedule_end) = ((1..=3).map(NodeId::nth).collect(), 5_000);
+    let untested = |run: &RecordedRun| {
+        Judge::new(&plan, Some(&store))
+            .untested_faults(run)
+            .map(|gap| gap.what)
+    };
+    run.events = vec![leads(1, 0)];
+    assert_eq!(untested(&run), Some(Check::Failover));
+    run.events.push(leads(2, 2_000));
+    assert_eq!(untested(&run), None);
+}
+
+#[test]
+fn store_client_that_never_writes_shows_nothing_about_availability() {
+    let mut run = run("null");
+    run.operations[0].end = Completion::Unknown;
+    run.schedule_end = 60_000_000;
+    run.faults.clear();
+    run.nodes = vec![NodeId::nth(1)];
+    assert_verdict(
+        &store(),
+        Expect::Available,
+        &run,
+        "unknown: no write was ever",
+    );
+}
+
+#[test]
 fn unread_key_or_few_answers_prove_nothing() {
     let mut run = run("1");
     run.skipped = vec![5; 19];

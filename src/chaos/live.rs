@@ -60,7 +60,10 @@ impl LiveRun {
         let driver = LiveDriver::connect(control, "chaos", RESPONSE_TIMEOUT).await?;
         let response_timeout = response_timeout(driver.store());
         let driver = driver.for_another_client(response_timeout)?;
-        let keys = (0..self.plan.scale.keys).map(|k| format!("{}k{k}", self.prefix));
+        // Without operations there is nothing to read back, and all traffic of clients is then the command's.
+        let has_operations = !self.plan.steps.iter().all(|timed| is_fault(&timed));
+        let keys = (0..self.plan.scale.keys).filter(|_| has_operations || load_ended.is_none());
+        let keys = keys.map(|k| format!("{}k{k}", self.prefix));
         let keys: Vec<String> = keys.collect();
         let observer = &driver.observer;
         let workload = Arc::new(Workload {
@@ -123,6 +126,14 @@ impl LiveRun {
         };
         record_final_state(&driver, &mut recorder, self.plan.mode, reader).await;
         let mut run = recorder.run;
+        if run.final_state.not_converged.is_some()
+            && let Ok(status) = self.control.status().await
+            && let Some(fault) = status.faults.first()
+        {
+            // Healing has failed, or someone else has injected it since.
+            let why = format!("a fault is still active: {}", fault.description);
+            run.final_state.not_observed = Some(why);
+        }
         run.events = driver.events().await;
         // An engine's many keys go with its temporary cluster.
         if run.is_shared || driver.store().is_none() {

@@ -36,6 +36,7 @@ mod nemesis;
 pub mod node_states;
 pub(crate) mod not_checked;
 pub mod plan_generator;
+pub(crate) mod reach;
 mod siblings;
 pub mod simulated;
 pub(crate) mod store_plan;

@@ -8,8 +8,9 @@ use serde::Serialize;
 use crate::chaos::siblings;
 use crate::chaos::verdict::{Judge, check_overlap, why_terms_prove_nothing};
 use crate::event::Event;
-use crate::harness::recorded_run::RecordedRun;
-use crate::plan::Expect;
+use crate::faults::{Direction, Fault};
+use crate::harness::recorded_run::{RecordedAction, RecordedFault, RecordedRun};
+use crate::plan::{Expect, Micros};
 use crate::wire::data::Consistency;
 use crate::wire::store::StoreInfo;
 
@@ -23,6 +24,9 @@ pub(crate) enum Check {
     OneLeader,
     Convergence,
     Availability,
+    Faults,
+    Failover,
+    Command,
 }
 
 impl From<Check> for &str {
@@ -35,6 +39,9 @@ impl From<Check> for &str {
             Check::OneLeader => "one leader",
             Check::Convergence => "convergence",
             Check::Availability => "availability",
+            Check::Faults => "faults",
+            Check::Failover => "failover",
+            Check::Command => "requests of the command",
         }
     }
 }
@@ -111,6 +118,29 @@ impl Judge<'_> {
         found
     }
 
+    /// Returns what the faults of a chaos run on an engine have not put to the test.
+    pub(crate) fn untested_faults(&self, run: &RecordedRun) -> Option<NotChecked> {
+        let store = self.store.filter(|store| !store.has_sites())?;
+        if store.capabilities.attached {
+            let why = "chaos injected none, and does not know whether you did".to_owned();
+            return Some(NotChecked {
+                what: Check::Faults,
+                why,
+            });
+        }
+        let mut faults = run.faults.iter().filter(|_| run.nodes.len() >= 3);
+        let fault =
+            faults.find(|fault| has_no_successor(fault, run, store.timers.failover_ms * 1000))?;
+        let why = format!(
+            "no node took over during fault {} ({}); the engine may need longer than its timers say, above all after a pause",
+            fault.number, fault.description
+        );
+        Some(NotChecked {
+            what: Check::Failover,
+            why,
+        })
+    }
+
     fn why_leaders_unchecked(&self, store: &StoreInfo, run: &RecordedRun) -> Option<String> {
         if let Some(why) = why_terms_prove_nothing(store, run) {
             return Some(why.to_owned());
@@ -159,6 +189,31 @@ impl Judge<'_> {
             .find(|one| one.what == needed)
             .map(|one| one.to_string())
     }
+}
+
+/// Whether `recorded` took away the leader alone for the time of a `failover`, and no other node began to lead.
+fn has_no_successor(recorded: &RecordedFault, run: &RecordedRun, failover: Micros) -> bool {
+    let RecordedAction::Fault(
+        Fault::Kill { .. }
+        | Fault::Pause { .. }
+        | Fault::Isolate {
+            direction: Direction::Both,
+            ..
+        },
+    ) = recorded.action
+    else {
+        return false;
+    };
+    let (from, until) = (recorded.from, recorded.until.unwrap_or(run.schedule_end));
+    let leader_at = |at| {
+        let mut events = run.events.iter();
+        let latest =
+            events.rfind(|timed| timed.at <= at && matches!(timed.event, Event::Leader { .. }));
+        latest.map_or(run.first_leader.as_ref(), |timed| timed.node.as_ref())
+    };
+    let is_leader = |at| leader_at(at).is_some_and(|leader| recorded.nodes == [leader.clone()]);
+    // An election that the fault has begun may end just after it.
+    until >= from + failover && is_leader(from) && is_leader(until) && is_leader(until + failover)
 }
 
 fn orders_reads(expect: Expect) -> bool {

@@ -152,20 +152,32 @@ impl<'a> Judge<'a> {
             .or_else(|| self.why_uncheckable(whole).map(Verdict::Unknown));
         match verdict {
             Some(verdict) => verdict,
-            None if plan.expect == Expect::Available => availability::judge(plan, whole),
+            None if plan.expect == Expect::Available => match self.why_client_is_suspect(run) {
+                Some(why) => Verdict::Unknown(why.to_owned()),
+                None => availability::judge(plan, whole),
+            },
             None => Verdict::Kept,
         }
     }
 
-    /// Names the connections that the faults have missed.
+    /// Names what the faults have missed.
     pub(crate) fn bypass(&self) -> Option<String> {
         let bypasses = &self.store?.bypasses;
         (!bypasses.is_empty()).then(|| {
             format!(
-                "faults cannot reach a connection that bypasses the proxy: {}",
+                "faults cannot reach the whole cluster: {}",
                 bypasses.join("; ")
             )
         })
+    }
+
+    /// Returns why writes that failed may say nothing about the availability of an engine.
+    pub(crate) fn why_client_is_suspect(&self, run: &RecordedRun) -> Option<&'static str> {
+        let mut writes = run.scheduled().filter(|one| one.is_write()).peekable();
+        let all_failed = writes.peek().is_some() && !writes.any(RecordedOperation::is_acknowledged);
+        (self.store.is_some() && all_failed).then_some(
+            "no write was ever acknowledged, so the store client may be at fault; try: cluster put KEY VALUE",
+        )
     }
 
     pub(super) fn promise(&self, run: &RecordedRun) -> Promise {

@@ -268,7 +268,8 @@ fn engine_warnings(
     }
     warnings.extend_from_slice(store.program_warnings());
     let bypasses = store.bypasses.iter();
-    warnings.extend(bypasses.map(|bypass| format!("faults of links miss a connection: {bypass}")));
+    warnings
+        .extend(bypasses.map(|bypass| format!("faults cannot reach the whole cluster: {bypass}")));
     warnings
 }
 

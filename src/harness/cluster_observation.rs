@@ -7,6 +7,8 @@ use crate::wire::store::StoreInfo;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ClusterObservation {
     pub(crate) nodes: Vec<NodeObservation>,
+    /// The unresponsive nodes that no fault has paused, so that their state is unknown.
+    pub(crate) silent: Vec<NodeId>,
     /// Number of acknowledged writes that were lost.
     pub(crate) lost: u64,
     pub(crate) agreement: Agreement,
@@ -91,10 +93,14 @@ impl From<&NodeRow> for NodeObservation {
 impl ClusterObservation {
     /// `store` is `None` for the built-in store.
     pub(crate) fn of(status: &ClusterStatus, store: Option<&StoreInfo>) -> ClusterObservation {
+        let silent = status
+            .members()
+            .filter(|row| row.state == NodeState::Silent);
         // Only the contract of a user's own program demands that followers report the leader's term.
         let shares_term = store.is_some_and(|store| store.programs.is_some());
         ClusterObservation {
             nodes: status.members().map(NodeObservation::from).collect(),
+            silent: silent.map(|row| row.id.clone()).collect(),
             lost: status.lost.count,
             sites: store.map(|store| store.sites.clone()).unwrap_or_default(),
             agreement: match store.map(|store| &store.capabilities.client) {

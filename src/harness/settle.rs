@@ -83,11 +83,13 @@ async fn poll<D: ClusterDriver>(
             // If this fails, the next poll tries again.
             let _ = restart(driver, node).await;
         }
-        // A process may fail to start for reasons of the machine.
-        if let Some(why) = observed
-            .why_incomplete()
-            .filter(|_| driver.store().is_some())
-        {
+        // A live node may fail to start or to answer for reasons of the machine. A crash of ours is a bug.
+        let has_crash = observed
+            .nodes
+            .iter()
+            .any(|node| node.state == Liveness::Crashed);
+        let is_excused = driver.store().is_some() || (driver.live().is_some() && !has_crash);
+        if let Some(why) = observed.why_incomplete().filter(|_| is_excused) {
             return Err(SettleError::NotObserved(why));
         }
         if let Some(why) = observed.why_not_converged() {

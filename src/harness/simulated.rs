@@ -184,6 +184,7 @@ impl ClusterDriver for SimulatedDriver {
         Ok(ClusterObservation {
             agreement: Default::default(),
             sites: Vec::new(),
+            silent: Vec::new(),
             nodes: indexes
                 .into_iter()
                 .map(|index| observe_node(&self.stepper(), index))

@@ -24,6 +24,17 @@ pub struct MessageCounts {
     pub others: u64,
 }
 
+/// Counts connections and requests together, so only a zero or a change says something.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Traffic {
+    /// From one node to another, where faults can reach them.
+    pub(crate) of_nodes: u64,
+    /// From clients, without the probes of `cluster`.
+    pub(crate) of_clients: u64,
+}
+
 impl MessageCounts {
     pub fn add(&mut self, kind: MessageKind) {
         match is_heartbeat(kind) {

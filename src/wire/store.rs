@@ -32,7 +32,7 @@ pub(crate) struct StoreInfo {
     pub(crate) timers: Timers,
     /// Further addresses of each node for clients, by name, such as that of its sentinel.
     pub(crate) addresses: BTreeMap<NodeId, BTreeMap<String, String>>,
-    /// Each connection that has bypassed the proxy, as a sentence. With any, no verdict is possible.
+    /// Each connection or process that faults miss, as a sentence. With any, no verdict is possible.
     pub(crate) bypasses: Vec<String>,
     pub(crate) programs: Option<super::programs::Programs>,
     /// The nodes of each site, if every site has a leader of its own. Empty for a store with one leader.

@@ -2,7 +2,7 @@
 
 use serde_json::Value as Json;
 
-use crate::support::{Home, cluster_in};
+use crate::support::{Home, Up, cluster_in};
 
 /// Runs chaos with `flags`, asserts its exit code, and returns its report and its page.
 fn chaos(engine: &str, flags: &str, exit: i32) -> (Json, String) {
@@ -81,4 +81,51 @@ fn engine_is_not_simulated() {
         .assert()
         .code(2);
     assert!(String::from_utf8_lossy(&refused.get_output().stderr).contains("leave out --sim"));
+}
+
+/// Returns a home with a recipe of Redis that gives its nodes little time to settle.
+fn impatient_redis() -> Home {
+    let (home, recipe) = (
+        Home::new(),
+        include_str!("../../src/engines/recipes/redis.toml"),
+    );
+    let recipe = recipe.replace("settle = \"90s\"", "settle = \"3s\"");
+    std::fs::write(home.path().join("redis.toml"), recipe).unwrap();
+    home
+}
+
+#[test]
+fn command_is_judged_by_what_the_nodes_show_of_its_keys() {
+    let home = impatient_redis();
+    let recipe = home.path().join("redis.toml").display().to_string();
+    let up = Up::spawn(home, &["--engine", &recipe, "--nodes", "2"]);
+    up.await_state();
+    let replica = format!("redis-cli -u {}", up.url(2));
+    for (script, exit, part) in [
+        ("true".to_owned(), 4, "never contacted the cluster"),
+        (format!("redis-cli -u {} HSET h a 1", up.url(1)), 0, "KEPT"),
+        (
+            format!("{replica} CONFIG SET replica-read-only no; {replica} HSET h a 2"),
+            1,
+            "do not hold the same data",
+        ),
+        (
+            format!("{replica} ACL SETUSER default -scan"),
+            4,
+            "the keys of node-2 cannot be read",
+        ),
+    ] {
+        let script = format!("until cluster faults | grep -q late; do sleep 0.02; done; {script}");
+        up.run(&[
+            "chaos",
+            "--clients=0",
+            "--for=6s",
+            "--seed=1",
+            "--faults=delay",
+        ])
+        .args(["--", "sh", "-c", &script])
+        .assert()
+        .code(exit)
+        .stdout(predicates::str::contains(part));
+    }
 }

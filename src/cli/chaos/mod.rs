@@ -1,6 +1,7 @@
 //! `chaos`: injects random faults into a cluster, and checks whether it keeps its promises.
 
 mod command;
+mod evidence;
 mod planning;
 mod report;
 
@@ -16,10 +17,12 @@ use tokio_util::sync::CancellationToken;
 use crate::chaos::live::{LiveRun, LogFn};
 use crate::chaos::measures::measure;
 use crate::chaos::members;
+use crate::chaos::reach::store_after;
 use crate::chaos::simulated;
 use crate::chaos::store_plan::default_rate;
 use crate::chaos::verdict::{BrokenPromise, Verdict};
 use crate::cli::args::{GlobalArgs, duration, percent};
+use crate::cli::chaos::evidence::CommandEvidence;
 use crate::cli::chaos::planning::{ClusterConfig, PlannedRun};
 use crate::cli::chaos::report::ChaosReport;
 use crate::cli::client_command::{self, ClientCommand};
@@ -39,7 +42,6 @@ use crate::harness::recorded_run::RecordedRun;
 use crate::plan::Expect;
 use crate::registry::StateFile;
 use crate::runtime::boot::random_seed;
-use crate::runtime::requests::RequestWatch;
 use crate::sim;
 use crate::task;
 use crate::wire::data::Consistency;
@@ -278,10 +280,6 @@ async fn live(
     let setup = LiveSetup {
         control: control.clone(),
         command: command.zip(Some(state)),
-        requests: booted
-            .as_ref()
-            .filter(|_| args.clients == 0)
-            .map(|booted| booted.host().core().net.requests().clone()),
         prefix,
         interrupted,
     };
@@ -306,7 +304,8 @@ async fn live(
         0 => judge.convergence(&run),
         _ => judge.verdict(&run, &losses, &measures),
     };
-    if let Some(status) = command_status {
+    // A fault that reaches only a part of a node may be why the command failed.
+    if let Some(status) = command_status.filter(|_| judge.bypass().is_none()) {
         verdict = command::verdict(verdict, &run, status);
     }
     let report = ChaosReport {
@@ -368,12 +367,22 @@ async fn plan_and_play(
         )?,
     };
     let started = Instant::now();
+    let traffic_before = control.traffic().await.map_err(failed)?;
     let (mut run, command_status) = play(global, &planned, setup).await?;
+    if command_status.is_some() {
+        let evidence = CommandEvidence {
+            control: &control,
+            store: planned.store.as_ref(),
+            has_clients: args.clients > 0,
+            traffic_before,
+        };
+        planned.gaps = evidence.collect(&mut run).await;
+    }
     if let Some(store) = &mut planned.store {
         // The proxy sees bytes, and counts no messages.
         run.messages = None;
         // The cuts of the run may have revealed bypasses.
-        match control.store().await {
+        match store_after(&control, &run).await {
             Ok(Some(latest)) => *store = latest,
             _ => {
                 let why = "the control server does not answer".to_owned();
@@ -436,7 +445,6 @@ fn interrupt_message(
 struct LiveSetup<'a> {
     control: ControlClient,
     command: Option<(ClientCommand<'a>, StateFile)>,
-    requests: Option<Arc<RequestWatch>>,
     /// See [`prefix`].
     prefix: String,
     interrupted: CancellationToken,
@@ -474,8 +482,7 @@ async fn play(
     if global.json {
         client_command::print_to_stderr(&mut command);
     }
-    let (run, status) =
-        command::play_under(&live, command, store, setup.requests.as_deref()).await?;
+    let (run, status) = command::play_under(&live, command, None, None).await?;
     Ok((run, Some(status)))
 }
 

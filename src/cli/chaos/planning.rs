@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::chaos::not_checked::NotChecked;
 use crate::chaos::plan_generator;
 use crate::chaos::store_plan::StoreOptions;
 use crate::chaos::verdict::Judge;
@@ -82,6 +83,8 @@ pub(super) struct PlannedRun {
     pub(super) store: Option<StoreInfo>,
     /// The kinds of faults that the store cannot have, each with the reason.
     pub(super) left_out: Vec<(FaultKind, String)>,
+    /// What the run could not observe of the user's command.
+    pub(super) gaps: Vec<NotChecked>,
 }
 
 impl PlannedRun {
@@ -112,6 +115,7 @@ impl PlannedRun {
             plan: Arc::new(generated.plan),
             store: config.store,
             left_out: generated.left_out,
+            gaps: Vec::new(),
         };
         let uncheckable = planned.judge(args).why_uncheckable(&RecordedRun::default());
         notes.extend(uncheckable.map(|why| format!("this run cannot pass; {why}")));

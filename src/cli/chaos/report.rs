@@ -145,7 +145,10 @@ impl ChaosReport<'_> {
     fn is_below_min_availability(&self) -> bool {
         let least = self.args.min_availability;
         let has_operations = self.measures.operations + self.measures.skipped > 0;
-        let is_valid = self.planned.judge(self.args).bypass().is_none();
+        let judge = self.planned.judge(self.args);
+        let is_valid = judge.bypass().is_none()
+            && judge.why_client_is_suspect(self.run).is_none()
+            && self.run.final_state.not_observed.is_none();
         is_valid && has_operations && least.is_some_and(|least| self.measures.availability < least)
     }
 
@@ -204,7 +207,13 @@ impl ChaosReport<'_> {
     }
 
     fn not_checked(&self) -> Vec<NotChecked> {
-        self.planned.judge(self.args).not_checked(self.run)
+        let judge = self.planned.judge(self.args);
+        let mut all = judge.not_checked(self.run);
+        // Without clients, only convergence is judged.
+        all.retain(|one| self.args.clients > 0 || one.what == Check::Convergence);
+        all.extend(judge.untested_faults(self.run));
+        all.extend_from_slice(&self.planned.gaps);
+        all
     }
 
     /// Returns `None` if no loss was found, but not all keys were read.
@@ -314,11 +323,17 @@ impl ChaosReport<'_> {
             self.command_status
                 .map(|status| format!("  the command {}", describe_exit(status))),
         );
+        let faults = format!(
+            "{} took effect{}",
+            format_count(self.effective_faults().count(), "fault", "faults"),
+            match self.run.faults.len() - self.effective_faults().count() {
+                0 => String::new(),
+                n => format!(", {n} did not"),
+            }
+        );
         if self.args.clients == 0 {
-            lines.push(format!(
-                "  {} took effect",
-                format_count(self.effective_faults().count(), "fault", "faults")
-            ));
+            lines.push(format!("  {faults}"));
+            lines.extend(self.planned.left_out_lines());
             return lines;
         }
         let final_operations = self
@@ -348,14 +363,8 @@ impl ChaosReport<'_> {
             "  the cluster reported {reported} of the lost writes, and did not report {unreported}"
             ));
         }
-        let without_effect = self.run.faults.len() - self.effective_faults().count();
         lines.push(format!(
-            "  {} took effect{}; {}",
-            format_count(self.effective_faults().count(), "fault", "faults"),
-            match without_effect {
-                0 => String::new(),
-                n => format!(", {n} did not"),
-            },
+            "  {faults}; {}",
             match self.leader_changes() {
                 None => "changes of leader not checked".to_owned(),
                 Some(0) => "the leader changed never".to_owned(),

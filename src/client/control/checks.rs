@@ -4,11 +4,22 @@ use reqwest::Method;
 
 use crate::client::control::{ControlClient, ControlError};
 use crate::wire::lost::UncheckedWrites;
+use crate::wire::messages::Traffic;
 
 impl ControlClient {
     /// Returns `None` if no monitor watches the store.
     pub(crate) async fn unchecked_writes(&self) -> Result<Option<UncheckedWrites>, ControlError> {
         self.call(Method::GET, "/api/unchecked").await
+    }
+
+    /// Returns `None` if the cluster does not count it.
+    pub(crate) async fn traffic(&self) -> Result<Option<Traffic>, ControlError> {
+        #[derive(serde::Deserialize)]
+        struct Messages {
+            traffic: Option<Traffic>,
+        }
+        let messages: Messages = self.call(Method::GET, "/api/messages").await?;
+        Ok(messages.traffic)
     }
 
     /// Returns whether the running nodes hold the same data; `None` if the cluster cannot read all of it. A read that

@@ -1,0 +1,92 @@
+//! What `chaos -- COMMAND` finds out after the run: whether the command used the cluster, and whether the nodes agree on
+//! the keys that it wrote.
+
+use std::time::{Duration, Instant};
+
+use crate::chaos::not_checked::{Check, NotChecked};
+use crate::client::control::{ControlClient, ControlError};
+use crate::harness::condition::NOT_COMPARED;
+use crate::harness::observer::describe_error;
+use crate::harness::recorded_run::{FinalState, RecordedRun};
+use crate::wire::messages::Traffic;
+use crate::wire::store::{NOT_OBSERVED, StoreInfo};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+pub(super) struct CommandEvidence<'a> {
+    pub(super) control: &'a ControlClient,
+    pub(super) store: Option<&'a StoreInfo>,
+    /// Whether chaos has clients of its own, whose history can carry a verdict.
+    pub(super) has_clients: bool,
+    pub(super) traffic_before: Option<Traffic>,
+}
+
+impl CommandEvidence<'_> {
+    /// Completes the final state of `run`. Returns what stays open although a verdict is possible.
+    pub(super) async fn collect(&self, run: &mut RecordedRun) -> Vec<NotChecked> {
+        let (state, mut gaps) = (&mut run.final_state, Vec::new());
+        if self.has_clients {
+            let why = "chaos cannot tell them from those of its own clients; to be sure that it used the cluster: --clients 0";
+            gaps.push(NotChecked {
+                what: Check::Command,
+                why: why.to_owned(),
+            });
+        } else if let Some(why) = self.why_no_contact().await {
+            state.not_observed.get_or_insert(why.to_owned());
+        }
+        if let Some(store) = self.store
+            && state.not_converged.is_none()
+            && state.not_observed.is_none()
+            && !self.compare_all_keys(store, state).await
+        {
+            let why = format!("for the keys of the command, {NOT_COMPARED}");
+            if self.has_clients {
+                let what = Check::Convergence;
+                gaps.push(NotChecked { what, why });
+            } else {
+                state.not_observed = Some(format!("{why}; use --clients 1"));
+            }
+        }
+        gaps
+    }
+
+    async fn why_no_contact(&self) -> Option<&'static str> {
+        if self.store.is_some_and(|store| store.capabilities.attached) {
+            return Some(
+                "cluster does not see the clients of an attached cluster; use --clients 1",
+            );
+        }
+        let after = self.control.traffic().await.ok().flatten();
+        let Some((before, after)) = self.traffic_before.zip(after) else {
+            return Some(
+                "the cluster does not tell whether the command has contacted it; use --up",
+            );
+        };
+        (after.of_clients == before.of_clients).then_some(
+            "the command never contacted the cluster; take the addresses from CLUSTER_URLS",
+        )
+    }
+
+    /// Settling compares only the keys of our own clients on an engine. Returns `false` if the others cannot be listed.
+    async fn compare_all_keys(&self, store: &StoreInfo, state: &mut FinalState) -> bool {
+        let end = Instant::now() + Duration::from_millis(store.timers.settle_ms);
+        loop {
+            let may_wait = Instant::now() < end;
+            match self.control.has_equal_data().await {
+                Ok(Some(true)) => return true,
+                Ok(None) => return false,
+                Ok(Some(false)) if may_wait => {}
+                Err(ControlError::Rejected(error)) if may_wait && error.code == NOT_OBSERVED => {}
+                Ok(Some(false)) => {
+                    state.not_converged = Some("the nodes do not hold the same data".to_owned());
+                    return true;
+                }
+                Err(error) => {
+                    state.not_observed = Some(describe_error(error));
+                    return true;
+                }
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+}
