@@ -8,6 +8,7 @@ use clap::Args;
 use serde_json::json;
 
 use crate::chaos::not_checked::NotChecked;
+use crate::chaos::reach::store_after;
 use crate::check::history::Call;
 use crate::cli::args::GlobalArgs;
 use crate::cli::command_line::CommandLine;
@@ -32,6 +33,7 @@ use crate::runtime::ClusterOptions;
 use crate::runtime::boot::random_seed;
 use crate::scenario::engine::ScenarioSource;
 use crate::scenario::extras::Script;
+use crate::scenario::failure::Failure;
 use crate::scenario::format::ExpectedVerdict;
 use crate::scenario::verdict::{ScenarioOutcome, judge, judge_on_store};
 use crate::scenario::{self, ParseError, PlayedScenario, Scenario};
@@ -112,11 +114,11 @@ pub(super) async fn run(args: &Run, global: &GlobalArgs) -> Result<(), CliError>
     };
     announce(&scenario, &name, global);
     let log = |line: &str| out::note(global, line);
-    let (played, recorded, store) = match args.sim {
+    let ((played, failure), recorded, store) = match args.sim {
         true => {
             let words = |event: &Event| Lang::En.sentence(event);
             let (played, recorded) = scenario::record_simulated(&scenario, seed, &log, words);
-            (played, Some(recorded), None)
+            ((played, None), Some(recorded), None)
         }
         false => {
             play_live(
@@ -130,10 +132,13 @@ pub(super) async fn run(args: &Run, global: &GlobalArgs) -> Result<(), CliError>
             .await?
         }
     };
-    let (outcome, not_checked) = match &store {
+    let (mut outcome, not_checked) = match &store {
         Some(store) => judge_on_store(&scenario, &plan, &played, store),
         None => (judge(&scenario, &plan, &played), Vec::new()),
     };
+    if let Some(failure) = &failure {
+        outcome.excuse(failure, &scenario);
+    }
     let report = ScenarioReport {
         args,
         scenario: &scenario,
@@ -259,6 +264,8 @@ fn announce(scenario: &Scenario, run: &str, global: &GlobalArgs) {
     }
 }
 
+type Played = (PlayedScenario, Option<Failure>);
+
 /// Returns the run, its recording, and the description of the engine after the run.
 async fn play_live(
     scenario: &Script,
@@ -267,7 +274,7 @@ async fn play_live(
     is_drawn: bool,
     global: &GlobalArgs,
     log: scenario::LogFn<'_>,
-) -> Result<(PlayedScenario, Option<String>, Option<StoreInfo>), CliError> {
+) -> Result<(Played, Option<String>, Option<StoreInfo>), CliError> {
     let directory = TemporaryDirectory::for_scenario(scenario)?;
     let path = directory.as_ref().map(TemporaryDirectory::path);
     let path_to_remove = path.clone();
@@ -286,16 +293,20 @@ async fn play_live(
         engine,
         sites,
     })
-    .await?;
+    .await
+    .map_err(CliError::before_verdict)?;
     let control = booted.control.clone();
     let played = scenario::play_script(scenario, control, seed, log, &interrupted).await;
     let recorded = booted.recording(is_drawn).await;
-    let store = booted.control.store().await;
+    let store = match &played {
+        Ok((played, _)) => store_after(&booted.control, &played.run).await,
+        Err(_) => Ok(None),
+    };
     booted.stop().await;
     out::detail(global, "the cluster is down");
-    let failed = |why| CliError::new("run-failed", why);
+    let failed = |why| CliError::new("run-failed", why).before_verdict();
     Ok((
-        played.map_err(failed)?.0,
+        played.map_err(failed)?,
         recorded,
         store.map_err(describe_error).map_err(failed)?,
     ))

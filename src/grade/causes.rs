@@ -1,5 +1,6 @@
 //! Reads the sentences in which the process host says why a program did not start, or ended.
 
+use crate::chaos::reach::NO_PEER_TRAFFIC;
 use crate::event::event_text::Lang;
 
 /// The host speaks English, like all commands. Longer phrases come before their parts.
@@ -71,9 +72,19 @@ const FRENCH: &[(&str, &str)] = &[
         "la connexion s'est fermée avant la fin de la réponse",
     ),
     (
-        "faults cannot reach a connection that bypasses the proxy:",
-        "les pannes n'atteignent pas une connexion qui contourne le proxy :",
+        "faults cannot reach the whole cluster:",
+        "les pannes n'atteignent pas tout le cluster :",
     ),
+    (
+        NO_PEER_TRAFFIC,
+        "aucun message entre les nœuds n'est passé par le proxy : ils n'en envoient pas, ou utilisent UDP, des sockets \
+        Unix ou de brèves connexions directes",
+    ),
+    (
+        "the condition could not be observed:",
+        "la condition n'a pas pu être observée :",
+    ),
+    ("gives no status", "ne donne pas son statut"),
 ];
 
 /// Translates the first line. The others quote the program.

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
+use crate::chaos::reach::store_after;
 use crate::chaos::verdict::Verdict;
 use crate::client::control::ControlClient;
 use crate::harness::observer::describe_error;
@@ -68,7 +69,9 @@ pub(crate) async fn play_check(
     stop: &CancellationToken,
 ) -> Result<PlayedCheck, String> {
     let (played, failure) = play_script(script, control.clone(), seed, log, stop).await?;
-    let store = control.store().await.map_err(describe_error)?;
+    let store = store_after(&control, &played.run)
+        .await
+        .map_err(describe_error)?;
     let store = store.ok_or("a check needs nodes that run as processes")?;
     let bypass = store.bypasses.first().cloned();
     let scenario = script.scenario.clone();

@@ -76,10 +76,11 @@ pub(super) struct Client {
 }
 
 impl Client {
-    /// Stays with a node for as long as it serves, so that a deposed leader keeps its clients.
-    pub(super) async fn run(mut self, stop: CancellationToken) {
+    /// Stays with a node for as long as it serves, so that a deposed leader keeps its clients. Returns whether any
+    /// operation succeeded.
+    pub(super) async fn run(mut self, stop: CancellationToken) -> bool {
         let (mut process, mut node) = (self.processes.next(), self.any_node());
-        let (name, mut own_keys) = (process, 0);
+        let (name, mut own_keys, mut was_served) = (process, 0, false);
         for count in 0..MAX_OPERATIONS {
             let is_read = self
                 .table
@@ -93,6 +94,7 @@ impl Client {
             };
             let value = Value::stored(&format!("\"client-{name}-{count}\"")).filter(|_| !is_read);
             let outcome = self.execute(process, &node, &key, value, &stop).await;
+            was_served |= outcome == Outcome::Done;
             own_keys += usize::from(is_own && outcome != Outcome::NotDone);
             if outcome == Outcome::Unknown && !is_read {
                 process = self.processes.next();
@@ -102,9 +104,10 @@ impl Client {
             }
             let pause = self.driver.advance(self.rng.between(0, 2 * self.pause));
             if stop.run_until_cancelled(pause).await.is_none() {
-                return;
+                break;
             }
         }
+        was_served
     }
 
     /// Writes `value`, or reads if there is none.

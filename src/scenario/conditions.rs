@@ -3,7 +3,7 @@
 use crate::faults::target::Target;
 use crate::harness::cluster_driver::{ClusterDriver, OperationKind, OperationResult};
 use crate::harness::cluster_observation::{ClusterObservation, Liveness};
-use crate::harness::settle::compare;
+use crate::harness::settle::{SettleError, compare};
 use crate::scenario::failure::{Mismatch, Subject, both, words};
 use crate::scenario::format::{ConditionTable, ExpectedTerm};
 use crate::scenario::selectors::Selectors;
@@ -30,7 +30,11 @@ pub(super) async fn find_unmet<D: ClusterDriver>(
             "all running nodes to hold the same data",
             "les mêmes données sur tous les nœuds en marche",
         );
-        return Some(Mismatch::new(Subject::Roles, expected, both(&why, &why)));
+        let seen = both(why.to_string(), why.to_string());
+        return Some(Mismatch {
+            is_unobserved: matches!(why, SettleError::NotObserved(_)),
+            ..Mismatch::new(Subject::Roles, expected, seen)
+        });
     }
     find_unmet_key(condition, observed, selectors, driver).await
 }
@@ -40,16 +44,17 @@ async fn find_difference<D: ClusterDriver>(
     observed: &ClusterObservation,
     driver: &D,
     keys: &[String],
-) -> Option<String> {
+) -> Option<SettleError> {
+    let differs = || SettleError::NotConverged(observed.describe());
     if !observed.agrees_on_leader() || observed.up().next().is_none() {
-        return Some(observed.describe());
+        return Some(differs());
     }
     if driver.store().is_none() {
-        return (!observed.has_equal_logs()).then(|| observed.describe());
+        return (!observed.has_equal_logs()).then(differs);
     }
     for key in keys {
         if let Err(difference) = compare(driver, observed, key).await {
-            return Some(difference.to_string());
+            return Some(difference);
         }
     }
     None
@@ -174,7 +179,10 @@ async fn find_unmet_key<D: ClusterDriver>(
         };
         let actual = actual.map(|found| found.map(|value| value.as_str().to_owned()));
         if actual.as_ref() != Ok(&expected) {
-            return Some(wrong_value(node, name, expected.as_deref(), actual));
+            return Some(Mismatch {
+                is_unobserved: is_up && actual.is_err() && driver.live().is_some(),
+                ..wrong_value(node, name, expected.as_deref(), actual)
+            });
         }
     }
     None

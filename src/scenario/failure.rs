@@ -33,6 +33,8 @@ pub(crate) struct Mismatch {
     pub(crate) what: String,
     /// What was expected may only have been late.
     pub(super) is_timeout: bool,
+    /// A status or a read failed, so what was expected may be true. Only a check demands those answers.
+    pub(super) is_unobserved: bool,
     /// A cause that the roles show, and that the hint of the step would miss.
     pub(super) cause: Option<Narration>,
 }
@@ -135,6 +137,7 @@ impl Mismatch {
             what: format!("expected {}, but {}", expected.english, seen.english),
             subject,
             is_timeout: false,
+            is_unobserved: false,
             cause: None,
             expected,
             seen,
@@ -143,6 +146,13 @@ impl Mismatch {
 
     pub(super) fn worded(self, what: String) -> Mismatch {
         Mismatch { what, ..self }
+    }
+
+    pub(super) fn unobserved(self) -> Mismatch {
+        Mismatch {
+            is_unobserved: true,
+            ..self
+        }
     }
 
     pub(super) fn roles(expected: Narration, observed: &ClusterObservation) -> Mismatch {

@@ -10,6 +10,7 @@ use crate::chaos::verdict::{Judge, Verdict};
 use crate::check::history::{Call, Completion};
 use crate::harness::recorded_run::RecordedRun;
 use crate::plan::{Expect, Plan};
+use crate::scenario::failure::Failure;
 use crate::scenario::format::{ConditionTable, ExpectedVerdict};
 use crate::scenario::script::{Step, StepAction};
 use crate::scenario::{PlayedScenario, Scenario, StepFailure};
@@ -34,6 +35,16 @@ impl ScenarioOutcome {
             (Some(_), _) => Some(false),
             (None, None) => Some(true),
             (None, Some(_)) => None,
+        }
+    }
+
+    /// Takes back the failure of a step that could not see the nodes. The history until then still counts.
+    pub(crate) fn excuse(&mut self, failure: &Failure, scenario: &Scenario) {
+        let Failure { line, mismatch, .. } = failure;
+        if mismatch.is_unobserved && self.failed.is_some() {
+            let what = early_mismatch(scenario.verdict, &self.verdict);
+            self.failed = what.map(|what| StepFailure { line: 0, what });
+            self.undecided = Some(format!("line {line}: {}", mismatch.what));
         }
     }
 }
@@ -141,11 +152,17 @@ fn outcome(scenario: &Scenario, judge: &Judge, played: &PlayedScenario) -> Scena
         let what = match &run.final_state.not_converged {
             Some(why) => Some(format!("after all faults were healed: {why}")),
             None if run.final_state.is_interrupted => early_mismatch(scenario.verdict, &verdict),
+            // Without the final reads, a loss may have gone unseen.
+            None if run.final_state.not_observed.is_some() => {
+                early_mismatch(scenario.verdict, &verdict)
+            }
             None => mismatch(scenario.verdict, &verdict, &losses),
         };
         what.map(|what| StepFailure { line: 0, what })
     });
-    let undecided = undecided(scenario.verdict, played, &verdict);
+    let lacks_loss = scenario.verdict == ExpectedVerdict::Lost && losses.lost.is_empty();
+    let unread = run.final_state.not_observed.as_ref().filter(|_| lacks_loss);
+    let undecided = undecided(scenario.verdict, played, &verdict).or(unread.cloned());
     ScenarioOutcome {
         undecided,
         verdict,

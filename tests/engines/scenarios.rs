@@ -144,7 +144,9 @@ fn bypass_during_a_run_gives_no_verdict() {
         4,
     );
     assert!(
-        report["why"].to_string().contains("bypasses the proxy"),
+        report["why"]
+            .to_string()
+            .contains("is connected straight to"),
         "{report:#}"
     );
 }

@@ -158,3 +158,120 @@ fn scenario_plays_on_a_program() {
         .success();
     assert!(String::from_utf8_lossy(&played.get_output().stdout).contains("--exec 'cluster node'"));
 }
+
+/// All nodes share one file, which no fault of links reaches, and node-1 leads. With the argument `rivals`, node-2 leads
+/// the same term while node-1 is dead. The key `mute` makes node-3 fail its probes while node-2 is dead.
+const SHARED_FILE: &str = r#"
+import fcntl, http.server, json, os, sqlite3, sys
+me, folder = os.environ["NODE_ID"], os.path.dirname(__file__)
+db = sqlite3.connect(folder + "/db", isolation_level=None)
+db.executescript("pragma synchronous = off; create table if not exists kv (k primary key, v)")
+lock = open(f"{folder}/{me}", "w")
+fcntl.flock(lock, fcntl.LOCK_EX)
+def runs(node):
+    try:
+        with open(f"{folder}/{node}") as other:
+            return fcntl.flock(other, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except OSError:
+        return True
+def leader():
+    return "node-1" if runs("node-1") else "node-2" if "rivals" in sys.argv else None
+class Handler(http.server.BaseHTTPRequestHandler):
+    def answer(self, status, **body):
+        self.send_response(status)
+        self.end_headers()
+        self.wfile.write(json.dumps(body).encode())
+    def do_GET(self):
+        data, key, leads = dict(db.execute("select * from kv")), self.path[5:].split("?")[0], leader()
+        if self.path != "/status":
+            return self.answer(200 if key in data else 404, value=json.loads(data.get(key, "0")))
+        status = 500 if me == "node-3" and "mute" in data and not runs("node-2") else 200
+        self.answer(status, nodeId=me, role="leader" if leads == me else "follower", term=1, leaderId=leads, keys=list(data))
+    def do_PUT(self):
+        db.execute("replace into kv values (?, ?)", (self.path[5:], self.rfile.read(int(self.headers["Content-Length"]))))
+        self.answer(200)
+    def do_DELETE(self):
+        self.answer(200 if db.execute("delete from kv where k = ?", (self.path[5:],)).rowcount else 404)
+http.server.HTTPServer(("127.0.0.1", int(os.environ["PORT"])), Handler).serve_forever()
+"#;
+
+/// Runs a command beside [`SHARED_FILE`] and a check with `steps`, and asserts its exit code and a part of its report.
+#[track_caller]
+fn assert_verdict(line: &str, steps: &[&str], exit: i32, part: &str) {
+    let home = Home::new();
+    let check = "name = 'a'\nwithin = '5s'\ncheck = { id = 'a', level = 'chapter', title = 'a' }";
+    let head = if line.starts_with("grade") {
+        check
+    } else {
+        "name = 'a'"
+    };
+    let file = [&[head], steps].concat().join("\n[[step]]\n");
+    std::fs::write(home.path().join("a.toml"), file).unwrap();
+    std::fs::write(home.path().join("node.py"), SHARED_FILE).unwrap();
+    let words = shlex::split(line).unwrap();
+    cluster_in(home.path(), &[])
+        .args(words)
+        .current_dir(&*home)
+        .assert()
+        .code(exit)
+        .stdout(predicates::str::contains(part));
+}
+
+#[test]
+fn nodes_that_talk_past_the_proxy_get_no_verdict_under_faults_of_links() {
+    let steps = [
+        "after = 'leader'\nisolate = 'node-2'",
+        "put = { key = 'a', value = 1 }",
+    ];
+    for line in [
+        "run a.toml --exec 'python3 node.py'",
+        "grade --checks . --exec 'python3 node.py'",
+        "chaos --for 1s --faults partition --up \"--exec 'python3 node.py'\"",
+    ] {
+        assert_verdict(
+            line,
+            &steps,
+            4,
+            "no message between the nodes passed the proxy",
+        );
+    }
+}
+
+#[test]
+fn chaos_finds_a_second_leader_of_the_first_term() {
+    let up = "--exec 'python3 node.py rivals' --contract raft --failover 3s";
+    let line =
+        format!("chaos --for 4s --seed 1 --rate 10 --faults crash --target leader --up \"{up}\"");
+    assert_verdict(&line, &[], 1, "node-1 and node-2 both lead term 1");
+}
+
+#[test]
+fn node_without_a_status_neither_breaks_nor_fulfils_a_condition() {
+    let mute = "after = 'leader'\nput = { key = 'mute', value = 1 }\n[[step]]\nkill = 'node-2'";
+    let (run, grade) = (
+        "run a.toml --exec 'python3 node.py'",
+        "grade --checks . --exec 'python3 node.py'",
+    );
+    let hidden = "always = { not-leading = 'node-3' }\nfor = '100ms'";
+    for (line, step, part) in [
+        (
+            run,
+            "eventually = 'equal'\nwithin = '100ms'",
+            "expected node-3 to answer",
+        ),
+        (
+            run,
+            "always = { up = 2 }\nfor = '100ms'",
+            "could not be observed",
+        ),
+        (
+            grade,
+            hidden,
+            "could not be observed: node-3 gives no status",
+        ),
+    ] {
+        assert_verdict(line, &[mute, step], 4, part);
+    }
+    let seen = "always = { not-leading = 'node-1' }\nfor = '100ms'";
+    assert_verdict(grade, &[mute, seen], 1, "node-1 leads term 1");
+}

@@ -353,7 +353,7 @@ fn failure_quotes_a_node_that_crashes_later() {
 fn bypass_gives_no_verdict() {
     assert_has(
         &grade_puppet("/bypass", "isolate = 'node-1'", 4),
-        &["bypasses the proxy"],
+        &["faults cannot reach", "is connected straight to"],
     );
 }
 

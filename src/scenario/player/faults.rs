@@ -71,12 +71,6 @@ impl<D: ClusterDriver, L: Listener> Player<D, L> {
         number
     }
 
-    pub(super) fn is_paused(&self, node: &NodeId) -> bool {
-        self.active_faults
-            .iter()
-            .any(|fault| fault.paused_node.as_ref() == Some(node))
-    }
-
     fn end_fault(&mut self, fault: usize, at: Micros) {
         self.recorder.lock().run.faults[fault]
             .until

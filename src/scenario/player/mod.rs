@@ -1,5 +1,6 @@
 //! Plays a scenario step by step on a live or simulated cluster and records it.
 
+mod always;
 mod faults;
 mod operations;
 mod pace;
@@ -27,6 +28,7 @@ use crate::scenario::failure::{Failure, Mismatch, Subject, words};
 use crate::scenario::format::ConditionTable;
 use crate::scenario::leaders::TermLeaders;
 use crate::scenario::listener::Listener;
+use crate::scenario::player::always::Always;
 use crate::scenario::player::faults::StepFault;
 use crate::scenario::player::pace::{POLL_INTERVAL, Pace};
 use crate::scenario::script::{Narration, Scenario, Setup, Step, StepAction};
@@ -69,7 +71,9 @@ struct Player<D, L> {
     is_check: bool,
     pace: Pace,
     processes: Processes,
-    clients: Vec<(DropGuard, JoinHandle<()>)>,
+    clients: Vec<(DropGuard, JoinHandle<bool>)>,
+    /// `None` until clients may ask all nodes. Those of a single node often show that it refuses them.
+    has_served_clients: Option<bool>,
     /// The line that demands one leader for each term, and the leaders since then.
     term_leaders: Option<(usize, TermLeaders)>,
     /// Whether the remembered leader or term has changed; `None` until this attempt remembers them.
@@ -87,8 +91,8 @@ struct Player<D, L> {
     triggers: Vec<(usize, String)>,
     seed: u64,
     listener: L,
-    /// The `always` conditions that currently apply, with their line numbers.
-    always: Vec<(usize, ConditionTable)>,
+    /// The `always` conditions that currently apply.
+    always: Vec<Always>,
     steps: Vec<StepReport>,
 }
 
@@ -188,6 +192,7 @@ impl<D: ClusterDriver, L: Listener> Player<D, L> {
             is_check: scenario.check.is_some(),
             processes: Processes::default(),
             clients: Vec::new(),
+            has_served_clients: None,
             term_leaders: None,
             has_leader_changed: None,
             measured: None,
@@ -220,8 +225,22 @@ impl<D: ClusterDriver, L: Listener> Player<D, L> {
                 }
             }
         }
-        let error = self.check_triggers().await.err()?;
+        let error = self.check_evidence().await.err()?;
         Some(self.failure(script, script.steps.len() - 1, error))
+    }
+
+    /// Fails if something that the steps began has shown nothing by their end.
+    async fn check_evidence(&mut self) -> Result<(), StepError> {
+        let now = self.driver.now();
+        self.always
+            .drain(..)
+            .try_for_each(|always| always.end(now))?;
+        self.stop_clients().await;
+        if self.has_served_clients == Some(false) {
+            let why = "no node served any operation of the concurrent clients".to_owned();
+            return Err(Mismatch::from(why).unobserved().into());
+        }
+        self.check_triggers().await
     }
 
     /// Plays the steps at these positions. An error comes with the position of its step.
@@ -312,7 +331,7 @@ impl<D: ClusterDriver, L: Listener> Player<D, L> {
             Ok(()) => {
                 record_final_state(&self.driver, &mut recorder, self.setup.mode, reader).await
             }
-            Err(error) => recorder.run.final_state.not_converged = Some(error.mismatch.what),
+            Err(error) => recorder.run.final_state.not_observed = Some(error.mismatch.what),
         }
         recorder
     }
@@ -473,38 +492,30 @@ impl<D: ClusterDriver, L: Listener> Player<D, L> {
         self.check_always().await
     }
 
-    async fn check_always(&mut self) -> Result<(), StepError> {
-        if self.always.is_empty() {
-            return Ok(());
-        }
-        let observed = self.observe().await?;
-        // A leader whose status is late has not stopped leading.
-        let is_unclear = self.is_check && self.silent_node(&observed).is_some();
-        for (line, condition) in &self.always {
-            if is_unclear
-                && condition.leads.is_some()
-                && self
-                    .selectors
-                    .remembered_leader
-                    .as_ref()
-                    .is_some_and(|(_, term)| observed.term() <= *term)
-            {
-                continue;
-            }
-            if let Some(unmet) = self.find_unmet(condition, &observed).await {
-                let what = format!("the condition no longer holds: {}", unmet.what);
-                return Err(StepError {
-                    line: Some(*line),
-                    ..unmet.worded(what).into()
-                });
-            }
-        }
-        Ok(())
-    }
-
-    fn silent_node<'a>(&self, observed: &'a ClusterObservation) -> Option<&'a NodeObservation> {
-        let mut nodes = observed.nodes.iter();
-        nodes.find(|node| node.state == Liveness::Unresponsive && !self.is_paused(&node.id))
+    /// Returns a node that the condition is about, and whose state is unknown.
+    fn silent_node<'a>(
+        &self,
+        condition: &ConditionTable,
+        observed: &'a ClusterObservation,
+    ) -> Option<&'a NodeId> {
+        let names = [&condition.leads, &condition.not_leading, &condition.node];
+        let names: Vec<Target> = names
+            .into_iter()
+            .flatten()
+            .flat_map(|names| names.0.clone())
+            .collect();
+        let counts_nodes = condition
+            .leaders
+            .or(condition.max_leaders)
+            .or(condition.up)
+            .is_some();
+        let is_about_all = names.is_empty() || counts_nodes || condition.settled || condition.equal;
+        let named = self.selectors.resolve_all(&names, observed);
+        let is_named = |node: &NodeId| named.as_ref().map_or(true, |named| named.contains(node));
+        observed
+            .silent
+            .iter()
+            .find(|node| is_about_all || is_named(node))
     }
 
     async fn find_unmet(
@@ -512,22 +523,26 @@ impl<D: ClusterDriver, L: Listener> Player<D, L> {
         condition: &ConditionTable,
         observed: &ClusterObservation,
     ) -> Option<Mismatch> {
+        let silent = self.silent_node(condition, observed);
         // A slow node gives no status for a moment. Later steps would then miss it.
-        if self.is_check
-            && condition.settled
-            && let Some(NodeObservation { id, .. }) = self.silent_node(observed)
-        {
-            return Some(Mismatch::roles(
-                words!("{id} to answer GET /status", "{id} répond à GET /status"),
-                observed,
-            ));
+        if let Some(id) = silent.filter(|_| condition.settled || condition.equal) {
+            let expected = words!("{id} to answer GET /status", "{id} répond à GET /status");
+            return Some(Mismatch::roles(expected, observed).unobserved());
         }
         let keys = if condition.equal {
             self.recorder.lock().run.keys.clone()
         } else {
             Default::default()
         };
-        find_unmet(condition, observed, &self.selectors, &self.driver, &keys).await
+        let mut unmet =
+            find_unmet(condition, observed, &self.selectors, &self.driver, &keys).await?;
+        // Silence can hide a leader, but not invent one.
+        let needs_answers = condition.leads.is_some()
+            || condition.key.is_some()
+            || condition.term.is_some()
+            || condition.leaders.or(condition.up).is_some();
+        unmet.is_unobserved |= silent.is_some() && needs_answers && !self.is_check;
+        Some(unmet)
     }
 
     /// Waits until a condition holds, and returns the state at that time.
@@ -640,7 +655,8 @@ impl<D: ClusterDriver, L: Listener> Player<D, L> {
 
     async fn observe(&mut self) -> Result<ClusterObservation, StepError> {
         let began = self.driver.now();
-        let observed = self.driver.observe().await?;
+        let observed = self.driver.observe().await;
+        let observed = observed.map_err(|why| Mismatch::from(why).unobserved())?;
         self.pace.observation = self.driver.now() - began;
         if let (Some(has_changed), Some((leader, term))) = (
             &mut self.has_leader_changed,
@@ -682,25 +698,6 @@ impl<D: ClusterDriver, L: Listener> Player<D, L> {
     async fn resolve_one(&mut self, target: &Target) -> Result<NodeId, StepError> {
         let observed = self.observe().await?;
         Ok(self.selectors.resolve_one(target, &observed)?)
-    }
-
-    async fn always(
-        &mut self,
-        condition: &ConditionTable,
-        step: &Step,
-    ) -> Result<Option<String>, StepError> {
-        self.always.push((step.line, condition.clone()));
-        let Some(duration) = step.duration else {
-            return Ok(None);
-        };
-        let end = self.driver.now() + duration;
-        self.check_always().await?;
-        self.wait_until(end).await?;
-        self.always.pop();
-        Ok(Some(format!(
-            "the condition held for {} s",
-            duration as f64 / 1e6
-        )))
     }
 }
 

@@ -170,6 +170,9 @@ impl<D: ClusterDriver, L: Listener> Player<D, L> {
             return Err("the clients have no node".to_owned().into());
         }
         let driver = self.driver.live().ok_or(NEEDS_PORTS.to_owned())?;
+        if table.node.is_none() && table.count > 0 {
+            self.has_served_clients.get_or_insert(false);
+        }
         let pause = table.every.map_or(50_000, |every| every.micros());
         // A client that waits for an isolated node must come back in time for the next leader.
         let timeout = Duration::from_micros(2 * self.failover()).max(Duration::from_secs(1));
@@ -199,7 +202,9 @@ impl<D: ClusterDriver, L: Listener> Player<D, L> {
     pub(super) async fn stop_clients(&mut self) {
         for (stop, client) in std::mem::take(&mut self.clients) {
             drop(stop);
-            client.await.expect("a client does not panic");
+            if client.await.expect("a client does not panic") {
+                self.has_served_clients = Some(true);
+            }
         }
     }
 
