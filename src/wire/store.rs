@@ -13,6 +13,9 @@ use crate::wire::triggers::Moment;
 /// Marks the gateway's answer for a node whose port refuses connections.
 pub(crate) const REFUSED_HEADER: &str = "x-cluster-refused";
 
+/// The code of the error that says why the data of a node could not be read.
+pub(crate) const NOT_OBSERVED: &str = "not-observed";
+
 /// Why a cluster takes no operations through the gateway.
 pub(crate) const NO_CLIENT: &str =
     "this cluster has no store client; use the store's own client, or add [client] to its recipe";
@@ -29,7 +32,7 @@ pub(crate) struct StoreInfo {
     pub(crate) timers: Timers,
     /// Further addresses of each node for clients, by name, such as that of its sentinel.
     pub(crate) addresses: BTreeMap<NodeId, BTreeMap<String, String>>,
-    /// Each connection that has bypassed the proxy, as a sentence. With any, no verdict is possible.
+    /// Each connection or process that faults miss, as a sentence. With any, no verdict is possible.
     pub(crate) bypasses: Vec<String>,
     pub(crate) programs: Option<super::programs::Programs>,
     /// The nodes of each site, if every site has a leader of its own. Empty for a store with one leader.

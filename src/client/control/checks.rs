@@ -4,6 +4,7 @@ use reqwest::Method;
 
 use crate::client::control::{ControlClient, ControlError};
 use crate::wire::lost::UncheckedWrites;
+use crate::wire::messages::Traffic;
 
 impl ControlClient {
     /// Returns `None` if no monitor watches the store.
@@ -11,7 +12,18 @@ impl ControlClient {
         self.call(Method::GET, "/api/unchecked").await
     }
 
-    /// Returns whether the running nodes hold the same data; `None` if the cluster cannot read all of it.
+    /// Returns `None` if the cluster does not count it.
+    pub(crate) async fn traffic(&self) -> Result<Option<Traffic>, ControlError> {
+        #[derive(serde::Deserialize)]
+        struct Messages {
+            traffic: Option<Traffic>,
+        }
+        let messages: Messages = self.call(Method::GET, "/api/messages").await?;
+        Ok(messages.traffic)
+    }
+
+    /// Returns whether the running nodes hold the same data; `None` if the cluster cannot read all of it. A read that
+    /// fails for now gives an error with the code `NOT_OBSERVED`.
     pub(crate) async fn has_equal_data(&self) -> Result<Option<bool>, ControlError> {
         self.call(Method::POST, "/api/equal").await
     }
