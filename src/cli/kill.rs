@@ -73,7 +73,7 @@ struct Nodes {
     #[arg(long)]
     wait: bool,
     /// How long --wait may take before the command fails
-    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration)]
     timeout: Duration,
 }
 

@@ -12,7 +12,7 @@ use crate::control::recording::no_recording;
 use crate::control::{ControlState, error_response, json, panicked, query_number};
 use crate::engine::Engine;
 use crate::recording::message_list::{MessageList, Origin};
-use crate::wire::messages::MessageCounts;
+use crate::wire::messages::{MessageCounts, Traffic};
 
 /// The most messages in one response.
 const MAX_LISTED: usize = 5_000;
@@ -42,6 +42,7 @@ pub(super) struct Messages {
     #[serde(flatten)]
     counts: MessageCounts,
     counted: MessageCounts,
+    traffic: Option<Traffic>,
     #[serde(flatten)]
     list: MessageList,
 }
@@ -70,6 +71,7 @@ fn read<E: Engine>(shared: &ControlState<E>, from: Option<u64>) -> Messages {
     Messages {
         counts,
         counted: counts,
+        traffic: shared.host.as_ref().map(|host| host.core().net.traffic()),
         list,
     }
 }

@@ -14,7 +14,7 @@ use crate::control::{
 use crate::engine::{Engine, EngineError};
 use crate::harness::cluster_observation::ClusterObservation;
 use crate::harness::condition::{
-    Condition, NO_ROLES, NOT_COMPARED, POLL_INTERVAL, default_timeout,
+    Condition, NO_ROLES, NOT_COMPARED, POLL_INTERVAL, default_timeout, with_cause,
 };
 use crate::runtime::host::NodeHost;
 use crate::wire::control::ClusterStatus;
@@ -98,17 +98,18 @@ async fn poll<E: Engine>(
     loop {
         let status = query_status(shared).await;
         let has_equal_data = match shared.other_store() {
-            _ if !conditions.contains(&Condition::Equal) => false,
+            _ if !conditions.contains(&Condition::Equal) => Ok(false),
             Some(host) => checks::has_equal_data(host)
                 .await
                 .ok_or_else(|| EngineError::Unsupported(NOT_COMPARED.to_owned()))?,
-            None => ClusterObservation::from(&status).has_equal_logs(),
+            None => Ok(ClusterObservation::from(&status).has_equal_logs()),
         };
-        let Some(unmet) = Condition::unmet(&conditions, &status, store.as_ref(), has_equal_data)
-        else {
+        let is_equal = has_equal_data == Ok(true);
+        let Some(unmet) = Condition::unmet(&conditions, &status, store.as_ref(), is_equal) else {
             return Ok(Ok(status));
         };
         if began.elapsed() >= limit {
+            let unmet = with_cause(unmet, has_equal_data.as_ref().err());
             let (limit, now) = (
                 humantime::format_duration(limit),
                 ClusterObservation::of(&status, store.as_ref()).describe(),

@@ -166,6 +166,8 @@ impl Route {
     ) {
         if sender == Sender::Client {
             self.proxy.net.requests().note_client();
+        } else if matches!(&sender, Sender::Node(from) if *from != self.node) {
+            self.proxy.net.count_stream();
         }
         let inward = self.link_from(&sender);
         let outward = inward.reversed();

@@ -11,7 +11,7 @@ use crate::faults::{Delivery, DeliveryRules, MessageClass, MessageMeta, Subject,
 use crate::protocol::MessageKind;
 use crate::runtime::requests::RequestWatch;
 use crate::types::{NodeId, Time};
-use crate::wire::messages::{MessageCounts, is_heartbeat};
+use crate::wire::messages::{MessageCounts, Traffic, is_heartbeat};
 
 /// Stands for all clients in the faults of links. No node has this name: node names cannot contain `/`, because they
 /// are also directory names.
@@ -33,6 +33,8 @@ struct NetworkState {
     /// How many messages the nodes sent: heartbeats with their responses, and others.
     heartbeats: AtomicU64,
     other_messages: AtomicU64,
+    /// Connections between nodes that the proxy carries as bytes.
+    streams: AtomicU64,
 }
 
 /// What happens to a message on a link.
@@ -62,6 +64,7 @@ impl Default for Network {
             requests: Arc::default(),
             heartbeats: AtomicU64::new(0),
             other_messages: AtomicU64::new(0),
+            streams: AtomicU64::new(0),
         }))
     }
 }
@@ -105,6 +108,18 @@ impl Network {
         MessageCounts {
             heartbeats: self.0.heartbeats.load(Ordering::Relaxed),
             others: self.0.other_messages.load(Ordering::Relaxed),
+        }
+    }
+
+    pub(crate) fn count_stream(&self) {
+        self.0.streams.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn traffic(&self) -> Traffic {
+        let MessageCounts { heartbeats, others } = self.message_counts();
+        Traffic {
+            of_nodes: heartbeats + others + self.0.streams.load(Ordering::Relaxed),
+            of_clients: self.0.requests.contacts(),
         }
     }
 

@@ -24,8 +24,8 @@ pub(crate) const MAX_LOGGED_REQUESTS: usize = 100_000;
 pub(crate) struct RequestWatch {
     /// Whether a trigger waits or the log is kept. Otherwise a request costs one look at this flag.
     is_active: AtomicBool,
-    /// Whether a client has connected since the log began.
-    has_client: AtomicBool,
+    /// Counts the connections and requests of clients.
+    contacts: AtomicU64,
     last_connection: AtomicU64,
     state: Mutex<State>,
 }
@@ -167,6 +167,7 @@ impl RequestWatch {
         connection: u64,
         request: impl FnOnce() -> ClientRequest,
     ) -> Option<Arc<WatchedRequest>> {
+        self.note_client();
         let request = self.is_active().then(request)?;
         let mut state = self.lock();
         for armed in state.triggers.iter_mut().filter(|armed| armed.waits()) {
@@ -196,7 +197,6 @@ impl RequestWatch {
     }
 
     pub(crate) fn begin_log(&self) {
-        self.has_client.store(false, Ordering::Relaxed);
         self.change(|state| state.log = Some(Vec::new()));
     }
 
@@ -235,13 +235,11 @@ impl RequestWatch {
     }
 
     pub(crate) fn note_client(&self) {
-        self.has_client.store(true, Ordering::Relaxed);
+        self.contacts.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Whether a client has connected or sent a request since the log began.
-    pub(crate) fn has_seen_client(&self) -> bool {
-        self.has_client.load(Ordering::Relaxed)
-            || self.lock().log.as_ref().is_some_and(|log| !log.is_empty())
+    pub(crate) fn contacts(&self) -> u64 {
+        self.contacts.load(Ordering::Relaxed)
     }
 
     /// Returns the requests since [`begin_log`](RequestWatch::begin_log), in the order of their arrival.

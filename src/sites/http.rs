@@ -17,7 +17,8 @@ use crate::multi_leader::{Conflicts, Context, Envelope, MAX_CONTEXT, Refusal, Re
 use crate::recording::EndedOperation;
 use crate::runtime::http::listing::Listing;
 use crate::runtime::http::{
-    body, client_faults, invalid_key_response, key, parameter, query, response, triggers,
+    body, client_faults, invalid_key_response, key, note_client, parameter, query, response,
+    triggers,
 };
 use crate::server::{ClientConnection, WRITE_TIMEOUT};
 use crate::sites::link::{HEARTBEAT_PATH, REPLICATE_PATH};
@@ -71,6 +72,7 @@ async fn route(node: Arc<Node>, request: Request, client: ClientConnection) -> R
     let warning = query::warning(&request);
     let answer = |request| answer(&node, request, client);
     let response = if net.is_fault_free() && !net.requests().is_active() {
+        note_client(net, &request);
         answer(request).await
     } else {
         let watched = |request| triggers::around(net, id, request, client, answer);

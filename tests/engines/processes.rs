@@ -80,7 +80,11 @@ fn logs_merges_the_escaped_output_of_one_node_with_its_events() {
         .stdout(fs::File::create(&file).unwrap());
     let mut follower = command.spawn().unwrap();
     let followed = || fs::read_to_string(&file).unwrap();
-    let starts = || followed().matches("[node-2] shell | hello \\").count();
+    let starts = || {
+        followed()
+            .matches("[node-2] shell | hello \u{fffd}")
+            .count()
+    };
     await_that("the past output", || starts() == 1);
     up.says(&["kill", "node-2"]);
     up.says(&["revive", "node-2"]);
@@ -90,8 +94,7 @@ fn logs_merges_the_escaped_output_of_one_node_with_its_events() {
     let records = json
         .lines()
         .map(|line| serde_json::from_str::<Json>(line).unwrap());
-    let chosen =
-        records.filter(|it| it["text"] == "hello \u{1b}[31m\u{fffd}" || it["event"] == "killed");
+    let chosen = records.filter(|it| it["text"] == "hello \u{fffd}" || it["event"] == "killed");
     let kinds: Vec<Json> = chosen.map(|it| it["event"].clone()).collect();
     assert_eq!(kinds, ["output", "killed", "output"]);
     assert_eq!(up.says(&["logs", "--tail", "4"]).lines().count(), 4);

@@ -482,7 +482,7 @@ async fn play(
     if global.json {
         client_command::print_to_stderr(&mut command);
     }
-    let (run, status) = command::play_under(&live, command, None, None).await?;
+    let (run, status) = command::play_under(&live, command).await?;
     Ok((run, Some(status)))
 }
 

@@ -29,12 +29,14 @@ use crate::recording::WriteCounters;
 use crate::runtime::crash::PanicGuard;
 use crate::runtime::http::operation::Operation;
 use crate::runtime::http::reads::ReadIndexBatcher;
+use crate::runtime::net::Network;
 use crate::runtime::node_task::TaskInput;
 use crate::runtime::pause::PauseGate;
 use crate::runtime::setup::{NodeContext, PeerUrls};
 use crate::runtime::view::SharedView;
 use crate::server::{ClientConnection, WRITE_TIMEOUT};
 use crate::types::{Config, Mode, NodeId};
+use crate::wire::data::OBSERVER_HEADER;
 
 pub use crate::wire::key;
 pub(crate) use reads::query as parameter;
@@ -144,6 +146,7 @@ async fn serve_connection(client: ClientConnection, service: Arc<Service>, pause
 async fn route(service: &Service, request: Request, client: ClientConnection) -> Response {
     let (net, warning) = (&service.context.net, query::warning(&request));
     if net.is_fault_free() && !net.requests().is_active() && warning.is_none() {
+        note_client(net, &request);
         return answer(service, request, &client).await;
     }
     // Boxed, so that the future of an ordinary request stays small.
@@ -151,6 +154,15 @@ async fn route(service: &Service, request: Request, client: ClientConnection) ->
     match warning {
         Some(warning) => Box::pin(query::with_warning(response, &warning)).await,
         None => response,
+    }
+}
+
+/// Counts a request that skips the triggers, so that chaos knows whether a command has used the cluster.
+pub(crate) fn note_client(net: &Network, request: &Request) {
+    if !request.uri().path().starts_with("/internal/")
+        && !request.headers().contains_key(OBSERVER_HEADER)
+    {
+        net.requests().note_client();
     }
 }
 
