@@ -13,6 +13,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::engines::node::NodeProcesses;
 use crate::engines::recipe::{CLIENT_PORT, ProcessRecipe};
+use crate::own_connections;
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// The poll intervals of a node that has started: with a closed front, and without.
@@ -258,7 +259,7 @@ impl NodeProcesses {
 
 async fn listens(address: SocketAddr) -> bool {
     matches!(
-        timeout(ANSWER_TIMEOUT, TcpStream::connect(address)).await,
+        timeout(ANSWER_TIMEOUT, own_connections::connect(address)).await,
         Ok(Ok(_))
     )
 }

@@ -35,7 +35,6 @@ struct State {
     triggers: Vec<Armed>,
     last_number: u32,
     log: Option<Vec<LoggedRequest>>,
-    is_swept: bool,
     last_connection_with_turns: u64,
     unwatched: Unwatched,
 }
@@ -196,23 +195,19 @@ impl RequestWatch {
         }))
     }
 
-    pub(crate) fn begin_log(&self) {
-        self.change(|state| state.log = Some(Vec::new()));
-    }
-
     /// Begins the log, and counts the turns from here on.
-    pub(crate) fn begin_sweep(&self) {
-        self.begin_log();
-        let mut state = self.lock();
-        (state.is_swept, state.last_connection_with_turns) = (true, 0);
-        state.unwatched = Unwatched::default();
+    pub(crate) fn begin_log(&self) {
+        self.change(|state| {
+            (state.log, state.unwatched) = (Some(Vec::new()), Unwatched::default());
+            state.last_connection_with_turns = 0;
+        });
     }
 
     /// Whether the numbers of turns matter now, which is worth a delay of each answer.
     pub(crate) fn counts_turns(&self) -> bool {
         let state = self.lock();
         let counts = |armed: &Armed| armed.waits() && armed.state.trigger.can_fire_at_turn();
-        state.is_swept || state.triggers.iter().any(counts)
+        state.log.is_some() || state.triggers.iter().any(counts)
     }
 
     pub(crate) fn new_connection(&self) -> u64 {

@@ -225,7 +225,7 @@ impl<'a> Runner<'a> {
             .map(|trigger| core.arm_for_seen_request(trigger.clone()))
             .transpose();
         let armed = armed.map_err(|error| CliError::new("unsupported", error.to_string()))?;
-        core.net.requests().begin_sweep();
+        core.net.requests().begin_log();
         let mut command = self.command.below_shell(&cluster.state, store.as_ref());
         command
             .stdin(Stdio::null())
