@@ -79,10 +79,8 @@ async fn poll<D: ClusterDriver>(
 ) -> Result<ClusterObservation, SettleError> {
     let observed = observe(driver).await?;
     if !is_attached(driver) {
-        for node in &observed.nodes {
-            // If this fails, the next poll tries again.
-            let _ = restart(driver, node).await;
-        }
+        // One node may wait for another. If a start fails, the next poll tries again.
+        join_all(observed.nodes.iter().map(|node| restart(driver, node))).await;
         // A process may fail to start for reasons of the machine.
         if let Some(why) = observed
             .why_incomplete()

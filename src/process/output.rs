@@ -18,8 +18,6 @@ const FLOOD_BYTES: usize = 4 << 20;
 const FLOOD_PERIOD: Duration = Duration::from_secs(10);
 /// The pipes of a running process never end.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(250);
-pub(super) const ESCAPED: &str = "cluster killed this program, because it left its process group and faults would miss it; \
-    start it without a wrapper such as timeout or setsid";
 
 #[derive(Default, Clone)]
 pub(crate) struct OutputLog(Arc<Mutex<Stored>>);
@@ -75,14 +73,8 @@ impl OutputLog {
             crate::task::spawn(output.readers.track_future(source.clone().read(pipe)));
         }
         if let Some(pipe) = process.stderr.take() {
-            crate::task::spawn(output.readers.track_future(source.clone().read(pipe)));
+            crate::task::spawn(output.readers.track_future(source.read(pipe)));
         }
-        let escaped = process.escaped();
-        crate::task::spawn(output.readers.track_future(async move {
-            if escaped.await {
-                source.store(ESCAPED.into());
-            }
-        }));
         output.readers.close();
     }
 

@@ -161,10 +161,6 @@ impl Process {
         self.supervisor.until(|state| state.program).await
     }
 
-    pub(super) fn escaped(&self) -> impl Future<Output = bool> + Send + use<> {
-        std::future::ready(false)
-    }
-
     pub(crate) fn exit_status(&self) -> Option<ExitStatus> {
         self.supervisor.state.borrow().ended
     }

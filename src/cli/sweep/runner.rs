@@ -1,6 +1,5 @@
 //! Runs the command on a fresh cluster, with or without the fault of a point.
 
-use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -190,11 +189,7 @@ impl<'a> Runner<'a> {
         let armed = trigger.map(|trigger| core.arm(trigger.clone())).transpose();
         let armed = armed.map_err(|error| CliError::new("unsupported", error.to_string()))?;
         core.net.requests().begin_log();
-        let mut command = self.command.below_shell(&cluster.state, store.as_ref());
-        command
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::null());
+        let command = self.command.below_shell(&cluster.state, store.as_ref());
         let began = Instant::now();
         let process = self.guardian.spawn(command);
         let mut process =

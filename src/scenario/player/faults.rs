@@ -184,8 +184,13 @@ impl<D: ClusterDriver, L: Listener> Player<D, L> {
         let observed = self.observe().await?;
         let nodes = self.selectors.resolve_all(nodes, &observed)?;
         let mut descriptions = Vec::new();
-        for node in nodes {
-            self.driver.revive(&node, force_voter).await?;
+        // The processes of one node may wait for those of another.
+        let starts = nodes
+            .iter()
+            .map(|node| self.driver.revive(node, force_voter));
+        let results = futures_util::future::join_all(starts).await;
+        for (node, result) in nodes.into_iter().zip(results) {
+            result?;
             let now = self.driver.now();
             let count = self.recorder.lock().run.faults.len();
             for number in 0..count {
