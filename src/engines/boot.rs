@@ -52,7 +52,7 @@ pub(crate) async fn boot(
             .collect(),
         warnings: watch::Sender::default(),
         listened: watch::Sender::default(),
-        escapes: watch::Sender::new(unreachable_descendants().into_iter().collect()),
+        escapes: watch::Sender::default(),
         spec,
         layout,
         guardian,
@@ -89,8 +89,8 @@ pub(crate) async fn boot(
 }
 
 fn unreachable_descendants() -> Option<String> {
-    let sentence = "this system cannot follow a process that leaves its process group, so faults may miss a part of a \
-        node; a verdict needs Linux";
+    let sentence = "this system cannot follow a process that leaves its process group, so faults would miss a \
+        daemon; the nodes must start none";
     (!process::reaches_descendants()).then(|| sentence.to_owned())
 }
 

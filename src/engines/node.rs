@@ -12,10 +12,12 @@ use tokio::process::Command;
 use tokio::sync::watch;
 
 use crate::engines::layout::{Layout, ReservedFronts, link_port, loopback};
-use crate::engines::recipe::ProcessRecipe;
-use crate::engines::startup::{Boot, Progress, Step};
+use crate::engines::recipe::{CLIENT_PORT, ProcessRecipe};
+use crate::engines::startup::{Boot, Progress, Step, listens};
 use crate::engines::{EngineSpec, StartError};
-use crate::process::{Guardian, OutputLog, Process, describe_exit, find_program};
+use crate::process::{
+    Guardian, OutputLog, Process, describe_exit, find_program, reaches_descendants,
+};
 use crate::proxy::{Front, Proxy};
 use crate::runtime::sockets::{self, ReservedPort};
 use crate::text::{clean, cut};
@@ -388,6 +390,11 @@ impl NodeProcesses {
     pub(super) async fn kill(&mut self) {
         join_all(self.fronts.values().map(Front::close)).await;
         join_all(self.running.iter().map(Process::kill)).await;
+        // Without a subreaper, only its port reveals a daemon.
+        if !reaches_descendants() && listens(self.backend(CLIENT_PORT)).await {
+            let sentence = format!("a process of {} still listens after its kill", self.id);
+            (self.environment.escapes).send_modify(|escapes| _ = escapes.insert(sentence));
+        }
         self.forget_processes();
     }
 

@@ -257,7 +257,7 @@ impl NodeProcesses {
     }
 }
 
-async fn listens(address: SocketAddr) -> bool {
+pub(super) async fn listens(address: SocketAddr) -> bool {
     matches!(
         timeout(ANSWER_TIMEOUT, own_connections::connect(address)).await,
         Ok(Ok(_))

@@ -265,6 +265,7 @@ impl Supervisor {
                 Event::ChildChanged => {}
                 Event::Order(Order::Signal(signal)) => self.signal(Signal::from_named_raw(signal)),
                 Event::Order(Order::Pause) => {
+                    self.check_group();
                     if let Some(name) = tree::pause(|| _ = self.reap()) {
                         self.report_escape(&name, "SIGSTOP");
                     }
@@ -284,7 +285,10 @@ impl Supervisor {
         match last_order {
             Order::Release => {}
             Order::Stop(grace) => self.stop(grace),
-            _ => self.kill(BTreeSet::new()),
+            _ => {
+                self.check_group();
+                self.kill(BTreeSet::new());
+            }
         }
         self.report(&ended);
     }
@@ -298,6 +302,20 @@ impl Supervisor {
         self.report(&Report::Escaped(format!(
                 "{name} ran on after {signal}, because it belongs to another user, hangs in the kernel or forks too fast"
             )));
+    }
+
+    /// Reports a process that the next signal will miss, on a system where signals reach only the group.
+    fn check_group(&self) {
+        let program = self
+            .program
+            .map(|pid| pid.as_raw_nonzero().get().unsigned_abs());
+        if !super::reaches_descendants()
+            && let Some(pid) = tree::outside_group(std::process::id(), program)
+        {
+            self.report(&Report::Escaped(format!(
+                "process {pid} has left its process group"
+            )));
+        }
     }
 
     fn signal(&self, signal: Option<Signal>) {

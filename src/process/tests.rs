@@ -2,7 +2,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::io::AsyncReadExt;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt};
 use tokio::process::{ChildStdout, Command};
 
 use super::output::{MAX_LINE_BYTES, MAX_NODE_BYTES};
@@ -220,4 +220,19 @@ async fn shell_with_job_control_does_not_notice_a_pause() {
     process.resume().await;
     process.stdin = None;
     assert_eq!(process.exited().await.code(), Some(5));
+}
+
+#[tokio::test]
+async fn listing_without_proc_finds_a_child_that_has_left_the_group() {
+    let guardian = Guardian::start().unwrap();
+    let leaves = "perl -e 'setpgrp; print qq(\\n); close STDOUT; sleep 100' & wait";
+    for (script, has_left) in [("echo; sleep 100 & wait", false), (leaves, true)] {
+        let mut process = start(&guardian, &format!("ps -o pgid= -p $$; {script}"));
+        let mut lines = tokio::io::BufReader::new(process.stdout.take().unwrap()).lines();
+        let group = lines.next_line().await.unwrap().unwrap();
+        lines.next_line().await.unwrap();
+        let found = tree::outside_group(group.trim().parse().unwrap(), None);
+        assert_eq!(found.is_some(), has_left, "{script}");
+        process.kill().await;
+    }
 }

@@ -4,6 +4,7 @@
 //! system that does not list them, it signals the process group in which the program began.
 
 use std::collections::BTreeSet;
+use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -69,6 +70,22 @@ pub(super) fn send_to_all(members: &[Entry], signal: Signal) {
     for member in order {
         send(member, signal);
     }
+}
+
+/// Returns a process outside `group` that is `program`, or a child of a member. This is all that a system without
+/// subreapers shows of an escape.
+pub(super) fn outside_group(group: u32, program: Option<u32>) -> Option<u32> {
+    let columns = ["-A", "-o", "pid=", "-o", "ppid=", "-o", "pgid="];
+    let listed = Command::new("ps").args(columns).output().ok()?.stdout;
+    let numbers: Vec<u32> = String::from_utf8_lossy(&listed)
+        .split_whitespace()
+        .filter_map(|word| word.parse().ok())
+        .collect();
+    let (inside, outside): (Vec<_>, Vec<_>) =
+        numbers.chunks_exact(3).partition(|row| row[2] == group);
+    let has_left =
+        |row: &&[u32]| Some(row[0]) == program || inside.iter().any(|member| member[0] == row[1]);
+    outside.into_iter().find(has_left).map(|row| row[0])
 }
 
 /// Stops each descendant that is newer than `members` the moment that it is listed. A process that forks and exits

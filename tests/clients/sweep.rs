@@ -201,3 +201,15 @@ fn trigger_of_the_command_does_not_count_as_the_fault_of_a_point() {
     );
     assert_has(&text, "removed the trigger with heal");
 }
+
+#[test]
+fn daemon_of_the_command_does_not_keep_a_run_waiting() {
+    let script = "setsid sleep 600 & curl -s $CLUSTER_URLS/status; true";
+    let flags = ["sweep", "--up", "--nodes 1", "--point", "1:before:reset"];
+    let (text, _) = run(
+        &Home::new(),
+        &[&flags[..], &["--", "sh", "-c", script]].concat(),
+        0,
+    );
+    assert_has(&text, "PASSED");
+}

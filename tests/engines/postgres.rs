@@ -50,7 +50,8 @@ struct Postgres {
 }
 
 impl Postgres {
-    fn start() -> Postgres {
+    /// Writes the files, and starts nothing.
+    fn prepare() -> Postgres {
         let home = Home::new();
         let user = rustix::process::geteuid().is_root().then_some(NOBODY);
         chown(home.path(), user, user).unwrap();
@@ -63,12 +64,16 @@ impl Postgres {
         let recipe = home.path().join("postgres.toml");
         fs::write(&recipe, RECIPE).unwrap();
         fs::set_permissions(&recipe, fs::Permissions::from_mode(0o644)).unwrap();
-        let mut postgres = Postgres {
+        Postgres {
             home,
             user,
             url: String::new(),
             pid: 0,
-        };
+        }
+    }
+
+    fn start() -> Postgres {
+        let mut postgres = Postgres::prepare();
         let (nodes, _) = postgres
             .says("up -n 1 --engine postgres.toml --port 0 --control-port 0 --detach --json");
         let nodes: serde_json::Value = serde_json::from_str(&nodes).unwrap();
@@ -77,16 +82,20 @@ impl Postgres {
         postgres
     }
 
-    /// Runs a command that must succeed, and returns both of its outputs.
-    fn says(&self, words: &str) -> (String, String) {
+    fn command(&self) -> Command {
         let mut command = Command::new(self.home.path().join("program"));
         clean(&mut command, self.home.path());
-        command.args(words.split(' ')).current_dir(self.home.path());
+        command.current_dir(self.home.path());
         command.env("PATH", format!("{}:/usr/bin:/bin", programs().display()));
         if let Some(user) = self.user {
             command.uid(user).gid(user);
         }
-        let output = command.output().unwrap();
+        command
+    }
+
+    /// Runs a command that must succeed, and returns both of its outputs.
+    fn says(&self, words: &str) -> (String, String) {
+        let output = self.command().args(words.split(' ')).output().unwrap();
         assert!(output.status.success(), "{output:?}");
         [output.stdout, output.stderr]
             .map(|bytes| String::from_utf8(bytes).unwrap())
@@ -263,4 +272,28 @@ fn down_names_the_shared_memory_of_a_killed_server_and_removes_none() {
             .success()
     );
     assert_eq!(memory.remaining(), 0);
+}
+
+#[test]
+fn sweep_finds_an_insert_that_is_repeated_after_a_lost_answer() {
+    let client = r#"sql() { psql -XAtq "$CLUSTER_URLS/postgres?user=test&sslmode=disable&gssencmode=disable" -c "$1"; }
+        sql 'create table paid (n int)' || exit 2
+        sql 'insert into paid values (1)' || sql 'insert into paid values (1)'
+        sql 'select count(*) from paid' | grep -x 1"#;
+    let postgres = Postgres::prepare();
+    let mut sweep = postgres.command();
+    sweep.args([
+        "sweep",
+        "--up",
+        "-n 1 --engine postgres.toml",
+        "--point",
+        "5:answered:reset",
+    ]);
+    let output = sweep.args(["--", "sh", "-c", client]).output().unwrap();
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(
+        text.contains("✗ request 5, turn 2 of connection 2 (TCP), reached node-1"),
+        "{output:?}"
+    );
+    assert!(text.contains("the command exited 1"), "{text}");
 }

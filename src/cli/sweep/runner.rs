@@ -232,7 +232,7 @@ impl<'a> Runner<'a> {
             process.map_err(|error| CliError::system("cannot run the command", &error))?;
         let (output, source) = (OutputLog::default(), NodeId::nth(1));
         output.capture(&source, "", &mut process);
-        let ending = timeout(limit, process.exited())
+        let ending = timeout(limit, process.program_exited())
             .await
             .map_or(Ending::TimedOut(limit), Ending::Exited);
         let (took, ended_at) = (began.elapsed(), SystemTime::now());
