@@ -14,7 +14,8 @@ use crate::task;
 use crate::types::NodeId;
 use crate::wire::key;
 use crate::wire::triggers::{
-    ClientRequest, Moment, Protocol, RequestFault, TOOK_EFFECT, Trigger, TriggerState, WAS_EXECUTED,
+    ClientRequest, Moment, PassedRequest, Protocol, RequestFault, TOOK_EFFECT, Trigger,
+    TriggerState, WAS_EXECUTED,
 };
 
 pub(super) const MAX_TRIGGERS: usize = 100;
@@ -104,6 +105,16 @@ impl ClientRequest {
         }
     }
 
+    /// Whether its answer is one that often follows an effect, although it shows none.
+    pub(crate) fn may_hide_effect(&self) -> bool {
+        let status = self
+            .outcome
+            .as_deref()
+            .and_then(|outcome| outcome.rsplit(' ').next()?.parse::<u16>().ok());
+        let is_redirect_or_error = matches!(status, Some(301..=303 | 500..=502 | 504));
+        self.turn.is_some() || self.script.is_some() || (is_redirect_or_error && !self.is_read())
+    }
+
     pub(crate) fn http_answer(&self, status: u16) -> Answer {
         if !((200..300).contains(&status) || (status == 404 && self.is_read())) {
             return Answer::answered(format!("was answered with {status}"));
@@ -169,10 +180,6 @@ impl RequestWatch {
         self.note_client();
         let request = self.is_active().then(request)?;
         let mut state = self.lock();
-        for armed in state.triggers.iter_mut().filter(|armed| armed.waits()) {
-            let is_unmatched = request.is_turn() && !armed.state.trigger.can_fire_at_turn();
-            armed.state.unmatched_turns += u64::from(is_unmatched);
-        }
         let log = state
             .log
             .as_mut()
@@ -256,7 +263,7 @@ impl RequestWatch {
                 trigger,
                 fired: None,
                 error: None,
-                unmatched_turns: 0,
+                passed: None,
             };
             state.triggers.push(Armed {
                 state: armed.clone(),
@@ -395,6 +402,11 @@ impl WatchedRequest {
                 if armed.matched == trigger.nth {
                     armed.state.fired = Some(request.clone());
                     fired.push((armed.state.clone(), armed.host.clone()));
+                } else {
+                    armed.state.passed = Some(PassedRequest {
+                        request: request.clone(),
+                        at: moment,
+                    });
                 }
             }
             let logged = state.log.as_mut().zip(self.log_position);

@@ -196,9 +196,8 @@ impl Capabilities {
             (at == Moment::Logged)
                 .then_some("these nodes log and apply a write in one step; use the moment applied")
         } else {
-            (at == Moment::Logged).then_some(
-                "the proxy does not see when a write is logged; use the moment before or applied",
-            )
+            (at == Moment::Logged)
+                .then_some("the proxy does not see when a write is logged; use another moment")
         }
     }
 

@@ -5,7 +5,7 @@ use std::fmt;
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
-use crate::text::{cut, format_count};
+use crate::text::cut;
 use crate::types::NodeId;
 
 /// The most characters of a key or a path that a description quotes.
@@ -107,9 +107,16 @@ pub(crate) struct TriggerState {
     pub(crate) fired: Option<ClientRequest>,
     /// Why the fault could not be injected.
     pub(crate) error: Option<String>,
-    /// How many turns have passed that the trigger cannot match, because their methods, keys and effects are unknown.
-    #[serde(default, rename = "unmatchedTurns")]
-    pub(crate) unmatched_turns: u64,
+    /// The latest request that has not fired the trigger, and the last moment that it reached.
+    #[serde(default)]
+    pub(crate) passed: Option<PassedRequest>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct PassedRequest {
+    pub(crate) request: ClientRequest,
+    pub(crate) at: Moment,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -179,11 +186,12 @@ impl Trigger {
         let has_method = |method: &String| method.eq_ignore_ascii_case(&request.method);
         match &self.key {
             Some(key) => {
-                let names = [
-                    request.key.as_ref().or(request.path.as_ref()),
-                    request.script.as_ref(),
-                ];
-                self.method.as_ref().is_none_or(has_method) && names.contains(&Some(key))
+                let names = [request.key.as_ref(), request.script.as_ref()];
+                // A path is known without its query.
+                let is_path =
+                    request.key.is_none() && request.path.as_deref() == key.split('?').next();
+                self.method.as_ref().is_none_or(has_method)
+                    && (is_path || names.contains(&Some(key)))
             }
             // Clients ask for the status, or greet, before they get to their keys.
             None => {
@@ -250,7 +258,10 @@ impl fmt::Display for Trigger {
             Moment::Before => write!(f, "before {request} is executed, {fault}"),
             Moment::Logged => write!(f, "once the leader has logged {request}, {fault}"),
             Moment::Applied => write!(f, "once {request} has taken effect, {fault}"),
-            Moment::Answered => write!(f, "once the node has answered {request}, {fault}"),
+            Moment::Answered => write!(
+                f,
+                "once {request} has an answer that shows no success, {fault}"
+            ),
         }
     }
 }
@@ -347,13 +358,23 @@ impl fmt::Display for TriggerState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (name, Trigger { at, fault, .. }) = (&self.name, &self.trigger);
         match (&self.fired, &self.error) {
-            (None, _) if self.unmatched_turns > 0 => write!(
-                f,
-                "{name} waits: {}; it has let {} pass, which only --at before or answered without --method and --key matches",
-                self.what,
-                format_count(self.unmatched_turns, "turn", "turns")
-            ),
-            (None, _) => write!(f, "{name} waits: {}", self.what),
+            (None, _) => {
+                write!(f, "{name} waits: {}", self.what)?;
+                let Some(PassedRequest { request, at }) = &self.passed else {
+                    return Ok(());
+                };
+                let at = format!("{at:?}").to_lowercase();
+                write!(f, "; the latest request, {request}, passed the moment {at}")?;
+                if request.is_turn() && !self.trigger.can_fire_at_turn() {
+                    f.write_str(" (a turn matches only --at before or answered, without --method and --key)")?;
+                } else if self.trigger.method.is_none()
+                    && !self.trigger.matches(request)
+                    && request.key.is_none()
+                {
+                    f.write_str(" (it has no key, so give its method, or its path as --key)")?;
+                }
+                Ok(())
+            }
             (Some(request), None) => {
                 write!(f, "{name} fired: {request} {}", request.fate(*at, *fault))
             }

@@ -195,6 +195,17 @@ fn answer_with_any_status_can_be_lost_also_after_100_continue() {
 }
 
 #[test]
+fn selection_that_leaves_out_the_redirect_after_a_write_cannot_pass() {
+    let report = sweep_till(
+        &Home::new(),
+        "--faults reset --at applied",
+        &["http", "303"],
+        4,
+    );
+    assert_has(&report["doubts"].to_string(), "such as that to POST /303");
+}
+
+#[test]
 fn client_that_gives_up_learns_how_long_the_node_was_away() {
     let report = sweep_till(
         &Home::new(),
@@ -388,7 +399,10 @@ fn trigger_fires_at_a_turn_and_one_that_cannot_is_refused_or_says_so() {
     }
     assert!(client.read_line(&mut String::new()).is_err());
     let triggers = up.says(&["trigger"]);
-    assert_has(&triggers, "it has let 2 turns pass");
+    assert_has(
+        &triggers,
+        "the latest request, turn 2 of connection 1 (TCP), passed the moment answered (a turn matches only",
+    );
     assert_has(
         &triggers,
         "trigger-2 fired: turn 2 of connection 1 (TCP) reached node-1",

@@ -41,14 +41,16 @@ impl Limits {
         if args.at.contains(&Moment::Applied) && !args.at.contains(&Moment::Answered) {
             let is_left_out = |logged: &&LoggedRequest| logged.reached.contains(&Moment::Answered);
             let left_out: Vec<_> = baseline.run.requests.iter().filter(is_left_out).collect();
-            // No turn is ever `applied`, so this selection would pass a whole connection unseen.
-            let turn = left_out.iter().find(|logged| logged.request.turn.is_some());
-            let list = if turn.is_some() {
+            // Turns and redirects are never `applied`, so this selection would pass their writes untried.
+            let hiding = left_out
+                .iter()
+                .find(|logged| logged.request.may_hide_effect());
+            let list = if hiding.is_some() {
                 &mut limits.doubts
             } else {
                 &mut limits.notes
             };
-            list.extend(turn.or(left_out.first()).map(|example| format!(
+            list.extend(hiding.or(left_out.first()).map(|example| format!(
                 "--at leaves out {} that may follow an effect, such as that to {}; add the moment answered",
                 format_count(left_out.len(), "answer", "answers"),
                 example.request

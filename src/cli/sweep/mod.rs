@@ -186,6 +186,13 @@ impl Sweep {
                 "there is no such point: the command sent {}",
                 format_count(requests.len(), "request", "requests")
             );
+            let has_answered = requests
+                .iter()
+                .any(|logged| logged.reached.contains(&Moment::Answered));
+            if has_answered && self.at == [Moment::Applied] {
+                return Err(CliError::new("no-point", message)
+                    .hint("no answer shows an effect; use --at answered"));
+            }
             let hint = "requests count from 1; only a write to the built-in store has the moment logged, turns and errors have answered in place of applied, and isolate needs two nodes";
             return Err(CliError::new("no-point", message).hint(hint));
         }
