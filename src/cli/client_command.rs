@@ -25,6 +25,9 @@ use crate::wire::store::StoreInfo;
 const CANNOT_START: u8 = 126;
 const NOT_FOUND: u8 = 127;
 
+/// The exit codes of `timeout`, and of a shell whose command was killed by SIGKILL or SIGTERM.
+const TIMED_OUT: [i32; 3] = [124, 128 + 9, 128 + 15];
+
 /// Linux's `SI_KERNEL`, which marks a signal from the keys of a terminal.
 const FROM_TERMINAL: i32 = 0x80;
 
@@ -215,7 +218,9 @@ impl Signals {
                 process.signal(signal);
             }
         };
-        if status.success() && !is_disturbed {
+        // After any other end, a descendant such as `tee` may still have output to write.
+        let has_timed_out = status.code().is_none_or(|code| TIMED_OUT.contains(&code));
+        if !has_timed_out && !is_disturbed {
             process.release().await;
         } else {
             process.stop(STOP_GRACE).await;

@@ -140,6 +140,8 @@ enum Command {
 }
 
 /// Runs the command line and returns its exit code.
+///
+/// Call this first in your `main`: the executable starts itself again as the supervisor of each child process.
 pub fn main() -> ExitCode {
     if let Some(code) = process::supervise_if_asked() {
         return code;

@@ -79,14 +79,19 @@ pub(crate) fn why_unobserved<'a>(
     mut rows: impl Iterator<Item = &'a NodeRow>,
     store: Option<&StoreInfo>,
 ) -> Option<String> {
+    let row = rows.find(|row| is_unobserved(row, store))?;
+    Some(format!("{} gives no status", row.id))
+}
+
+/// Whether a node runs, is not paused, and gives no status.
+pub(crate) fn is_unobserved(row: &NodeRow, store: Option<&StoreInfo>) -> bool {
     // Only of its own processes does `cluster` know that they run although their ports refuse.
     let has_processes = store.is_some_and(|store| !store.capabilities.attached);
-    let row = rows.find(|row| match row.state {
+    match row.state {
         NodeState::Silent => true,
         NodeState::Down => has_processes && row.crash.is_none() && row.cannot_start.is_none(),
         NodeState::Up | NodeState::Killed | NodeState::Paused => false,
-    })?;
-    Some(format!("{} gives no status", row.id))
+    }
 }
 
 /// Builds the cluster's status from the rows of its nodes.

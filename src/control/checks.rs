@@ -1,5 +1,6 @@
 //! Checks the data of an engine, whose logs no probe shows.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -48,8 +49,15 @@ pub(super) async fn has_equal_data(host: &dyn NodeHost) -> Option<Result<bool, S
         return Some(Err(why));
     }
     let running = rows.into_iter().filter(|row| row.answer.is_some());
-    let nodes: Vec<NodeId> = running.map(|row| row.id).collect();
-    timeout(SCAN_TIMEOUT, are_equal(&*client, &nodes))
-        .await
+    let (nodes, counts): (Vec<NodeId>, BTreeSet<_>) = running
+        .map(|row| (row.id, row.answer.map(|answer| answer.total_keys)))
+        .unzip();
+    // Keys that expire can explain other counts, so these prove no difference.
+    let too_slow = format!(
+        "the nodes report different numbers of keys, and reading all takes more than {SCAN_TIMEOUT:?}"
+    );
+    let compared = timeout(SCAN_TIMEOUT, are_equal(&*client, &nodes)).await;
+    compared
         .ok()
+        .or((counts.len() > 1).then_some(Err(too_slow)))
 }

@@ -35,7 +35,7 @@ pub(crate) async fn boot(
         for process in &spec.recipe.processes {
             node::program(&spec, process)?;
         }
-        "check the settings and the recipe; cluster engines NAME prints a built-in one"
+        "check the settings and the recipe; cluster engines NAME prints a built-in one, and --data-dir keeps the log files of a daemon"
     };
     // Each connection takes two descriptors in the proxy. A limit that stays low only allows fewer connections.
     let _ = rlimit::increase_nofile_limit(1 << 16);
@@ -53,6 +53,7 @@ pub(crate) async fn boot(
         warnings: watch::Sender::default(),
         listened: watch::Sender::default(),
         escapes: watch::Sender::default(),
+        notify,
         spec,
         layout,
         guardian,

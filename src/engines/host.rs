@@ -227,6 +227,8 @@ impl ProcessHost {
                 .map(|slot| async { slot.processes.lock().await.stop(grace).await }),
         )
         .await;
+        let escapes = self.environment.escapes.borrow().clone();
+        escapes.into_iter().for_each(self.environment.notify);
         self.environment.guardian.stop().await;
     }
 }

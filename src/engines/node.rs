@@ -43,6 +43,8 @@ pub(super) struct Environment {
     pub(super) listened: watch::Sender<BTreeSet<String>>,
     /// One sentence for each process that signals have not reached.
     pub(super) escapes: watch::Sender<BTreeSet<String>>,
+    /// Tells the user a sentence.
+    pub(super) notify: fn(String),
 }
 
 impl Environment {

@@ -195,7 +195,9 @@ impl Recipe {
         let mut needed: Vec<&str> = self.show_ports.iter().map(String::as_str).collect();
         needed.push(CLIENT_PORT);
         match &self.client {
-            Some(Client::Redis {}) => needed.push("sentinel"),
+            Some(Client::Redis {}) if self.ports().all(|port| port != "sentinel") => {
+                return Err("no process lists \"sentinel\" in its `ports`, which the client of the kind redis needs".to_owned());
+            }
             Some(Client::Program(program))
                 if program.command.is_empty() || program.reads.is_empty() =>
             {

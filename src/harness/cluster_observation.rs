@@ -1,5 +1,6 @@
 //! The state of a cluster as seen from outside, and the one definition of a settled cluster.
 
+use crate::client::cluster_status::is_unobserved;
 use crate::types::{EntryId, NodeId, Role, Term};
 use crate::wire::control::{ClusterStatus, NodeRow, NodeState};
 use crate::wire::store::StoreInfo;
@@ -7,7 +8,7 @@ use crate::wire::store::StoreInfo;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ClusterObservation {
     pub(crate) nodes: Vec<NodeObservation>,
-    /// The unresponsive nodes that no fault has paused, so that their state is unknown.
+    /// The running nodes that give no status although no fault has paused them, so that their state is unknown.
     pub(crate) silent: Vec<NodeId>,
     /// Number of acknowledged writes that were lost.
     pub(crate) lost: u64,
@@ -93,9 +94,7 @@ impl From<&NodeRow> for NodeObservation {
 impl ClusterObservation {
     /// `store` is `None` for the built-in store.
     pub(crate) fn of(status: &ClusterStatus, store: Option<&StoreInfo>) -> ClusterObservation {
-        let silent = status
-            .members()
-            .filter(|row| row.state == NodeState::Silent);
+        let silent = status.members().filter(|row| is_unobserved(row, store));
         // Only the contract of a user's own program demands that followers report the leader's term.
         let shares_term = store.is_some_and(|store| store.programs.is_some());
         ClusterObservation {

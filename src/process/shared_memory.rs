@@ -54,8 +54,10 @@ impl Segment {
                 let table = fs::read_to_string("/proc/sysvipc/shm").unwrap_or_default();
                 table.lines().any(|row| {
                     let mut columns = row.split_whitespace().skip(1);
-                    // A fourth digit of the mode marks a segment that ends with its last user.
-                    columns.next() == Some(id) && columns.next().is_some_and(|mode| mode.len() < 4)
+                    // SHM_DEST marks a segment that ends with its last user.
+                    let stays =
+                        |mode| u32::from_str_radix(mode, 8).is_ok_and(|mode| mode & 0o1000 == 0);
+                    columns.next() == Some(id) && columns.next().is_some_and(stays)
                 })
             }
         }

@@ -89,7 +89,11 @@ impl Process {
         let mut state = State::default();
         if kind == Kind::Foreground || !launch.is_sure_to_start() {
             let mut answer = [0; 4];
-            let no_answer = |_| io::Error::other("its supervisor ended at once");
+            let no_answer = |_| {
+                io::Error::other(
+                    "cluster could not start its own executable again, as the supervisor",
+                )
+            };
             socket.read_exact(&mut answer).map_err(no_answer)?;
             state.id = Some(program_id(answer)?);
         }

@@ -168,3 +168,10 @@ fn chaos_heals_and_waits_for_a_command_that_outlasts_it() {
     assert_has(&report, "the command exited with code 0");
     assert!(!report.contains("another client"), "{report}");
 }
+
+#[test]
+fn descendant_of_a_failed_command_may_finish_its_output() {
+    let script = "(while kill -0 $$; do :; done; while cluster -q status; do :; done; echo last words) 2>&- & exit 3";
+    let (text, _) = run(&Home::new(), &["up", "--", "sh", "-c", script], 3);
+    assert_has(&text, "last words");
+}

@@ -185,3 +185,20 @@ fn setup_that_does_not_fit_the_store_is_refused() {
         assert_refused(&format!("{steps}\n[cluster]\n{keys}"), &[], why);
     }
 }
+
+#[test]
+fn step_after_a_revival_waits_for_a_slow_node() {
+    let slow = r#""sh", "-c", 'test -d data && sleep 3; exec etcd "$@"', "sh", "--name"#;
+    let recipe =
+        include_str!("../../src/engines/recipes/etcd.toml").replace(r#""etcd", "--name"#, slow);
+    assert!(recipe.contains("sleep 3"));
+    let home = Home::new();
+    fs::write(home.path().join("slow.toml"), recipe).unwrap();
+    let text = scenario(&[
+        "after = 'leader'\nkill = ['node-2', 'node-3']",
+        "revive = 'node-3'",
+        "get = { key = 'k', node = 'node-3', consistency = 'local', expect = { absent = true } }",
+    ]);
+    let text = text.replacen('\n', "\ncluster = { engine = 'slow.toml' }\n", 1);
+    report(run_in(&home, &text, &[]), 0);
+}

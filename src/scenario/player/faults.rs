@@ -1,10 +1,13 @@
 //! The steps that inject and heal faults.
 
+use std::time::{Duration, Instant};
+
 use futures_util::future::try_join_all;
 
 use crate::faults::target::Target;
 use crate::faults::{DiskDamage, Fault};
 use crate::harness::cluster_driver::ClusterDriver;
+use crate::harness::cluster_observation::{Liveness, NodeObservation};
 use crate::harness::recorded_run::RecordedFault;
 use crate::plan::Micros;
 use crate::rng::mix;
@@ -12,6 +15,10 @@ use crate::scenario::listener::Listener;
 use crate::scenario::player::{Player, StepError};
 use crate::scenario::script::Step;
 use crate::types::NodeId;
+
+/// The usual limit for the start of a process. A node that needs others does not listen in any time.
+const START_TIMEOUT: Duration = Duration::from_secs(25);
+const START_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A fault that a step injected and that is still active.
 pub(super) struct StepFault {
@@ -170,6 +177,24 @@ impl<D: ClusterDriver, L: Listener> Player<D, L> {
         Ok(descriptions.join("; "))
     }
 
+    /// While other nodes are away, an engine's node may return from its revival before it listens.
+    async fn await_start(&mut self, nodes: &[NodeId]) -> Result<(), StepError> {
+        let began = Instant::now();
+        while self.driver.store().is_some() && began.elapsed() < START_TIMEOUT {
+            let observed = self.observe().await?;
+            let is_starting = |node: &NodeObservation| {
+                node.state == Liveness::Dead
+                    && nodes.contains(&node.id)
+                    && observed.silent.contains(&node.id)
+            };
+            if !observed.nodes.iter().any(is_starting) {
+                break;
+            }
+            tokio::time::sleep(START_INTERVAL).await;
+        }
+        Ok(())
+    }
+
     pub(super) async fn revive(
         &mut self,
         nodes: &[Target],
@@ -183,6 +208,7 @@ impl<D: ClusterDriver, L: Listener> Player<D, L> {
             .iter()
             .map(|node| self.driver.revive(node, force_voter));
         let results = futures_util::future::join_all(starts).await;
+        self.await_start(&nodes).await?;
         for (node, result) in nodes.into_iter().zip(results) {
             result?;
             let now = self.driver.now();
