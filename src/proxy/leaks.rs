@@ -5,7 +5,7 @@
 //!   connection, but Linux lists it in the state TIME-WAIT for a minute after its end.
 //!
 //! A port counts as told when its digits are in a message of the node, or when the node sends bytes that are no text.
-//! That alone is no finding: many programs report an address that nobody uses.
+//! That alone is no finding: many programs report an address that no node uses.
 //!
 //! An ended connection has no process. So if a node has its private address in its list of all nodes, and may call it,
 //! only that whole address counts as told.
@@ -131,7 +131,7 @@ impl Leaks {
         };
         let begin = async || {
             own_connections::watch(private.port);
-            // Nobody else knew the port so far.
+            // No other program knew the port so far.
             for earlier in connections(vec![private.port]).await {
                 own_connections::note(earlier.other, private.port);
             }

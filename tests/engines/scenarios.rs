@@ -197,7 +197,7 @@ fn step_after_a_revival_waits_for_a_slow_node() {
     let text = scenario(&[
         "after = 'leader'\nkill = ['node-2', 'node-3']",
         "revive = 'node-3'",
-        "get = { key = 'k', node = 'node-3', consistency = 'local', expect = { absent = true } }",
+        "get = { key = 'k', node = 'node-3', consistency = 'local', expect = 404 }",
     ]);
     let text = text.replacen('\n', "\ncluster = { engine = 'slow.toml' }\n", 1);
     report(run_in(&home, &text, &[]), 0);

@@ -152,9 +152,14 @@ impl ClusterCore {
             node,
         ) = (fired.trigger.clone(), &request.node);
         let Some(injected) = node_fault(fault, node) else {
+            let fate = request.fate(at, fault);
             let event = Event::FaultInjected {
                 name: fired.name.clone(),
-                what: format!("{request} at {node} {}", request.fate(at, fault)),
+                what: if fate.contains(node.as_str()) {
+                    format!("{request} {fate}")
+                } else {
+                    format!("{request} at {node} {fate}")
+                },
                 until: None,
                 by: String::new(),
             };
