@@ -72,6 +72,8 @@ pub(crate) struct LoggedRequest {
     pub(crate) connection: u64,
     /// The bytes of a turn that has an answer.
     pub(crate) size: Option<usize>,
+    /// The length of the log when the answer came. All requests from there on began after it.
+    pub(crate) answered_at: Option<usize>,
     pub(crate) reached: Vec<Moment>,
     /// The names of the triggers that the request fired, each with the time.
     pub(crate) fired: Vec<(String, SystemTime)>,
@@ -189,6 +191,7 @@ impl RequestWatch {
                 request: request.clone(),
                 connection,
                 size: None,
+                answered_at: None,
                 reached: Vec::new(),
                 fired: Vec::new(),
             });
@@ -409,11 +412,13 @@ impl WatchedRequest {
                     });
                 }
             }
+            let length = state.log.as_ref().map(Vec::len);
             let logged = state.log.as_mut().zip(self.log_position);
             if let Some(logged) = logged.and_then(|(log, position)| log.get_mut(position)) {
                 logged.reached.push(moment);
                 logged.request.outcome.clone_from(&request.outcome);
                 logged.size = size;
+                logged.answered_at = length.filter(|_| moment >= Moment::Applied);
                 logged.fired.extend(
                     fired
                         .iter()

@@ -35,7 +35,7 @@ pub(crate) fn all(requests: &[LoggedRequest], nodes: usize) -> Vec<Point> {
 
 impl Point {
     /// Counts only requests with the same method, so that a further status request shifts no write. It ignores the key,
-    /// which may be random, unless `is_exact`. A turn counts on its own connection.
+    /// which may be random, and the connection of a turn, unless `is_exact`.
     pub(crate) fn trigger(
         self,
         requests: &[LoggedRequest],
@@ -49,7 +49,7 @@ impl Point {
             method: Some(request.method.clone()),
             key: None,
             nth: 1,
-            same_as: (is_exact || request.turn.is_some()).then(|| request.clone()),
+            same_as: is_exact.then(|| request.clone()),
             for_ms: self
                 .fault
                 .affects_node()

@@ -124,7 +124,12 @@ impl FaultedRun {
     pub(crate) fn has_missed_point(&self, baseline: &[LoggedRequest]) -> bool {
         let (met, planned) = (self.request(), &baseline[self.point.request - 1].request);
         if planned.turn.is_some() {
-            return has_other_turns(&self.run.requests[..=self.position], baseline);
+            return !met.is_same(planned)
+                || has_other_turns(
+                    &self.run.requests[..=self.position],
+                    baseline,
+                    self.point.request - 1,
+                );
         }
         // A request that the baseline lacks may be the planned one, with a random key.
         !met.is_same(planned) && baseline.iter().any(|logged| logged.request.is_same(met))

@@ -86,16 +86,79 @@ pub(crate) fn confirm_turns(first: &[LoggedRequest], second: &mut [LoggedRequest
     true
 }
 
-/// Returns whether `requests` have a turn that `baseline` lacks, or has with another size. Connections may interleave in
-/// any order.
-pub(crate) fn has_other_turns(requests: &[LoggedRequest], baseline: &[LoggedRequest]) -> bool {
-    let baseline = turns(baseline);
-    turns(requests).iter().any(|(turn, logged)| {
-        baseline.get(turn).is_none_or(|expected| {
-            // Numbers and signatures vary by a few bytes.
-            let differs =
-                |(size, expected): (usize, usize)| size.abs_diff(expected) > 2 + expected / 8;
-            logged.size.zip(expected.size).is_some_and(differs)
-        })
-    })
+/// Returns whether other turns lead up to the last of `requests` than to the one at `position` of `baseline`. Only
+/// turns that overlap with that request may be on either side of it.
+pub(crate) fn has_other_turns(
+    requests: &[LoggedRequest],
+    baseline: &[LoggedRequest],
+    position: usize,
+) -> bool {
+    let (seen, expected) = (turns(requests), turns(baseline));
+    let later = turns(&baseline[baseline[position].answered_at.unwrap_or(baseline.len())..]);
+    let precedes =
+        |logged: &LoggedRequest, position| logged.answered_at.is_some_and(|at| at <= position);
+    let is_missing = |(turn, logged): (&Turn, &&LoggedRequest)| {
+        precedes(logged, position) && !seen.contains_key(turn)
+    };
+    let is_other = |(turn, logged): (&Turn, &&LoggedRequest)| {
+        // Numbers and signatures vary by a few bytes.
+        let differs = |(size, expected): (usize, usize)| size.abs_diff(expected) > 2 + expected / 8;
+        (precedes(logged, requests.len() - 1) && later.contains_key(turn))
+            || expected
+                .get(turn)
+                .is_none_or(|expected| logged.size.zip(expected.size).is_some_and(differs))
+    };
+    expected.iter().any(is_missing) || seen.iter().any(is_other)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::NodeId;
+    use crate::wire::triggers::{ClientRequest, TURN};
+
+    /// Takes the connection of each turn, and the length of the log at its answer.
+    fn log(turns: &[(u64, usize)]) -> Vec<LoggedRequest> {
+        let mut numbers = BTreeMap::new();
+        let logged = |&(connection, answered_at): &(u64, usize)| {
+            let number = *numbers
+                .entry(connection)
+                .and_modify(|number| *number += 1)
+                .or_insert(1);
+            LoggedRequest {
+                request: ClientRequest {
+                    turn: Some(Turn { connection, number }),
+                    ..ClientRequest::new(&NodeId::nth(1), Protocol::Tcp, TURN)
+                },
+                connection,
+                size: Some(100),
+                answered_at: Some(answered_at),
+                reached: Vec::new(),
+                fired: Vec::new(),
+            }
+        };
+        turns.iter().map(logged).collect()
+    }
+
+    #[test]
+    fn client_that_picks_a_connection_at_random_takes_other_turns() {
+        let (changes, stays) = (
+            log(&[(1, 1), (2, 2), (1, 3)]),
+            log(&[(1, 1), (1, 2), (2, 3)]),
+        );
+        assert!(!has_other_turns(&changes[..2], &changes, 1));
+        assert!(has_other_turns(&stays, &changes, 1));
+        assert!(has_other_turns(&changes[..2], &stays, 2));
+    }
+
+    #[test]
+    fn turns_that_overlap_may_begin_in_any_order() {
+        let baseline = log(&[(1, 1), (2, 3), (1, 3)]);
+        assert!(!has_other_turns(
+            &log(&[(1, 1), (1, 3), (2, 3)]),
+            &baseline,
+            1
+        ));
+        assert!(!has_other_turns(&log(&[(1, 1), (1, 2)]), &baseline, 2));
+    }
 }

@@ -141,11 +141,15 @@ impl<'a> Runner<'a> {
         let requests = &baseline.run.requests;
         let is_turn = requests[point.request - 1].request.turn.is_some();
         let (mut why, mut goes_alone, mut is_exact) = (String::new(), false, false);
-        for _ in 0..if is_turn {
+        for attempt in 0..if is_turn {
             ATTEMPTS_WITH_TURNS
         } else {
             ATTEMPTS
         } {
+            if is_turn {
+                // Concurrent connections keep their own counts. A client that picks one at random keeps only the total.
+                is_exact = attempt % 2 == 0;
+            }
             let trigger = point.trigger(requests, baseline.absence, is_exact);
             let _turn = match goes_alone {
                 true => (None, Some(self.machine.write().await)),
