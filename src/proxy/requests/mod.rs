@@ -127,11 +127,12 @@ pub(super) async fn splice(
 
 /// Returns `Tcp` for a protocol without a parser, such as one in which the node speaks first.
 async fn detect(client: &TcpStream, node: &TcpStream) -> Protocol {
-    let (mut start, mut greeting) = ([0; 4], [0]);
+    let mut start = [0; 4];
     tokio::select! {
         biased;
         _ = client.peek(&mut start) => {}
-        _ = node.peek(&mut greeting) => {}
+        // A peek would consume a reset, and the client would then see an orderly end.
+        _ = node.readable() => {}
     }
     match &start {
         [b'*', b'0'..=b'9', ..] => Protocol::Redis,
