@@ -1,7 +1,6 @@
-//! Rules of the code that the compiler does not check: modules import only from their own layer or lower ones and not
-//! each other, and the protocol is pure.
+//! Rules of the code that the compiler does not check: folders and their modules import only those below them, and the
+//! protocol is pure.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -29,58 +28,71 @@ fn sources() -> Vec<(String, String)> {
     files
 }
 
-/// Reads the layer of each module from the table in `lib.rs`, with rows such as `// | 3 | `faults`, `wire` | … |`.
-fn layers(lib: &str) -> BTreeMap<String, u32> {
-    let rows = lib.lines().filter_map(|line| line.strip_prefix("// | "));
-    let row = |row: &str| {
-        let mut cells = row.split('|');
-        let layer: u32 = cells.next()?.trim().parse().ok()?;
-        let modules: Vec<String> = cells
-            .next()?
-            .split('`')
-            .skip(1)
-            .step_by(2)
-            .map(str::to_owned)
-            .collect();
-        Some((layer, modules))
-    };
-    let rows = rows.filter_map(row);
-    rows.flat_map(|(layer, modules)| modules.into_iter().map(move |module| (module, layer)))
-        .collect()
+/// Reads the names in the first column of the table in `file`, from top to bottom. A file need not have one.
+fn order(file: &str) -> Vec<String> {
+    let text = fs::read_to_string(root().join("src").join(file)).unwrap_or_default();
+    let table = text
+        .lines()
+        .filter_map(|line| {
+            line.strip_prefix("//")?
+                .trim_start_matches('!')
+                .strip_prefix(" |")
+        })
+        .skip_while(|row| !row.starts_with(" folder |") && !row.starts_with(" module |"));
+    let names = table.filter_map(|row| row.split('`').nth(1));
+    names.map(str::to_owned).collect()
 }
 
-/// Returns the top-level module of a file.
-fn module(file: &str) -> &str {
-    file.split(['/', '.']).next().unwrap_or(file)
+/// Returns the first two parts of a file's path or of a path in Rust: the folder, and the module in it.
+fn place(path: &str) -> (&str, &str) {
+    let is_name = |c: char| c.is_alphanumeric() || c == '_';
+    let (folder, rest) = path.split_at(path.find(|c| !is_name(c)).unwrap_or(path.len()));
+    let rest = rest.strip_prefix("::").or(rest.strip_prefix('/'));
+    let module = rest.and_then(|rest| rest.split(|c| !is_name(c)).next());
+    (folder, module.unwrap_or_default())
 }
 
-/// Returns the top-level modules that the code in `text` uses as `crate::module`. Links in comments do not count.
-fn imports(text: &str) -> Vec<String> {
-    let name = |rest: &str| {
-        rest.chars()
-            .take_while(|c| c.is_alphanumeric() || *c == '_')
-            .collect()
-    };
+/// Returns the places that the code in `text` uses as `crate::folder::module`. Links in comments do not count.
+fn imports(text: &str) -> impl Iterator<Item = (&str, &str)> {
     let code = text
         .lines()
         .filter(|line| !line.trim_start().starts_with("//"));
-    code.flat_map(|line| line.split("crate::").skip(1))
-        .map(name)
-        .collect()
+    // `pub(in crate::hosts)` imports nothing.
+    let paths = code.flat_map(|line| line.split("crate::").skip(1));
+    paths
+        .filter(|path| {
+            !path
+                .strip_prefix(place(path).0)
+                .is_some_and(|rest| rest.starts_with(')'))
+        })
+        .map(place)
 }
 
-fn import_violations(file: &str, text: &str, layers: &BTreeMap<String, u32>) -> Vec<String> {
-    let own = module(file);
-    let Some(layer) = layers.get(own) else {
-        return vec![format!("{file}: the module {own} has no layer in lib.rs")];
+/// Whether both names are in `order`, and `used` is not above `own`.
+fn may_use(order: &[String], own: &str, used: &str) -> bool {
+    let row = |name: &str| order.iter().position(|listed| listed == name);
+    row(own)
+        .zip(row(used))
+        .is_some_and(|(own, used)| own <= used)
+}
+
+fn import_violations(file: &str, text: &str) -> Vec<String> {
+    let (folder, module) = place(file);
+    let (folders, modules) = (order("lib.rs"), order(&format!("{folder}/mod.rs")));
+    let is_allowed = |&(used_folder, used_module): &(&str, &str)| match (folder, used_folder) {
+        _ if folder == used_folder && !modules.is_empty() => {
+            module == "mod" || may_use(&modules, module, used_module)
+        }
+        ("hosts", "sim") => false,
+        ("check", _) => used_folder == "check",
+        _ => may_use(&folders, folder, used_folder),
     };
-    let is_higher = |imported: &String| {
-        let other = layers.get(imported).copied().unwrap_or(u32::MAX);
-        imported != own && (other > *layer || imported == "cli")
-    };
-    let upward = imports(text).into_iter().filter(is_higher);
-    upward
-        .map(|imported| format!("{file} imports {imported}, which is in a higher layer"))
+    // With its own place among them, a file fails if no table lists it.
+    let used = imports(text).chain([(folder, module)]);
+    used.filter(|used| !is_allowed(used))
+        .map(|(folder, module)| {
+            format!("{file} may not use {folder}::{module}; see the tables in lib.rs and mod.rs")
+        })
         .collect()
 }
 
@@ -106,83 +118,52 @@ fn impurities(file: &str, text: &str) -> Vec<String> {
 }
 
 #[test]
-fn modules_import_only_from_their_own_or_lower_layers() {
-    let lib = fs::read_to_string(root().join("src/lib.rs")).expect("lib.rs");
-    let layers = layers(&lib);
-    let inside = sources()
-        .into_iter()
-        .filter(|(file, _)| file != "lib.rs" && file != "main.rs");
+fn folders_and_modules_import_only_those_below_them() {
+    let inside = sources().into_iter().filter(|(file, _)| file.contains('/'));
     let found: Vec<String> = inside
-        .flat_map(|(file, text)| import_violations(&file, &text, &layers))
+        .flat_map(|(file, text)| import_violations(&file, &text))
         .collect();
     assert!(found.is_empty(), "{}", found.join("\n"));
 }
 
 #[test]
-fn import_from_a_higher_layer_is_detected() {
-    let lib = "// | 0 | `types` | names |\n// | 2 | `protocol`, `wire` | pure |\n// | 8 | `cli` | one |\n";
-    let layers = layers(lib);
-    let check = |file: &str, text: &str| import_violations(file, text, &layers).len();
+fn forbidden_imports_are_detected() {
+    let allowed = "use crate::base::types::Term;\nuse crate::replica::kv::Store;";
     assert_eq!(
-        check(
-            "protocol/node.rs",
-            "use crate::types::Term;\nuse crate::wire::data;"
-        ),
-        0
+        import_violations("replica/protocol/node.rs", allowed),
+        [""; 0]
     );
-    assert_eq!(check("types.rs", "fn f(_: crate::wire::Data) {}"), 1);
-    assert_eq!(check("wire/peer.rs", "use crate::cli;"), 1);
-    assert_eq!(check("attic.rs", ""), 1);
-}
-
-/// Returns a cycle of imports, such as `a → b → a`. `imports` has the modules that each module imports.
-fn find_import_cycle(mut imports: BTreeMap<String, BTreeSet<String>>) -> Option<String> {
-    // A module that imports none of the others is in no cycle.
-    while let Some(leaf) = imports
-        .iter()
-        .find(|(_, used)| !used.iter().any(|module| imports.contains_key(module)))
-        .map(|(module, _)| module.clone())
-    {
-        imports.remove(&leaf);
-    }
-    // Each module left imports another one that is left, so this path comes back to a module.
-    let mut path = vec![imports.keys().next()?];
-    loop {
-        let used = &imports[path[path.len() - 1]];
-        let next = used.iter().find(|module| imports.contains_key(*module))?;
-        let start = path.iter().position(|module| *module == next);
-        path.push(next);
-        if let Some(start) = start {
-            let cycle: Vec<&str> = path[start..].iter().map(|module| module.as_str()).collect();
-            return Some(cycle.join(" → "));
-        }
+    for (file, text) in [
+        ("base/value.rs", "fn f(_: crate::model::wire::Data) {}"),
+        ("model/wire/peer.rs", "use crate::cli;"),
+        ("replica/kv/mod.rs", "use crate::replica::protocol::Node;"),
+        ("hosts/cluster/core.rs", "use crate::hosts::tasks::Cluster;"),
+        ("hosts/tasks/slot.rs", "use crate::sim::World;"),
+        ("sim/world.rs", "use crate::hosts::tasks::Cluster;"),
+        ("check/search.rs", "use crate::base::rng::Rng;"),
+        ("cli/up.rs", "use crate::runtime::Cluster;"),
+        ("cli/up.rs", "use crate::released::runtime;"),
+        ("cli/up.rs", "use crate::{types, wire};"),
+        ("attic/box.rs", ""),
+        ("base/attic.rs", ""),
+    ] {
+        assert_eq!(import_violations(file, text).len(), 1, "{file}: {text}");
     }
 }
 
 #[test]
-fn modules_do_not_import_each_other() {
-    let mut all: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for (file, text) in sources() {
-        let own = module(&file).to_owned();
-        let others = imports(&text).into_iter().filter(|other| *other != own);
-        all.entry(own.clone()).or_default().extend(others);
-    }
-    assert_eq!(find_import_cycle(all), None);
-}
-
-#[test]
-fn import_cycle_is_detected() {
-    let find = |imports: &[(&str, &str)]| {
-        let mut all: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-        for (module, used) in imports {
-            let entry = all.entry((*module).to_owned()).or_default();
-            entry.insert((*used).to_owned());
-        }
-        find_import_cycle(all)
-    };
-    assert_eq!(find(&[("a", "b"), ("a", "c"), ("b", "c")]), None);
-    let cycle = find(&[("a", "b"), ("b", "c"), ("c", "b"), ("c", "d")]);
-    assert_eq!(cycle.as_deref(), Some("b → c → b"));
+fn source_holds_the_folders_of_the_map_and_little_else() {
+    let mut expected = order("lib.rs");
+    assert_eq!(expected.len(), 9);
+    expected.extend(["lib.rs", "main.rs", "released.rs"].map(str::to_owned));
+    expected.sort();
+    let entries = fs::read_dir(root().join("src")).expect("src").flatten();
+    let mut found: Vec<String> = entries
+        .map(|entry| entry.file_name().to_string_lossy().into_owned())
+        .filter(|name| !name.starts_with('.'))
+        .collect();
+    found.sort();
+    assert_eq!(found, expected);
 }
 
 #[test]
@@ -206,7 +187,7 @@ fn protocol_is_pure() {
     let pure = [
         "protocol",
         "multi_leader",
-        "store",
+        "kv",
         "types",
         "value",
         "rng",
@@ -214,7 +195,7 @@ fn protocol_is_pure() {
     ];
     let files = sources()
         .into_iter()
-        .filter(|(file, _)| pure.contains(&module(file)));
+        .filter(|(file, _)| place(file).0 != "cli" && pure.contains(&place(file).1));
     let found: Vec<String> = files
         .flat_map(|(file, text)| impurities(&file, &text))
         .collect();
@@ -225,11 +206,11 @@ fn protocol_is_pure() {
     );
 }
 
-/// Reads the table at the end of `src/protocol/README.md`, whose rows name functions and their files: ``| question |
+/// Reads the table at the end of `src/replica/protocol/README.md`, whose rows name functions and their files: ``| question |
 /// `a` and `b` in `file.rs` |``.
 #[test]
 fn protocol_readme_names_functions_that_exist() {
-    let folder = root().join("src/protocol");
+    let folder = root().join("src/replica/protocol");
     let readme = fs::read_to_string(folder.join("README.md")).expect("README.md");
     let (_, table) = readme
         .split_once("## Find it in the code")
@@ -279,25 +260,8 @@ fn comments_name_source_files_that_exist() {
         .flat_map(|(file, text)| missing_files(&file, &text))
         .collect();
     assert!(found.is_empty(), "{}", found.join("\n"));
-    let map = "//! `protocol/node.rs`, `driver.rs`, `src/lib.rs` and `protocol/nodes.rs`";
+    let map = "//! `replica/protocol/node.rs`, `main.rs`, `src/lib.rs` and `replica/nodes.rs`";
     assert_eq!(missing_files("lib.rs", map).len(), 1);
-}
-
-#[test]
-fn checker_imports_no_other_module() {
-    let checker = sources()
-        .into_iter()
-        .filter(|(file, _)| module(file) == "check");
-    let shared: Vec<String> = checker
-        .flat_map(|(file, text)| {
-            let others = imports(&text)
-                .into_iter()
-                .filter(|module| module != "check");
-            let named = others.map(|module| format!("{file} imports {module}"));
-            named.collect::<Vec<String>>()
-        })
-        .collect();
-    assert!(shared.is_empty(), "{}", shared.join("\n"));
 }
 
 #[test]

@@ -251,7 +251,7 @@ fn weaknesses(guarantees: &str) -> Vec<(String, String, String)> {
 
 #[test]
 fn every_mode_shows_the_weakness_that_its_guarantees_name() {
-    let weaknesses = weaknesses(&read(&root().join("src/protocol/README.md")));
+    let weaknesses = weaknesses(&read(&root().join("src/replica/protocol/README.md")));
     assert_eq!(weaknesses.len(), 9);
     std::thread::scope(|scope| {
         for (options, command, shown) in &weaknesses {

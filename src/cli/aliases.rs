@@ -8,11 +8,11 @@ use std::str::FromStr;
 use clap::{Arg, ArgMatches, Command, FromArgMatches};
 use clap_complete::engine::ArgValueCandidates;
 
+use crate::base::types::NodeId;
 use crate::cli::args::GlobalArgs;
 use crate::cli::{block_on, target};
-use crate::faults::target::Target;
-use crate::harness::condition::Condition;
-use crate::types::NodeId;
+use crate::model::faults::target::Target;
+use crate::trials::harness::condition::Condition;
 
 type Aliases = BTreeMap<String, NodeId>;
 

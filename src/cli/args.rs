@@ -7,7 +7,7 @@ use clap::{Args, ValueEnum};
 
 use crate::cli::error::CliError;
 use crate::cli::help::GLOBAL;
-use crate::registry::ClusterName;
+use crate::hosts::registry::ClusterName;
 
 /// The options that every command takes.
 #[derive(Args, Clone, Default)]
@@ -123,7 +123,7 @@ pub(super) struct Timing {
     pub(super) course: bool,
     /// Language of the log lines
     #[arg(long, value_enum, default_value_t)]
-    pub(super) lang: crate::event::event_text::Lang,
+    pub(super) lang: crate::base::event::event_text::Lang,
 }
 
 impl Timing {
@@ -131,13 +131,13 @@ impl Timing {
     pub(super) fn resolve(&self, nodes: usize) -> Result<(Duration, Duration), CliError> {
         let default = match self.course {
             true => Duration::from_secs(2),
-            false => crate::types::Config::default_heartbeat(nodes),
+            false => crate::base::types::Config::default_heartbeat(nodes),
         };
         let heartbeat = self.heartbeat.unwrap_or(default);
         let has_course_heartbeat = self.course && self.heartbeat.is_none();
         let default = match has_course_heartbeat {
             true => Duration::from_secs(6),
-            false => crate::types::Config::default_election_timeout(heartbeat),
+            false => crate::base::types::Config::default_election_timeout(heartbeat),
         };
         let timeout = self.election_timeout.unwrap_or(default);
         if timeout <= heartbeat {
@@ -156,8 +156,8 @@ impl Timing {
 
     pub(super) fn lang_name(&self) -> String {
         match self.lang {
-            crate::event::event_text::Lang::En => "en".to_owned(),
-            crate::event::event_text::Lang::Fr => "fr".to_owned(),
+            crate::base::event::event_text::Lang::En => "en".to_owned(),
+            crate::base::event::event_text::Lang::Fr => "fr".to_owned(),
         }
     }
 }

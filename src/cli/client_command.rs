@@ -17,9 +17,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cli::error::CliError;
 use crate::cli::shutdown_signal::IGNORES_HANGUP;
-use crate::process::{Process, STOP_GRACE, find_program};
-use crate::registry::StateFile;
-use crate::wire::store::StoreInfo;
+use crate::hosts::process::{Process, STOP_GRACE, find_program};
+use crate::hosts::registry::StateFile;
+use crate::model::wire::store::StoreInfo;
 
 /// The exit codes of shells for a program that cannot start, and for one that does not exist.
 const CANNOT_START: u8 = 126;

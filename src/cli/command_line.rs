@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 
+pub(super) use crate::base::shell::CommandLine;
 use crate::cli::args::GlobalArgs;
-use crate::faults::fault_text;
-pub(super) use crate::shell::CommandLine;
-use crate::wire::faults::ActiveFault;
+use crate::model::faults::fault_text;
+use crate::model::wire::faults::ActiveFault;
 
 impl CommandLine {
     /// Begins a command for the running cluster that `global` selects.

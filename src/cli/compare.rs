@@ -9,6 +9,8 @@ use clap::Args;
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
+use crate::base::task;
+use crate::base::types::Mode;
 use crate::cli::args::{GlobalArgs, duration};
 use crate::cli::command_line::{CommandLine, format_duration};
 use crate::cli::error::CliError;
@@ -16,14 +18,12 @@ use crate::cli::launch::Launch;
 use crate::cli::shutdown_signal::ShutdownSignal;
 use crate::cli::temporary_cluster::{self, TemporaryCluster};
 use crate::cli::{out, report};
-use crate::compare::findings::Findings;
-use crate::compare::sites::{self, SiteFindings};
-use crate::compare::{self, partitions};
-use crate::multi_leader::{Conflicts, Topology};
-use crate::scenario::Setup;
-use crate::task;
-use crate::types::Mode;
-use crate::views::compare::{Comparison, page_with, text_with};
+use crate::front::views::compare::{Comparison, page_with, text_with};
+use crate::replica::multi_leader::{Conflicts, Topology};
+use crate::trials::compare::findings::Findings;
+use crate::trials::compare::sites::{self, SiteFindings};
+use crate::trials::compare::{self, partitions};
+use crate::trials::scenario::Setup;
 
 /// Compare the speed and the safety of all modes
 ///

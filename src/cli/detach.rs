@@ -7,6 +7,8 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::Instant;
 
+use crate::base::shell;
+use crate::base::text::clean;
 use crate::cli::args::GlobalArgs;
 use crate::cli::command_line::CommandLine;
 use crate::cli::error::CliError;
@@ -18,14 +20,12 @@ use crate::cli::up::{
     BOOT_TIMEOUT, DETACHED, Up, WithControl, addresses, control_address, registry_error,
 };
 use crate::cli::{out, target};
-use crate::engines::ELECTION_HINT;
-use crate::harness::cluster_observation::ClusterObservation;
-use crate::registry::NewLog;
-use crate::shell;
-use crate::text::clean;
-use crate::views::table::site_leaders;
-use crate::wire::control::{ClusterStatus, ErrorBody, NodeRow, NodeState};
-use crate::wire::store::StoreInfo;
+use crate::front::views::table::site_leaders;
+use crate::hosts::engines::ELECTION_HINT;
+use crate::hosts::registry::NewLog;
+use crate::model::wire::control::{ClusterStatus, ErrorBody, NodeRow, NodeState};
+use crate::model::wire::store::StoreInfo;
+use crate::trials::harness::cluster_observation::ClusterObservation;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// After this time the user learns what the command waits for.

@@ -13,8 +13,8 @@ use crate::cli::error::CliError;
 use crate::cli::launch::repeat_notices;
 use crate::cli::running_process::RunningProcess;
 use crate::cli::{out, target};
-use crate::client::control::ControlError;
-use crate::registry::{self, ClusterName};
+use crate::hosts::client::control::ControlError;
+use crate::hosts::registry::{self, ClusterName};
 
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);

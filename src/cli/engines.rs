@@ -3,12 +3,12 @@
 use clap::Args;
 use serde::Serialize;
 
+use crate::base::text::clean_lines;
 use crate::cli::args::GlobalArgs;
 use crate::cli::error::CliError;
 use crate::cli::launch::start_error;
 use crate::cli::out;
-use crate::engines::{self, BUILT_IN, EngineSpec};
-use crate::text::clean_lines;
+use crate::hosts::engines::{self, BUILT_IN, EngineSpec};
 
 /// List the other stores that `up --engine` runs, or print a recipe
 #[derive(Args)]

@@ -6,11 +6,11 @@ use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 
+use crate::base::text::{clean, for_terminal, safe_json};
 use crate::cli::args::GlobalArgs;
 use crate::cli::command_line::CommandLine;
 use crate::cli::report::UNKNOWN;
-use crate::text::{clean, for_terminal, safe_json};
-use crate::wire::control::{ErrorBody, ErrorDetail};
+use crate::model::wire::control::{ErrorBody, ErrorDetail};
 
 /// The error code for a closed stdout.
 const BROKEN_PIPE: &str = "broken-pipe";

@@ -7,6 +7,9 @@ use clap::Args;
 use clap_complete::engine::{ArgValueCandidates, CompletionCandidate};
 use tokio::time::{Instant, sleep};
 
+use crate::base::event::Event;
+use crate::base::text::clean;
+use crate::base::types::{NodeId, Role};
 use crate::cli::args::{GlobalArgs, duration, percent};
 use crate::cli::command_line::{CommandLine, add_cluster_name};
 use crate::cli::error::CliError;
@@ -15,20 +18,17 @@ use crate::cli::out;
 use crate::cli::target::{self, RunningCluster, find_node};
 use crate::cli::trigger;
 use crate::cli::wait::Deadline;
-use crate::client::control::ControlError;
-use crate::event::Event;
-use crate::faults::fault_text::parse_bandwidth;
-use crate::faults::target::{Target, parse_targets};
-use crate::faults::{Direction, Fault, LinkFault, MessageClass, MessageSelector, Permille};
-use crate::harness::condition::{NO_ROLES, POLL_INTERVAL};
-use crate::text::clean;
-use crate::types::{NodeId, Role};
-use crate::views;
-use crate::wire::control::{ClusterStatus, NodeState};
-use crate::wire::faults::{
+use crate::front::views;
+use crate::hosts::client::control::ControlError;
+use crate::model::faults::fault_text::parse_bandwidth;
+use crate::model::faults::target::{Target, parse_targets};
+use crate::model::faults::{Direction, Fault, LinkFault, MessageClass, MessageSelector, Permille};
+use crate::model::wire::control::{ClusterStatus, NodeState};
+use crate::model::wire::faults::{
     ActiveFault, FaultList, FaultRequest, HealRequest, Healed, InjectedFaults,
 };
-use crate::wire::visible::Visible;
+use crate::model::wire::visible::Visible;
+use crate::trials::harness::condition::{NO_ROLES, POLL_INTERVAL};
 
 /// Partition the nodes into groups that do not hear each other
 ///

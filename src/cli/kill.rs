@@ -9,22 +9,22 @@ use futures_util::stream::FuturesOrdered;
 use serde::Serialize;
 use tokio::time::timeout_at;
 
+use crate::base::types::NodeId;
 use crate::cli::args::{GlobalArgs, duration};
 use crate::cli::command_line::CommandLine;
 use crate::cli::error::CliError;
 use crate::cli::out;
 use crate::cli::target::{self, Peers, RunningCluster, find_node};
 use crate::cli::wait::{self, Deadline};
-use crate::client::cluster_status;
-use crate::faults::DiskDamage;
-use crate::faults::target::{Resolver, Target, parse_targets};
-use crate::harness::cluster_observation::ClusterObservation;
-use crate::harness::condition;
-use crate::types::NodeId;
-use crate::views::table;
-use crate::wire::control::{ClusterStatus, NodeChanged, NodeRow, NodeState};
-use crate::wire::store::StoreInfo;
-use crate::wire::visible::Visible;
+use crate::front::views::table;
+use crate::hosts::client::cluster_status;
+use crate::model::faults::DiskDamage;
+use crate::model::faults::target::{Resolver, Target, parse_targets};
+use crate::model::wire::control::{ClusterStatus, NodeChanged, NodeRow, NodeState};
+use crate::model::wire::store::StoreInfo;
+use crate::model::wire::visible::Visible;
+use crate::trials::harness::cluster_observation::ClusterObservation;
+use crate::trials::harness::condition;
 
 const NO_MINORITY_LEADER: &str = "no node leads without a majority";
 

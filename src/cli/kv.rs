@@ -10,22 +10,22 @@ use clap_complete::engine::ArgValueCandidates;
 use serde::Serialize;
 use tokio::time::Instant;
 
+use crate::base::server::{BODY_PIECE, READ_TIMEOUT};
+use crate::base::text::{clean, clean_lines, format_number, safe_json};
+use crate::base::types::NodeId;
+use crate::base::value::{InvalidValue, Key, MAX_KEY, Value};
 use crate::cli::args::{GlobalArgs, duration};
 use crate::cli::command_line::CommandLine;
 use crate::cli::error::CliError;
 use crate::cli::leader_finder::{self, LeaderFinder, NodeAnswers};
 use crate::cli::out;
 use crate::cli::target::{self, NODE_TIMEOUT, Peers};
-use crate::client::data::{
+use crate::hosts::client::data::{
     DataClient, RequestError, WriteOptions, WriteOutcome, outcome_of, split_token,
 };
-use crate::server::{BODY_PIECE, READ_TIMEOUT};
-use crate::text::{clean, clean_lines, format_number, safe_json};
-use crate::types::NodeId;
-use crate::value::{InvalidValue, Key, MAX_KEY, Value};
-use crate::wire::control::NodeAddress;
-use crate::wire::data::Consistency;
-use crate::wire::outcome::Outcome;
+use crate::model::wire::control::NodeAddress;
+use crate::model::wire::data::Consistency;
+use crate::model::wire::outcome::Outcome;
 
 /// Set a key
 ///

@@ -6,14 +6,15 @@ use std::time::Duration;
 use crate::cli::error::CliError;
 use crate::cli::out;
 use crate::cli::up::boot_error;
-use crate::engines::{self, EngineSpec, StartError};
-use crate::harness::cluster_observation::ClusterObservation;
-use crate::multi_leader::Topology;
-use crate::runtime::host::NodeHost;
-use crate::runtime::{Cluster, ClusterOptions};
-use crate::sites::{self, SitesError};
-use crate::wire::control::ClusterStatus;
-use crate::wire::store::StoreInfo;
+use crate::hosts::cluster::ClusterOptions;
+use crate::hosts::cluster::host::NodeHost;
+use crate::hosts::engines::{self, EngineSpec, StartError};
+use crate::hosts::sites::{self, SitesError};
+use crate::hosts::tasks::Cluster;
+use crate::model::wire::control::ClusterStatus;
+use crate::model::wire::store::StoreInfo;
+use crate::replica::multi_leader::Topology;
+use crate::trials::harness::cluster_observation::ClusterObservation;
 
 /// What to boot. An engine takes the name, the nodes, the directory, the port and the recorder from `options`.
 #[derive(Clone)]

@@ -9,13 +9,13 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use crate::base::types::{Index, Role, Term};
 use crate::cli::error::CliError;
 use crate::cli::target::{self, NODE_TIMEOUT, unknown_node};
-use crate::client::data::RequestError;
-use crate::faults::target::Target;
-use crate::types::{Index, Role, Term};
-use crate::wire::control::NodeAddress;
-use crate::wire::data::NodeStatus;
+use crate::hosts::client::data::RequestError;
+use crate::model::faults::target::Target;
+use crate::model::wire::control::NodeAddress;
+use crate::model::wire::data::NodeStatus;
 
 /// Pause before all nodes are asked again while there is no leader.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);

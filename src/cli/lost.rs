@@ -6,19 +6,19 @@ use clap::Args;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
+use crate::base::text::clean;
+use crate::base::value::Key;
 use crate::cli::args::GlobalArgs;
 use crate::cli::command_line::CommandLine;
 use crate::cli::error::CliError;
 use crate::cli::target::RunningCluster;
 use crate::cli::{kv, out, target};
-use crate::harness::condition::POLL_INTERVAL;
-use crate::text::clean;
-use crate::value::Key;
-use crate::views::{lost, table};
-use crate::wire::data::Consistency;
-use crate::wire::lost::{LostWrites, UncheckedWrites};
-use crate::wire::store::StoreInfo;
-use crate::wire::visible::Visible;
+use crate::front::views::{lost, table};
+use crate::model::wire::data::Consistency;
+use crate::model::wire::lost::{LostWrites, UncheckedWrites};
+use crate::model::wire::store::StoreInfo;
+use crate::model::wire::visible::Visible;
+use crate::trials::harness::condition::POLL_INTERVAL;
 
 /// How long the command waits for a check of an engine that is under way.
 const CHECK_TIME: Duration = Duration::from_secs(2);

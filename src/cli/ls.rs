@@ -3,15 +3,15 @@
 use clap::Args;
 use serde::Serialize;
 
+use crate::base::types::NodeId;
 use crate::cli::args::GlobalArgs;
 use crate::cli::error::CliError;
 use crate::cli::out;
 use crate::cli::up::registry_error;
-use crate::client::control::ControlClient;
-use crate::registry::{self, StateFile};
-use crate::types::NodeId;
-use crate::views::table;
-use crate::wire::control::NodeAddress;
+use crate::front::views::table;
+use crate::hosts::client::control::ControlClient;
+use crate::hosts::registry::{self, StateFile};
+use crate::model::wire::control::NodeAddress;
 
 /// List the running clusters and the URLs of their nodes
 #[derive(Args)]

@@ -3,13 +3,13 @@
 use clap::Args;
 use clap_complete::engine::ArgValueCandidates;
 
+use crate::base::types::NodeId;
 use crate::cli::args::GlobalArgs;
 use crate::cli::error::CliError;
 use crate::cli::leader_finder::ROLES_HINT;
 use crate::cli::target::{RunningCluster, find_node};
 use crate::cli::{out, target};
-use crate::faults::target::Target;
-use crate::types::NodeId;
+use crate::model::faults::target::Target;
 
 /// Add a node (raft)
 ///

@@ -62,13 +62,13 @@ use clap_complete::CompleteEnv;
 
 use crate::cli::args::GlobalArgs;
 use crate::cli::error::CliError;
-use crate::process;
+use crate::hosts::process;
 
 /// Run, break, watch and judge a replicated key-value store on one machine, in one process.
 #[derive(Parser)]
 #[command(
     name = "cluster",
-    version = crate::mutants::VERSION,
+    version = crate::base::mutants::VERSION,
     propagate_version = true,
     max_term_width = 100
 )]

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use clap::Args;
 
+use crate::base::types::{Config, Election, Mode, RaftOptions, Replication};
 use crate::cli::args::duration;
 use crate::cli::command_line::name_of;
 use crate::cli::error::CliError;
-use crate::types::{Config, Election, Mode, RaftOptions, Replication};
 
 #[derive(Args, Clone)]
 pub(super) struct ModeFlags {

@@ -10,9 +10,9 @@ use serde_json::{Map, Value};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
+use crate::base::text::{for_terminal, safe, safe_json};
 use crate::cli::args::GlobalArgs;
 use crate::cli::error::CliError;
-use crate::text::{for_terminal, safe, safe_json};
 
 /// Prints text of this program to stdout. It may contain colours; other control characters are escaped.
 pub(super) fn print(text: &str) -> Result<(), CliError> {

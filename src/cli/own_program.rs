@@ -11,7 +11,7 @@ use crate::cli::command_line::{format_duration, name_of};
 use crate::cli::error::CliError;
 use crate::cli::launch::start_error;
 use crate::cli::out;
-use crate::engines::{EngineSpec, compose};
+use crate::hosts::engines::{EngineSpec, compose};
 
 #[derive(Args)]
 pub(super) struct OwnProgram {

@@ -5,9 +5,9 @@ use std::convert::Infallible;
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
 
+use crate::base::text::cut;
 use crate::cli::args::GlobalArgs;
 use crate::cli::out;
-use crate::text::cut;
 
 const REDRAW_INTERVAL: Duration = Duration::from_millis(250);
 

@@ -4,17 +4,17 @@ use std::path::Path;
 
 use serde::Serialize;
 
-use crate::chaos::losses::Losses;
-use crate::chaos::measures::Measures;
-use crate::chaos::verdict::{BrokenPromise, Verdict};
+use crate::base::text::format_count;
 use crate::check::Explanation;
 use crate::cli::args::GlobalArgs;
 use crate::cli::command_line::name_of;
 use crate::cli::error::CliError;
 use crate::cli::out;
-use crate::plan::{Expect, Plan};
-use crate::text::format_count;
-use crate::views::intervals;
+use crate::front::views::intervals;
+use crate::model::plan::{Expect, Plan};
+use crate::trials::chaos::losses::Losses;
+use crate::trials::chaos::measures::Measures;
+use crate::trials::chaos::verdict::{BrokenPromise, Verdict};
 
 /// Exit code: a promise was broken.
 pub(super) const BROKEN: u8 = 1;

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use clap::Args;
 use serde_json::json;
 
-use crate::chaos::not_checked::NotChecked;
-use crate::chaos::reach::store_after;
+use crate::base::event::Event;
+use crate::base::event::event_text::Lang;
+use crate::base::text::{clean, format_count};
 use crate::check::history::Call;
 use crate::cli::args::GlobalArgs;
 use crate::cli::command_line::CommandLine;
@@ -23,25 +24,24 @@ use crate::cli::report::{
 use crate::cli::shutdown_signal::ShutdownSignal;
 use crate::cli::temporary_cluster::{self, TemporaryCluster, TemporaryDirectory, remove_directory};
 use crate::cli::up::boot_error;
-use crate::engines::EngineSpec;
-use crate::event::Event;
-use crate::event::event_text::Lang;
-use crate::harness::observer::describe_error;
-use crate::multi_leader::Topology;
-use crate::plan::{Expect, Plan};
-use crate::runtime::ClusterOptions;
-use crate::runtime::boot::random_seed;
-use crate::scenario::engine::ScenarioSource;
-use crate::scenario::extras::Script;
-use crate::scenario::failure::Failure;
-use crate::scenario::format::ExpectedVerdict;
-use crate::scenario::verdict::{ScenarioOutcome, judge, judge_on_store};
-use crate::scenario::{self, ParseError, PlayedScenario, Scenario};
+use crate::front::views::chaos::RunPage;
+use crate::front::views::page::Tone;
+use crate::hosts::cluster::ClusterOptions;
+use crate::hosts::cluster::boot::random_seed;
+use crate::hosts::engines::EngineSpec;
+use crate::model::plan::{Expect, Plan};
+use crate::model::wire::store::StoreInfo;
+use crate::replica::multi_leader::Topology;
 use crate::sim::recording::without_views;
-use crate::text::{clean, format_count};
-use crate::views::chaos::RunPage;
-use crate::views::page::Tone;
-use crate::wire::store::StoreInfo;
+use crate::trials::chaos::not_checked::NotChecked;
+use crate::trials::chaos::reach::store_after;
+use crate::trials::harness::observer::describe_error;
+use crate::trials::scenario::engine::ScenarioSource;
+use crate::trials::scenario::extras::Script;
+use crate::trials::scenario::failure::Failure;
+use crate::trials::scenario::format::ExpectedVerdict;
+use crate::trials::scenario::verdict::{ScenarioOutcome, judge, judge_on_store};
+use crate::trials::scenario::{self, ParseError, PlayedScenario, Scenario};
 
 /// Play a scenario file, and check the results that it expects
 ///
@@ -222,7 +222,7 @@ fn load_engine(args: &Run, source: &ScenarioSource) -> Result<Option<EngineSpec>
 
 pub(super) fn invalid(path: &Path, mistake: &ParseError) -> CliError {
     CliError::usage(format!("{}: {mistake}", path.display()))
-        .hint("the format is described in src/scenario/README.md")
+        .hint("the format is described in src/trials/scenario/README.md")
 }
 
 pub(super) fn read_file(path: &Path) -> Result<String, CliError> {

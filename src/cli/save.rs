@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::cli::args::GlobalArgs;
 use crate::cli::error::CliError;
 use crate::cli::{out, target};
-use crate::recording::page;
+use crate::model::recording::page;
 
 /// Save what happened as a web page that works without a server
 ///

@@ -9,9 +9,9 @@ use signal_hook::{flag, low_level};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
+use crate::base::task;
 use crate::cli::error::CliError;
 use crate::cli::up::DETACHED;
-use crate::task;
 
 /// Waits for Ctrl-C, SIGTERM, or the end of the terminal.
 pub(super) struct ShutdownSignal {

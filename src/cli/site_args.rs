@@ -7,8 +7,8 @@ use clap::Args;
 use crate::cli::error::CliError;
 use crate::cli::mode_args::ProtocolArgs;
 use crate::cli::up::disk_failure;
-use crate::multi_leader::{Conflicts, MAX_NODES, Topology};
-use crate::sites;
+use crate::hosts::sites;
+use crate::replica::multi_leader::{Conflicts, MAX_NODES, Topology};
 
 const OTHER_STORES: [&str; 3] = ["engine", "exec", "compose"];
 

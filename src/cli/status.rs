@@ -7,11 +7,11 @@ use crate::cli::command_line::add_cluster_name;
 use crate::cli::error::CliError;
 use crate::cli::out;
 use crate::cli::target::{self, Peers};
-use crate::client::cluster_status;
-use crate::views::{faults, table};
-use crate::wire::control::ClusterStatus;
-use crate::wire::store::StoreInfo;
-use crate::wire::visible::WithStore;
+use crate::front::views::{faults, table};
+use crate::hosts::client::cluster_status;
+use crate::model::wire::control::ClusterStatus;
+use crate::model::wire::store::StoreInfo;
+use crate::model::wire::visible::WithStore;
 
 /// Show the leader, the state of each node, faults and lost writes
 ///

@@ -5,21 +5,21 @@ use std::time::Duration;
 use clap::Args;
 use clap_complete::engine::CompletionCandidate;
 
+use crate::base::shell;
+use crate::base::types::NodeId;
 use crate::cli::args::GlobalArgs;
 use crate::cli::command_line::CommandLine;
 use crate::cli::error::CliError;
 use crate::cli::out;
 use crate::cli::up::registry_error;
-use crate::client::cluster_status::Remedy;
-use crate::client::control::{ControlClient, ControlError};
-use crate::client::data::DataClient;
-use crate::client::{cluster_status, peer_status};
-use crate::engine::DesiredState;
-use crate::registry::{self, FindError, StateFile};
-use crate::shell;
-use crate::types::NodeId;
-use crate::wire::control::{ClusterInfoBrief, ClusterStatus, NodeAddress, NodeRow};
-use crate::wire::store::{NO_CLIENT, StoreInfo};
+use crate::hosts::client::cluster_status::Remedy;
+use crate::hosts::client::control::{ControlClient, ControlError};
+use crate::hosts::client::data::DataClient;
+use crate::hosts::client::{cluster_status, peer_status};
+use crate::hosts::registry::{self, FindError, StateFile};
+use crate::model::engine::DesiredState;
+use crate::model::wire::control::{ClusterInfoBrief, ClusterStatus, NodeAddress, NodeRow};
+use crate::model::wire::store::{NO_CLIENT, StoreInfo};
 
 /// How long a node may take to answer, unless a command sets another timeout.
 pub(super) const NODE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -13,22 +13,22 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::base::event::event_text::Lang;
+use crate::base::task;
 use crate::cli::args::GlobalArgs;
 use crate::cli::error::{CliError, clap_message};
 use crate::cli::launch::{Launch, is_ready, own_failover, poll_interval};
 use crate::cli::out;
 use crate::cli::up::{BOOT_TIMEOUT, Up, boot_error, registry_error, republish, state_file};
-use crate::client::control::ControlClient;
-use crate::control::{self, Access};
-use crate::engines::ELECTION_HINT;
-use crate::event::event_text::Lang;
-use crate::recording::Recorder;
-use crate::registry::{self, StateFile, StateFileLock};
-use crate::runtime::ClusterOptions;
-use crate::runtime::boot::{self, random_seed};
-use crate::runtime::host::NodeHost;
-use crate::scenario::{Scenario, Setup};
-use crate::task;
+use crate::front::control::{self, Access};
+use crate::hosts::client::control::ControlClient;
+use crate::hosts::cluster::ClusterOptions;
+use crate::hosts::cluster::boot::{self, random_seed};
+use crate::hosts::cluster::host::NodeHost;
+use crate::hosts::engines::ELECTION_HINT;
+use crate::hosts::registry::{self, StateFile, StateFileLock};
+use crate::model::recording::Recorder;
+use crate::trials::scenario::{Scenario, Setup};
 
 /// The most bytes of a recording that will be drawn.
 const RECORDING_SIZE: usize = 64 << 20;

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use clap::Args;
 
+use crate::base::text::clean;
 use crate::cli::args::{GlobalArgs, duration};
 use crate::cli::command_line::CommandLine;
 use crate::cli::error::CliError;
 use crate::cli::faults::request_error;
 use crate::cli::target::RunningCluster;
 use crate::cli::{out, target};
-use crate::text::clean;
-use crate::wire::triggers::{self, Moment, RequestFault, TriggerList, TriggerState};
+use crate::model::wire::triggers::{self, Moment, RequestFault, TriggerList, TriggerState};
 
 /// Inject a fault when a certain request of a client arrives
 ///

@@ -8,8 +8,8 @@ use crate::cli::error::CliError;
 use crate::cli::out;
 use crate::cli::temporary_cluster::{TemporaryCluster, claim_unique_name};
 use crate::cli::up::{Up, registry_error};
-use crate::recording::page;
-use crate::registry;
+use crate::hosts::registry;
+use crate::model::recording::page;
 
 pub(super) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     let not_started =

@@ -11,16 +11,16 @@ use crate::cli::error::CliError;
 use crate::cli::out;
 use crate::cli::status::{self, status_table};
 use crate::cli::target::{self, Peers, unknown_node};
-use crate::client::cluster_status::Remedy;
-use crate::client::control::ControlError;
-use crate::faults::target::Target;
-use crate::harness::cluster_observation::ClusterObservation;
-use crate::harness::condition::{
+use crate::hosts::client::cluster_status::Remedy;
+use crate::hosts::client::control::ControlError;
+use crate::model::faults::target::Target;
+use crate::model::wire::control::ClusterStatus;
+use crate::model::wire::store::{NOT_OBSERVED, StoreInfo};
+use crate::model::wire::visible::{Visible, WithStore};
+use crate::trials::harness::cluster_observation::ClusterObservation;
+use crate::trials::harness::condition::{
     Condition, NO_ROLES, NOT_COMPARED, POLL_INTERVAL, default_timeout, with_cause,
 };
-use crate::wire::control::ClusterStatus;
-use crate::wire::store::{NOT_OBSERVED, StoreInfo};
-use crate::wire::visible::{Visible, WithStore};
 
 /// Wait for a leader, for equal data, or for the state of a node
 ///

@@ -4,11 +4,17 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use crate::base::rng::mix;
+use crate::base::types::{EntryId, Index, index_of};
+use crate::base::value::{Key, Value};
 use crate::check::history::{self, Completion, JsonText};
-use crate::plan::client::{Attempts, MAX_WAITING, Session};
-use crate::plan::{AdminOperation, ClientCall, NodeIndex, PROCESS_STEP, Plan, ReadConsistency};
-use crate::protocol::{Reply, WriteOp};
-use crate::rng::mix;
+use crate::model::plan::client::{Attempts, MAX_WAITING, Session};
+use crate::model::plan::{
+    AdminOperation, ClientCall, NodeIndex, PROCESS_STEP, Plan, ReadConsistency,
+};
+use crate::model::wire::outcome::Outcome;
+use crate::replica::kv::{Condition, IdempotencyKey, Preconditions};
+use crate::replica::protocol::{Reply, WriteOp};
 use crate::sim::queue::Nanos;
 use crate::sim::replica::{NodeInput, NodeRequest};
 use crate::sim::stats::Coverage;
@@ -16,10 +22,6 @@ use crate::sim::stepper::ManualResponse;
 use crate::sim::trace::TraceEventKind;
 use crate::sim::words;
 use crate::sim::world::{SimEvent, World, node_index_of};
-use crate::store::{Condition, IdempotencyKey, Preconditions};
-use crate::types::{EntryId, Index, index_of};
-use crate::value::{Key, Value};
-use crate::wire::outcome::Outcome;
 
 /// Who waits for the reply to a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

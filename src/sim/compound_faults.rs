@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use crate::faults::target::Target;
-use crate::faults::{Direction, DiskDamage, Fault, LinkFault, MessageClass};
-use crate::plan::{Micros, NodeIndex, node_id};
+use crate::model::faults::target::Target;
+use crate::model::faults::{Direction, DiskDamage, Fault, LinkFault, MessageClass};
+use crate::model::plan::{Micros, NodeIndex, node_id};
 use crate::sim::generate::{PlanGenerator, log_uniform};
 
 impl PlanGenerator<'_> {

@@ -1,6 +1,6 @@
 //! A simulated disk: the [`Disk`] that real nodes use, with the failures of real disks.
 //!
-//! It keeps and loses what [`files`](crate::storage::files) would. A write consists of frames: one, unless it contains
+//! It keeps and loses what [`files`](crate::replica::disk::files) would. A write consists of frames: one, unless it contains
 //! snapshots, which have files of their own. A power cut leaves the first few frames and a part of the next one.
 //! Records that need no sync stay in memory until one that needs it is written. After a failed sync, nothing of that
 //! write remains.
@@ -15,15 +15,15 @@ use std::borrow::Cow;
 use std::io::Cursor;
 use std::path::{Path, PathBuf};
 
-use crate::protocol::log::id_in;
-use crate::protocol::{DurableState, Entry, HardState, Snapshot, WalOp};
-use crate::storage::codec::{LogRecord, Writer};
-use crate::storage::files::head_of;
-use crate::storage::files::recovery::{apply_record, read_frames};
-use crate::storage::frame::{ALL, Frames, frame};
-use crate::storage::memory::MemoryDisk;
-use crate::storage::{Disk, DiskError};
-use crate::types::{DiskId, EntryId, Index, index_of};
+use crate::base::types::{DiskId, EntryId, Index, index_of};
+use crate::replica::disk::codec::{LogRecord, Writer};
+use crate::replica::disk::files::head_of;
+use crate::replica::disk::files::recovery::{apply_record, read_frames};
+use crate::replica::disk::frame::{ALL, Frames, frame};
+use crate::replica::disk::memory::MemoryDisk;
+use crate::replica::disk::{Disk, DiskError};
+use crate::replica::protocol::log::id_in;
+use crate::replica::protocol::{DurableState, Entry, HardState, Snapshot, WalOp};
 
 #[derive(Debug)]
 pub(super) struct SimDisk {
@@ -613,7 +613,7 @@ impl LogFiles {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::HardState;
+    use crate::replica::protocol::HardState;
 
     fn hard_state(term: u64) -> LogRecord {
         LogRecord::HardState(HardState { term, vote: None })

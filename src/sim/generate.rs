@@ -4,15 +4,15 @@
 
 use std::time::Duration;
 
-use crate::faults::target::Target;
-use crate::faults::{Direction, DiskDamage, Fault, LinkFault, MessageClass, Permille};
-use crate::plan::client::MAX_WAITING;
-use crate::plan::{
+use crate::base::rng::{Rng, mix};
+use crate::base::types::{Limits, Mode, RaftOptions};
+use crate::model::faults::target::Target;
+use crate::model::faults::{Direction, DiskDamage, Fault, LinkFault, MessageClass, Permille};
+use crate::model::plan::client::MAX_WAITING;
+use crate::model::plan::{
     AdminOperation, ClientCall, Expect, FaultKind, Finale, Intensity, Micros, NodeIndex, Plan,
     PlanStep, ReadConsistency, Scale, Schedule, TimedStep, node_id,
 };
-use crate::rng::{Rng, mix};
-use crate::types::{Limits, Mode, RaftOptions};
 
 /// The options of a search. `None`: each seed draws its own value.
 #[derive(Debug, Clone, PartialEq)]

@@ -2,7 +2,7 @@
 
 use std::hash::{BuildHasherDefault, Hasher};
 
-use crate::rng::mix;
+use crate::base::rng::mix;
 
 pub(super) type NumberHasherBuilder = BuildHasherDefault<NumberHasher>;
 

@@ -1,16 +1,16 @@
 //! How a run ends. First a random majority is healed and must serve clients, while the other nodes stay faulty for
 //! good. Then all nodes are healed and must converge.
 
+use crate::base::rng::Rng;
+use crate::base::types::{Election, NodeId, Replication};
 use crate::check::history::JsonText;
-use crate::faults::{Direction, Fault};
-use crate::plan::history_check::FINAL_READER;
-use crate::plan::{ClientCall, Expect, Finale, Micros, NodeIndex};
-use crate::protocol::Node;
-use crate::rng::Rng;
+use crate::model::faults::{Direction, Fault};
+use crate::model::plan::history_check::FINAL_READER;
+use crate::model::plan::{ClientCall, Expect, Finale, Micros, NodeIndex};
+use crate::replica::protocol::Node;
 use crate::sim::queue::Nanos;
 use crate::sim::trace::{FOR_EVER, TraceEventKind};
 use crate::sim::world::World;
-use crate::types::{Election, NodeId, Replication};
 
 impl World {
     pub(super) fn finale(&mut self, finale: Finale) {

@@ -5,11 +5,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::event::{Event, Loss};
-use crate::plan::{Expect, Micros, NodeIndex, Plan};
-use crate::protocol::log::LeaderEpoch;
-use crate::protocol::message::AppendOutcome;
-use crate::protocol::{Body, Entry, HardState, Message, Node, WalOp};
+use crate::base::event::{Event, Loss};
+use crate::base::types::{ClusterId, Election, EntryId, Index, Term};
+use crate::base::value::Key;
+use crate::model::plan::{Expect, Micros, NodeIndex, Plan};
+use crate::replica::kv::Command;
+use crate::replica::protocol::log::LeaderEpoch;
+use crate::replica::protocol::message::AppendOutcome;
+use crate::replica::protocol::{Body, Entry, HardState, Message, Node, WalOp};
 use crate::sim::node_invariants::excess_bytes;
 use crate::sim::queue::Nanos;
 use crate::sim::reference_log::{EntryKey, ReferenceLog, ShadowLog, node_id};
@@ -18,9 +21,6 @@ use crate::sim::safety::{
 };
 use crate::sim::stats::Coverage;
 use crate::sim::world::{World, node_index_of};
-use crate::store::Command;
-use crate::types::{ClusterId, Election, EntryId, Index, Term};
-use crate::value::Key;
 
 /// An invariant that does not hold.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -3,13 +3,18 @@
 
 use std::sync::Arc;
 
+use crate::base::rng::Rng;
+use crate::base::types::{Election, Replication, Term};
+use crate::base::value::{Key, Value};
 use crate::check::history::{self, Completion, JsonText};
-use crate::faults::target::Target;
-use crate::faults::{Fault, LinkFault};
-use crate::plan::history_check::FINAL_READER;
-use crate::plan::{AdminOperation, ClientCall, MAX_NODES, Micros, NodeIndex, ReadConsistency};
-use crate::protocol::{MemberChange, Reply, WriteOp};
-use crate::rng::Rng;
+use crate::model::faults::target::Target;
+use crate::model::faults::{Fault, LinkFault};
+use crate::model::plan::history_check::FINAL_READER;
+use crate::model::plan::{
+    AdminOperation, ClientCall, MAX_NODES, Micros, NodeIndex, ReadConsistency,
+};
+use crate::replica::kv::{Condition, IdempotencyKey, Preconditions};
+use crate::replica::protocol::{MemberChange, Reply, WriteOp};
 use crate::sim::clients::{ClientOperation, RequestKind, Requester};
 use crate::sim::node_invariants::{LONGEST_CHANGE, STABLE_AFTER};
 use crate::sim::queue::Nanos;
@@ -20,9 +25,6 @@ use crate::sim::stepper::ManualResponse;
 use crate::sim::trace::{FOR_EVER, TraceEventKind};
 use crate::sim::words;
 use crate::sim::world::World;
-use crate::store::{Condition, IdempotencyKey, Preconditions};
-use crate::types::{Election, Replication, Term};
-use crate::value::{Key, Value};
 
 /// An error says what does not work, in words that follow a subject.
 pub(super) type LivenessCheck = Result<(), String>;

@@ -1,7 +1,7 @@
 //! Checks after the faults in which a follower loses its disk. They lead to the states that `rejoin_invariants` judges.
 
-use crate::plan::{NodeIndex, node_id};
-use crate::rng::Rng;
+use crate::base::rng::Rng;
+use crate::model::plan::{NodeIndex, node_id};
 use crate::sim::clients::RequestKind;
 use crate::sim::liveness_checks::{KEY, LivenessCheck};
 use crate::sim::world::World;

@@ -2,12 +2,12 @@
 //!
 //! # Simulated parts
 //!
-//! - **Nodes** (`replica`) are the [`Node`](crate::protocol::Node)s of a live cluster, with a simulated driver. Inputs
+//! - **Nodes** (`replica`) are the [`Node`](crate::replica::protocol::Node)s of a live cluster, with a simulated driver. Inputs
 //!   that arrive during a disk write or a pause wait.
-//! - **Disks** (`disk`) implement the [`Disk`](crate::storage::Disk) of real nodes. They lose unsynced writes, tear
+//! - **Disks** (`disk`) implement the [`Disk`](crate::replica::disk::Disk) of real nodes. They lose unsynced writes, tear
 //!   writes at any byte, fail to sync, and flip bits. After a restart, the code for real logs reads the bytes that were
 //!   written.
-//! - **Links** (`network`) use the same [`faults`](crate::faults) as ports. They may have a limited rate, and sometimes
+//! - **Links** (`network`) use the same [`faults`](crate::model::faults) as ports. They may have a limited rate, and sometimes
 //!   deliver a message very late.
 //! - **Clocks** run fast or slow, and jump ahead.
 //! - **Clients** (`clients`) follow hints to the leader. They retry a request only if it surely had no effect, or has
@@ -73,7 +73,7 @@ mod verdict;
 pub mod words;
 mod world;
 
-pub use crate::plan::{self, Expect, FaultKind, Plan, history_check};
+pub use crate::model::plan::{self, Expect, FaultKind, Plan, history_check};
 pub use generate::{Options, generate_plan};
 pub use invariants::Violation;
 pub use runner::{RunResult, SeedViolation, Tally, is_liveness_violation, run, run_seeds};

@@ -1,16 +1,16 @@
 //! Performs the steps of a plan: faults that begin and end, and operations of clients and operators.
 
-use crate::faults::target::{Resolver, TargetError};
-use crate::faults::{self, Direction, DiskDamage, Fault, Link, LinkFault};
-use crate::plan::{AdminOperation, MAX_NODES, NodeIndex, PlanStep, node_index};
-use crate::protocol::{MemberChange, Reply};
+use crate::base::types::NodeId;
+use crate::model::faults::target::{Resolver, TargetError};
+use crate::model::faults::{self, Direction, DiskDamage, Fault, Link, LinkFault};
+use crate::model::plan::{AdminOperation, MAX_NODES, NodeIndex, PlanStep, node_index};
+use crate::replica::protocol::{MemberChange, Reply};
 use crate::sim::clients::Requester;
 use crate::sim::queue::Nanos;
 use crate::sim::replica::{NodeInput, NodeRequest, Replica};
 use crate::sim::stats::Coverage;
 use crate::sim::trace::TraceEventKind;
 use crate::sim::world::World;
-use crate::types::NodeId;
 
 fn indexes(nodes: &[NodeId]) -> Vec<NodeIndex> {
     nodes.iter().filter_map(node_index).collect()

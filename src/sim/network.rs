@@ -3,17 +3,17 @@
 
 use std::time::Duration;
 
-use crate::faults::{Delivery, MessageClass, MessageMeta};
-use crate::plan::{MessageDelivery, NodeIndex, Scale};
-use crate::protocol::{Body, Message, MessageKind};
+use crate::base::types::{NodeId, Time};
+use crate::model::faults::{Delivery, MessageClass, MessageMeta};
+use crate::model::plan::{MessageDelivery, NodeIndex, Scale};
+use crate::model::wire::peer;
+use crate::replica::kv::SnapshotItem;
+use crate::replica::protocol::{Body, Message, MessageKind};
 use crate::sim::queue::Nanos;
 use crate::sim::replica::NodeInput;
 use crate::sim::stats::Coverage;
 use crate::sim::trace::{Arrival, TraceEventKind};
 use crate::sim::world::{Envelope, SimEvent, World, node_index_of};
-use crate::store::SnapshotItem;
-use crate::types::{NodeId, Time};
-use crate::wire::peer;
 
 /// How often a message that waits for bandwidth checks whether the limit still exists.
 const POLL_INTERVAL: Nanos = 50_000_000;

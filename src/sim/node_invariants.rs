@@ -2,9 +2,11 @@
 //! §4.2.2 and §9.6), and limits on its memory, its messages and the time of its replies. Breaking such a rule seldom
 //! has visible consequences, and sometimes only costs time. So each rule is checked directly.
 
-use crate::plan::{AdminOperation, FaultKind, NodeIndex};
-use crate::protocol::log::is_in;
-use crate::protocol::{Body, Entry, Input, Message, Node, Reply, WalOp};
+use crate::base::types::{Election, EntryId, Index, NodeId, Replication, Time, index_of};
+use crate::model::plan::{AdminOperation, FaultKind, NodeIndex};
+use crate::replica::kv::Command;
+use crate::replica::protocol::log::is_in;
+use crate::replica::protocol::{Body, Entry, Input, Message, Node, Reply, WalOp};
 use crate::sim::clients::Requester;
 use crate::sim::queue::Nanos;
 use crate::sim::reference_log::{EntryKey, node_id};
@@ -12,8 +14,6 @@ use crate::sim::rejoin_invariants::is_from_recovering;
 use crate::sim::replica::PendingRequest;
 use crate::sim::safety::{Invariant, check_copies, promised_copies};
 use crate::sim::world::{World, node_index_of};
-use crate::store::Command;
-use crate::types::{Election, EntryId, Index, NodeId, Replication, Time, index_of};
 
 /// A leader is expected to stay leader after so many election timeouts in which nodes at most crashed and came back.
 pub(super) const STABLE_AFTER: u64 = 4;

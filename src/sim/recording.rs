@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use crate::event::Event;
-use crate::faults::{self, Fault, fault_text};
-use crate::plan::{NodeIndex, Plan, node_id};
-use crate::protocol::Message;
-use crate::recording::{ClusterView, NodeEntry, RecordedMessage, Recording, SentMessage};
+use crate::base::event::Event;
+use crate::base::types::{NodeId, Time};
+use crate::model::faults::{self, Fault, fault_text};
+use crate::model::plan::{NodeIndex, Plan, node_id};
+use crate::model::recording::{ClusterView, NodeEntry, RecordedMessage, Recording, SentMessage};
+use crate::model::wire::control::{ClusterInfo, EventRecord, ModeInfo, NodeAddress, NodeState};
+use crate::model::wire::faults::ActiveFault;
+use crate::model::wire::messages::DeliveryStatus;
+use crate::replica::protocol::Message;
 use crate::sim::runner::run_world;
 use crate::sim::trace::{Arrival, FOR_EVER, TraceEvent, TraceEventKind};
 use crate::sim::verdict::STEPS;
 use crate::sim::world::World;
-use crate::types::{NodeId, Time};
-use crate::wire::control::{ClusterInfo, EventRecord, ModeInfo, NodeAddress, NodeState};
-use crate::wire::faults::ActiveFault;
-use crate::wire::messages::DeliveryStatus;
 
 /// The most bytes of a recording. Its oldest part is dropped beyond that.
 const LIMIT: usize = 128 << 20;
@@ -282,12 +282,12 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::plan::{Expect, FaultKind};
-    use crate::recording::tests::read;
-    use crate::recording::{Record, State};
-    use crate::rng::Rng;
+    use crate::base::rng::Rng;
+    use crate::base::types::RaftOptions;
+    use crate::model::plan::{Expect, FaultKind};
+    use crate::model::recording::tests::read;
+    use crate::model::recording::{Record, State};
     use crate::sim::{Options, generate_plan};
-    use crate::types::RaftOptions;
 
     fn plan(mode: &str, seed: u64) -> Arc<Plan> {
         let options = Options {

@@ -4,14 +4,14 @@
 use std::collections::{HashMap, VecDeque};
 use std::hash::Hasher;
 
-use crate::plan::NodeIndex;
-use crate::protocol::log::Log;
-use crate::protocol::log::is_in;
-use crate::protocol::{Entry, Snapshot, WalOp};
+use crate::base::types::{EntryId, Incarnation, Index, NodeId, Term, index_of};
+use crate::model::plan::NodeIndex;
+use crate::replica::kv::{Command, Store};
+use crate::replica::protocol::log::Log;
+use crate::replica::protocol::log::is_in;
+use crate::replica::protocol::{Entry, Snapshot, WalOp};
 use crate::sim::hasher::NumberHasherBuilder;
 use crate::sim::queue::Nanos;
-use crate::store::{Command, Store};
-use crate::types::{EntryId, Incarnation, Index, NodeId, Term, index_of};
 
 /// The id of an entry as plain numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -73,7 +73,7 @@ const STORES: usize = 500;
 pub(super) struct ReferenceLog {
     entries: Map<ReferenceEntry>,
     stores: Map<Store>,
-    /// See [`Limits`](crate::types::Limits).
+    /// See [`Limits`](crate::base::types::Limits).
     idempotency_keys: usize,
     oldest: VecDeque<EntryKey>,
 }

@@ -1,14 +1,14 @@
 //! Rules for nodes that restart, with their disks or without, and for their leaders (see
-//! `protocol/rejoin.rs`). The simulator keeps its own record of which node must recover, so that a node
+//! `replica/protocol/rejoin.rs`). The simulator keeps its own record of which node must recover, so that a node
 //! cannot escape these rules by forgetting its loss.
 
-use crate::plan::{MAX_NODES, NodeIndex, node_id};
-use crate::protocol::node::RoleState;
-use crate::protocol::{Body, Header, Input, Message, Node};
-use crate::sim::world::{World, node_index_of};
-use crate::types::{
+use crate::base::types::{
     ClusterId, Election, EntryId, Incarnation, Index, LeaderTerm, NodeId, Term, Time, index_of,
 };
+use crate::model::plan::{MAX_NODES, NodeIndex, node_id};
+use crate::replica::protocol::node::RoleState;
+use crate::replica::protocol::{Body, Header, Input, Message, Node};
+use crate::sim::world::{World, node_index_of};
 
 const RECOVER_FIRST: &str = "a node that lost its disk must recover first";
 

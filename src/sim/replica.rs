@@ -1,17 +1,21 @@
 //! A simulated node with its disk, clock and inbox. It does what the task of a live node does
-//! ([`runtime`](crate::runtime)): it steps the node with all waiting inputs, persists the results in one write, and
+//! (`hosts/tasks/node_task.rs`): it steps the node with all waiting inputs, persists the results in one write, and
 //! sends messages and replies only when that write is complete, except as [`driver`] says. Inputs
 //! that arrive during a write or a pause wait.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crate::driver::{self, Effects, Host};
-use crate::event::Event;
-use crate::faults::clock::Clock;
-use crate::mutants::{Mutant, is_active};
-use crate::plan::NodeIndex;
-use crate::protocol::{
+use crate::base::event::Event;
+use crate::base::mutants::{Mutant, is_active};
+use crate::base::types::{Config, DiskId, Index, NodeId, Time};
+use crate::base::value::Key;
+use crate::model::faults::clock::Clock;
+use crate::model::plan::NodeIndex;
+use crate::replica::disk::Disk;
+use crate::replica::driver::{self, Effects, Host};
+use crate::replica::kv::{Preconditions, ReadView, VersionedValue};
+use crate::replica::protocol::{
     Body, DurableState, Input, MemberChange, Message, MessageKind, Node, Output, Reply, RequestId,
     WalOp, WriteOp,
 };
@@ -23,10 +27,6 @@ use crate::sim::rejoin_invariants::{Cause, RejoinCheck};
 use crate::sim::stats::Coverage;
 use crate::sim::trace::TraceEventKind;
 use crate::sim::world::{Envelope, SimEvent, World};
-use crate::storage::Disk;
-use crate::store::{Preconditions, ReadView, VersionedValue};
-use crate::types::{Config, DiskId, Index, NodeId, Time};
-use crate::value::Key;
 
 /// The most inputs in one batch, as in a live node.
 const BATCH: usize = 256;

@@ -9,7 +9,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, mpsc};
 use serde::{Deserialize, Serialize};
 
 use crate::check::history::History;
-use crate::plan::{FaultKind, MessageDelivery, Micros, Plan};
+use crate::model::plan::{FaultKind, MessageDelivery, Micros, Plan};
 use crate::sim::generate::{Options, generate_plan};
 use crate::sim::invariants::Violation;
 use crate::sim::stats::{Coverage, Stats};

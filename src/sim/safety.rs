@@ -9,10 +9,10 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use crate::plan::NodeIndex;
-use crate::protocol::{HardState, WalOp};
+use crate::base::types::{Election, EntryId, Index, Mode, Replication, Term};
+use crate::model::plan::NodeIndex;
+use crate::replica::protocol::{HardState, WalOp};
 use crate::sim::reference_log::{EntryKey, node_id};
-use crate::types::{Election, EntryId, Index, Mode, Replication, Term};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
 pub enum Invariant {

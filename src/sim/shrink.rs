@@ -7,13 +7,13 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::faults::target::Target;
-use crate::faults::{Direction, DiskDamage, Fault};
-use crate::plan::{MessageDelivery, Plan, PlanStep, Scale, TimedStep};
+use crate::base::types::Limits;
+use crate::model::faults::target::Target;
+use crate::model::faults::{Direction, DiskDamage, Fault};
+use crate::model::plan::{MessageDelivery, Plan, PlanStep, Scale, TimedStep};
 use crate::sim::invariants::Violation;
 use crate::sim::runner::run_within;
 use crate::sim::verdict::STEPS;
-use crate::types::Limits;
 
 /// The smallest failing plan that was found.
 #[derive(Debug, Clone)]

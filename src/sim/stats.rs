@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::event::Event;
-use crate::plan::{FaultKind, NodeIndex};
-use crate::protocol::message::{AppendOutcome, SnapshotProgress};
-use crate::protocol::{Body, Message, MessageKind, Reply};
-use crate::store::SnapshotItem;
-use crate::types::{Election, Mode, Replication, Term};
+use crate::base::event::Event;
+use crate::base::types::{Election, Mode, Replication, Term};
+use crate::model::plan::{FaultKind, NodeIndex};
+use crate::replica::kv::SnapshotItem;
+use crate::replica::protocol::message::{AppendOutcome, SnapshotProgress};
+use crate::replica::protocol::{Body, Message, MessageKind, Reply};
 
 macro_rules! coverage {
     ($($name:ident $text:literal $reach:expr;)*) => {

@@ -5,18 +5,18 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::faults::{Delivery, DeliveryRules, DiskDamage, Fault, LinkFault};
-use crate::plan::{AdminOperation, Micros, NodeIndex, Plan};
-use crate::protocol::{Node, Reply};
-use crate::rng::mix;
+use crate::base::rng::mix;
+use crate::base::types::EntryId;
+use crate::base::value::{Key, Value};
+use crate::model::faults::{Delivery, DeliveryRules, DiskDamage, Fault, LinkFault};
+use crate::model::plan::{AdminOperation, Micros, NodeIndex, Plan};
+use crate::replica::protocol::{Node, Reply};
 use crate::sim::clients::{Request, RequestKind, Requester};
 use crate::sim::invariants::Violation;
 use crate::sim::queue::Nanos;
 use crate::sim::replica::NodeRequest;
 use crate::sim::trace::Sink;
 use crate::sim::world::{SimEvent, World};
-use crate::types::EntryId;
-use crate::value::{Key, Value};
 
 /// Stands for all clients in the rules of link faults. No node has this index.
 const CLIENTS: NodeIndex = NodeIndex::MAX;
@@ -41,7 +41,10 @@ pub enum ManualRequest {
     /// Reads the node's store if the node leads.
     AtLeader,
     Linearizable,
-    Write(crate::protocol::WriteOp, Option<crate::store::Condition>),
+    Write(
+        crate::replica::protocol::WriteOp,
+        Option<crate::replica::kv::Condition>,
+    ),
 }
 
 #[derive(Debug)]
@@ -259,7 +262,7 @@ fn request_kind(key: &Key, request: ManualRequest) -> RequestKind {
             key: key.clone(),
             change,
             preconditions: condition.map(|condition| {
-                Arc::new(crate::store::Preconditions {
+                Arc::new(crate::replica::kv::Preconditions {
                     condition: Some(condition),
                     idempotency_key: None,
                 })

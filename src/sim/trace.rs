@@ -1,13 +1,13 @@
 //! The events of a run, as a sink receives them.
 
+use crate::base::event::Event;
+use crate::base::types::EntryId;
+use crate::base::value::Key;
 use crate::check::history::{Call, Completion, JsonText};
-use crate::event::Event;
-use crate::faults::Fault;
-use crate::plan::{AdminOperation, NodeIndex, ReadConsistency};
-use crate::protocol::{Message, Reply, WalOp};
-use crate::recording::NodeView;
-use crate::types::EntryId;
-use crate::value::Key;
+use crate::model::faults::Fault;
+use crate::model::plan::{AdminOperation, NodeIndex, ReadConsistency};
+use crate::model::recording::NodeView;
+use crate::replica::protocol::{Message, Reply, WalOp};
 
 /// Receives the events of a run in order.
 pub type Sink = Box<dyn FnMut(TraceEvent) + Send>;

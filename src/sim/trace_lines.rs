@@ -1,13 +1,13 @@
 //! Traces as text, one line for each event. The text does not depend on the machine, the libraries or the time, so
 //! equal runs have equal traces, byte for byte.
 
-use crate::event::Event;
-use crate::faults::{Fault, fault_text};
-use crate::plan::{AdminOperation, NodeIndex};
+use crate::base::event::Event;
+use crate::base::types::NodeId;
+use crate::model::faults::{Fault, fault_text};
+use crate::model::plan::{AdminOperation, NodeIndex};
+use crate::model::wire::messages::describe_message;
 use crate::sim::trace::{FOR_EVER, TraceEvent, TraceEventKind};
 use crate::sim::words;
-use crate::types::NodeId;
-use crate::wire::messages::describe_message;
 
 /// Describes an event in a line that begins with the time in seconds.
 pub fn line(event: &TraceEvent) -> String {

@@ -3,13 +3,13 @@
 
 use std::time::{Duration, Instant};
 
+use crate::base::types::Index;
 use crate::check::Budget;
 use crate::check::history::{self, History, Operation};
-use crate::plan::ReadConsistency;
-use crate::plan::history_check::{self, HistoryVerdict};
+use crate::model::plan::ReadConsistency;
+use crate::model::plan::history_check::{self, HistoryVerdict};
 use crate::sim::clients::ClientOperation;
 use crate::sim::world::World;
-use crate::types::Index;
 
 /// The limit of the history checker. It counts steps, since the verdict must not depend on the speed of the machine.
 pub(super) const STEPS: u64 = 1_000_000;

@@ -1,12 +1,12 @@
 //! Describes events in words for readers who know the basics of replication.
 
-use crate::event::Event;
-use crate::event::event_text::{Lang, lost_keys_of};
-use crate::plan::Plan;
-use crate::protocol::{HardState, Message, MessageKind, Reply, WalOp};
-use crate::text::format_count;
-use crate::types::NodeId;
-use crate::wire::messages::{describe_entry, describe_message, describe_position};
+use crate::base::event::Event;
+use crate::base::event::event_text::{Lang, lost_keys_of};
+use crate::base::text::format_count;
+use crate::base::types::NodeId;
+use crate::model::plan::Plan;
+use crate::model::wire::messages::{describe_entry, describe_message, describe_position};
+use crate::replica::protocol::{HardState, Message, MessageKind, Reply, WalOp};
 
 pub fn sent(from: &NodeId, to: &NodeId, message: &Message, lost: bool) -> String {
     let delivery = if lost { "  (lost)" } else { "" };

@@ -5,12 +5,13 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::event::Event;
-use crate::faults::{Delivery, DeliveryRules};
-use crate::plan::{MAX_NODES, MessageDelivery, Micros, NodeIndex, Plan};
-use crate::protocol::{Message, MessageKind, Output, Reply};
-use crate::recording::NodeView;
-use crate::rng::mix;
+use crate::base::event::Event;
+use crate::base::rng::mix;
+use crate::base::types::{Config, DiskId, NodeId, Time};
+use crate::model::faults::{Delivery, DeliveryRules};
+use crate::model::plan::{MAX_NODES, MessageDelivery, Micros, NodeIndex, Plan};
+use crate::model::recording::NodeView;
+use crate::replica::protocol::{Message, MessageKind, Output, Reply};
 use crate::sim::clients::{ClientResponse, Clients, Request, Requester};
 use crate::sim::disk::SimDisk;
 use crate::sim::invariants::{InvariantChecker, Violation};
@@ -21,7 +22,6 @@ use crate::sim::safety::{BrokenInvariant, Check};
 use crate::sim::stats::{MessageStats, Stats};
 use crate::sim::stepper::PendingManualRequest;
 use crate::sim::trace::{Sink, TraceEvent, TraceEventKind};
-use crate::types::{Config, DiskId, NodeId, Time};
 
 /// The most events at one moment. If there are more, nodes answer each other without end.
 const MOST_AT_ONCE: u32 = 100_000;

@@ -87,7 +87,7 @@ fn engine_is_not_simulated() {
 fn impatient_redis() -> Home {
     let (home, recipe) = (
         Home::new(),
-        include_str!("../../src/engines/recipes/redis.toml"),
+        include_str!("../../src/hosts/engines/recipes/redis.toml"),
     );
     let recipe = recipe.replace("settle = \"90s\"", "settle = \"3s\"");
     std::fs::write(home.path().join("redis.toml"), recipe).unwrap();

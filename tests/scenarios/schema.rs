@@ -145,7 +145,8 @@ fn every_check_matches_the_schema() {
         keys_expected("[check]\nzzz = 1"),
         keys_of(&schema["$defs"]["check"])
     );
-    let files = std::fs::read_dir(folder().join("../../src/grade/checks")).expect("the checks");
+    let files =
+        std::fs::read_dir(folder().join("../../src/trials/grade/checks")).expect("the checks");
     for path in files
         .flatten()
         .map(|file| file.path())

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cli::error::CliError;
 use crate::cli::report::INTERRUPTED;
-use crate::client::store::etcd::{self, Credentials, Remote, Tls};
+use crate::hosts::client::store::etcd::{self, Credentials, Remote, Tls};
 
 const MAX_PASSWORD_BYTES: u64 = 4096;
 

@@ -13,6 +13,8 @@ use std::time::Duration;
 use clap::Args;
 
 use self::access::Access;
+use crate::base::event::event_text::Lang;
+use crate::base::text::clean;
 use crate::cli::args::{GlobalArgs, recording_size};
 use crate::cli::command_line::CommandLine;
 use crate::cli::error::CliError;
@@ -21,16 +23,14 @@ use crate::cli::report::INTERRUPTED;
 use crate::cli::shutdown_signal::ShutdownSignal;
 use crate::cli::up::{self, BOOT_TIMEOUT, DETACHED, boot_error, control_address, registry_error};
 use crate::cli::{detach, out};
-use crate::engines::EngineSpec;
-use crate::engines::attached::AttachedHost;
-use crate::event::event_text::Lang;
-use crate::recording::Recorder;
-use crate::registry::{self, ClusterName, NewLog, StateFile};
-use crate::runtime::ClusterOptions;
-use crate::runtime::host::NodeHost;
-use crate::text::clean;
-use crate::views::lines::{EventFormatter, event_line};
-use crate::wire::control::NodeAddress;
+use crate::front::views::lines::{EventFormatter, event_line};
+use crate::hosts::cluster::ClusterOptions;
+use crate::hosts::cluster::host::NodeHost;
+use crate::hosts::engines::EngineSpec;
+use crate::hosts::engines::attached::AttachedHost;
+use crate::hosts::registry::{self, ClusterName, NewLog, StateFile};
+use crate::model::recording::Recorder;
+use crate::model::wire::control::NodeAddress;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 

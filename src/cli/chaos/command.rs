@@ -4,12 +4,12 @@ use std::process::ExitStatus;
 
 use tokio_util::sync::CancellationToken;
 
-use crate::chaos::live::LiveRun;
-use crate::chaos::verdict::{BrokenPromise, Verdict};
 use crate::cli::client_command::{ForegroundCommand, Signals};
 use crate::cli::error::CliError;
-use crate::harness::recorded_run::RecordedRun;
-use crate::process::describe_exit;
+use crate::hosts::process::describe_exit;
+use crate::trials::chaos::live::LiveRun;
+use crate::trials::chaos::verdict::{BrokenPromise, Verdict};
+use crate::trials::harness::recorded_run::RecordedRun;
 
 /// Plays `live` until the command ends, or heals all faults at the end of the schedule and then waits for the command.
 pub(super) async fn play_under(

@@ -3,13 +3,13 @@
 
 use std::time::{Duration, Instant};
 
-use crate::chaos::not_checked::{Check, NotChecked};
-use crate::client::control::{ControlClient, ControlError};
-use crate::harness::condition::NOT_COMPARED;
-use crate::harness::observer::describe_error;
-use crate::harness::recorded_run::{FinalState, RecordedRun};
-use crate::wire::messages::Traffic;
-use crate::wire::store::{NOT_OBSERVED, StoreInfo};
+use crate::hosts::client::control::{ControlClient, ControlError};
+use crate::model::wire::messages::Traffic;
+use crate::model::wire::store::{NOT_OBSERVED, StoreInfo};
+use crate::trials::chaos::not_checked::{Check, NotChecked};
+use crate::trials::harness::condition::NOT_COMPARED;
+use crate::trials::harness::observer::describe_error;
+use crate::trials::harness::recorded_run::{FinalState, RecordedRun};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 

@@ -4,10 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::chaos::not_checked::NotChecked;
-use crate::chaos::plan_generator;
-use crate::chaos::store_plan::StoreOptions;
-use crate::chaos::verdict::Judge;
+use crate::base::text::{clean, format_count};
+use crate::base::types::{Config, Mode, RaftOptions};
 use crate::cli::args::GlobalArgs;
 use crate::cli::chaos::{Chaos, FAULTS, report};
 use crate::cli::error::CliError;
@@ -15,15 +13,17 @@ use crate::cli::out;
 use crate::cli::report::run_name;
 use crate::cli::sim::search_config::format_kinds;
 use crate::cli::up::boot_error;
-use crate::client::control::{ControlClient, ControlError};
-use crate::harness::recorded_run::RecordedRun;
-use crate::plan::{FaultKind, Plan};
-use crate::runtime::ClusterOptions;
-use crate::runtime::boot::random_seed;
-use crate::runtime::layout::ClusterLayout;
-use crate::text::{clean, format_count};
-use crate::types::{Config, Mode, RaftOptions};
-use crate::wire::store::StoreInfo;
+use crate::hosts::client::control::{ControlClient, ControlError};
+use crate::hosts::cluster::ClusterOptions;
+use crate::hosts::cluster::boot::random_seed;
+use crate::hosts::tasks::layout::ClusterLayout;
+use crate::model::plan::{FaultKind, Plan};
+use crate::model::wire::store::StoreInfo;
+use crate::trials::chaos::not_checked::NotChecked;
+use crate::trials::chaos::plan_generator;
+use crate::trials::chaos::store_plan::StoreOptions;
+use crate::trials::chaos::verdict::Judge;
+use crate::trials::harness::recorded_run::RecordedRun;
 
 /// The configuration of the cluster under test.
 pub(super) struct ClusterConfig {

@@ -7,12 +7,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 
-use crate::chaos::loss_causes::{LossGroup, explain_losses};
-use crate::chaos::losses::Losses;
-use crate::chaos::measures::Measures;
-use crate::chaos::not_checked::{Check, NotChecked};
-use crate::chaos::store_plan::{default_rate, is_own_program};
-use crate::chaos::verdict::{BrokenPromise, Verdict};
+use crate::base::text::{clean, format_count};
 use crate::check::History;
 use crate::cli::args::GlobalArgs;
 use crate::cli::chaos::Chaos;
@@ -26,18 +21,23 @@ use crate::cli::report::{
     verdict_name, verdict_reason, write_facts,
 };
 use crate::cli::sim::search_config::format_kinds;
-use crate::faults::fault_text;
-use crate::faults::target::Target;
-use crate::harness::recorded_run::{RecordedFault, RecordedRun};
-use crate::plan::Expect;
-use crate::plan::{PlanStep, TimedStep};
-use crate::process::describe_exit;
+use crate::front::views::chaos::RunPage;
+use crate::front::views::intervals;
+use crate::front::views::page::Tone;
+use crate::hosts::process::describe_exit;
+use crate::model::faults::fault_text;
+use crate::model::faults::target::Target;
+use crate::model::plan::Expect;
+use crate::model::plan::{PlanStep, TimedStep};
+use crate::model::wire::data::Consistency;
 use crate::sim::recording::without_views;
-use crate::text::{clean, format_count};
-use crate::views::chaos::RunPage;
-use crate::views::intervals;
-use crate::views::page::Tone;
-use crate::wire::data::Consistency;
+use crate::trials::chaos::loss_causes::{LossGroup, explain_losses};
+use crate::trials::chaos::losses::Losses;
+use crate::trials::chaos::measures::Measures;
+use crate::trials::chaos::not_checked::{Check, NotChecked};
+use crate::trials::chaos::store_plan::{default_rate, is_own_program};
+use crate::trials::chaos::verdict::{BrokenPromise, Verdict};
+use crate::trials::harness::recorded_run::{RecordedFault, RecordedRun};
 
 pub(super) struct ChaosReport<'a> {
     pub(super) args: &'a Chaos,

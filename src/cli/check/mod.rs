@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use clap::builder::BoolishValueParser;
 use clap::{Args, ValueEnum};
 
+use crate::base::text::clean;
 use crate::check::history::{Call, Completion, JsonText};
 use crate::check::initial::set_initial;
 use crate::check::read::{self, HistoryFile, ReadOptions};
@@ -18,8 +19,7 @@ use crate::cli::args::{GlobalArgs, duration};
 use crate::cli::error::CliError;
 use crate::cli::out;
 use crate::cli::report::{BROKEN, UNKNOWN, write_page};
-use crate::text::clean;
-use crate::views::intervals;
+use crate::front::views::intervals;
 use report::{CheckReport, Printed};
 use watchdog::Progress;
 

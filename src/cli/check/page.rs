@@ -4,13 +4,13 @@ use std::time::Instant;
 
 use super::PropertyName;
 use super::report::CheckReport;
+use crate::base::text::format_count;
 use crate::check::linearizable::linearizable_among;
 use crate::check::{Explanation, Verdict};
 use crate::cli::report::{explanation_text, to_sentence};
-use crate::text::format_count;
-use crate::views::intervals;
-use crate::views::lanes::Lanes;
-use crate::views::page::{Page, Section, Tone};
+use crate::front::views::intervals;
+use crate::front::views::lanes::Lanes;
+use crate::front::views::page::{Page, Section, Tone};
 
 /// Draws the report as an HTML page. The page shows an order for every key; those that the verdict did not need are
 /// searched until `deadline`.

@@ -7,6 +7,7 @@ use serde::Serialize;
 use serde_json::value::{RawValue, to_raw_value};
 
 use super::{Check, PropertyName};
+use crate::base::text::{clean, format_count};
 use crate::check::explain::stuck_at;
 use crate::check::history::{Call, Completion, Operation};
 use crate::check::read::HistoryFile;
@@ -16,8 +17,7 @@ use crate::check::{
     check_property, explain, explain_sequential, linearizable, sequential,
 };
 use crate::cli::command_line::name_of;
-use crate::text::{clean, format_count};
-use crate::views::intervals;
+use crate::front::views::intervals;
 
 /// All output about one history.
 pub(super) struct Printed {

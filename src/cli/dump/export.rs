@@ -10,14 +10,14 @@ use serde_json::json;
 
 use super::progress::Progress;
 use super::{Cluster, REQUEST_TIMEOUT, is_standard_stream, reason};
+use crate::base::text::{format_count, safe_json};
 use crate::cli::args::GlobalArgs;
 use crate::cli::error::CliError;
 use crate::cli::shutdown_signal::ShutdownSignal;
 use crate::cli::target::{self, Peers};
 use crate::cli::{leader_finder, out};
-use crate::text::{format_count, safe_json};
-use crate::wire::control::NodeAddress;
-use crate::wire::dump::{Entry, MAX_ENTRY_BYTES, too_large};
+use crate::model::wire::control::NodeAddress;
+use crate::model::wire::dump::{Entry, MAX_ENTRY_BYTES, too_large};
 
 /// Write all keys and values as JSON lines
 ///

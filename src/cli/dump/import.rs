@@ -11,15 +11,15 @@ use serde_json::json;
 use super::lines::Lines;
 use super::progress::Progress;
 use super::{Cluster, REQUEST_TIMEOUT, reason};
+use crate::base::text::{format_count, format_number};
+use crate::base::value::{Key, Value};
 use crate::cli::args::GlobalArgs;
 use crate::cli::error::CliError;
 use crate::cli::target::{self, Peers};
 use crate::cli::{kv, out};
-use crate::client::data::{DataClient, WriteOptions, WriteOutcome};
-use crate::client::store::bytes::from_stored;
-use crate::text::{format_count, format_number};
-use crate::value::{Key, Value};
-use crate::wire::dump::{Content, Entry, name_key};
+use crate::hosts::client::data::{DataClient, WriteOptions, WriteOutcome};
+use crate::hosts::client::store::bytes::from_stored;
+use crate::model::wire::dump::{Content, Entry, name_key};
 
 /// A batch ends with the line that reaches one of these sizes.
 const BATCH_LINES: usize = 2048;

@@ -5,9 +5,9 @@ use std::io::{self, BufRead, BufReader, Read, Seek};
 use std::path::Path;
 
 use super::is_standard_stream;
+use crate::base::text::{cut, format_number};
 use crate::cli::error::CliError;
-use crate::text::{cut, format_number};
-use crate::wire::dump::{Entry, MAX_ENTRY_BYTES};
+use crate::model::wire::dump::{Entry, MAX_ENTRY_BYTES};
 
 const BYTE_ORDER_MARK: &str = "\u{feff}";
 

@@ -10,14 +10,14 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use crate::base::types::NodeId;
 use crate::cli::args::GlobalArgs;
 use crate::cli::error::CliError;
 use crate::cli::leader_finder::NodeAnswers;
 use crate::cli::target::{self, NODE_TIMEOUT, Peers};
-use crate::client::data::RequestError;
-use crate::types::NodeId;
-use crate::wire::control::NodeAddress;
-use crate::wire::store::ClientCapabilities;
+use crate::hosts::client::data::RequestError;
+use crate::model::wire::control::NodeAddress;
+use crate::model::wire::store::ClientCapabilities;
 
 /// How long a node may take for one page or batch.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);

@@ -9,12 +9,12 @@ use crate::cli::args::GlobalArgs;
 use crate::cli::error::CliError;
 use crate::cli::launch::Launch;
 use crate::cli::temporary_cluster::{self, TemporaryCluster, TemporaryDirectory};
-use crate::client::control::{ControlClient, ControlError};
-use crate::multi_leader::Topology;
-use crate::registry::{self, ClusterName, StateFileLock};
-use crate::runtime::ClusterOptions;
-use crate::scenario::Scenario;
-use crate::wire::control::ClusterStatus;
+use crate::hosts::client::control::{ControlClient, ControlError};
+use crate::hosts::cluster::ClusterOptions;
+use crate::hosts::registry::{self, ClusterName, StateFileLock};
+use crate::model::wire::control::ClusterStatus;
+use crate::replica::multi_leader::Topology;
+use crate::trials::scenario::Scenario;
 
 /// The name of the cluster, for commands in other terminals.
 pub(super) const NAME: &str = "exercise";

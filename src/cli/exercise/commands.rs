@@ -2,16 +2,16 @@
 
 use serde_json::Value as Json;
 
+use crate::base::types::{Config, Mode, RaftOptions};
 use crate::cli::command_line::{CommandLine, format_duration, name_of};
 use crate::cli::mode_args::ModeFlags;
-use crate::faults::target::{Target, join};
-use crate::faults::{Direction, DiskDamage, Fault, LinkFault};
-use crate::multi_leader::{Conflicts, Topology};
-use crate::scenario::Setup;
-use crate::scenario::format::ConditionTable;
-use crate::scenario::script::{Call, ExpectedOperation, StepAction};
-use crate::types::{Config, Mode, RaftOptions};
-use crate::wire::data::Consistency;
+use crate::model::faults::target::{Target, join};
+use crate::model::faults::{Direction, DiskDamage, Fault, LinkFault};
+use crate::model::wire::data::Consistency;
+use crate::replica::multi_leader::{Conflicts, Topology};
+use crate::trials::scenario::Setup;
+use crate::trials::scenario::format::ConditionTable;
+use crate::trials::scenario::script::{Call, ExpectedOperation, StepAction};
 
 /// Returns the flags of `up` for this mode; none for the default.
 pub(super) fn mode_flags(mode: Mode, options: RaftOptions) -> Option<String> {

@@ -14,6 +14,8 @@ use clap::Args;
 use tokio::sync::mpsc::channel;
 use tokio_util::sync::CancellationToken;
 
+use crate::base::event::event_text::Lang;
+use crate::base::types::Mode;
 use crate::cli::args::GlobalArgs;
 use crate::cli::error::CliError;
 use crate::cli::exercise::cluster::ExerciseCluster;
@@ -24,13 +26,11 @@ use crate::cli::out;
 use crate::cli::run::{invalid, read_file};
 use crate::cli::shutdown_signal::ShutdownSignal;
 use crate::cli::up::boot_error;
-use crate::event::event_text::Lang;
-use crate::harness::cluster_observation::ClusterObservation;
-use crate::multi_leader::Topology;
-use crate::runtime::boot::random_seed;
-use crate::scenario::engine::ScenarioSource;
-use crate::scenario::{self, ParseError, Scenario};
-use crate::types::Mode;
+use crate::hosts::cluster::boot::random_seed;
+use crate::replica::multi_leader::Topology;
+use crate::trials::harness::cluster_observation::ClusterObservation;
+use crate::trials::scenario::engine::ScenarioSource;
+use crate::trials::scenario::{self, ParseError, Scenario};
 
 macro_rules! scenarios {
     ($($name:literal),*) => {
@@ -303,10 +303,10 @@ mod tests {
     use clap::Parser;
 
     use super::*;
+    use crate::base::types::{Election, Replication};
     use crate::cli::Cli;
-    use crate::scenario::play_simulated;
-    use crate::scenario::script::StepAction;
-    use crate::types::{Election, Replication};
+    use crate::trials::scenario::play_simulated;
+    use crate::trials::scenario::script::StepAction;
 
     fn built_in() -> Vec<Lesson> {
         let numbers = [1, 2, 3, 4].map(Selection::Number);

@@ -3,6 +3,9 @@
 use anstyle::Style;
 use tokio::sync::mpsc::Sender;
 
+use crate::base::event::event_text::Lang;
+use crate::base::text::clean_lines;
+use crate::base::types::{RaftOptions, Term};
 use crate::cli::command_line::CommandLine;
 use crate::cli::error::CliError;
 use crate::cli::exercise::cluster::ExerciseCluster;
@@ -10,16 +13,13 @@ use crate::cli::exercise::commands;
 use crate::cli::exercise::prompt::{Prompt, PromptInput};
 use crate::cli::exercise::words::Words;
 use crate::cli::out;
-use crate::event::event_text::Lang;
-use crate::harness::cluster_driver::OperationResult;
-use crate::harness::cluster_observation::ClusterObservation;
-use crate::multi_leader::Topology;
-use crate::plan::Micros;
-use crate::scenario::Scenario;
-use crate::scenario::listener::Listener;
-use crate::scenario::script::{Call, ExpectedOperation, Narration, Step, StepAction};
-use crate::text::clean_lines;
-use crate::types::{RaftOptions, Term};
+use crate::model::plan::Micros;
+use crate::replica::multi_leader::Topology;
+use crate::trials::harness::cluster_driver::OperationResult;
+use crate::trials::harness::cluster_observation::ClusterObservation;
+use crate::trials::scenario::Scenario;
+use crate::trials::scenario::listener::Listener;
+use crate::trials::scenario::script::{Call, ExpectedOperation, Narration, Step, StepAction};
 
 /// What became of the cluster of a scenario.
 pub(super) struct PlayedMode {

@@ -1,6 +1,6 @@
 //! What exercises say besides their scenarios, in English and French.
 
-use crate::event::event_text::Lang;
+use crate::base::event::event_text::Lang;
 
 /// Texts may contain placeholders such as `{n}`.
 pub(super) struct Words {

@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
+use crate::base::shell::quote_path;
 use crate::cli::args::GlobalArgs;
 use crate::cli::error::CliError;
 use crate::cli::out;
 use crate::cli::run::read_file;
-use crate::engines::EngineSpec;
-use crate::grade::Check;
-use crate::grade::suite::{self, BUILT_IN};
-use crate::shell::quote_path;
+use crate::hosts::engines::EngineSpec;
+use crate::trials::grade::Check;
+use crate::trials::grade::suite::{self, BUILT_IN};
 
 /// Loads the checks of `directory`, or the built-in ones.
 pub(super) fn load(directory: Option<&Path>, program: &EngineSpec) -> Result<Vec<Check>, CliError> {

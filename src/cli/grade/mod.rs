@@ -8,6 +8,8 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, ValueHint};
 
+use crate::base::event::event_text::Lang;
+use crate::base::text::clean_lines;
 use crate::cli::args::GlobalArgs;
 use crate::cli::command_line::{CommandLine, name_of};
 use crate::cli::error::CliError;
@@ -17,11 +19,9 @@ use crate::cli::launch::start_error;
 use crate::cli::out;
 use crate::cli::progress::Progress;
 use crate::cli::shutdown_signal::ShutdownSignal;
-use crate::engines::{EngineSpec, compose};
-use crate::event::event_text::Lang;
-use crate::grade::{Check, schedule, suite};
-use crate::scenario::check::Level;
-use crate::text::clean_lines;
+use crate::hosts::engines::{EngineSpec, compose};
+use crate::trials::grade::{Check, schedule, suite};
+use crate::trials::scenario::check::Level;
 
 const DEFAULT_SEED: u64 = 1;
 /// With fewer, no majority survives the kill of a node.

@@ -5,18 +5,18 @@ use std::time::Instant;
 use serde::Serialize;
 use serde_json::json;
 
+use crate::base::event::event_text::Lang;
+use crate::base::text::{clean, for_terminal};
 use crate::cli::args::GlobalArgs;
 use crate::cli::command_line::name_of;
 use crate::cli::error::CliError;
 use crate::cli::grade::Grade;
 use crate::cli::out;
 use crate::cli::report::{self, BROKEN, INTERRUPTED, UNKNOWN};
-use crate::event::event_text::Lang;
-use crate::grade::finding::Finding;
-use crate::grade::{Check, Graded, Verdict, say};
-use crate::scenario::check::Level;
-use crate::text::{clean, for_terminal};
-use crate::views::junit::{self, Outcome, TestCase};
+use crate::front::views::junit::{self, Outcome, TestCase};
+use crate::trials::grade::finding::Finding;
+use crate::trials::grade::{Check, Graded, Verdict, say};
+use crate::trials::scenario::check::Level;
 
 /// The columns before the text of a row.
 const MARGIN: usize = 15;

@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use clap::{Args, ValueEnum};
 use serde_json::json;
 
+use crate::base::shell::quote_path;
 use crate::cli::args::GlobalArgs;
 use crate::cli::command_line::{CommandLine, name_of};
 use crate::cli::error::CliError;
 use crate::cli::out;
-use crate::shell::quote_path;
 
 /// Write a starting point for a node of your own
 ///

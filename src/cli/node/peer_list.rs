@@ -8,10 +8,10 @@ use futures_util::future::join_all;
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 
+use crate::base::types::NodeId;
 use crate::cli::error::CliError;
 use crate::cli::target;
-use crate::runtime::transport::authority;
-use crate::types::NodeId;
+use crate::hosts::tasks::transport::authority;
 
 /// A peer that starts later may have no address yet, and must not hold up this node.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);

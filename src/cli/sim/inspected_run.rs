@@ -4,17 +4,17 @@ use std::path::Path;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use crate::base::event::event_text::Lang;
 use crate::cli::args::GlobalArgs;
 use crate::cli::error::CliError;
 use crate::cli::report;
-use crate::event::event_text::Lang;
-use crate::recording::{append, page};
+use crate::front::views::story::SentenceKind;
+use crate::front::views::{spacetime, story};
+use crate::model::recording::{append, page};
 use crate::sim::{
     Plan, SHORT, SeedViolation, Shrunk, THOROUGH, TraceEvent, events_of, recording, run, shrink,
     trace_lines,
 };
-use crate::views::story::SentenceKind;
-use crate::views::{spacetime, story};
 
 /// A run with all its events.
 pub(super) struct InspectedRun {

@@ -21,7 +21,7 @@ use crate::cli::error::CliError;
 use crate::cli::mode_args::ModeFlags;
 use crate::cli::sim::report::SearchReport;
 use crate::cli::sim::search_config::SearchConfig;
-use crate::plan::{Expect, Plan};
+use crate::model::plan::{Expect, Plan};
 use crate::sim::{Tally, TraceEvent, generate_plan, run_seeds, trace_lines};
 
 /// Simulate the protocol in virtual time under random faults

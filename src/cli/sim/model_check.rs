@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use clap::Args;
 use serde::Serialize;
 
+use crate::base::text::{format_count, format_number};
 use crate::cli::args::GlobalArgs;
 use crate::cli::command_line::{CommandLine, name_of};
 use crate::cli::error::CliError;
@@ -15,7 +16,6 @@ use crate::cli::out;
 use crate::cli::report::{BROKEN, INTERRUPTED, repeat_line_with_version};
 use crate::cli::sim::{Progress, Sim, stop_flag};
 use crate::sim::model_check::{Bounds, Explored, Invariant, SearchEnd, explore};
-use crate::text::{format_count, format_number};
 
 const DEFAULT_NODES: u8 = 3;
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
+use crate::base::text::{format_count, format_number};
 use crate::cli::args::GlobalArgs;
 use crate::cli::command_line::CommandLine;
 use crate::cli::error::CliError;
@@ -13,9 +14,8 @@ use crate::cli::report::{BROKEN, INTERRUPTED, UNKNOWN, repeat_line_with_version,
 use crate::cli::sim::inspected_run::InspectedRun;
 use crate::cli::sim::search_config::SearchConfig;
 use crate::cli::sim::{Sim, resume, stop_flag};
-use crate::plan::Plan;
+use crate::model::plan::Plan;
 use crate::sim::{Coverage, SeedViolation, Tally, generate_plan, words};
-use crate::text::{format_count, format_number};
 
 /// Programs also read the counts in `met` by these names.
 const OLD_NAMES: [(Coverage, &str); 9] = [

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::cli::command_line::CommandLine;
 use crate::cli::error::CliError;
 use crate::cli::sim::search_config::SearchConfig;
-use crate::plan::Plan;
+use crate::model::plan::Plan;
 use crate::sim::Tally;
 
 /// The progress of a search.

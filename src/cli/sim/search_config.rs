@@ -8,7 +8,7 @@ use crate::cli::command_line::{CommandLine, format_duration, name_of};
 use crate::cli::error::CliError;
 use crate::cli::mode_args::ModeFlags;
 use crate::cli::sim::Sim;
-use crate::plan::{Expect, FaultKind};
+use crate::model::plan::{Expect, FaultKind};
 use crate::sim::Options;
 
 #[derive(Debug, Clone)]

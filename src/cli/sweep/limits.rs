@@ -2,11 +2,11 @@
 
 use serde::Serialize;
 
+use crate::base::text::format_count;
 use crate::cli::sweep::Sweep;
 use crate::cli::sweep::runner::Baseline;
-use crate::runtime::requests::LoggedRequest;
-use crate::text::format_count;
-use crate::wire::triggers::Moment;
+use crate::hosts::cluster::requests::LoggedRequest;
+use crate::model::wire::triggers::Moment;
 
 #[derive(Default, Serialize)]
 pub(super) struct Limits {

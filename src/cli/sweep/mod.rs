@@ -11,6 +11,8 @@ use std::time::Duration;
 use clap::{Args, ValueHint};
 use futures_util::{StreamExt, stream};
 
+use crate::base::rng::Rng;
+use crate::base::text::format_count;
 use crate::cli::args::{GlobalArgs, duration};
 use crate::cli::client_command::ClientCommand;
 use crate::cli::command_line::{CommandLine, format_duration};
@@ -22,11 +24,9 @@ use crate::cli::shutdown_signal::ShutdownSignal;
 use crate::cli::sweep::report::Report;
 use crate::cli::sweep::runner::{Baseline, Runner};
 use crate::cli::{out, temporary_cluster};
-use crate::rng::Rng;
-use crate::runtime::requests::MAX_LOGGED_REQUESTS;
-use crate::sweep::point::{self, Point};
-use crate::text::format_count;
-use crate::wire::triggers::{Moment, RequestFault};
+use crate::hosts::cluster::requests::MAX_LOGGED_REQUESTS;
+use crate::model::wire::triggers::{Moment, RequestFault};
+use crate::trials::sweep::point::{self, Point};
 
 const DEFAULT_UP: &str = "--raft";
 

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use serde::Serialize;
 
+use crate::base::text::{clean, format_count};
 use crate::cli::args::GlobalArgs;
 use crate::cli::error::CliError;
 use crate::cli::out;
@@ -12,15 +13,14 @@ use crate::cli::report::{self, BROKEN, INTERRUPTED, UNKNOWN, repeat_line};
 use crate::cli::sweep::Sweep;
 use crate::cli::sweep::limits::Limits;
 use crate::cli::sweep::runner::{Baseline, Outcome};
-use crate::harness::recorded_run::RecordedRun;
-use crate::sweep::point::Point;
-use crate::sweep::run::{FaultedRun, Signature};
-use crate::sweep::traffic::Traffic;
-use crate::text::{clean, format_count};
-use crate::views::chaos::RunPage;
-use crate::views::junit::{self, TestCase};
-use crate::views::page::Tone;
-use crate::wire::triggers::{ClientRequest, Moment, RequestFault};
+use crate::front::views::chaos::RunPage;
+use crate::front::views::junit::{self, TestCase};
+use crate::front::views::page::Tone;
+use crate::model::wire::triggers::{ClientRequest, Moment, RequestFault};
+use crate::trials::harness::recorded_run::RecordedRun;
+use crate::trials::sweep::point::Point;
+use crate::trials::sweep::run::{FaultedRun, Signature};
+use crate::trials::sweep::traffic::Traffic;
 
 /// The text lists so many points of a group, and so many groups. JSON and JUnit have all points.
 const MAX_LISTED: usize = 10;

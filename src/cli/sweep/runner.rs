@@ -7,23 +7,23 @@ use tokio::sync::RwLock;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use crate::base::event::event_text::Lang;
+use crate::base::types::NodeId;
 use crate::cli::client_command::ClientCommand;
 use crate::cli::error::CliError;
 use crate::cli::launch::{Launch, poll_interval};
 use crate::cli::sweep::Sweep;
 use crate::cli::temporary_cluster::{TemporaryCluster, claim_unique_name};
 use crate::cli::up::BOOT_TIMEOUT;
-use crate::engine::{Caller, EngineError};
-use crate::event::event_text::Lang;
-use crate::grade::overload::{HEAVY_STALLS, measure_stalls};
-use crate::harness::cluster_observation::ClusterObservation;
-use crate::process::{Guardian, OutputLog};
-use crate::recording::Recorder;
-use crate::sweep::point::Point;
-use crate::sweep::run::{Ending, FaultedRun, Run, StoreFacts};
-use crate::sweep::traffic::{confirm_turns, has_turns};
-use crate::types::NodeId;
-use crate::wire::triggers::Trigger;
+use crate::hosts::process::{Guardian, OutputLog};
+use crate::model::engine::{Caller, EngineError};
+use crate::model::recording::Recorder;
+use crate::model::wire::triggers::Trigger;
+use crate::trials::grade::overload::{HEAVY_STALLS, measure_stalls};
+use crate::trials::harness::cluster_observation::ClusterObservation;
+use crate::trials::sweep::point::Point;
+use crate::trials::sweep::run::{Ending, FaultedRun, Run, StoreFacts};
+use crate::trials::sweep::traffic::{confirm_turns, has_turns};
 
 const ATTEMPTS: usize = 3;
 /// On a busy machine, races shift the turns of some runs. This also limits the runs without faults.

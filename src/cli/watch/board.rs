@@ -12,22 +12,22 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc::{self, Sender};
 use tokio::time::{Instant, timeout_at};
 
+use crate::base::task;
+use crate::base::types::NodeId;
 use crate::cli::args::GlobalArgs;
 use crate::cli::command_line::CommandLine;
 use crate::cli::error::CliError;
 use crate::cli::target::{self, RunningCluster};
 use crate::cli::watch::RECONNECT_PAUSE;
 use crate::cli::watch::screen::Screen;
-use crate::client::control::Start;
-use crate::faults::{Direction, DiskDamage, Fault};
-use crate::recording::{Header, NodeEntry, Record};
-use crate::registry;
-use crate::task;
-use crate::types::NodeId;
-use crate::views::board::Board;
-use crate::wire::control::NodeState;
-use crate::wire::faults::{FaultRequest, HealRequest};
-use crate::wire::store::StoreInfo;
+use crate::front::views::board::Board;
+use crate::hosts::client::control::Start;
+use crate::hosts::registry;
+use crate::model::faults::{Direction, DiskDamage, Fault};
+use crate::model::recording::{Header, NodeEntry, Record};
+use crate::model::wire::control::NodeState;
+use crate::model::wire::faults::{FaultRequest, HealRequest};
+use crate::model::wire::store::StoreInfo;
 
 /// The interval between two frames, unless a key was pressed.
 const FRAME: Duration = Duration::from_millis(100);

@@ -12,6 +12,9 @@ use std::time::{Duration, SystemTime};
 use clap::Args;
 use clap_complete::engine::ArgValueCandidates;
 
+use crate::base::event::Event;
+use crate::base::event::event_text::Lang;
+use crate::base::types::NodeId;
 use crate::cli::args::{GlobalArgs, duration};
 use crate::cli::error::CliError;
 use crate::cli::members::resolve_node;
@@ -19,14 +22,11 @@ use crate::cli::out;
 use crate::cli::status::status_table;
 use crate::cli::target::{self, RunningCluster};
 use crate::cli::watch::output::OutputReader;
-use crate::client::control::{ControlError, Start};
-use crate::event::Event;
-use crate::event::event_text::Lang;
-use crate::registry::{self, StateFile};
-use crate::types::NodeId;
-use crate::views::lines::{EventFormatter, output_line};
-use crate::wire::control::EventRecord;
-use crate::wire::store::OutputLine;
+use crate::front::views::lines::{EventFormatter, output_line};
+use crate::hosts::client::control::{ControlError, Start};
+use crate::hosts::registry::{self, StateFile};
+use crate::model::wire::control::EventRecord;
+use crate::model::wire::store::OutputLine;
 
 /// Pause before reconnecting to a control server that closed the connection.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(200);

@@ -4,9 +4,9 @@ use std::time::SystemTime;
 
 use crate::cli::args::GlobalArgs;
 use crate::cli::out;
-use crate::client::control::{ControlClient, ControlError};
-use crate::runtime::clock::rfc3339;
-use crate::wire::store::OutputLine;
+use crate::hosts::client::control::{ControlClient, ControlError};
+use crate::hosts::cluster::clock::rfc3339;
+use crate::model::wire::store::OutputLine;
 
 #[derive(Default)]
 pub(super) struct OutputReader {

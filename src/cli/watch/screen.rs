@@ -16,7 +16,7 @@ use ratatui_core::buffer::{Buffer, Cell};
 use ratatui_core::layout::Rect;
 use ratatui_core::style::Color;
 
-use crate::views::board::without_colours;
+use crate::front::views::board::without_colours;
 
 /// How long a terminal that does not read may delay the end of the program.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);

@@ -1,7 +1,7 @@
 //! The bounds of the search: how often each kind of step may happen.
 
+use crate::base::types::{Election, Mode, RaftOptions};
 use crate::sim::model_check::Invariant;
-use crate::types::{Election, Mode, RaftOptions};
 
 /// The most timeouts, crashes or writes that a search can allow. A state counts each kind in five bits.
 pub const MOST: u32 = 31;

@@ -1,16 +1,16 @@
 //! Describes the path to a violation in sentences.
 
-use crate::event::Event;
-use crate::protocol::Message;
+use crate::base::event::Event;
+use crate::base::text::join_names;
+use crate::base::types::NodeId;
+use crate::model::wire::messages::describe_message;
+use crate::replica::protocol::Message;
 use crate::sim::model_check::bounds::{Bounds, Budget};
 use crate::sim::model_check::envelope::Envelope;
 use crate::sim::model_check::replica::StepResult;
 use crate::sim::model_check::state::{ClusterState, Move, StateContext, Transition};
 use crate::sim::model_check::state_tables::{NodeEventKey, StateTables};
 use crate::sim::words::reported;
-use crate::text::join_names;
-use crate::types::NodeId;
-use crate::wire::messages::describe_message;
 
 /// Returns one sentence for each step of `path`, which begins at `state`.
 pub(super) fn describe_path(

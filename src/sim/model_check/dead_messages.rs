@@ -13,12 +13,12 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use crate::protocol::{Body, Message, MessageKind};
+use crate::base::types::{Election, Term};
+use crate::replica::protocol::{Body, Message, MessageKind};
 use crate::sim::hasher::NumberHasherBuilder;
 use crate::sim::model_check::envelope::Envelope;
 use crate::sim::model_check::replica::{NodeEvent, Replica};
 use crate::sim::model_check::state_tables::{Fingerprinted, StateTables};
-use crate::types::{Election, Term};
 
 /// How far a node has come: three epochs for each term.
 pub(super) type Epoch = u64;

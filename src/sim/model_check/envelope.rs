@@ -1,9 +1,9 @@
 //! A message on the wire, and its fingerprint.
 
-use crate::protocol::{Body, Message};
+use crate::base::types::NodeId;
+use crate::replica::protocol::{Body, Message};
 use crate::sim::model_check::fingerprint::Sketch;
 use crate::sim::model_check::state_tables::Fingerprinted;
-use crate::types::NodeId;
 
 /// A message on the wire. Nodes are numbered from 0.
 #[derive(Debug, Clone)]
@@ -57,10 +57,10 @@ impl Fingerprinted for Envelope {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::Entry;
-    use crate::store::Command;
-    use crate::types::{EntryId, LeaderTerm};
-    use crate::value::{Key, Value};
+    use crate::base::types::{EntryId, LeaderTerm};
+    use crate::base::value::{Key, Value};
+    use crate::replica::kv::Command;
+    use crate::replica::protocol::Entry;
 
     #[test]
     fn renamed_message_has_the_fingerprint_of_the_message_under_other_names() {

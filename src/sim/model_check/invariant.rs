@@ -1,7 +1,8 @@
 //! Checks the safety properties (`sim/safety.rs`) after each step of the model checker.
 
-use crate::plan::NodeIndex;
-use crate::protocol::Node;
+use crate::base::types::{Election, EntryId, Index, Mode, Term};
+use crate::model::plan::NodeIndex;
+use crate::replica::protocol::Node;
 use crate::sim::model_check::fingerprint::Sketch;
 use crate::sim::model_check::replica::{NodeConfigs, Replica};
 use crate::sim::model_check::state::{ClusterState, Transition};
@@ -10,7 +11,6 @@ use crate::sim::reference_log::EntryKey;
 use crate::sim::safety::{
     BrokenInvariant, Check, Invariant, SafetyHistory, check_copies, promised_copies,
 };
-use crate::types::{Election, EntryId, Index, Mode, Term};
 
 /// A node's log and store. Of compacted entries, only the ids are known.
 #[derive(Debug, Clone)]

@@ -1,6 +1,6 @@
 //! Checks every possible order of events in a small cluster. Seeds are samples; this is a proof within its bounds.
 //!
-//! The nodes are the same [`Node`](crate::protocol::Node)s as in a live cluster, with the disks that `kill` and
+//! The nodes are the same [`Node`](crate::replica::protocol::Node)s as in a live cluster, with the disks that `kill` and
 //! `revive` use. A *state* consists of all nodes, the messages on the wire, and as much of the history as an invariant
 //! needs: who led which term, and what was committed. The search is breadth-first. It takes every possible step from
 //! every state, and checks the invariants ([`Invariant`]) after each. So no path to a violation is shorter than the one
@@ -98,8 +98,8 @@ use std::ops::ControlFlow;
 
 pub use bounds::{Bounds, InjectedBug, MOST, MOST_NODES};
 
+use crate::base::types::Term;
 pub use crate::sim::safety::Invariant;
-use crate::types::Term;
 
 /// The result of a search.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

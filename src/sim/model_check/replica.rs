@@ -2,19 +2,19 @@
 
 use std::time::Duration;
 
-use crate::driver::{self, Host};
-use crate::event::Event;
-use crate::protocol::{
+use crate::base::event::Event;
+use crate::base::types::{Config, DiskId, Election, EntryId, NodeId, Term, Time};
+use crate::base::value::{Key, Value};
+use crate::replica::disk::Disk;
+use crate::replica::disk::memory::MemoryDisk;
+use crate::replica::driver::{self, Host};
+use crate::replica::protocol::{
     Body, HardState, Input, Message, MessageKind, Node, Reply, RequestId, WalOp, WriteOp,
 };
 use crate::sim::model_check::bounds::{Bounds, InjectedBug};
 use crate::sim::model_check::envelope::Envelope;
 use crate::sim::model_check::fingerprint::Sketch;
 use crate::sim::model_check::state_tables::Fingerprinted;
-use crate::storage::Disk;
-use crate::storage::memory::MemoryDisk;
-use crate::types::{Config, DiskId, Election, EntryId, NodeId, Term, Time};
-use crate::value::{Key, Value};
 
 #[derive(Debug, Clone)]
 pub(super) struct Replica {
@@ -442,7 +442,7 @@ pub(super) enum NodeEvent<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::Mode;
+    use crate::base::types::Mode;
 
     /// Elects the first of two nodes, and delivers all messages.
     fn elected(node_configs: &NodeConfigs) -> Replica {

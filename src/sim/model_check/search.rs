@@ -503,7 +503,7 @@ mod tests {
     #[test]
     fn growing_table_keeps_all_states() {
         let mut visited = Visited::new();
-        let key = |n: u64| u128::from(crate::rng::mix(n)) << 64 | u128::from(n);
+        let key = |n: u64| u128::from(crate::base::rng::mix(n)) << 64 | u128::from(n);
         assert!((0..200_000).all(|n| visited.is_new(key(n), BudgetUsed::default())));
         assert!((0..200_000).all(|n| !visited.is_new(key(n), BudgetUsed::default())));
     }

@@ -7,9 +7,10 @@
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 
-use crate::event::Event;
-use crate::protocol::log::Log;
-use crate::protocol::{MessageKind, WalOp};
+use crate::base::event::Event;
+use crate::base::types::{Election, EntryId, Index, Term};
+use crate::replica::protocol::log::Log;
+use crate::replica::protocol::{MessageKind, WalOp};
 use crate::sim::hasher::NumberHasherBuilder;
 use crate::sim::model_check::bounds::Bounds;
 use crate::sim::model_check::dead_messages::{Epoch, MessageFacts, epoch};
@@ -20,7 +21,6 @@ use crate::sim::model_check::replica::{NodeConfigs, NodeEvent, Replica, StepResu
 use crate::sim::safety::{
     BrokenInvariant, Check, Invariant, SafetyHistory, check_append_only, check_hard_state,
 };
-use crate::types::{Election, EntryId, Index, Term};
 
 /// A [`NodeEvent`] with numbers instead of messages.
 #[derive(Debug, Clone, Copy)]

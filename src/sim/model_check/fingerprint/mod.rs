@@ -11,11 +11,11 @@ mod node;
 
 use std::sync::Arc;
 
-use crate::protocol::durable_state::{DurableState, Snapshot};
-use crate::protocol::log::{Entry, LeaderEpoch, Log};
-use crate::rng::mix;
-use crate::store::{Command, SnapshotItem, Store};
-use crate::types::{EntryId, LeaderTerm, Members, NodeId};
+use crate::base::rng::mix;
+use crate::base::types::{EntryId, LeaderTerm, Members, NodeId};
+use crate::replica::kv::{Command, SnapshotItem, Store};
+use crate::replica::protocol::durable_state::{DurableState, Snapshot};
+use crate::replica::protocol::log::{Entry, LeaderEpoch, Log};
 
 /// A hash to which parts of a state are added.
 #[derive(Debug, Clone)]

@@ -13,17 +13,17 @@
 
 use std::time::Duration;
 
-use crate::protocol::election::{Campaign, CandidateState, Poll, Stage};
-use crate::protocol::flow::{FlowControl, InFlight};
-use crate::protocol::follower::PartialSnapshot;
-use crate::protocol::leader::LeaderState;
-use crate::protocol::node::{Node, RoleState};
-use crate::protocol::progress::{Progress, Recovery, ReplicationState, SnapshotTransfer};
-use crate::protocol::sync_acks::SyncAcks;
-use crate::protocol::writes::PendingWrite;
+use crate::base::types::{Election, NodeId, Time};
+use crate::replica::kv::Applied;
+use crate::replica::protocol::election::{Campaign, CandidateState, Poll, Stage};
+use crate::replica::protocol::flow::{FlowControl, InFlight};
+use crate::replica::protocol::follower::PartialSnapshot;
+use crate::replica::protocol::leader::LeaderState;
+use crate::replica::protocol::node::{Node, RoleState};
+use crate::replica::protocol::progress::{Progress, Recovery, ReplicationState, SnapshotTransfer};
+use crate::replica::protocol::sync_acks::SyncAcks;
+use crate::replica::protocol::writes::PendingWrite;
 use crate::sim::model_check::fingerprint::Sketch;
-use crate::store::Applied;
-use crate::types::{Election, NodeId, Time};
 
 /// Returns how many messages up to this sequence number a leader sent to one follower.
 pub type Count<'a> = &'a dyn Fn(&NodeId, u64) -> u64;

@@ -1,0 +1,265 @@
+//! Events of nodes and clusters. The protocol reports them; the cluster numbers, stores, prints and serves them.
+
+pub mod event_text;
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::types::{EntryId, Incarnation, Index, NodeId, Term};
+use crate::base::value::Key;
+
+/// How many keys an event lists at most. Its count includes the others.
+pub const KEYS_NAMED: usize = 100;
+
+/// An event of one node or of the whole cluster. In JSON an object with `"event"` beside its fields.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(
+    tag = "event",
+    rename_all = "kebab-case",
+    rename_all_fields = "camelCase"
+)]
+pub enum Event {
+    /// The node's port accepts requests.
+    Listening { url: String },
+    /// The node heard no leader for an election timeout and starts an election.
+    #[serde(rename = "election")]
+    ElectionStarted {
+        /// The term before the election.
+        term: Term,
+    },
+    /// A node that has precedence as a leader is alive, so this node waits for it.
+    #[serde(rename = "waiting")]
+    WaitingForLeader { leader: NodeId },
+    /// The node became leader.
+    Leader { term: Term },
+    /// The node follows a new leader.
+    Following { leader: NodeId, term: Term },
+    /// The leader saw a higher term, or a leader that precedes it in the same term, and stepped down.
+    SteppedDown {
+        /// The term that it saw.
+        term: Term,
+        leader: Option<NodeId>,
+    },
+    /// The leader heard no majority for an election timeout and stepped down.
+    NoQuorum {
+        /// The term that it led.
+        term: Term,
+        /// How many voters it heard, itself included.
+        heard: usize,
+        /// The number of voters.
+        of: usize,
+    },
+    /// The leader hears a majority, but its entries do not reach one. So it asked another node to lead.
+    HandingOver { to: NodeId },
+    /// The node truncated entries that it had not applied, because its leader's log differs.
+    #[serde(rename = "discarded")]
+    TailTruncated {
+        /// The number of entries.
+        entries: u64,
+        /// The leader whose entries replaced them.
+        to: NodeId,
+        /// The truncated entries. If the cluster finds lost writes among them, it also reports an [`Event::Lost`]: see
+        /// [`Loss`].
+        #[serde(skip)]
+        discarded: Box<Loss>,
+    },
+    /// The node had lost its disk and has recovered: it may vote and lead again.
+    #[serde(rename = "restored")]
+    VotingRestored {
+        /// The leader that it caught up with, or the node itself if all members had lost their disks. None if a user
+        /// forced the recovery (`revive --bootstrap`).
+        by: Option<NodeId>,
+    },
+    /// A change of members is committed.
+    MembersChanged { voters: Vec<NodeId> },
+    /// The disk failed. The node takes no part in the protocol until the disk works again.
+    DiskFailed {
+        /// The error of the operating system.
+        why: String,
+        /// Whether the node could not start at all. It does not retry, and `why` says what to do.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        cannot_start: bool,
+    },
+    /// The disk works again, and the node restarted from it.
+    DiskRecovered,
+    /// The node stored entries from its leader. Under load one event stands for many appends.
+    Replicated { entries: u64, from: NodeId },
+    /// The node replaced its store by a snapshot from its leader.
+    Snapshot {
+        from: NodeId,
+        /// The number of keys in the snapshot.
+        keys: u64,
+        /// The last index in the snapshot.
+        index: Index,
+    },
+    /// The node received the whole map of a leader that runs the course chapter's program.
+    Merged {
+        from: NodeId,
+        /// The number of keys in the map.
+        keys: u64,
+    },
+    /// Writes are lost: see [`Loss`].
+    Lost(Loss),
+    /// The node received writes that counted as lost. They were in flight when the last disk that held them was lost.
+    Found {
+        /// The number of writes.
+        count: u64,
+        /// Those of the writes whose keys are known.
+        writes: Vec<LostWrite>,
+        entries: Vec<EntryRange>,
+    },
+    /// A client's write, as the chapter's programs log it (only with `--course`).
+    Set {
+        key: Key,
+        /// The value as JSON text.
+        value: String,
+    },
+    /// A client's read (only with `--course`).
+    Get {
+        key: Key,
+        /// As JSON text; none if the key does not exist.
+        value: Option<String>,
+    },
+    /// A client's delete (only with `--course`).
+    Delete { key: Key, existed: bool },
+    /// The node rejected a peer in another mode or with the data of another cluster. Reported once for each peer.
+    #[serde(rename = "refused")]
+    PeerRejected {
+        peer: NodeId,
+        /// The reason as a sentence.
+        why: String,
+    },
+    /// A follower restarted with fewer entries than it had confirmed to this leader, so its disk holds an old copy.
+    OldDisk {
+        peer: NodeId,
+        /// The last entry of the follower's log.
+        last: Index,
+        /// The last entry that it had confirmed.
+        confirmed: Index,
+    },
+    /// The node was killed on request; its port refuses connections.
+    Killed,
+    /// One of the node's tasks panicked, and the cluster stopped the node; its port refuses connections.
+    Crashed {
+        /// The message of the panic.
+        why: String,
+    },
+    /// The node's disk was wiped on request, or its directory was deleted or moved.
+    Wiped,
+    /// The node's disk was last used in another mode.
+    OtherMode { was: String, is: String },
+    /// The node is no longer a member and was stopped.
+    Removed,
+    /// The node was started again on request.
+    Revived,
+    /// A fault was injected, or now affects other links.
+    #[serde(rename = "fault-set")]
+    FaultInjected {
+        name: String,
+        /// The effect in words.
+        what: String,
+        /// When the fault heals by itself.
+        until: Option<String>,
+        /// Who injected it, as free text.
+        by: String,
+    },
+    /// A fault was healed.
+    #[serde(rename = "fault-undone")]
+    FaultHealed {
+        name: String,
+        /// The effect in words.
+        what: String,
+        /// Who healed it, as free text.
+        by: String,
+    },
+    /// A client disconnected before the answer to its request for a change.
+    ClientLeft {
+        request: String,
+        /// Why it failed; none if it was carried out.
+        error: Option<String>,
+    },
+    /// The whole cluster stops.
+    Stopping,
+}
+
+/// Writes that a node discarded, or that the whole cluster lost.
+///
+/// A write is *lost* if it was acknowledged and no node holds it any more. The cluster finds lost writes in two steps:
+///
+/// 1. A node reports the writes that it discards, because its leader's log differs or its disk was wiped. It does not
+///    know whether they were acknowledged, or whether other nodes hold them.
+/// 2. The cluster knows both. It keeps only the lost writes of the report, and counts each of them once. Only these
+///    appear in `status`, `watch` and `logs`.
+///
+/// A write is lost even if a later write had changed the key again. While a dead node still holds it, it is *missing*
+/// and not lost, because this node may lead again.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct Loss {
+    /// The number of writes: first all that the node discarded, then only the lost ones.
+    pub count: u64,
+    /// Those of the writes whose keys are known. The cluster serves only the first [`KEYS_NAMED`].
+    pub writes: Vec<LostWrite>,
+    /// The entries from the first to the last of the writes, with everything between them.
+    #[serde(default)]
+    pub entries: Vec<EntryRange>,
+    /// The leader whose log replaced this node's; none if the disk was wiped.
+    pub to: Option<NodeId>,
+    /// The most frequent cause as a sentence, as far as the cluster knows it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub because: Option<String>,
+}
+
+impl Loss {
+    /// Returns the loss of entries on a wiped disk, whose keys are unknown.
+    pub(crate) fn unnamed(entries: Vec<EntryRange>) -> Loss {
+        Loss {
+            entries,
+            ..Loss::default()
+        }
+    }
+}
+
+/// A put or delete that a node discarded or the cluster lost.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct LostWrite {
+    pub key: Key,
+    /// Its log entry; `None` for a delete whose entry was compacted.
+    pub entry: Option<EntryId>,
+}
+
+/// Consecutive entries that one leader wrote in one term.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct EntryRange {
+    pub term: Term,
+    pub leader: NodeId,
+    #[serde(rename = "boot")]
+    pub incarnation: Incarnation,
+    pub first: Index,
+    pub last: Index,
+}
+
+impl EntryRange {
+    /// Returns the number of entries.
+    pub fn count(&self) -> u64 {
+        self.last + 1 - self.first
+    }
+
+    pub fn first_entry(&self) -> EntryId {
+        EntryId {
+            index: self.first,
+            term: self.term,
+            leader: self.leader.clone(),
+            incarnation: self.incarnation,
+        }
+    }
+
+    pub fn contains(&self, entry: &EntryId) -> bool {
+        (self.term, &self.leader, self.incarnation)
+            == (entry.term, &entry.leader, entry.incarnation)
+            && (self.first..=self.last).contains(&entry.index)
+    }
+}

@@ -1,0 +1,27 @@
+//! The words that all other folders speak in: ids, values, events and text, and small helpers for tasks and
+//! connections. Nothing here knows how a cluster works. This folder imports no other, and each module imports only
+//! those below it.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `server` | HTTP connections and their limits |
+//! | `task` | starts Tokio tasks |
+//! | `own_connections` | tells the connections of this process from those of other programs |
+//! | `event` | events that nodes and clusters report, and their description |
+//! | `shell` | builds the commands that hints suggest, and quotes them |
+//! | `text` | escapes text for terminals; formats numbers and lists |
+//! | `types` | node ids, terms, log positions, modes, configuration |
+//! | `value` | keys and values |
+//! | `rng` | a seeded random generator |
+//! | `mutants` | deliberate bugs for testing the tests |
+
+pub mod event;
+pub mod mutants;
+pub(crate) mod own_connections;
+pub mod rng;
+pub mod server;
+pub(crate) mod shell;
+pub mod task;
+pub mod text;
+pub mod types;
+pub mod value;

@@ -1,0 +1,433 @@
+//! HTTP connections, for the ports of nodes and for the control server.
+//!
+//! A process has a limited number of file descriptors, and needs some of them for its disks and for connections between
+//! its nodes. [`Connections`] therefore limits the connections of clients. At the limit, the next client is still
+//! accepted, and the connection that has been idle longest is closed. Idle or half-open connections therefore never
+//! keep new clients out.
+//!
+//! A request whose client has disconnected is not executed. After a pause of this process (Ctrl-Z, a suspended machine)
+//! there may be many of them, so call [`ClientConnection::has_left`] before a request changes anything.
+
+use std::collections::BTreeMap;
+use std::future::{Future, poll_fn};
+use std::io::{self, IoSlice};
+use std::mem::MaybeUninit;
+use std::net::Shutdown;
+use std::pin::{Pin, pin};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use axum::response::Response;
+use http::Request;
+use hyper::body::{Body as _, Incoming};
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use socket2::SockRef;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::{Instant, Sleep, sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use crate::base::task;
+
+/// The time in which a client must send the head of a request, and then each [`BODY_PIECE`] of its body.
+pub const READ_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The number of body bytes that a client must send within [`READ_TIMEOUT`]. A large value may take long on a slow
+/// link, but a client that sends a byte now and then is disconnected.
+pub const BODY_PIECE: usize = 16 << 10;
+
+/// How long a client may read nothing of a response before it is disconnected.
+pub const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The longest head of a request, in bytes. A longer one gets an error response without a body.
+pub const MAX_HEAD: usize = 128 << 10;
+
+/// How long a client may send nothing before the server stops reading the rest of a refused request.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The pause after a failed `accept`, which usually means that there are no free file descriptors.
+const ACCEPT_RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+/// Limits the connections of clients to several ports together. Clones share the limit.
+#[derive(Clone)]
+pub struct Connections(Arc<Pool>);
+
+struct Pool {
+    limit: usize,
+    start: Instant,
+    open: Mutex<Open>,
+}
+
+#[derive(Default)]
+struct Open {
+    next: u64,
+    all: BTreeMap<u64, Arc<Activity>>,
+}
+
+/// The activity of a connection, which decides whether it is closed for another one.
+struct Activity {
+    /// Whether a complete request waits for its response.
+    is_busy: AtomicBool,
+    /// When the connection became busy or idle, in microseconds since the start of the pool.
+    since: AtomicU64,
+    close: CancellationToken,
+}
+
+impl Connections {
+    pub fn new(limit: usize) -> Connections {
+        Connections(Arc::new(Pool {
+            limit,
+            start: Instant::now(),
+            open: Mutex::default(),
+        }))
+    }
+
+    /// Waits for the next client of `listener`. Its connection is reset when `stop` is cancelled.
+    pub async fn accept(
+        &self,
+        listener: &TcpListener,
+        stop: &CancellationToken,
+    ) -> ClientConnection {
+        loop {
+            match listener.accept().await {
+                Ok((stream, _)) => return self.admit(stream, stop.child_token()),
+                Err(error) if is_client_error(&error) => {}
+                Err(_) => {
+                    self.close_longest_idle(&mut self.open());
+                    sleep(ACCEPT_RETRY_PAUSE).await;
+                }
+            }
+        }
+    }
+
+    fn admit(&self, stream: TcpStream, close: CancellationToken) -> ClientConnection {
+        // An error here only makes responses slower.
+        let _ = stream.set_nodelay(true);
+        let activity = Arc::new(Activity {
+            is_busy: AtomicBool::new(false),
+            since: AtomicU64::new(self.now()),
+            close,
+        });
+        let mut open = self.open();
+        if open.all.len() >= self.0.limit {
+            self.close_longest_idle(&mut open);
+        }
+        let number = open.next;
+        open.next += 1;
+        open.all.insert(number, activity.clone());
+        ClientConnection(Arc::new(Connection {
+            stream: Mutex::new(stream),
+            activity,
+            number,
+            pool: self.clone(),
+        }))
+    }
+
+    /// Closes the connection that has been idle longest. If none is idle, closes the one that has been busy longest.
+    fn close_longest_idle(&self, open: &mut Open) {
+        let rank = |activity: &Activity| {
+            let is_busy = activity.is_busy.load(Ordering::Relaxed);
+            (is_busy, activity.since.load(Ordering::Relaxed))
+        };
+        let oldest = open.all.iter().min_by_key(|(_, activity)| rank(activity));
+        if let Some(number) = oldest.map(|(number, _)| *number)
+            && let Some(activity) = open.all.remove(&number)
+        {
+            activity.close.cancel();
+        }
+    }
+
+    fn open(&self) -> MutexGuard<'_, Open> {
+        self.0.open.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn now(&self) -> u64 {
+        self.0.start.elapsed().as_micros() as u64
+    }
+}
+
+/// The connection of a client. Clones share it; it is closed when the last clone is dropped.
+#[derive(Clone)]
+pub struct ClientConnection(Arc<Connection>);
+
+struct Connection {
+    stream: Mutex<TcpStream>,
+    activity: Arc<Activity>,
+    number: u64,
+    pool: Connections,
+}
+
+impl Drop for Connection {
+    /// If the server ended the connection (a kill, or too many clients), the client sees a reset, as from a crashed
+    /// machine. A linger of zero does that and also frees the port at once.
+    fn drop(&mut self) {
+        if self.activity.close.is_cancelled() {
+            let stream = self.stream.get_mut();
+            let stream = stream.unwrap_or_else(PoisonError::into_inner);
+            let _ = SockRef::from(&*stream).set_linger(Some(Duration::ZERO));
+        }
+        self.pool.open().all.remove(&self.number);
+    }
+}
+
+impl ClientConnection {
+    /// Tells the connections of one server apart.
+    pub(crate) fn number(&self) -> u64 {
+        self.0.number
+    }
+
+    /// Whether the client closed its connection and does not wait for a response.
+    ///
+    /// Some clients close only their sending direction after a request and still read the response (`nc -N`). The
+    /// system does not tell these cases apart until data is sent. So this sends a byte of urgent data: a client that
+    /// reads never sees it, and a closed connection answers with a reset.
+    pub fn has_left(&self) -> bool {
+        has_left(&self.stream())
+    }
+
+    /// Answers the client's requests with `answer` until the client closes the connection. When `finish` is cancelled,
+    /// ends after the current response. `write_timeout` limits how long the client may read nothing of a response.
+    pub async fn serve<A, F>(
+        &self,
+        write_timeout: Option<Duration>,
+        finish: Option<CancellationToken>,
+        answer: A,
+    ) where
+        A: Fn(Request<Incoming>, ClientConnection) -> F,
+        F: Future<Output = Response>,
+    {
+        let socket = Socket {
+            client: self.clone(),
+            write_timeout,
+            stalled: None,
+        };
+        let client = self.clone();
+        let service = service_fn(move |request: Request<Incoming>| {
+            if request.body().is_end_stream() {
+                client.set_busy(true);
+            }
+            // Boxed, because hyper moves the future of a response several times.
+            let answer = Box::pin(answer(request, client.clone()));
+            client.clone().await_response(answer)
+        });
+        let connection = http1::Builder::new()
+            .timer(HeadTimer::new())
+            .header_read_timeout(READ_TIMEOUT)
+            .max_buf_size(MAX_HEAD)
+            .writev(false)
+            // Without this, a client that closes its sending direction gets no response to a request that is executed.
+            .half_close(true)
+            .serve_connection(TokioIo::new(socket), service);
+        let mut connection = pin!(connection);
+        let serving = task::repolling(connection.as_mut());
+        let served = match &finish {
+            Some(finish) => finish.run_until_cancelled(serving).await,
+            None => Some(serving.await),
+        };
+        match served {
+            None => {
+                connection.as_mut().graceful_shutdown();
+                let _ = connection.await;
+            }
+            // Errors of a client are not errors of the server. Only a head that cannot be parsed gets a response.
+            Some(Err(error)) if !error.is_parse() => {}
+            Some(_) => drop(timeout(READ_TIMEOUT, self.drain()).await),
+        }
+    }
+
+    /// Ends the sending direction, and discards what the client still sends (RFC 9112, §9.6). A socket that closes with
+    /// unread data resets the connection, and the client would lose the response that refuses its request.
+    async fn drain(&self) {
+        let _ = SockRef::from(&*self.stream()).shutdown(Shutdown::Write);
+        let mut bytes = vec![0; BODY_PIECE];
+        let mut read = |context: &mut Context<'_>| {
+            let mut buffer = ReadBuf::new(&mut bytes);
+            let read = Pin::new(&mut *self.stream()).poll_read(context, &mut buffer);
+            read.map_ok(|()| buffer.filled().len())
+        };
+        while let Ok(Ok(1..)) = timeout(DRAIN_TIMEOUT, poll_fn(&mut read)).await {}
+    }
+
+    /// Completes when the connection must end, because another client needs its place or the server stops.
+    pub async fn closed(&self) {
+        self.0.activity.close.cancelled().await;
+    }
+
+    /// Makes [`closed`](ClientConnection::closed) complete. The client sees a reset.
+    pub(crate) fn reset(&self) {
+        self.0.activity.close.cancel();
+    }
+
+    /// Records whether a complete request waits for its response.
+    pub fn set_busy(&self, is_busy: bool) {
+        let activity = &self.0.activity;
+        activity.since.store(self.0.pool.now(), Ordering::Relaxed);
+        activity.is_busy.store(is_busy, Ordering::Relaxed);
+    }
+
+    /// Waits for `answer`, but drops it if the client disconnects first.
+    async fn await_response(
+        self,
+        mut answer: Pin<Box<impl Future<Output = Response>>>,
+    ) -> io::Result<Response> {
+        let response = poll_fn(|context| match answer.as_mut().poll(context) {
+            Poll::Ready(response) => Poll::Ready(Some(response)),
+            Poll::Pending if self.poll_has_left(context) => Poll::Ready(None),
+            Poll::Pending => Poll::Pending,
+        });
+        let response = response.await.ok_or(io::ErrorKind::ConnectionAborted)?;
+        // A stream of events has no known length and keeps the connection busy.
+        if response.body().size_hint().exact().is_some() {
+            self.set_busy(false);
+        }
+        Ok(response)
+    }
+
+    /// Whether the client has left; otherwise the task is woken when that may have changed.
+    fn poll_has_left(&self, context: &mut Context<'_>) -> bool {
+        let stream = self.stream();
+        stream.poll_read_ready(context).is_ready() && has_left(&stream)
+    }
+
+    fn stream(&self) -> MutexGuard<'_, TcpStream> {
+        self.0.stream.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn has_left(stream: &TcpStream) -> bool {
+    let socket = SockRef::from(stream);
+    match socket.peek(&mut [MaybeUninit::uninit()]) {
+        Ok(0) => match socket.send_out_of_band(&[0]) {
+            Err(error) if error.kind() != io::ErrorKind::WouldBlock => true,
+            _ => !matches!(socket.take_error(), Ok(None)),
+        },
+        Ok(_) => false,
+        Err(error) => error.kind() != io::ErrorKind::WouldBlock,
+    }
+}
+
+/// Whether `accept` failed because of a single client.
+fn is_client_error(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::ConnectionAborted
+            | io::ErrorKind::ConnectionReset
+            | io::ErrorKind::ConnectionRefused
+    )
+}
+
+/// Gives hyper the same timer for the head of each request of a connection. Tokio moves a timer to a later time without
+/// a lock, but a new one takes the lock of all timers twice.
+#[derive(Clone)]
+struct HeadTimer(Arc<Mutex<Pin<Box<Sleep>>>>);
+
+impl HeadTimer {
+    fn new() -> HeadTimer {
+        HeadTimer(Arc::new(Mutex::new(Box::pin(sleep(READ_TIMEOUT)))))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Pin<Box<Sleep>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl hyper::rt::Timer for HeadTimer {
+    fn sleep(&self, duration: Duration) -> Pin<Box<dyn hyper::rt::Sleep>> {
+        self.sleep_until(self.now() + duration)
+    }
+
+    fn sleep_until(&self, deadline: std::time::Instant) -> Pin<Box<dyn hyper::rt::Sleep>> {
+        self.lock().as_mut().reset(deadline.into());
+        Box::pin(self.clone())
+    }
+
+    fn now(&self) -> std::time::Instant {
+        Instant::now().into_std()
+    }
+}
+
+impl hyper::rt::Sleep for HeadTimer {}
+
+impl Future for HeadTimer {
+    type Output = ();
+
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
+        self.lock().as_mut().poll(context)
+    }
+}
+
+/// Reads and writes a client's connection, with a timeout for writes.
+pub struct Socket {
+    client: ClientConnection,
+    write_timeout: Option<Duration>,
+    /// Runs while a write waits for the client to read.
+    stalled: Option<Pin<Box<Sleep>>>,
+}
+
+impl Socket {
+    fn write<T>(
+        &mut self,
+        context: &mut Context<'_>,
+        write: impl FnOnce(Pin<&mut TcpStream>, &mut Context<'_>) -> Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
+        let written = write(Pin::new(&mut self.client.stream()), context);
+        if written.is_ready() {
+            self.stalled = None;
+            return written;
+        }
+        let Some(write_timeout) = self.write_timeout else {
+            return Poll::Pending;
+        };
+        let stalled = self
+            .stalled
+            .get_or_insert_with(|| Box::pin(sleep(write_timeout)));
+        let timeout = stalled.as_mut().poll(context);
+        timeout.map(|()| Err(io::ErrorKind::TimedOut.into()))
+    }
+}
+
+impl AsyncRead for Socket {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut *self.client.stream()).poll_read(context, buffer)
+    }
+}
+
+impl AsyncWrite for Socket {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.write(context, |stream, context| stream.poll_write(context, bytes))
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut *self.client.stream()).poll_flush(context)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut *self.client.stream()).poll_shutdown(context)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        parts: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        self.write(context, |stream, context| {
+            stream.poll_write_vectored(context, parts)
+        })
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+}

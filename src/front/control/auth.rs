@@ -1,0 +1,216 @@
+//! Checks the Host header and the token of each request.
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::middleware::Next;
+use axum::response::Response;
+use http::{HeaderValue, Method, StatusCode, header};
+use http_body_util::{BodyExt, Limited};
+
+use crate::base::server::{ClientConnection, READ_TIMEOUT};
+use crate::front::control::{ControlState, error_response, json};
+use crate::model::engine::Engine;
+use crate::model::wire::control::{Session, Ticket};
+
+/// The longest body of a request that changes the cluster, in bytes.
+const MAX_BODY: usize = 1 << 20;
+
+/// The route where a page exchanges a ticket for the token.
+pub(super) const SESSION: &str = "/api/session";
+
+/// How long a ticket is valid.
+const TICKET_TIME: Duration = Duration::from_secs(120);
+
+/// Tickets for the live page. `cluster open` passes one on the command line of a browser, which other users can read.
+/// So a ticket is valid for a short time, and only once.
+#[derive(Default)]
+pub(super) struct Tickets(Mutex<Vec<(String, Instant)>>);
+
+impl Tickets {
+    fn create(&self) -> Result<String, getrandom::Error> {
+        let ticket = format!("{:016x}{:016x}", getrandom::u64()?, getrandom::u64()?);
+        let mut valid = self.valid();
+        valid.push((ticket.clone(), Instant::now() + TICKET_TIME));
+        Ok(ticket)
+    }
+
+    /// Returns whether the ticket was valid. It no longer is.
+    fn redeem(&self, ticket: &str) -> bool {
+        let mut valid = self.valid();
+        let is_given = |(known, _): &(String, _)| {
+            is_equal_in_constant_time(known.as_bytes(), ticket.as_bytes())
+        };
+        let position = valid.iter().position(is_given);
+        position.map(|position| valid.remove(position)).is_some()
+    }
+
+    fn valid(&self) -> MutexGuard<'_, Vec<(String, Instant)>> {
+        let mut tickets = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = Instant::now();
+        tickets.retain(|(_, until)| now < *until);
+        tickets
+    }
+}
+
+pub(super) async fn create_ticket<E: Engine>(
+    State(shared): State<Arc<ControlState<E>>>,
+) -> Response {
+    match shared.tickets.create() {
+        Ok(ticket) => json(StatusCode::OK, &Ticket { ticket }),
+        Err(error) => {
+            let message = format!("the system gives no random numbers: {error}");
+            error_response(StatusCode::INTERNAL_SERVER_ERROR, "system", message, None)
+        }
+    }
+}
+
+pub(super) async fn redeem_ticket<E: Engine>(
+    State(shared): State<Arc<ControlState<E>>>,
+    ticket: String,
+) -> Response {
+    if shared.tickets.redeem(&ticket) {
+        let token = shared.access.token.clone();
+        return json(StatusCode::OK, &Session { token });
+    }
+    let message = "this ticket was used already, or is too old".to_owned();
+    unauthorized(message, "open the page again: cluster open")
+}
+
+/// Returns a 401, which must name a scheme (RFC 9110, §15.5.2).
+fn unauthorized(message: String, hint: &str) -> Response {
+    let hint = Some(hint.to_owned());
+    let mut response = error_response(StatusCode::UNAUTHORIZED, "unauthorized", message, hint);
+    let challenge = HeaderValue::from_static("Bearer realm=\"cluster\"");
+    response
+        .headers_mut()
+        .insert(header::WWW_AUTHENTICATE, challenge);
+    response
+}
+
+/// The Host headers that the server at this address accepts.
+pub(super) struct AllowedHosts(SocketAddr);
+
+impl AllowedHosts {
+    pub(super) fn of(address: SocketAddr) -> AllowedHosts {
+        AllowedHosts(address)
+    }
+
+    /// Whether a request to `host` is allowed. A web page can make its own domain name resolve to this server (DNS
+    /// rebinding), but the browser then sends this name. So only `localhost` and IP addresses are accepted.
+    fn contains(&self, host: &str) -> bool {
+        let Some((name, port)) = host.rsplit_once(':') else {
+            return false;
+        };
+        if port.parse() != Ok(self.0.port()) {
+            return false;
+        }
+        let name = name.trim_start_matches('[').trim_end_matches(']');
+        match name.parse::<IpAddr>() {
+            Ok(ip) => ip.is_loopback() || ip == self.0.ip() || self.0.ip().is_unspecified(),
+            Err(_) => name.eq_ignore_ascii_case("localhost"),
+        }
+    }
+}
+
+pub(super) async fn authorize<E: Engine>(
+    State(shared): State<Arc<ControlState<E>>>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let host = request
+        .headers()
+        .get(header::HOST)
+        .and_then(|host| host.to_str().ok());
+    if !host.is_some_and(|host| shared.hosts.contains(host)) {
+        let message = "this server does not accept this Host header".to_owned();
+        let hint = Some(format!("use http://127.0.0.1:{}", shared.hosts.0.port()));
+        return error_response(StatusCode::FORBIDDEN, "foreign-host", message, hint);
+    }
+    // A ticket is a credential of its own.
+    let changes = request.method() == Method::POST && request.uri().path() != SESSION;
+    if changes && !has_token(&request, &shared.access.token) {
+        return missing_token("a request that changes the cluster");
+    }
+    if !changes {
+        return next.run(request).await;
+    }
+    let client = request.extensions().get::<ClientConnection>().cloned();
+    let (head, body) = request.into_parts();
+    let body = Limited::new(body, MAX_BODY).collect();
+    let Ok(Ok(body)) = tokio::time::timeout(READ_TIMEOUT, body).await else {
+        let message = format!(
+            "the body of the request is longer than {MAX_BODY} bytes, or did not come in time"
+        );
+        return error_response(StatusCode::BAD_REQUEST, "usage", message, None);
+    };
+    if let Some(client) = &client {
+        client.set_busy(true);
+    }
+    // The client may have given up while this process was suspended.
+    if client.is_some_and(|client| client.has_left()) {
+        let message = "the client closed its connection before the request was executed".to_owned();
+        return error_response(StatusCode::REQUEST_TIMEOUT, "client-left", message, None);
+    }
+    next.run(Request::from_parts(head, Body::from(body.to_bytes())))
+        .await
+}
+
+pub(super) fn missing_token(request: &str) -> Response {
+    let hint = "send `Authorization: Bearer TOKEN`, with the token in the state file";
+    unauthorized(format!("{request} needs its token"), hint)
+}
+
+pub(super) fn has_token(request: &Request, token: &str) -> bool {
+    let given = request
+        .headers()
+        .get(header::AUTHORIZATION)
+        .and_then(|given| given.to_str().ok()?.split_once(' '));
+    // The case of a scheme does not matter (RFC 9110, §11.1).
+    given.is_some_and(|(scheme, given)| {
+        scheme.eq_ignore_ascii_case("Bearer")
+            && is_equal_in_constant_time(given.trim_start().as_bytes(), token.as_bytes())
+    })
+}
+
+/// Compares in constant time, so that the duration reveals nothing about the token.
+fn is_equal_in_constant_time(a: &[u8], b: &[u8]) -> bool {
+    a.len() == b.len() && a.iter().zip(b).fold(0, |all, (x, y)| all | (x ^ y)) == 0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ticket_is_valid_once() {
+        let tickets = Tickets::default();
+        let [first, second] = [(); 2].map(|()| tickets.create().expect("random numbers"));
+        assert!(!tickets.redeem("") && !tickets.redeem(&first[1..]));
+        assert!(tickets.redeem(&first) && !tickets.redeem(&first));
+        assert!(tickets.redeem(&second));
+    }
+
+    #[test]
+    fn only_addresses_and_localhost_name_the_server() {
+        let hosts = |address: &str| AllowedHosts::of(address.parse().expect("an address"));
+        let (own, open) = (hosts("127.0.0.1:4000"), hosts("0.0.0.0:4000"));
+        for host in ["127.0.0.1:4000", "LOCALHOST:4000", "[::1]:4000"] {
+            assert!(own.contains(host) && open.contains(host), "{host}");
+        }
+        for host in [
+            "evil.example:4000",
+            "127.0.0.1.evil.example:4000",
+            "localhost.evil.example:4000",
+            "localhost",
+            "127.0.0.1:4001",
+            "",
+        ] {
+            assert!(!own.contains(host) && !open.contains(host), "{host}");
+        }
+        assert!(open.contains("192.168.1.5:4000") && !own.contains("192.168.1.5:4000"));
+    }
+}

@@ -1,0 +1,63 @@
+//! Checks the data of an engine, whose logs no probe shows.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::State;
+use axum::response::Response;
+use http::StatusCode;
+use tokio::time::timeout;
+
+use crate::base::types::NodeId;
+use crate::front::control::{ControlState, error_response, gateway, json};
+use crate::hosts::client::cluster_status::why_unobserved;
+use crate::hosts::client::store::digest::are_equal;
+use crate::hosts::cluster::host::NodeHost;
+use crate::model::engine::Engine;
+use crate::model::wire::store::NOT_OBSERVED;
+
+/// The answer must arrive before the timeout of a command's request.
+const SCAN_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(super) async fn unchecked<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
+    json(
+        StatusCode::OK,
+        &shared.other_store().and_then(NodeHost::unchecked_writes),
+    )
+}
+
+pub(super) async fn equal<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
+    let is_equal = async { has_equal_data(shared.other_store()?).await };
+    match is_equal.await.transpose() {
+        Ok(is_equal) => json(StatusCode::OK, &is_equal),
+        Err(why) => error_response(StatusCode::SERVICE_UNAVAILABLE, NOT_OBSERVED, why, None),
+    }
+}
+
+/// Returns `None` if the data cannot be compared, and an error if a node cannot be read at present.
+pub(super) async fn has_equal_data(host: &dyn NodeHost) -> Option<Result<bool, String>> {
+    if let Some(is_equal) = host.has_equal_data() {
+        return Some(Ok(is_equal));
+    }
+    let client = host.store_clients()?.observer;
+    if !client.capabilities().scan {
+        return None;
+    }
+    let rows = gateway::rows(host).await;
+    if let Some(why) = why_unobserved(rows.iter(), host.store().as_ref()) {
+        return Some(Err(why));
+    }
+    let running = rows.into_iter().filter(|row| row.answer.is_some());
+    let (nodes, counts): (Vec<NodeId>, BTreeSet<_>) = running
+        .map(|row| (row.id, row.answer.map(|answer| answer.total_keys)))
+        .unzip();
+    // Keys that expire can explain other counts, so these prove no difference.
+    let too_slow = format!(
+        "the nodes report different numbers of keys, and reading all takes more than {SCAN_TIMEOUT:?}"
+    );
+    let compared = timeout(SCAN_TIMEOUT, are_equal(&*client, &nodes)).await;
+    compared
+        .ok()
+        .or((counts.len() > 1).then_some(Err(too_slow)))
+}

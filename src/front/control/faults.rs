@@ -1,0 +1,141 @@
+//! Routes that inject, list and heal faults.
+
+use std::sync::Arc;
+
+use axum::body::Bytes;
+use axum::extract::{Path, State};
+use axum::response::Response;
+use http::StatusCode;
+
+use crate::base::types::NodeId;
+use crate::front::control::{ControlState, change_node, error_response, json, roles, run_change};
+use crate::model::engine::{Engine, EngineError};
+use crate::model::faults::Fault;
+use crate::model::faults::target::Target;
+use crate::model::wire::control::{NodeChanged, NodeState};
+use crate::model::wire::faults::{FaultList, FaultRequest, HealRequest, InjectedFaults, NO_PATHS};
+
+pub(super) async fn list<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
+    let faults = shared.engine.faults();
+    json(StatusCode::OK, &FaultList { faults })
+}
+
+pub(super) async fn inject<E: Engine>(
+    State(shared): State<Arc<ControlState<E>>>,
+    body: Bytes,
+) -> Response {
+    let (request, paths) = match FaultRequest::parse_with_paths(&body) {
+        Ok(parsed) => parsed,
+        Err(error) => return invalid_json(&error),
+    };
+    run_change(&shared, "a fault".to_owned(), |shared, caller| async move {
+        let injected = match &shared.host {
+            _ if paths.is_empty() => shared.engine.inject(&caller, request).await?,
+            Some(host) => host.core().inject_faults(&caller, request, paths).await?,
+            None => return Err(EngineError::InvalidRequest(NO_PATHS.to_owned())),
+        };
+        Ok(InjectedFaults { set: injected })
+    })
+    .await
+}
+
+pub(super) async fn heal<E: Engine>(
+    State(shared): State<Arc<ControlState<E>>>,
+    body: Bytes,
+) -> Response {
+    // No body means the same as an empty object: heal everything.
+    let body = if body.is_empty() { b"{}" } else { &body[..] };
+    let request: HealRequest = match serde_json::from_slice(body) {
+        Ok(request) => request,
+        Err(error) => return invalid_json(&error),
+    };
+    run_change(&shared, "heal".to_owned(), |shared, caller| async move {
+        shared.engine.heal(&caller, request).await
+    })
+    .await
+}
+
+pub(super) fn invalid_json(error: &serde_json::Error) -> Response {
+    let message = format!("invalid request body: {error}");
+    let hint = "the README of the control API describes each kind".to_owned();
+    error_response(StatusCode::BAD_REQUEST, "usage", message, Some(hint))
+}
+
+pub(super) async fn pause<E: Engine>(
+    State(shared): State<Arc<ControlState<E>>>,
+    Path(name): Path<String>,
+) -> Response {
+    if let Some(role) = Target::role(&name).filter(|role| !role.is_group()) {
+        return pause_role(&shared, role).await;
+    }
+    let pause = |engine: Arc<E>, caller, id: NodeId| async move {
+        if pause_of(&*engine, &id).is_some() {
+            return Ok((false, None));
+        }
+        let nodes = vec![id.into()];
+        let request = FaultRequest::new(Fault::Pause { nodes }, "");
+        engine.inject(&caller, request).await?;
+        Ok((true, None))
+    };
+    let node = roles::running(&shared, &name).await;
+    change_node(&shared, "pause", node, NodeState::Paused, pause).await
+}
+
+/// Leaves the role to the engine. The fault then records it, and `resume` finds the node by it.
+async fn pause_role<E: Engine>(shared: &Arc<ControlState<E>>, role: Target) -> Response {
+    run_change(
+        shared,
+        format!("pause {role}"),
+        |shared, caller| async move {
+            let request = FaultRequest::new(Fault::Pause { nodes: vec![role] }, "");
+            let faults = shared.engine.inject(&caller, request).await?;
+            let node = faults
+                .into_iter()
+                .flat_map(|fault| fault.affected_nodes)
+                .next();
+            Ok(NodeChanged {
+                node: node.ok_or_else(|| EngineError::Refused("no node was paused".to_owned()))?,
+                changed: true,
+                state: NodeState::Paused,
+                note: None,
+            })
+        },
+    )
+    .await
+}
+
+pub(super) async fn resume<E: Engine>(
+    State(shared): State<Arc<ControlState<E>>>,
+    Path(name): Path<String>,
+) -> Response {
+    let resume = |engine: Arc<E>, caller, id: NodeId| async move {
+        if !engine
+            .desired_states()
+            .iter()
+            .any(|desired| desired.id == id)
+        {
+            return Err(EngineError::UnknownNode(id.to_string()));
+        }
+        let Some(fault) = pause_of(&*engine, &id) else {
+            return Ok((false, None));
+        };
+        let names = Some(vec![fault]);
+        let request = HealRequest {
+            names,
+            ..HealRequest::default()
+        };
+        engine.heal(&caller, request).await?;
+        Ok((true, None))
+    };
+    let node = roles::paused(&*shared.engine, &name);
+    change_node(&shared, "resume", node, NodeState::Up, resume).await
+}
+
+/// Returns the name of the fault that pauses `id`, if there is one.
+fn pause_of<E: Engine>(engine: &E, id: &NodeId) -> Option<String> {
+    let mut faults = engine.faults().into_iter();
+    let pauses = faults.find(|fault| {
+        matches!(fault.fault, Fault::Pause { .. }) && fault.affected_nodes.contains(id)
+    });
+    pauses.map(|fault| fault.name)
+}

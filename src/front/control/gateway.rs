@@ -1,0 +1,360 @@
+//! The course chapter's API for each node of another store, so that commands, chaos and the page need only one client.
+//! The store clients and their secrets stay in this process.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::to_bytes;
+use axum::extract::{RawQuery, Request, State};
+use axum::response::Response;
+use futures_util::future::join_all;
+use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
+use serde_json::json as object;
+
+use crate::base::server::{ClientConnection, READ_TIMEOUT};
+use crate::base::types::NodeId;
+use crate::base::value::{Key, Value};
+use crate::front::control::{
+    ControlState, NODE_TIMEOUT, auth, json, query_number, query_text, unknown_node,
+};
+use crate::hosts::client::cluster_status;
+use crate::hosts::client::data::{RequestError, WriteOptions, WriteOutcome};
+use crate::hosts::client::store::{Scan, StoreClient};
+use crate::hosts::cluster::host::NodeHost;
+use crate::hosts::tasks::http::key;
+use crate::model::engine::{DesiredState, Engine};
+use crate::model::wire::control::{NodeRow, NodeState};
+use crate::model::wire::data::{Consistency, OBSERVER_HEADER};
+use crate::model::wire::siblings::{
+    CONTEXT_HEADER, NO_COMPARE_AND_SET, NO_LINEARIZABLE_READS, SiblingsResponse,
+};
+use crate::model::wire::store::{NO_CLIENT, REFUSED_HEADER};
+
+/// The largest value, in bytes. An engine may have a lower limit.
+const MAX_VALUE: usize = 32 << 20;
+/// Clients have shorter timeouts of their own. This one frees the connection of a client that has none.
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+/// The most lines in one answer of `/api/output`.
+const OUTPUT_PAGE: usize = 1000;
+
+pub(super) async fn store<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
+    json(
+        StatusCode::OK,
+        &shared.host.as_ref().and_then(|host| host.store()),
+    )
+}
+
+pub(super) async fn output<E: Engine>(
+    State(shared): State<Arc<ControlState<E>>>,
+    RawQuery(query): RawQuery,
+) -> Response {
+    let seq = query_number(query.as_deref(), "from").unwrap_or(0);
+    let lines = shared
+        .host
+        .as_ref()
+        .map(|host| host.output_after(seq, OUTPUT_PAGE));
+    json(StatusCode::OK, &lines.unwrap_or_default())
+}
+
+/// Probes all nodes of another store.
+pub(super) async fn rows(host: &dyn NodeHost) -> Vec<NodeRow> {
+    let observer = host.store_clients().map(|clients| clients.observer);
+    let nodes = host.desired_states().into_iter();
+    join_all(nodes.map(|node| row(observer.as_deref(), node))).await
+}
+
+async fn row(observer: Option<&dyn StoreClient>, node: DesiredState) -> NodeRow {
+    let runs = node.alive && !node.paused && node.crash.is_none();
+    match observer {
+        _ if !runs => cluster_status::row(node, Err(RequestError::ConnectionRefused)),
+        Some(observer) => {
+            let answer = within(NODE_TIMEOUT, observer.probe(&node.id)).await;
+            cluster_status::row(node, answer)
+        }
+        None => NodeRow {
+            state: NodeState::Up,
+            ..cluster_status::row(node, Err(RequestError::ConnectionRefused))
+        },
+    }
+}
+
+pub(super) async fn within<T>(
+    timeout: Duration,
+    request: impl Future<Output = Result<T, RequestError>>,
+) -> Result<T, RequestError> {
+    let late = || RequestError::OutcomeUnknown("no answer came in time".to_owned());
+    tokio::time::timeout(timeout, request)
+        .await
+        .map_err(|_| late())?
+}
+
+/// Serves `/api/nodes/{id}/status` and `/api/nodes/{id}/key/{key}`.
+pub(super) async fn serve<E: Engine>(
+    State(shared): State<Arc<ControlState<E>>>,
+    request: Request,
+) -> Response {
+    if !auth::has_token(&request, &shared.access.token) {
+        return auth::missing_token("a request for the data of an engine");
+    }
+    // The router would decode the key by other rules than a node does.
+    let uri = request.uri().clone();
+    let rest = uri.path().strip_prefix("/api/nodes/").unwrap_or_default();
+    let (name, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+    let mut ids = shared.engine.info().nodes.into_iter().map(|node| node.id);
+    let Some(node) = ids.find(|id| id.as_str() == name) else {
+        return unknown_node(&shared, name);
+    };
+    let Ok(key) = key::decode(path) else {
+        return json(StatusCode::BAD_REQUEST, &object!({"error": "Invalid key"}));
+    };
+    let Some(clients) = shared.host.as_ref().and_then(|host| host.store_clients()) else {
+        return not_offered(&key, NO_CLIENT);
+    };
+    let observes = request.headers().contains_key(OBSERVER_HEADER);
+    let client = if observes {
+        clients.observer
+    } else {
+        clients.client
+    };
+    if let Some(connection) = request.extensions().get::<ClientConnection>() {
+        connection.set_busy(true);
+    }
+    let store = shared.host.as_ref().and_then(|host| host.store());
+    let has_sites = store.is_some_and(|store| store.has_sites());
+    let call = Call {
+        client,
+        node,
+        key,
+        has_sites,
+    };
+    let answer = async {
+        match *request.method() {
+            _ if path == "/status" => call.status(uri.query()).await,
+            Method::PUT | Method::DELETE => call.write(request).await,
+            _ => call.read(uri.query()).await,
+        }
+    };
+    within(REQUEST_TIMEOUT, answer)
+        .await
+        .unwrap_or_else(|error| failure(&call.key, error))
+}
+
+struct Call {
+    client: Arc<dyn StoreClient>,
+    node: NodeId,
+    key: Key,
+    has_sites: bool,
+}
+
+impl Call {
+    async fn status(&self, query: Option<&str>) -> Result<Response, RequestError> {
+        let mut status = self.client.probe(&self.node).await?;
+        if query_text(query, "keys") != Some("no") {
+            let prefix = format!("/key/{}", query_text(query, "prefix").unwrap_or_default());
+            let Ok(prefix) = key::decode(&prefix) else {
+                return Ok(json(
+                    StatusCode::BAD_REQUEST,
+                    &object!({"error": "Invalid key"}),
+                ));
+            };
+            status.keys = Some(self.keys(&prefix).await?);
+        }
+        Ok(json(StatusCode::OK, &status))
+    }
+
+    async fn keys(&self, prefix: &Key) -> Result<Vec<Key>, RequestError> {
+        let mut scan = Scan {
+            prefix: prefix.as_str().into(),
+            cursor: None,
+            keys_only: true,
+            is_latest: false,
+        };
+        let mut keys = Vec::new();
+        loop {
+            let page = self.client.scan(&self.node, &scan).await?;
+            keys.extend(
+                page.entries
+                    .iter()
+                    .map(|entry| match str::from_utf8(&entry.key) {
+                        Ok(text) => Key::new(text),
+                        Err(_) => Key::new(&entry.key.escape_ascii().to_string()),
+                    }),
+            );
+            scan.cursor = page.next;
+            if scan.cursor.is_none() {
+                // A scan may return a key twice.
+                keys.sort();
+                keys.dedup();
+                return Ok(keys);
+            }
+        }
+    }
+
+    async fn read(&self, query: Option<&str>) -> Result<Response, RequestError> {
+        let offered = self.client.capabilities().reads;
+        let wanted = query_text(query, "consistency").unwrap_or("local");
+        // A stronger read keeps the promise of a weaker one.
+        let level = wanted.parse().ok().and_then(|wanted: Consistency| {
+            offered.iter().find(|level| **level as u8 >= wanted as u8)
+        });
+        let Some(level) = level else {
+            if self.has_sites && wanted == Consistency::Linearizable.as_str() {
+                return Ok(not_offered(&self.key, NO_LINEARIZABLE_READS));
+            }
+            return Ok(not_offered(
+                &self.key,
+                &format!("this store offers no {wanted} reads"),
+            ));
+        };
+        let (values, version) = self
+            .client
+            .get_siblings(&self.node, &self.key, *level)
+            .await?;
+        let Some(body) = SiblingsResponse::of(&self.key, values, String::new()) else {
+            return Ok(self.no_such_key());
+        };
+        Ok(with_version(json(StatusCode::OK, &body), version))
+    }
+
+    async fn write(&self, request: Request) -> Result<Response, RequestError> {
+        let options = match self.options(request.headers()) {
+            Ok(options) => options,
+            Err(why) => return Ok(not_offered(&self.key, why)),
+        };
+        if request.method() == Method::DELETE {
+            let outcome = self.client.delete(&self.node, &self.key, &options).await?;
+            return Ok(self.written(outcome, None));
+        }
+        let body = tokio::time::timeout(READ_TIMEOUT, to_bytes(request.into_body(), MAX_VALUE));
+        let Ok(Ok(body)) = body.await else {
+            let body = object!({"error": "Value too large, or too slow", "limit": MAX_VALUE});
+            return Ok(json(StatusCode::PAYLOAD_TOO_LARGE, &body));
+        };
+        let Ok(value) = Value::parse(&body) else {
+            return Ok(json(
+                StatusCode::BAD_REQUEST,
+                &object!({"error": "Invalid JSON"}),
+            ));
+        };
+        let outcome = self
+            .client
+            .put(&self.node, &self.key, &value, &options)
+            .await?;
+        Ok(self.written(outcome, Some(&value)))
+    }
+
+    /// Refuses a header that the store would ignore, because the client relies on it.
+    fn options(&self, headers: &HeaderMap) -> Result<WriteOptions, &'static str> {
+        let text = |name| Some(String::from_utf8_lossy(headers.get(name)?.as_bytes()).into_owned());
+        if text("if-none-match").is_some_and(|tags| tags != "*") {
+            return Err("this store takes only If-None-Match: *");
+        }
+        if headers.contains_key(CONTEXT_HEADER) {
+            return Err(
+                "a write through the control server replaces what its node holds: send a context to the node's own port",
+            );
+        }
+        let options = WriteOptions {
+            if_version: text("if-match").map(|tag| tag.trim_matches('"').to_owned()),
+            if_absent: headers.contains_key(header::IF_NONE_MATCH),
+            idempotency_key: text("idempotency-key"),
+        };
+        let offered = self.client.capabilities();
+        if (options.if_absent || options.if_version.is_some()) && !offered.compare_and_set {
+            if self.has_sites {
+                return Err(NO_COMPARE_AND_SET);
+            }
+            return Err(
+                "the client of this store has no compare-and-set: leave out --if-version and --if-absent",
+            );
+        }
+        if options.idempotency_key.is_some() && !offered.idempotency {
+            return Err(
+                "this store has no idempotency keys, so a repeated write could take effect twice: leave out --retry and --idempotency-key",
+            );
+        }
+        Ok(options)
+    }
+
+    fn written(&self, outcome: WriteOutcome, value: Option<&Value>) -> Response {
+        #[derive(serde::Serialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Written<'a> {
+            success: bool,
+            key: &'a Key,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            value: Option<&'a Value>,
+            leader_id: &'a NodeId,
+        }
+        let key = &self.key;
+        match outcome {
+            WriteOutcome::Applied { version, .. } => {
+                let body = Written {
+                    success: true,
+                    key,
+                    value,
+                    leader_id: &self.node,
+                };
+                with_version(json(StatusCode::OK, &body), version)
+            }
+            WriteOutcome::NoSuchKey => self.no_such_key(),
+            WriteOutcome::PreconditionFailed(version) => {
+                let body =
+                    object!({"error": "Precondition failed", "key": key, "version": version});
+                with_version(json(StatusCode::PRECONDITION_FAILED, &body), version)
+            }
+            WriteOutcome::NotLeader { role, leader } => {
+                let leader = leader.as_deref().unwrap_or("Unknown");
+                let body =
+                    object!({"error": "Not the leader", "currentRole": role, "leaderId": leader});
+                json(StatusCode::SERVICE_UNAVAILABLE, &body)
+            }
+            // The store's own status could mean something else in this API.
+            WriteOutcome::Rejected(_, why) => {
+                json(StatusCode::BAD_REQUEST, &object!({"error": why}))
+            }
+        }
+    }
+
+    fn no_such_key(&self) -> Response {
+        json(
+            StatusCode::NOT_FOUND,
+            &object!({"error": "Key not found", "key": self.key}),
+        )
+    }
+}
+
+fn with_version(mut response: Response, version: Option<String>) -> Response {
+    if let Some(Ok(tag)) = version.map(|version| HeaderValue::try_from(format!("\"{version}\""))) {
+        response.headers_mut().insert(header::ETAG, tag);
+    }
+    response
+}
+
+pub(super) fn failure(key: &Key, error: RequestError) -> Response {
+    let unavailable = |why| failed(StatusCode::SERVICE_UNAVAILABLE, "Unavailable", key, why);
+    match &error {
+        RequestError::ConnectionRefused => {
+            let mut response = unavailable("its port refuses connections");
+            response
+                .headers_mut()
+                .insert(REFUSED_HEADER, HeaderValue::from_static("yes"));
+            response
+        }
+        RequestError::Unavailable(why) => unavailable(why),
+        RequestError::OutcomeUnknown(why) | RequestError::UnexpectedResponse(why) => {
+            failed(StatusCode::GATEWAY_TIMEOUT, "Outcome unknown", key, why)
+        }
+    }
+}
+
+pub(super) fn not_offered(key: &Key, why: &str) -> Response {
+    failed(StatusCode::NOT_IMPLEMENTED, "Not promised", key, why)
+}
+
+fn failed(status: StatusCode, error: &str, key: &Key, reason: &str) -> Response {
+    json(
+        status,
+        &object!({"error": error, "key": key, "reason": reason}),
+    )
+}

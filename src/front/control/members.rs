@@ -1,0 +1,63 @@
+//! Routes that change the members of the cluster and its leader.
+
+use std::sync::Arc;
+
+use axum::extract::{Path, RawQuery, State};
+use axum::response::Response;
+
+use crate::front::control::{ControlState, engine_error, query_text, roles, run_change};
+use crate::model::engine::Engine;
+use crate::model::wire::control::{LeadershipTransferred, NodeRemoved};
+
+pub(super) async fn add<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
+    run_change(&shared, "add".to_owned(), |shared, caller| async move {
+        let added = shared.engine.add(&caller).await;
+        // The new node runs even if it is unknown whether it has become a member.
+        (shared.access.members_changed)();
+        added
+    })
+    .await
+}
+
+pub(super) async fn remove<E: Engine>(
+    State(shared): State<Arc<ControlState<E>>>,
+    Path(name): Path<String>,
+) -> Response {
+    let node = match roles::running(&shared, &name).await {
+        Ok(node) => node,
+        Err(error) => return engine_error(&shared, &error),
+    };
+    run_change(
+        &shared,
+        format!("remove {node}"),
+        |shared, caller| async move {
+            shared.engine.remove(&caller, &node).await?;
+            (shared.access.members_changed)();
+            Ok(NodeRemoved { node })
+        },
+    )
+    .await
+}
+
+pub(super) async fn transfer<E: Engine>(
+    State(shared): State<Arc<ControlState<E>>>,
+    RawQuery(query): RawQuery,
+) -> Response {
+    let to = match query_text(query.as_deref(), "to") {
+        None => None,
+        Some(name) => match roles::running(&shared, name).await {
+            Ok(node) => Some(node),
+            Err(error) => return engine_error(&shared, &error),
+        },
+    };
+    let target = to.as_ref().map(|to| format!(" {to}")).unwrap_or_default();
+    run_change(
+        &shared,
+        format!("transfer{target}"),
+        |shared, caller| async move {
+            let leader = shared.engine.transfer(&caller, to).await?;
+            Ok(LeadershipTransferred { leader })
+        },
+    )
+    .await
+}

@@ -1,0 +1,112 @@
+//! Routes that count the messages between nodes, and list those of the recording by number.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use axum::extract::{RawQuery, State};
+use axum::response::Response;
+use http::StatusCode;
+use serde::Serialize;
+
+use crate::front::control::recording::no_recording;
+use crate::front::control::{ControlState, error_response, json, panicked, query_number};
+use crate::model::engine::Engine;
+use crate::model::recording::message_list::{MessageList, Origin};
+use crate::model::wire::messages::{MessageCounts, Traffic};
+
+/// The most messages in one response.
+const MAX_LISTED: usize = 5_000;
+
+const MAX_SECONDS: u64 = 24 * 3600;
+
+/// The part of the recording that is listed: all of it, until a client restarts the list.
+#[derive(Default)]
+pub(super) struct Listing(Mutex<Window>);
+
+#[derive(Clone, Copy, Default)]
+struct Window {
+    origin: Origin,
+    until: Option<Instant>,
+}
+
+impl Listing {
+    fn window(&self) -> MutexGuard<'_, Window> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Programs read the counts in both places.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(super) struct Messages {
+    #[serde(flatten)]
+    counts: MessageCounts,
+    counted: MessageCounts,
+    traffic: Option<Traffic>,
+    #[serde(flatten)]
+    list: MessageList,
+}
+
+pub(super) async fn list<E: Engine>(
+    State(shared): State<Arc<ControlState<E>>>,
+    RawQuery(query): RawQuery,
+) -> Response {
+    let from = query_number(query.as_deref(), "from");
+    // Nodes run on the same threads, and must not wait until all messages are in words.
+    let response = tokio::task::spawn_blocking(move || json(StatusCode::OK, &read(&shared, from)));
+    response
+        .await
+        .unwrap_or_else(|_| panicked("the list of messages"))
+}
+
+fn read<E: Engine>(shared: &ControlState<E>, from: Option<u64>) -> Messages {
+    let Window { origin, until } = *shared.listing.window();
+    let is_open = until.is_none_or(|until| Instant::now() < until);
+    let (from, limit) = from.map_or((0, 0), |from| (from, MAX_LISTED));
+    let list = match shared.engine.recorder() {
+        Some(recorder) if is_open => recorder.list_messages(origin, from, limit),
+        _ => MessageList::default(),
+    };
+    let counts = shared.engine.message_counts();
+    Messages {
+        counts,
+        counted: counts,
+        traffic: shared.host.as_ref().map(|host| host.core().net.traffic()),
+        list,
+    }
+}
+
+pub(super) async fn http<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
+    let Some(recorder) = shared.engine.recorder().cloned() else {
+        return no_recording();
+    };
+    let list = move || json(StatusCode::OK, &recorder.http_messages(MAX_LISTED));
+    tokio::task::spawn_blocking(list)
+        .await
+        .unwrap_or_else(|_| panicked("the list of messages"))
+}
+
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(super) struct ListRestarted {
+    seconds: u64,
+}
+
+pub(super) async fn restart<E: Engine>(
+    State(shared): State<Arc<ControlState<E>>>,
+    RawQuery(query): RawQuery,
+) -> Response {
+    let Some(seconds @ ..=MAX_SECONDS) = query_number(query.as_deref(), "seconds") else {
+        let message = format!("seconds must be a number from 0 to {MAX_SECONDS}");
+        let hint = Some("add ?seconds=60, or ?seconds=0 to end the list".to_owned());
+        return error_response(StatusCode::BAD_REQUEST, "usage", message, hint);
+    };
+    let Some(recorder) = shared.engine.recorder() else {
+        return no_recording();
+    };
+    *shared.listing.window() = Window {
+        origin: recorder.next_message(),
+        until: Some(Instant::now() + Duration::from_secs(seconds)),
+    };
+    json(StatusCode::OK, &ListRestarted { seconds })
+}

@@ -1,0 +1,564 @@
+//! The control server of a cluster. It offers the status, faults and changes of members as JSON over HTTP, and events as
+//! server-sent events.
+//!
+//! It listens on loopback, where every local program may read. Changes require the token from the state file. The
+//! server refuses unknown Host headers, so that no web page can reach it through a domain name of its own (DNS
+//! rebinding), and sends no CORS headers.
+#![doc = include_str!("README.md")]
+
+mod auth;
+mod checks;
+mod dump;
+mod faults;
+mod gateway;
+mod members;
+mod messages;
+mod metrics;
+#[cfg(test)]
+mod openapi;
+mod recording;
+mod roles;
+mod stream;
+mod triggers;
+mod wait;
+
+use std::future::Future;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::{Path, RawQuery, State};
+use axum::middleware;
+use axum::response::Response;
+use axum::routing::{get, post};
+use http::{Method, StatusCode, header};
+use serde::Serialize;
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use tower::ServiceExt;
+
+use crate::base::event::Event;
+use crate::base::server::{ClientConnection, Connections};
+use crate::base::task;
+use crate::base::types::NodeId;
+use crate::front::control::auth::{AllowedHosts, Tickets};
+use crate::front::control::recording::Feed;
+use crate::hosts::client::cluster_status;
+use crate::hosts::client::data::DataClient;
+use crate::hosts::cluster::descriptors::CONTROL_CLIENTS;
+use crate::hosts::cluster::host::NodeHost;
+use crate::hosts::hosted::HostedCluster;
+use crate::model::engine::{Caller, Engine, EngineError};
+use crate::model::recording::Recorder;
+use crate::model::wire::control::{
+    ClusterInfoBrief, ClusterStatus, ErrorBody, ErrorDetail, NodeChanged, NodeState,
+    VERSION_HEADER, parse_damage_query,
+};
+
+/// How long to wait for the status of a node.
+const NODE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long to wait for open streams when the cluster stops.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// The token that allows changes, and a callback that updates the state file.
+pub struct Access {
+    pub token: String,
+    /// Called after nodes were added or removed, before the response is sent.
+    pub members_changed: Box<dyn Fn() + Send + Sync>,
+}
+
+/// What the request handlers share.
+pub(crate) struct ControlState<E> {
+    engine: Arc<E>,
+    /// The host behind `engine`, unless a user of the library brought the engine.
+    host: Option<Arc<dyn NodeHost>>,
+    nodes: DataClient,
+    access: Access,
+    hosts: AllowedHosts,
+    tickets: Tickets,
+    feed: Feed,
+    listing: messages::Listing,
+    down: CancellationToken,
+    stop: CancellationToken,
+}
+
+impl<E> ControlState<E> {
+    /// Returns the host if its store is not the built-in one.
+    fn other_store(&self) -> Option<&dyn NodeHost> {
+        self.host.as_deref().filter(|host| host.store().is_some())
+    }
+}
+
+/// Serves until `stop`. Cancels `down` when a client requests the end of the cluster.
+pub async fn serve<E: Engine>(
+    engine: Arc<E>,
+    listener: TcpListener,
+    access: Access,
+    down: CancellationToken,
+    stop: CancellationToken,
+) -> io::Result<()> {
+    serve_with(engine, None, listener, access, down, stop).await
+}
+
+/// Like [`serve`], for any host of nodes.
+pub(crate) async fn serve_host(
+    host: Arc<dyn NodeHost>,
+    listener: TcpListener,
+    access: Access,
+    down: CancellationToken,
+    stop: CancellationToken,
+) -> io::Result<()> {
+    let engine = Arc::new(HostedCluster(host.clone()));
+    serve_with(engine, Some(host), listener, access, down, stop).await
+}
+
+async fn serve_with<E: Engine>(
+    engine: Arc<E>,
+    host: Option<Arc<dyn NodeHost>>,
+    listener: TcpListener,
+    access: Access,
+    down: CancellationToken,
+    stop: CancellationToken,
+) -> io::Result<()> {
+    let nodes = DataClient::observer(NODE_TIMEOUT).map_err(io::Error::other)?;
+    let hosts = AllowedHosts::of(listener.local_addr()?);
+    let connections = Connections::new(CONTROL_CLIENTS as usize);
+    let shared = Arc::new(ControlState {
+        engine,
+        host,
+        nodes,
+        access,
+        hosts,
+        tickets: Tickets::default(),
+        feed: Feed::default(),
+        listing: messages::Listing::default(),
+        down,
+        stop: stop.clone(),
+    });
+    let router = router(shared.clone());
+    let tasks = TaskTracker::new();
+    let accept = async {
+        loop {
+            let client = connections
+                .accept(&listener, &CancellationToken::new())
+                .await;
+            tasks.spawn(serve_connection(client, router.clone(), stop.clone()));
+        }
+    };
+    tokio::select! {
+        () = accept => {}
+        () = recording::run(&shared) => {}
+        () = stop.cancelled() => {}
+    }
+    tasks.close();
+    // After the timeout, the remaining connections are dropped.
+    let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, tasks.wait()).await;
+    Ok(())
+}
+
+async fn serve_connection(client: ClientConnection, router: Router, stop: CancellationToken) {
+    // There is no write timeout, because a user may read events in a pager and pause for any time.
+    let connection = client.serve(None, Some(stop), |request, client| {
+        let mut request = request.map(Body::new);
+        request.extensions_mut().insert(client);
+        let response = router.clone().oneshot(request);
+        async move { response.await.unwrap_or_else(|never| match never {}) }
+    });
+    tokio::select! {
+        () = client.closed() => {}
+        () = connection => {}
+    }
+}
+
+fn router<E: Engine>(shared: Arc<ControlState<E>>) -> Router {
+    let key = get(gateway::serve::<E>)
+        .put(gateway::serve::<E>)
+        .delete(gateway::serve::<E>);
+    Router::new()
+        .route("/", get(recording::page::<E>))
+        .route("/api/recording", get(recording::stream::<E>))
+        .route("/api/tickets", post(auth::create_ticket::<E>))
+        .route(auth::SESSION, post(auth::redeem_ticket::<E>))
+        .route("/api/info", get(info::<E>))
+        .route("/api/status", get(status::<E>))
+        .route("/api/store", get(gateway::store::<E>))
+        .route("/api/output", get(gateway::output::<E>))
+        .route("/api/nodes/{id}/status", get(gateway::serve::<E>))
+        .route("/api/nodes/{id}/key/", key.clone())
+        .route("/api/nodes/{id}/key/{*key}", key)
+        .route(
+            "/api/nodes/{id}/keys",
+            get(dump::serve::<E>).put(dump::serve::<E>),
+        )
+        .route("/api/unchecked", get(checks::unchecked::<E>))
+        .route("/api/equal", post(checks::equal::<E>))
+        .route("/api/lost", get(lost::<E>))
+        .route("/api/lost/{key}", get(lost_writes_of_key::<E>))
+        .route("/api/events", get(stream::events::<E>))
+        .route("/api/nodes/{id}/kill", post(kill::<E>))
+        .route("/api/nodes/{id}/revive", post(revive::<E>))
+        .route("/api/nodes/{id}/pause", post(faults::pause::<E>))
+        .route("/api/nodes/{id}/resume", post(faults::resume::<E>))
+        .route(
+            "/api/faults",
+            get(faults::list::<E>).post(faults::inject::<E>),
+        )
+        .route(
+            "/api/triggers",
+            get(triggers::list::<E>).post(triggers::arm::<E>),
+        )
+        .route("/api/wait", get(wait::wait::<E>))
+        .route("/metrics", get(metrics::serve::<E>))
+        .route("/openapi.json", get(openapi))
+        .route("/api/heal", post(faults::heal::<E>))
+        .route("/api/members", post(members::add::<E>))
+        .route("/api/members/{id}/remove", post(members::remove::<E>))
+        .route(
+            "/api/messages",
+            get(messages::list::<E>).post(messages::restart::<E>),
+        )
+        .route("/api/messages/http", get(messages::http::<E>))
+        .route("/api/transfer", post(members::transfer::<E>))
+        .route("/api/down", post(down::<E>))
+        .fallback(unknown_route)
+        .method_not_allowed_fallback(wrong_method)
+        .layer(middleware::from_fn_with_state(
+            shared.clone(),
+            auth::authorize::<E>,
+        ))
+        .with_state(shared)
+}
+
+async fn openapi() -> Response {
+    respond(
+        StatusCode::OK,
+        "application/json",
+        include_str!("openapi.json"),
+    )
+}
+
+async fn info<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
+    json(StatusCode::OK, &shared.engine.info())
+}
+
+async fn status<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
+    json(StatusCode::OK, &query_status(&shared).await)
+}
+
+async fn query_status<E: Engine>(shared: &ControlState<E>) -> ClusterStatus {
+    let info = shared.engine.info();
+    // Read before the rows, so that a client that follows events from this number misses no change.
+    let last_event = shared.engine.last_event();
+    let other_store = shared.other_store();
+    let rows = match other_store {
+        Some(host) => gateway::rows(host).await,
+        None => cluster_status::query_nodes(&shared.nodes, shared.engine.desired_states()).await,
+    };
+    let brief = ClusterInfoBrief {
+        program: info.program.clone(),
+        name: info.name.clone(),
+        pid: Some(info.pid),
+        started_at: Some(info.started_at.clone()),
+        mode: other_store.is_none().then(|| info.mode.clone()),
+        storage: Some(info.storage.clone()),
+    };
+    let mut status = cluster_status::summarize_store(
+        brief,
+        other_store.and_then(NodeHost::store).as_ref(),
+        rows,
+        shared.engine.lost_writes(),
+        last_event,
+    );
+    status.faults = shared.engine.faults();
+    status.recording = shared.engine.recorder().map(Recorder::reach);
+    status
+}
+
+async fn lost<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
+    json(StatusCode::OK, &shared.engine.explain_losses(None))
+}
+
+async fn lost_writes_of_key<E: Engine>(
+    State(shared): State<Arc<ControlState<E>>>,
+    Path(key): Path<String>,
+) -> Response {
+    json(StatusCode::OK, &shared.engine.explain_losses(Some(&key)))
+}
+
+async fn kill<E: Engine>(
+    State(shared): State<Arc<ControlState<E>>>,
+    Path(name): Path<String>,
+    RawQuery(query): RawQuery,
+) -> Response {
+    let query = query.unwrap_or_default();
+    let Some(damage) = parse_damage_query(&query) else {
+        let message = format!(
+            "unknown disk damage {query:?}: use disk=lose-unsynced, disk=tear-tail or disk=wipe"
+        );
+        return error_response(StatusCode::BAD_REQUEST, "usage", message, None);
+    };
+    change_node(
+        &shared,
+        "kill",
+        roles::running(&shared, &name).await,
+        NodeState::Killed,
+        move |engine, caller, id| async move {
+            let changed = engine.kill(&caller, &id, damage).await?;
+            Ok((changed, crate::hosts::process::left_behind()))
+        },
+    )
+    .await
+}
+
+async fn revive<E: Engine>(
+    State(shared): State<Arc<ControlState<E>>>,
+    Path(name): Path<String>,
+    RawQuery(query): RawQuery,
+) -> Response {
+    let force_voter = query.as_deref() == Some("bootstrap=yes");
+    change_node(
+        &shared,
+        "revive",
+        roles::dead(&shared, &name).await,
+        NodeState::Up,
+        move |engine, caller, id| async move {
+            let revived = engine.revive(&caller, &id, force_voter).await?;
+            Ok((revived.changed, revived.untrusted))
+        },
+    )
+    .await
+}
+
+/// Changes `node`, if the request selects one. `perform` returns whether anything changed, and a note for the client.
+async fn change_node<E: Engine, F>(
+    shared: &Arc<ControlState<E>>,
+    verb: &str,
+    node: Result<NodeId, EngineError>,
+    state: NodeState,
+    perform: impl FnOnce(Arc<E>, Caller, NodeId) -> F,
+) -> Response
+where
+    F: Future<Output = Result<(bool, Option<String>), EngineError>> + Send + 'static,
+{
+    let node = match node {
+        Ok(node) => node,
+        Err(error) => return engine_error(shared, &error),
+    };
+    run_change(shared, format!("{verb} {node}"), |shared, caller| {
+        let changing = perform(shared.engine.clone(), caller, node.clone());
+        async move {
+            let (changed, note) = changing.await?;
+            Ok(NodeChanged {
+                node,
+                changed,
+                state,
+                note,
+            })
+        }
+    })
+    .await
+}
+
+/// Performs a change in a separate task, so that it is completed even if the client leaves. Its result then goes to the
+/// event log, together with `request`.
+async fn run_change<E: Engine, T: Serialize + Send + 'static, F>(
+    shared: &Arc<ControlState<E>>,
+    request: String,
+    change: impl FnOnce(Arc<ControlState<E>>, Caller) -> F,
+) -> Response
+where
+    F: Future<Output = Result<T, EngineError>> + Send + 'static,
+{
+    let caller = Caller::default();
+    // Dropped with this future when the client leaves.
+    let _stays = caller.stays_while_held();
+    let change = change(shared.clone(), caller.clone());
+    let (engine, what) = (shared.engine.clone(), request.clone());
+    let result = task::spawn(async move {
+        let result = change.await;
+        if caller.has_left() {
+            let error = result.as_ref().err().map(EngineError::to_string);
+            engine.report(None, Event::ClientLeft { request, error });
+        }
+        result
+    });
+    match result.await {
+        Ok(Ok(result)) => json(StatusCode::OK, &result),
+        Ok(Err(error)) => engine_error(shared, &error),
+        Err(_) => panicked(&what),
+    }
+}
+
+/// Returns the response for an error of the engine.
+fn engine_error<E: Engine>(shared: &ControlState<E>, error: &EngineError) -> Response {
+    let (status, code) = match error {
+        EngineError::UnknownNode(name) => return unknown_node(shared, name),
+        EngineError::UnknownFaults { .. } => (StatusCode::NOT_FOUND, "unknown-fault"),
+        EngineError::InvalidRequest(_) => (StatusCode::BAD_REQUEST, "usage"),
+        EngineError::System { .. } | EngineError::PartlyHealed { .. } => {
+            (StatusCode::INTERNAL_SERVER_ERROR, "system")
+        }
+        EngineError::Stopping => (StatusCode::CONFLICT, "stopping"),
+        EngineError::Abandoned => (StatusCode::REQUEST_TIMEOUT, "client-left"),
+        EngineError::Refused(_) => (StatusCode::CONFLICT, "refused"),
+        EngineError::OutcomeUnknown(_) => (StatusCode::GATEWAY_TIMEOUT, "outcome-unknown"),
+        EngineError::Unsupported(_) => (StatusCode::NOT_IMPLEMENTED, "unsupported"),
+    };
+    let hint = match error {
+        EngineError::Unsupported(_) if shared.other_store().is_none() => {
+            Some("use a cluster that was started with cluster up --raft".to_owned())
+        }
+        EngineError::UnknownFaults { .. } => {
+            Some("list the active faults: cluster faults".to_owned())
+        }
+        _ => None,
+    };
+    error_response(status, code, error.to_string(), hint)
+}
+
+fn panicked(what: &str) -> Response {
+    let message = format!("{what} failed because of a bug: see the log of the program");
+    error_response(StatusCode::INTERNAL_SERVER_ERROR, "internal", message, None)
+}
+
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+struct Stopping {
+    stopping: bool,
+}
+
+async fn down<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
+    shared.down.cancel();
+    json(StatusCode::OK, &Stopping { stopping: true })
+}
+
+fn query_text<'a>(query: Option<&'a str>, name: &str) -> Option<&'a str> {
+    let mut pairs = query?.split('&').filter_map(|pair| pair.split_once('='));
+    Some(pairs.find(|(key, _)| *key == name)?.1)
+}
+
+fn query_number(query: Option<&str>, name: &str) -> Option<u64> {
+    query_text(query, name)?.parse().ok()
+}
+
+/// The router adds the `Allow` header.
+async fn wrong_method(method: Method) -> Response {
+    let message = format!("this route does not take {method}");
+    let hint = Some("use a method that the Allow header lists".to_owned());
+    error_response(
+        StatusCode::METHOD_NOT_ALLOWED,
+        "wrong-method",
+        message,
+        hint,
+    )
+}
+
+async fn unknown_route() -> Response {
+    let message = "unknown route".to_owned();
+    let hint = "the README of the control API lists the routes".to_owned();
+    error_response(StatusCode::NOT_FOUND, "unknown-route", message, Some(hint))
+}
+
+fn unknown_node<E: Engine>(shared: &ControlState<E>, name: &str) -> Response {
+    let ids: Vec<String> = shared
+        .engine
+        .desired_states()
+        .into_iter()
+        .map(|w| w.id.to_string())
+        .collect();
+    let ids = match ids.as_slice() {
+        [first, .., last] if ids.len() > 12 => format!("{first} to {last}"),
+        few => few.join(", "),
+    };
+    let name: String = name.chars().take(80).collect();
+    let message = format!("unknown node {name:?} (nodes: {ids})");
+    error_response(StatusCode::NOT_FOUND, "unknown-node", message, None)
+}
+
+pub(crate) fn error_response(
+    status: StatusCode,
+    code: &str,
+    message: String,
+    hint: Option<String>,
+) -> Response {
+    json(
+        status,
+        &ErrorBody {
+            error: ErrorDetail {
+                code: code.to_owned(),
+                message,
+                hint,
+            },
+        },
+    )
+}
+
+fn json(status: StatusCode, body: &impl Serialize) -> Response {
+    let body = serde_json::to_vec(body).expect("answers are always JSON");
+    respond(status, "application/json", body)
+}
+
+fn respond(status: StatusCode, content_type: &'static str, body: impl Into<Body>) -> Response {
+    Response::builder()
+        .status(status)
+        .header(header::CONTENT_TYPE, content_type)
+        .header(VERSION_HEADER, env!("CARGO_PKG_VERSION"))
+        .body(body.into())
+        .expect("constant headers are valid")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+
+    use futures_util::FutureExt;
+
+    use super::*;
+    use crate::hosts::cluster::boot::ClusterOptions;
+    use crate::hosts::tasks::cluster::Cluster;
+    use crate::model::wire::control::EventRecord;
+
+    #[tokio::test]
+    async fn result_of_a_change_is_logged_if_its_client_left() {
+        let engine = Cluster::boot(ClusterOptions::default())
+            .await
+            .expect("a cluster");
+        let shared = Arc::new(ControlState {
+            engine: engine.clone(),
+            host: None,
+            nodes: DataClient::observer(NODE_TIMEOUT).expect("a client"),
+            access: Access {
+                token: String::new(),
+                members_changed: Box::new(|| {}),
+            },
+            hosts: AllowedHosts::of(([127, 0, 0, 1], 0).into()),
+            tickets: Tickets::default(),
+            feed: Feed::default(),
+            listing: messages::Listing::default(),
+            down: CancellationToken::new(),
+            stop: CancellationToken::new(),
+        });
+        let before = engine.last_event();
+        let response = run_change(
+            &shared,
+            "remove node-1".to_owned(),
+            |_, caller| async move { caller.wait_for(pending::<()>()).await },
+        );
+        // The server drops this future when the client leaves.
+        assert!(response.now_or_never().is_none());
+        let error = Some(EngineError::Abandoned.to_string());
+        let request = "remove node-1".to_owned();
+        let expected = Event::ClientLeft { request, error };
+        let is_expected = |record: &EventRecord| record.event == expected;
+        let mut seen = before;
+        while !engine.events_after(before, 1000).iter().any(is_expected) {
+            engine.wait_for_event(seen).await;
+            seen = engine.last_event();
+        }
+        engine.stop().await;
+    }
+}

@@ -1,0 +1,297 @@
+//! Records the cluster, and serves the recording and the live page that shows it.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::future::pending;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use axum::body::{Body, Bytes};
+use axum::extract::{RawQuery, State};
+use axum::response::Response;
+use futures_util::stream::{self, StreamExt};
+use http::{StatusCode, header};
+use tokio::sync::{Notify, broadcast};
+use tokio::time::{Instant, timeout_at};
+
+use crate::base::event::{Event, Loss};
+use crate::base::types::NodeId;
+use crate::front::control::{ControlState, error_response, query_number};
+use crate::model::engine::{DesiredState, Engine};
+use crate::model::recording::{
+    self, COLLECTION_INTERVAL, ClusterView, NodeEntry, Recorder, Recording, Records,
+};
+use crate::model::wire::control::{NodeState, VERSION_HEADER};
+use crate::model::wire::lost::ExplainedLoss;
+
+/// The interval between two updates of the open pages.
+const UPDATE_INTERVAL: Duration = Duration::from_millis(50);
+
+/// How often the cluster's state is read even if there is no event.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The most events that are read at once.
+const MAX_EVENTS: usize = 500;
+
+/// The most causes of lost writes in a view.
+const MAX_CAUSES: usize = 10;
+
+/// The most lost writes whose stories an event has.
+const MAX_EXPLAINED: usize = 3;
+
+/// How many updates may wait for a slow page. It then has to connect again.
+const MAX_WAITING: usize = 100;
+
+/// Sends new records to all open pages. They share each update.
+pub(super) struct Feed {
+    /// The time of the last record that was sent.
+    sent: Mutex<u64>,
+    updates: broadcast::Sender<Bytes>,
+    page_opened: Notify,
+}
+
+impl Default for Feed {
+    fn default() -> Feed {
+        Feed {
+            sent: Mutex::default(),
+            updates: broadcast::Sender::new(MAX_WAITING),
+            page_opened: Notify::new(),
+        }
+    }
+}
+
+impl Feed {
+    async fn run(&self, recorder: &Recorder) {
+        loop {
+            if self.updates.receiver_count() == 0 {
+                self.page_opened.notified().await;
+            }
+            tokio::time::sleep(UPDATE_INTERVAL).await;
+            let mut sent = self.lock();
+            self.send(recorder.read(|recording| self.next(&mut sent, recording)));
+        }
+    }
+
+    /// Returns the records after `sent`, if there is a page to send them to.
+    fn next(&self, sent: &mut u64, recording: &Recording) -> Option<Records> {
+        let known = std::mem::replace(sent, recording.reach().1);
+        (self.updates.receiver_count() > 0 && known < *sent).then(|| recording.after(known))
+    }
+
+    fn send(&self, records: Option<Records>) {
+        if let Some(records) = records {
+            // Sending fails only if the last page was closed just now.
+            let _ = self.updates.send(records.into_lines().into());
+        }
+    }
+
+    /// Returns the present records that `select` returns, and a receiver for exactly those that follow.
+    fn open(
+        &self,
+        recorder: &Recorder,
+        select: impl FnOnce(&Recording) -> Records,
+    ) -> (Records, broadcast::Receiver<Bytes>) {
+        let mut sent = self.lock();
+        let (next, selected) =
+            recorder.read(|recording| (self.next(&mut sent, recording), select(recording)));
+        self.send(next);
+        let updates = self.updates.subscribe();
+        drop(sent);
+        self.page_opened.notify_one();
+        (selected, updates)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, u64> {
+        self.sent.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Records the cluster and updates the open pages, until the cluster stops.
+pub(super) async fn run<E: Engine>(shared: &ControlState<E>) {
+    if let Some(recorder) = shared.engine.recorder() {
+        tokio::join!(
+            record(&*shared.engine, recorder),
+            collect(recorder),
+            shared.feed.run(recorder)
+        );
+    }
+    pending().await
+}
+
+/// Adds the messages and operations to the recording from time to time.
+async fn collect(recorder: &Recorder) {
+    loop {
+        tokio::time::sleep(COLLECTION_INTERVAL).await;
+        recorder.collect();
+    }
+}
+
+/// Records the events and the state of a cluster until it stops.
+async fn record(engine: &impl Engine, recorder: &Recorder) {
+    let mut seq = 0;
+    let mut failed_disks = BTreeMap::new();
+    let mut cluster = ClusterView::default();
+    loop {
+        cluster = view(engine, &failed_disks, cluster);
+        recorder.set_cluster(cluster.clone());
+        let poll = Instant::now() + POLL_INTERVAL;
+        let mut has_changed = false;
+        while !has_changed && timeout_at(poll, engine.wait_for_event(seq)).await.is_ok() {
+            for record in engine.events_after(seq, MAX_EVENTS) {
+                seq = record.seq;
+                if let Some(node) = &record.node {
+                    match &record.event {
+                        Event::DiskFailed { why, .. } => {
+                            failed_disks.insert(node.clone(), why.clone());
+                        }
+                        Event::DiskRecovered | Event::Killed | Event::Revived | Event::Removed => {
+                            failed_disks.remove(node);
+                        }
+                        _ => {}
+                    }
+                }
+                // A page that jumps to a loss must show it as counted.
+                let mut explained = Vec::new();
+                if let Event::Lost(loss) = &record.event {
+                    explained = explain(engine, loss);
+                    cluster = view(engine, &failed_disks, cluster);
+                    recorder.set_cluster(cluster.clone());
+                }
+                // Views show replicated entries, and there are many such events.
+                if !matches!(record.event, Event::Replicated { .. }) {
+                    recorder.add_explained_event(&record, &explained);
+                    has_changed = true;
+                }
+                if record.event == Event::Stopping {
+                    return;
+                }
+            }
+        }
+    }
+}
+
+/// Returns the stories of the first writes of a loss, so that a saved page can tell them, too.
+fn explain(engine: &impl Engine, loss: &Loss) -> Vec<ExplainedLoss> {
+    let writes = loss.writes.iter().take(MAX_EXPLAINED);
+    let stories = writes.filter_map(|write| {
+        let mut of_key = engine
+            .explain_losses(Some(write.key.as_str()))
+            .writes
+            .into_iter();
+        of_key.rfind(|story| write.entry.as_ref().is_none_or(|id| *id == story.entry))
+    });
+    stories.collect()
+}
+
+/// `failed_disks` says why the disks of nodes failed. Such a node runs, but takes no part.
+fn view(
+    engine: &impl Engine,
+    failed_disks: &BTreeMap<NodeId, String>,
+    before: ClusterView,
+) -> ClusterView {
+    let lost = engine.lost_writes();
+    // An explanation reads thousands of writes, so it is made only after a loss.
+    let mut causes = match lost.count == before.lost {
+        true => before.causes,
+        false => engine.explain_losses(None).causes,
+    };
+    causes.truncate(MAX_CAUSES);
+    let nodes = engine.desired_states().into_iter();
+    let node_entry = |desired: DesiredState| {
+        let failed_disk = failed_disks.get(&desired.id).cloned();
+        node_entry(desired, failed_disk)
+    };
+    ClusterView {
+        nodes: nodes.map(node_entry).collect(),
+        faults: engine.faults(),
+        lost: lost.count,
+        missing: lost.missing.map_or(0, |missing| missing.count),
+        causes,
+    }
+}
+
+fn node_entry(desired: DesiredState, failed_disk: Option<String>) -> NodeEntry {
+    let why = desired.crash.or(desired.cannot_start).or(failed_disk);
+    let state = match (desired.alive, desired.paused) {
+        (false, _) => NodeState::Killed,
+        (true, _) if why.is_some() => NodeState::Down,
+        (true, true) => NodeState::Paused,
+        (true, false) => NodeState::Up,
+    };
+    NodeEntry {
+        id: desired.id,
+        url: desired.url,
+        state,
+        why,
+    }
+}
+
+pub(super) async fn page<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
+    // The page reaches the nodes of an engine only through this server.
+    let nodes = shared
+        .other_store()
+        .is_none()
+        .then(|| shared.engine.info().nodes);
+    let policy = recording::page::policy(&nodes.unwrap_or_default());
+    Response::builder()
+        .header(header::CONTENT_TYPE, "text/html; charset=utf-8")
+        .header(header::CONTENT_SECURITY_POLICY, policy)
+        .header(header::REFERRER_POLICY, "no-referrer")
+        .header(header::X_CONTENT_TYPE_OPTIONS, "nosniff")
+        .header(header::CACHE_CONTROL, "no-store")
+        .body(Body::from(recording::page::HTML.as_str()))
+        .expect("the URLs in the policy are ASCII, and the other headers are constant")
+}
+
+/// Sends the recording as lines of JSON, and then what follows.
+pub(super) async fn stream<E: Engine>(
+    State(shared): State<Arc<ControlState<E>>>,
+    RawQuery(query): RawQuery,
+) -> Response {
+    let Some(recorder) = shared.engine.recorder() else {
+        return no_recording();
+    };
+    recorder.collect();
+    let query = query.as_deref();
+    let number = |name| query_number(query, name);
+    let (lines, updates) = shared.feed.open(recorder, |recording| {
+        match (number("after"), number("last"), number("from")) {
+            (Some(known), _, _) => recording.after(known),
+            (_, Some(seconds), _) => {
+                let now = recording.reach().1;
+                recording.from(now.saturating_sub(seconds.saturating_mul(1_000_000)))
+            }
+            (_, _, from) => recording.from(from.unwrap_or(0)),
+        }
+    });
+    // Nodes run on the same threads, and must not wait until all messages are in words.
+    let lines = tokio::task::spawn_blocking(|| lines.into_lines()).await;
+    let store = shared.other_store().and_then(|host| host.store());
+    let present = [
+        recorder.header_with(&shared.engine.info(), store.as_ref()),
+        lines.unwrap_or_default(),
+    ];
+    let present = stream::iter(present).map(Bytes::from);
+    let is_followed = !query.is_some_and(|query| query.split('&').any(|one| one == "follow=no"));
+    let stop = shared.stop.clone();
+    let later = stream::unfold(updates, |mut updates| async move {
+        // A page that is too slow, or the end of the cluster, ends the stream.
+        Some((updates.recv().await.ok()?, updates))
+    });
+    let later = later.take_until(stop.cancelled_owned());
+    let body = match is_followed {
+        true => Body::from_stream(present.chain(later).map(Ok::<_, Infallible>)),
+        false => Body::from_stream(present.map(Ok::<_, Infallible>)),
+    };
+    Response::builder()
+        .header(header::CONTENT_TYPE, "application/x-ndjson")
+        .header(VERSION_HEADER, env!("CARGO_PKG_VERSION"))
+        .body(body)
+        .expect("constant headers are valid")
+}
+
+pub(super) fn no_recording() -> Response {
+    let message = "this cluster records nothing".to_owned();
+    let hint = Some("start one with a recording: cluster up --record 64MiB".to_owned());
+    error_response(StatusCode::NOT_FOUND, "no-recording", message, hint)
+}

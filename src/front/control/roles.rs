@@ -1,0 +1,53 @@
+//! Finds the node that a route names, by its name or by a role.
+
+use crate::base::types::NodeId;
+use crate::front::control::{ControlState, query_status};
+use crate::model::engine::{Engine, EngineError};
+use crate::model::faults::target::Target;
+use crate::model::wire::roles::check_single;
+
+/// Returns the node `name`, or the running node with this role.
+pub(super) async fn running<E: Engine>(
+    shared: &ControlState<E>,
+    name: &str,
+) -> Result<NodeId, EngineError> {
+    match parse(name)? {
+        Target::Node(id) => Ok(id),
+        role => Ok(query_status(shared).await.resolve(&role, seed())?),
+    }
+}
+
+/// Returns the node `name`, or a dead node for `random`.
+pub(super) async fn dead<E: Engine>(
+    shared: &ControlState<E>,
+    name: &str,
+) -> Result<NodeId, EngineError> {
+    match parse(name)? {
+        Target::Node(id) => Ok(id),
+        role => Ok(query_status(shared).await.resolve_dead(&role, seed())?),
+    }
+}
+
+/// Returns the node `name`, or the first node that was paused by this role.
+pub(super) fn paused(engine: &impl Engine, name: &str) -> Result<NodeId, EngineError> {
+    let role = match parse(name)? {
+        Target::Node(id) => return Ok(id),
+        role => role,
+    };
+    check_single(&role)?;
+    let pause = engine
+        .faults()
+        .into_iter()
+        .find(|fault| fault.pauses_as(&role));
+    let node = pause.and_then(|fault| fault.affected_nodes.into_iter().next());
+    node.ok_or_else(|| EngineError::Refused(format!("no node is paused that was paused as {role}")))
+}
+
+fn parse(name: &str) -> Result<Target, EngineError> {
+    name.parse()
+        .map_err(|_| EngineError::UnknownNode(name.to_owned()))
+}
+
+fn seed() -> u64 {
+    getrandom::u64().unwrap_or_default()
+}

@@ -1,0 +1,100 @@
+//! Streams the events of a cluster as server-sent events, from any event number on.
+
+use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::State;
+use axum::response::sse::{self, KeepAlive, Sse};
+use axum::response::{IntoResponse, Response};
+use futures_util::stream::{self, Stream};
+use http::{HeaderMap, HeaderValue, Uri};
+
+use crate::base::event::Event;
+use crate::front::control::ControlState;
+use crate::model::engine::Engine;
+use crate::model::wire::control::{EventRecord, VERSION_HEADER};
+
+/// The most events that are read from the log at once.
+const PAGE: usize = 500;
+
+/// The interval of keep-alive comments while there are no events.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
+
+struct EventReader<E> {
+    shared: Arc<ControlState<E>>,
+    seq: u64,
+    page: VecDeque<EventRecord>,
+    follow: bool,
+    has_ended: bool,
+}
+
+pub(super) async fn events<E: Engine>(
+    State(shared): State<Arc<ControlState<E>>>,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Response {
+    let query = uri.query().unwrap_or_default();
+    let value = |name: &str| {
+        query
+            .split('&')
+            .find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
+    };
+    // A browser that reconnects sends the number of the last event it has received.
+    let resumed = headers
+        .get("last-event-id")
+        .and_then(|id| id.to_str().ok()?.parse().ok());
+    let from = value("from").and_then(|from| from.parse().ok());
+    let seq = resumed.or(from).unwrap_or(0);
+    let follow = value("follow") != Some("no");
+    let reader = EventReader {
+        shared,
+        seq,
+        page: VecDeque::new(),
+        follow,
+        has_ended: false,
+    };
+    let mut response = Sse::new(records(reader))
+        .keep_alive(KeepAlive::new().interval(KEEP_ALIVE_INTERVAL))
+        .into_response();
+    let version = HeaderValue::from_static(env!("CARGO_PKG_VERSION"));
+    response.headers_mut().insert(VERSION_HEADER, version);
+    response
+}
+
+fn records<E: Engine>(
+    reader: EventReader<E>,
+) -> impl Stream<Item = Result<sse::Event, Infallible>> + use<E> {
+    stream::unfold(reader, |mut reader| async move {
+        let record = reader.next().await?;
+        let json = serde_json::to_string(&record).expect("events are always JSON");
+        let event = sse::Event::default().id(record.seq.to_string()).data(json);
+        Some((Ok(event), reader))
+    })
+}
+
+impl<E: Engine> EventReader<E> {
+    async fn next(&mut self) -> Option<EventRecord> {
+        while self.page.is_empty() {
+            if self.has_ended {
+                return None;
+            }
+            self.page = self.shared.engine.events_after(self.seq, PAGE).into();
+            if self.page.is_empty() {
+                if !self.follow {
+                    return None;
+                }
+                tokio::select! {
+                    () = self.shared.engine.wait_for_event(self.seq) => {}
+                    () = self.shared.stop.cancelled() => return None,
+                }
+            }
+        }
+        let record = self.page.pop_front()?;
+        self.seq = record.seq;
+        // `Stopping` is always the last event.
+        self.has_ended = record.event == Event::Stopping;
+        Some(record)
+    }
+}

@@ -1,0 +1,127 @@
+//! The route that waits until conditions hold.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::{RawQuery, State};
+use axum::response::Response;
+use http::StatusCode;
+use tokio::time::{Instant, sleep};
+
+use crate::front::control::{
+    ControlState, checks, engine_error, error_response, json, query_status, roles,
+};
+use crate::hosts::cluster::host::NodeHost;
+use crate::model::engine::{Engine, EngineError};
+use crate::model::wire::control::ClusterStatus;
+use crate::model::wire::key::decode_parameter;
+use crate::model::wire::visible::Visible;
+use crate::trials::harness::cluster_observation::ClusterObservation;
+use crate::trials::harness::condition::{
+    Condition, NO_ROLES, NOT_COMPARED, POLL_INTERVAL, default_timeout, with_cause,
+};
+
+const MAX_TIMEOUT_MS: u64 = 86_400_000;
+
+pub(super) async fn wait<E: Engine>(
+    State(shared): State<Arc<ControlState<E>>>,
+    RawQuery(query): RawQuery,
+) -> Response {
+    match poll(&shared, &query.unwrap_or_default()).await {
+        Ok(Ok(status)) => json(StatusCode::OK, &status),
+        Ok(Err(unmet)) => error_response(StatusCode::GATEWAY_TIMEOUT, "timeout", unmet, None),
+        Err(error) => engine_error(&shared, &error),
+    }
+}
+
+fn parse(query: &str) -> Result<(Vec<Condition>, Option<Duration>), String> {
+    let (mut conditions, mut limit) = (Vec::new(), None);
+    for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
+        match parameter.split_once('=') {
+            Some(("for", list)) => {
+                let list =
+                    decode_parameter(list).map_err(|_| "for is not percent-encoded UTF-8")?;
+                for text in list.split(',') {
+                    conditions.push(
+                        text.parse()
+                            .map_err(|why| format!("unknown condition {text:?}: {why}"))?,
+                    );
+                }
+            }
+            Some(("timeoutMs", number)) => {
+                let time = number.parse().ok().filter(|time| *time <= MAX_TIMEOUT_MS);
+                limit = Some(Duration::from_millis(
+                    time.ok_or(format!("timeoutMs is a number up to {MAX_TIMEOUT_MS}"))?,
+                ));
+            }
+            _ => {
+                return Err(format!(
+                    "unknown parameter {parameter:?}: use for and timeoutMs"
+                ));
+            }
+        }
+    }
+    if conditions.is_empty() {
+        conditions.push(Condition::Leader);
+    }
+    Ok((conditions, limit))
+}
+
+/// Returns the status in which all conditions hold, or a sentence that names the unmet ones.
+async fn poll<E: Engine>(
+    shared: &Arc<ControlState<E>>,
+    query: &str,
+) -> Result<Result<ClusterStatus, String>, EngineError> {
+    let (mut conditions, limit) = parse(query).map_err(EngineError::InvalidRequest)?;
+    let store = shared.other_store().and_then(NodeHost::store);
+    if !Visible::of(store.as_ref()).roles && conditions.iter().any(Condition::needs_roles) {
+        return Err(EngineError::Unsupported(NO_ROLES.to_owned()));
+    }
+    for condition in &mut conditions {
+        if let Condition::Node(name, _) = condition {
+            let node = roles::running(shared, name).await?;
+            if shared
+                .engine
+                .desired_states()
+                .iter()
+                .all(|known| known.id != node)
+            {
+                return Err(EngineError::UnknownNode(node.to_string()));
+            }
+            *name = node.to_string();
+        }
+    }
+    let (began, limit) = (
+        Instant::now(),
+        limit.unwrap_or(default_timeout(store.as_ref())),
+    );
+    loop {
+        let status = query_status(shared).await;
+        let has_equal_data = match shared.other_store() {
+            _ if !conditions.contains(&Condition::Equal) => Ok(false),
+            Some(host) => checks::has_equal_data(host)
+                .await
+                .ok_or_else(|| EngineError::Unsupported(NOT_COMPARED.to_owned()))?,
+            None => Ok(ClusterObservation::from(&status).has_equal_logs()),
+        };
+        let is_equal = has_equal_data == Ok(true);
+        let Some(unmet) = Condition::unmet(&conditions, &status, store.as_ref(), is_equal) else {
+            return Ok(Ok(status));
+        };
+        if began.elapsed() >= limit {
+            let unmet = with_cause(unmet, has_equal_data.as_ref().err());
+            let (limit, now) = (
+                humantime::format_duration(limit),
+                ClusterObservation::of(&status, store.as_ref()).describe(),
+            );
+            return Ok(Err(format!(
+                "the condition did not hold within {limit}: {unmet}; now: {now}"
+            )));
+        }
+        shared
+            .stop
+            .run_until_cancelled(sleep(POLL_INTERVAL))
+            .await
+            .ok_or(EngineError::Stopping)?;
+    }
+}

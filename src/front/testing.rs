@@ -1,0 +1,332 @@
+//! A cluster for the tests of Rust programs.
+
+use std::fmt;
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use tokio::net::TcpListener;
+use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
+
+use crate::base::types::{Config, Mode, NodeId};
+use crate::front::control::{self, Access};
+use crate::hosts::client::control::{ControlClient, ControlError};
+use crate::hosts::cluster::ClusterOptions;
+use crate::hosts::cluster::boot::random_seed;
+use crate::hosts::cluster::host::NodeHost;
+use crate::hosts::tasks::Cluster;
+use crate::model::faults::target::Target;
+use crate::model::faults::{DiskDamage, Fault};
+use crate::model::wire::control::{ClusterStatus, NodeAddress};
+use crate::model::wire::faults::{FaultRequest, HealRequest};
+use crate::trials::harness::observer::describe_error;
+
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
+const MAX_NODES: usize = 1000;
+const AUTHOR: &str = "TestCluster";
+
+/// A cluster of the built-in store on free ports of 127.0.0.1. Dropping it stops the nodes and frees their ports.
+///
+/// The nodes run on threads of their own, so a test may block its thread, for example in a synchronous HTTP client. A
+/// *node* is a name such as `node-1`, or one of the roles `leader`, `follower` and `random`.
+#[derive(Debug)]
+pub struct TestCluster {
+    control: ControlClient,
+    addresses: Addresses,
+    _nodes: NodeThread,
+}
+
+/// The options of a [`TestCluster`]. The defaults are those of `cluster up`: three nodes, `lowest-id` with `async`, and
+/// data in memory.
+#[derive(Debug, Clone)]
+#[must_use = "only start() runs the cluster"]
+pub struct TestClusterBuilder {
+    nodes: usize,
+    mode: Mode,
+    data_dir: Option<PathBuf>,
+}
+
+/// Why a [`TestCluster`] did not start, refused a change, or did not reach a condition.
+#[derive(thiserror::Error)]
+#[error("{0}")]
+pub struct TestClusterError(String);
+
+#[derive(Debug)]
+struct Addresses {
+    nodes: Vec<NodeAddress>,
+    control: String,
+    token: String,
+}
+
+#[derive(Debug)]
+struct NodeThread {
+    stop: CancellationToken,
+    thread: Option<JoinHandle<()>>,
+}
+
+/// A test that returns an error prints this form.
+impl fmt::Debug for TestClusterError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+fn failed(error: impl fmt::Display) -> TestClusterError {
+    TestClusterError(error.to_string())
+}
+
+fn refused(error: ControlError) -> TestClusterError {
+    TestClusterError(describe_error(error))
+}
+
+impl TestClusterBuilder {
+    /// Sets the number of nodes, from 1 to 1,000.
+    pub fn nodes(self, nodes: usize) -> TestClusterBuilder {
+        TestClusterBuilder { nodes, ..self }
+    }
+
+    /// Elects leaders by Raft, and acknowledges a write once a majority has it.
+    pub fn raft(self) -> TestClusterBuilder {
+        TestClusterBuilder {
+            mode: Mode::RAFT,
+            ..self
+        }
+    }
+
+    /// Keeps the data in a directory, which outlives the cluster.
+    pub fn data_dir(self, directory: impl Into<PathBuf>) -> TestClusterBuilder {
+        TestClusterBuilder {
+            data_dir: Some(directory.into()),
+            ..self
+        }
+    }
+
+    /// Boots the cluster, and returns once all nodes follow one leader.
+    pub async fn start(self) -> Result<TestCluster, TestClusterError> {
+        if !(1..=MAX_NODES).contains(&self.nodes) {
+            return Err(failed(format!(
+                "a cluster has 1 to {MAX_NODES} nodes, not {}",
+                self.nodes
+            )));
+        }
+        let heartbeat = Config::default_heartbeat(self.nodes);
+        let options = ClusterOptions {
+            nodes: Some(self.nodes),
+            mode: self.mode,
+            data_dir: self.data_dir,
+            heartbeat,
+            election_timeout: Config::default_election_timeout(heartbeat),
+            ..ClusterOptions::default()
+        };
+        let (report, booted) = oneshot::channel();
+        let stop = CancellationToken::new();
+        let stopped = stop.clone();
+        let thread = std::thread::spawn(move || {
+            match tokio::runtime::Builder::new_multi_thread()
+                .worker_threads(2)
+                .enable_all()
+                .build()
+            {
+                Ok(runtime) => runtime.block_on(serve(options, report, stopped)),
+                Err(error) => drop(report.send(Err(failed(error)))),
+            }
+        });
+        let nodes = NodeThread {
+            stop,
+            thread: Some(thread),
+        };
+        let addresses = booted.await.map_err(failed)??;
+        let cluster = TestCluster {
+            control: ControlClient::new(&addresses.control, &addresses.token).map_err(failed)?,
+            addresses,
+            _nodes: nodes,
+        };
+        cluster.wait("leader").await?;
+        Ok(cluster)
+    }
+}
+
+async fn serve(
+    options: ClusterOptions,
+    report: oneshot::Sender<Result<Addresses, TestClusterError>>,
+    stop: CancellationToken,
+) {
+    let boot = async {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
+            .await
+            .map_err(failed)?;
+        let control = format!("http://{}", listener.local_addr().map_err(failed)?);
+        let token = format!("{:016x}", random_seed().map_err(failed)?);
+        let host: Arc<dyn NodeHost> = Cluster::boot(options).await.map_err(failed)?;
+        let nodes = host.info().nodes;
+        Ok((
+            host,
+            listener,
+            Addresses {
+                nodes,
+                control,
+                token,
+            },
+        ))
+    };
+    let (host, listener, addresses) = match boot.await {
+        Ok(booted) => booted,
+        Err(error) => return drop(report.send(Err(error))),
+    };
+    let access = Access {
+        token: addresses.token.clone(),
+        members_changed: Box::new(|| ()),
+    };
+    // If the test has stopped waiting, `stop` is cancelled, too.
+    let _ = report.send(Ok(addresses));
+    let _ = control::serve_host(host.clone(), listener, access, stop.clone(), stop).await;
+    host.stop().await;
+}
+
+impl Drop for NodeThread {
+    fn drop(&mut self) {
+        self.stop.cancel();
+        // The thread has already printed its panic.
+        let _ = self.thread.take().map(JoinHandle::join);
+    }
+}
+
+impl TestCluster {
+    /// Returns the default options.
+    pub fn builder() -> TestClusterBuilder {
+        TestClusterBuilder {
+            nodes: 3,
+            mode: Mode::default(),
+            data_dir: None,
+        }
+    }
+
+    /// Returns the base URLs of the nodes, such as `http://127.0.0.1:41234`, in the order of their names.
+    pub fn urls(&self) -> Vec<String> {
+        self.addresses
+            .nodes
+            .iter()
+            .map(|node| node.url.clone())
+            .collect()
+    }
+
+    /// Returns the base URL of the node with this name.
+    pub fn url(&self, name: &str) -> Option<&str> {
+        let node = self
+            .addresses
+            .nodes
+            .iter()
+            .find(|node| node.id.as_str() == name)?;
+        Some(&node.url)
+    }
+
+    /// Returns the base URL of the control API, which has all other faults.
+    pub fn control_url(&self) -> &str {
+        &self.addresses.control
+    }
+
+    /// Returns the bearer token for changes through the control API.
+    pub fn token(&self) -> &str {
+        &self.addresses.token
+    }
+
+    /// Waits until all running nodes follow one leader, and returns its name.
+    pub async fn leader(&self) -> Result<String, TestClusterError> {
+        let leader = self.status_when("leader").await?.leader;
+        Ok(leader
+            .ok_or_else(|| failed("there is no leader"))?
+            .to_string())
+    }
+
+    /// Kills a node, and returns its name. Its port refuses connections, and it keeps its data.
+    pub async fn kill(&self, node: &str) -> Result<String, TestClusterError> {
+        let killed = self.control.kill(&self.id(node)?, DiskDamage::None).await;
+        Ok(killed.map_err(refused)?.node.to_string())
+    }
+
+    /// Starts a killed node again, on the same port.
+    pub async fn revive(&self, node: &str) -> Result<(), TestClusterError> {
+        self.control
+            .revive(&self.id(node)?, false)
+            .await
+            .map(drop)
+            .map_err(refused)
+    }
+
+    /// Lets nodes hear only their own group. The nodes that no group names form one more. Clients still reach all nodes.
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), cluster::TestClusterError> {
+    /// let cluster = cluster::TestCluster::builder().raft().start().await?;
+    /// let old = cluster.leader().await?;
+    /// cluster.partition(&[&[&old]]).await?;
+    /// cluster.wait(&format!("{old}=follower")).await?;
+    /// cluster.heal().await?;
+    /// cluster.wait("leader,equal").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn partition(&self, groups: &[&[&str]]) -> Result<(), TestClusterError> {
+        let parse = |group: &&[&str]| {
+            group
+                .iter()
+                .map(|name| name.parse::<Target>().map_err(failed))
+                .collect()
+        };
+        let groups = groups.iter().map(parse).collect::<Result<_, _>>()?;
+        let request = FaultRequest::new(
+            Fault::Partition {
+                groups,
+                one_way: false,
+            },
+            AUTHOR,
+        );
+        self.control
+            .inject(&request)
+            .await
+            .map(drop)
+            .map_err(refused)
+    }
+
+    /// Ends all faults. Killed nodes stay dead.
+    pub async fn heal(&self) -> Result<(), TestClusterError> {
+        let request = HealRequest {
+            by: AUTHOR.to_owned(),
+            ..HealRequest::default()
+        };
+        self.control.heal(&request).await.map(drop).map_err(refused)
+    }
+
+    /// Waits for at most 30 s until all conditions hold, which commas separate.
+    ///
+    /// | condition | holds if |
+    /// |---|---|
+    /// | `leader` | all running nodes follow one leader |
+    /// | `equal` | all running nodes have the same data |
+    /// | `NODE=STATE` | the node is `leader`, `follower`, `candidate`, `up` or `killed` |
+    pub async fn wait(&self, conditions: &str) -> Result<(), TestClusterError> {
+        self.status_when(conditions).await.map(drop)
+    }
+
+    async fn status_when(&self, conditions: &str) -> Result<ClusterStatus, TestClusterError> {
+        self.control
+            .wait(conditions, WAIT_TIMEOUT)
+            .await
+            .map_err(refused)
+    }
+
+    /// The server resolves a role.
+    fn id(&self, node: &str) -> Result<NodeId, TestClusterError> {
+        if self.url(node).is_none() && Target::role(node).is_none() {
+            let last = self.addresses.nodes.len();
+            return Err(failed(format!(
+                "unknown node {node:?} (nodes: node-1 to node-{last})"
+            )));
+        }
+        NodeId::new(node).map_err(failed)
+    }
+}

@@ -1,0 +1,185 @@
+//! The board of `cluster watch`: a recording while it happens, drawn in the cells of a terminal.
+
+mod canvas;
+mod draw;
+mod log;
+mod writes;
+
+use std::collections::BTreeMap;
+
+use ratatui_core::buffer::Buffer;
+
+use crate::base::text::clean;
+use crate::base::types::{NodeId, Role};
+use crate::front::views::board::log::{Kind, Log};
+use crate::front::views::board::writes::Writes;
+use crate::front::views::faults::{LinkState, affected_links};
+use crate::model::faults::Link;
+use crate::model::recording::{Content, Header, NodeEntry, Record, State};
+use crate::model::wire::control::NodeState;
+use crate::model::wire::store::StoreInfo;
+use crate::model::wire::visible::Visible;
+
+pub use canvas::without_colours;
+
+/// Everything that the board shows.
+#[derive(Debug, Default)]
+pub struct Board {
+    header: Option<Header>,
+    /// `None` for the built-in store.
+    store: Option<StoreInfo>,
+    state: State,
+    /// The links that faults affect.
+    links: BTreeMap<Link, LinkState>,
+    log: Log,
+    writes: Writes,
+    /// The time of the last record, in microseconds since the start of the recording.
+    last: u64,
+    /// The present time in the same unit.
+    now: u64,
+    selected: Option<NodeId>,
+    /// Why no records arrive.
+    disconnected: Option<String>,
+    note: Option<String>,
+    shows_help: bool,
+}
+
+impl Board {
+    /// Begins or continues a recording. A new run of the cluster has a new one.
+    pub fn connect(&mut self, header: Header) {
+        let started = self.header.as_ref().map(|header| header.started_at);
+        if started.is_some_and(|started| started != header.started_at) {
+            *self = Board {
+                selected: self.selected.take(),
+                note: self.note.take(),
+                ..Board::default()
+            };
+        }
+        self.disconnected = None;
+        self.now = header.now;
+        self.header = Some(header);
+    }
+
+    pub(crate) fn set_store(&mut self, store: Option<StoreInfo>) {
+        self.store = store;
+    }
+
+    fn visible(&self) -> Visible {
+        Visible::of(self.store.as_ref())
+    }
+
+    /// The node of an engine is silent while its probes fail.
+    fn node_state(&self, node: &NodeEntry) -> NodeState {
+        let is_probed = self.store.is_some() && self.visible().operations;
+        match node.state {
+            NodeState::Up if is_probed && !self.state.views.contains_key(&node.id) => {
+                NodeState::Silent
+            }
+            state => state,
+        }
+    }
+
+    /// Shows why there is no connection. The board keeps the last known state.
+    pub fn disconnect(&mut self, why: String) {
+        self.disconnected = Some(why);
+    }
+
+    pub fn add(&mut self, record: &Record) {
+        self.last = self.last.max(record.t);
+        match &record.content {
+            Content::View { node, .. } => {
+                let view = self.state.views.get(node);
+                let before = view.map_or((0, 0), |view| (view.votes.len(), view.asked.len()));
+                self.state.apply(&record.content);
+                self.add_step(record.t, node, before);
+            }
+            Content::State { .. } | Content::Cluster(_) => {
+                self.state.apply(&record.content);
+                self.links = affected_links(&self.state.cluster.faults);
+            }
+            Content::Writes { node, counts } => self.writes.add(record.t, node, *counts),
+            Content::Event { record, text } => self.log.add_event(record, text),
+            Content::LeftOut(_) | Content::Message(_) | Content::Operation(_) => {}
+        }
+    }
+
+    /// Adds a line if a candidate got a vote, or asks whether other nodes are alive. `before` is how many votes it had,
+    /// and how many nodes it had asked.
+    fn add_step(&mut self, t: u64, node: &NodeId, before: (usize, usize)) {
+        let (Some(header), Some(view)) = (&self.header, self.state.views.get(node)) else {
+            return;
+        };
+        if view.role != Role::Candidate {
+            return;
+        }
+        let at = header.started_at + t / 1000;
+        let mut add = |text: String| self.log.add(at, Kind::Step, Some(node.clone()), &text);
+        // Its own vote says nothing.
+        if view.votes.len() > before.0.max(1) {
+            let total = self.state.cluster.nodes.len();
+            add(format!("has {} of {total} votes", view.votes.len()));
+        }
+        if view.asked.len() > before.1 {
+            let asked = draw::names(&view.asked, usize::MAX);
+            add(format!("asks: is {asked} alive?"));
+        }
+    }
+
+    /// Sets the present time, in microseconds since the start of the recording.
+    pub fn advance(&mut self, now: u64) {
+        self.now = now;
+        self.writes.advance(now);
+    }
+
+    fn selected_index(&self) -> usize {
+        let mut nodes = self.state.cluster.nodes.iter();
+        let selected = nodes.position(|node| Some(&node.id) == self.selected.as_ref());
+        selected.unwrap_or(0)
+    }
+
+    pub fn selected(&self) -> Option<&NodeEntry> {
+        self.state.cluster.nodes.get(self.selected_index())
+    }
+
+    /// Selects another node: `step` nodes further down, or up if it is negative.
+    pub fn select(&mut self, step: isize) {
+        let last = self.state.cluster.nodes.len().saturating_sub(1);
+        let index = self.selected_index().saturating_add_signed(step).min(last);
+        let node = self.state.cluster.nodes.get(index);
+        self.selected = node.map(|node| node.id.clone());
+    }
+
+    /// Shows a text in place of the keys.
+    pub fn set_note(&mut self, note: Option<String>) {
+        self.note = note.map(|note| clean(&note));
+    }
+
+    /// Shows or hides the help. Returns whether it was shown before.
+    pub fn show_help(&mut self, shows_help: bool) -> bool {
+        std::mem::replace(&mut self.shows_help, shows_help)
+    }
+
+    pub fn draw(&self, buffer: &mut Buffer) {
+        draw::board(self, buffer);
+    }
+
+    /// Returns how long the cluster has been silent, in seconds, if that is too long for nodes that run.
+    fn silence(&self) -> Option<u64> {
+        // The views of an idle engine do not change.
+        if self.store.is_some() {
+            return None;
+        }
+        let heartbeat = self.header.as_ref()?.cluster.heartbeat_ms;
+        let silence = self.now.saturating_sub(self.last) / 1000;
+        let mut nodes = self.state.cluster.nodes.iter();
+        // Only the deadlines of followers and candidates always change. A leader without followers has no news.
+        let has_news = |node: &NodeEntry| {
+            let role = self.state.role(node);
+            role.is_some_and(|role| role != Role::Leader)
+        };
+        (nodes.any(has_news) && silence > 2000 + 3 * heartbeat).then_some(silence / 1000)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,139 @@
+//! Shows the active faults as a table, as lines, and as a matrix of links.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, SystemTime};
+
+use crate::base::text::clean;
+use crate::base::types::NodeId;
+use crate::front::views::table::{ago, fitted, plain_table};
+use crate::model::faults::{Fault, Link};
+use crate::model::wire::control::{ClusterStatus, NodeState};
+use crate::model::wire::faults::ActiveFault;
+
+/// Lists the faults for a terminal with `width` columns, or for a file.
+pub fn table(faults: &[ActiveFault], width: Option<usize>) -> String {
+    let mut table = plain_table(&["name", "what", "since", "until", "by", "undo"]);
+    for fault in faults {
+        table.add_row([
+            clean(&fault.name),
+            clean(&fault.description),
+            ago(&fault.since),
+            match fault.until.as_deref() {
+                Some(at) => time_until(at).unwrap_or_else(|| "overdue".to_owned()),
+                None => "-".to_owned(),
+            },
+            match fault.by.as_str() {
+                "" => "-".to_owned(),
+                by => clean(by),
+            },
+            clean(&fault.undo),
+        ]);
+    }
+    // Who injected the fault, and when, is less important than how to heal it.
+    fitted(table, width, [4, 2, 3])
+}
+
+pub fn line(fault: &ActiveFault) -> String {
+    let until = fault.until.as_deref().map(|at| match time_until(at) {
+        Some(left) => format!(", {left} left"),
+        None => ", overdue: it cannot be undone yet".to_owned(),
+    });
+    format!(
+        "⚡ {}: {}  (since {}{}; {})",
+        clean(&fault.name),
+        clean(&fault.description),
+        ago(&fault.since),
+        until.unwrap_or_default(),
+        clean(&fault.undo)
+    )
+}
+
+/// Returns the time left until an RFC 3339 time, rounded up to seconds. `None` if it has passed.
+fn time_until(timestamp: &str) -> Option<String> {
+    let time = humantime::parse_rfc3339(timestamp).ok()?;
+    let left = time.duration_since(SystemTime::now()).ok()?;
+    Some(humantime::format_duration(Duration::from_secs(left.as_secs() + 1)).to_string())
+}
+
+/// What the active faults do to the messages on a link.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LinkState {
+    Degraded,
+    Cut,
+}
+
+/// Returns the links that faults affect. All others are healthy.
+pub fn affected_links(faults: &[ActiveFault]) -> BTreeMap<Link, LinkState> {
+    let mut links = BTreeMap::new();
+    for fault in faults {
+        let state = match &fault.fault {
+            Fault::Links { fault, only, .. } if !fault.cut || !only.is_empty() => {
+                LinkState::Degraded
+            }
+            _ => LinkState::Cut,
+        };
+        for link in &fault.links {
+            let known = links.entry(link.clone()).or_insert(state);
+            *known = state.max(*known);
+        }
+    }
+    links
+}
+
+/// Draws the links between nodes: a row for each sender, a column for each receiver.
+pub fn link_matrix(status: &ClusterStatus) -> String {
+    let ids: Vec<&NodeId> = status.nodes.iter().map(|row| &row.id).collect();
+    let names: Vec<String> = ids.iter().map(|id| clean(id.as_str())).collect();
+    let mut header = vec!["from \\ to"];
+    header.extend(names.iter().map(String::as_str));
+    let links = affected_links(&status.faults);
+    let symbol = |from: &NodeId, to: &NodeId| {
+        let (from, to) = (from.clone(), to.clone());
+        match links.get(&Link { from, to }) {
+            None => "·",
+            Some(LinkState::Degraded) => "~",
+            Some(LinkState::Cut) => "✗",
+        }
+    };
+    let mut table = plain_table(&header);
+    for (row, from) in status.nodes.iter().zip(&ids) {
+        let name = match row.state {
+            NodeState::Up => clean(from.as_str()),
+            NodeState::Killed | NodeState::Down => format!("{} (dead)", clean(from.as_str())),
+            NodeState::Paused => format!("{} (paused)", clean(from.as_str())),
+            NodeState::Silent => format!("{} (silent)", clean(from.as_str())),
+        };
+        let cells = ids.iter().map(|to| match from == to {
+            true => String::new(),
+            false => symbol(from, to).to_owned(),
+        });
+        table.add_row([name].into_iter().chain(cells));
+    }
+    format!("{table}\n· healthy   ~ slow, lossy or limited   ✗ cut")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn control_characters_in_faults_are_escaped() {
+        let escape_sequence = || "\u{1b}[2J".to_owned();
+        let fault = ActiveFault {
+            name: escape_sequence(),
+            description: escape_sequence(),
+            expect: escape_sequence(),
+            fault: Fault::Ring,
+            affected_nodes: Vec::new(),
+            links: Vec::new(),
+            roles: Vec::new(),
+            since: escape_sequence(),
+            until: Some(escape_sequence()),
+            by: escape_sequence(),
+            undo: escape_sequence(),
+            lasts: true,
+        };
+        let shown = table(std::slice::from_ref(&fault), None) + &line(&fault);
+        assert!(!shown.contains('\u{1b}'), "{shown:?}");
+    }
+}

@@ -1,0 +1,70 @@
+//! Writes test results as JUnit XML, which CI services read.
+
+use std::time::Duration;
+
+use crate::front::views::lanes;
+
+pub(crate) struct TestCase {
+    pub(crate) name: String,
+    pub(crate) took: Duration,
+    pub(crate) outcome: Outcome,
+    /// Why the case did not pass, in one line.
+    pub(crate) message: String,
+    pub(crate) details: String,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    Passed,
+    Failure,
+    /// The case reached no verdict.
+    Error,
+    Skipped,
+}
+
+/// Returns a document with one suite. It is well-formed whatever the texts contain.
+pub(crate) fn document(suite: &str, cases: &[TestCase]) -> String {
+    let count = |outcome| cases.iter().filter(|case| case.outcome == outcome).count();
+    let suite = escape(suite);
+    let totals = format!(
+        r#"name="{suite}" tests="{}" failures="{}" errors="{}" time="{:.3}""#,
+        cases.len(),
+        count(Outcome::Failure),
+        count(Outcome::Error),
+        cases
+            .iter()
+            .map(|case| case.took)
+            .sum::<Duration>()
+            .as_secs_f64(),
+    );
+    let skipped = count(Outcome::Skipped);
+    let cases: String = cases.iter().map(|case| element(&suite, case)).collect();
+    format!(
+        "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {totals}>\n  \
+        <testsuite {totals} skipped=\"{skipped}\">\n{cases}  </testsuite>\n</testsuites>\n"
+    )
+}
+
+fn element(suite: &str, case: &TestCase) -> String {
+    let (name, time) = (escape(&case.name), case.took.as_secs_f64());
+    let start = format!(r#"    <testcase classname="{suite}" name="{name}" time="{time:.3}""#);
+    let tag = match case.outcome {
+        Outcome::Passed => return format!("{start}/>\n"),
+        Outcome::Failure => "failure",
+        Outcome::Error => "error",
+        Outcome::Skipped => "skipped",
+    };
+    let message = escape(&case.message);
+    let details = case
+        .details
+        .lines()
+        .map(escape)
+        .collect::<Vec<_>>()
+        .join("\n");
+    format!("{start}>\n      <{tag} message=\"{message}\">{details}</{tag}>\n    </testcase>\n")
+}
+
+/// XML forbids two characters that HTML tolerates.
+fn escape(line: &str) -> String {
+    lanes::escape(&line.replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}"))
+}

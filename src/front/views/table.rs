@@ -1,0 +1,494 @@
+//! Shows the state of a cluster as a table that is readable without colours.
+
+use std::time::{Duration, SystemTime};
+
+use comfy_table::{CellAlignment, ColumnConstraint, ContentArrangement, Table};
+
+use crate::base::event::event_text::lost_keys;
+use crate::base::shell::CommandLine;
+use crate::base::text::{clean, join_names};
+use crate::base::types::NodeId;
+use crate::front::views::faults;
+use crate::model::wire::control::{ClusterStatus, GoneEntries, NodeRow, NodeState, RecordingReach};
+use crate::model::wire::data::{MemberState, NodeDetail};
+use crate::model::wire::store::StoreInfo;
+use crate::model::wire::visible::Visible;
+
+/// Formats a command for the cluster that the user selected.
+type FormatCommand<'a> = &'a dyn Fn(CommandLine) -> String;
+
+/// Returns the output of `cluster status`: a headline, the table, active faults, warnings and lost writes. Only the
+/// table fits into `width` columns of a terminal. `name_cluster` adds the name of the cluster to a command, if the user
+/// needs it there.
+pub fn status(
+    status: &ClusterStatus,
+    width: Option<usize>,
+    name_cluster: impl Fn(&str) -> String,
+) -> String {
+    status_with(status, None, width, &|command| {
+        name_cluster(&command.to_string())
+    })
+}
+
+pub(crate) fn status_with(
+    status: &ClusterStatus,
+    store: Option<&StoreInfo>,
+    width: Option<usize>,
+    name_cluster: FormatCommand,
+) -> String {
+    let mut text = headline(status, store) + "\n\n";
+    let columns = columns(status, store);
+    let headers: Vec<&str> = columns.iter().map(|column| column.header).collect();
+    let mut table = plain_table(&headers);
+    for row in &status.nodes {
+        table.add_row(columns.iter().map(|column| (column.cell)(status, row)));
+    }
+    for (at, column) in columns.iter().enumerate() {
+        if let Some(cells) = table.column_mut(at).filter(|_| column.is_number) {
+            cells.set_cell_alignment(CellAlignment::Right);
+        }
+    }
+    let dispensable = ["since", "vote", "snapshot", "address", "keys", "leader"];
+    let position = |header| columns.iter().position(|column| column.header == header);
+    let dispensable = dispensable.into_iter().filter_map(position);
+    text.push_str(&fitted(table, width, dispensable));
+    for fault in &status.faults {
+        text.push_str(&format!("\n{}", faults::line(fault)));
+    }
+    for warning in &status.warnings {
+        // Only indented lines stay lines, so that the output of a process cannot pass for ours.
+        let lines: Vec<String> = warning.split("\n    ").map(clean).collect();
+        text.push_str(&format!("\n! {}", lines.join("\n    ")));
+    }
+    for line in lost_writes_with(status, name_cluster) {
+        text.push_str(&format!("\n{line}"));
+    }
+    text
+}
+
+/// Creates an empty table without borders.
+pub fn plain_table(header: &[&str]) -> Table {
+    let mut table = Table::new();
+    table.load_style(comfy_table::presets::NOTHING);
+    table
+        .set_content_arrangement(ContentArrangement::Disabled)
+        .set_header(header);
+    table
+}
+
+/// Formats a table for a terminal with `width` columns, or for a file if there is no width. Hides the `dispensable`
+/// columns of a wider table, one after the other, until it fits; then breaks the lines of its widest column.
+pub fn fitted(
+    mut table: Table,
+    width: Option<usize>,
+    dispensable: impl IntoIterator<Item = usize>,
+) -> String {
+    let Some(width) = width else {
+        return table.to_string();
+    };
+    let is_too_wide = |table: &Table| {
+        let lines = table.trim_fmt();
+        lines.lines().any(|line| line.chars().count() > width)
+    };
+    let mut dispensable = dispensable.into_iter();
+    while is_too_wide(&table)
+        && let Some(column) = dispensable.next()
+    {
+        if let Some(column) = table.column_mut(column) {
+            column.set_constraint(ColumnConstraint::Hidden);
+        }
+    }
+    if is_too_wide(&table) {
+        let widths = table.column_max_content_widths();
+        let visible = table.column_iter_mut().filter(|column| !column.is_hidden());
+        let mut visible: Vec<_> = visible.collect();
+        visible.sort_by_key(|column| widths[column.index]);
+        visible.pop();
+        for column in visible {
+            column.set_constraint(ColumnConstraint::ContentWidth);
+        }
+        table
+            .set_content_arrangement(ContentArrangement::Dynamic)
+            .set_width(width.min(u16::MAX.into()) as u16);
+    }
+    table.trim_fmt()
+}
+
+fn headline(status: &ClusterStatus, store: Option<&StoreInfo>) -> String {
+    let visible = Visible::of(store);
+    let name = clean(&status.info.name);
+    let leader = match (&status.leader, status.term) {
+        _ if !visible.roles => String::new(),
+        (Some(_), _) if visible.sites => site_leaders(status) + ", ",
+        (Some(leader), Some(term)) => visible.leads(leader, term) + ", ",
+        _ => "no node leads, ".to_owned(),
+    };
+    let (up, total) = (status.up, status.total);
+    let head = format!("{name}: {leader}{up} of {total} up");
+    if let Some(store) = store {
+        return format!(
+            "{head}, {}",
+            describe_engine(store, status.recording.as_ref())
+        );
+    }
+    let Some(mode) = &status.info.mode else {
+        return head;
+    };
+    let mode_name = crate::base::types::Mode {
+        election: mode.election,
+        replication: mode.replication,
+    };
+    let storage = status.info.storage.as_deref().unwrap_or("memory");
+    let (storage, promise) = (clean(storage), clean(&mode.promise));
+    let recorded = status.recording.as_ref().map(recorded);
+    let recorded = recorded.unwrap_or_default();
+    format!("{head}, {mode_name}, in {storage}\n{promise}{recorded}")
+}
+
+fn claims_to_lead(row: &NodeRow) -> bool {
+    row.answer
+        .as_ref()
+        .is_some_and(|answer| answer.leader_term().is_some())
+}
+
+/// Returns a sentence such as `node-1 and node-3 lead`.
+pub(crate) fn site_leaders(status: &ClusterStatus) -> String {
+    let leaders = status.nodes.iter().filter(|row| claims_to_lead(row));
+    let names: Vec<String> = leaders.map(|row| clean(row.id.as_str())).collect();
+    let verb = if names.len() == 1 { "leads" } else { "lead" };
+    format!("{} {verb}", join_names(&names))
+}
+
+fn describe_engine(store: &StoreInfo, reach: Option<&RecordingReach>) -> String {
+    let attached = if store.capabilities.attached {
+        ", attached"
+    } else {
+        ""
+    };
+    let mut lines = vec![clean(&store.engine) + attached, clean(&store.promise.text)];
+    if store.has_sites() {
+        lines.push(describe_sites(store));
+    }
+    if store.capabilities.client.is_none() {
+        lines.push("no store client: a node counts as up while its processes run".to_owned());
+    }
+    let time = reach.map(|reach| roughly(Duration::from_millis(reach.views_ms)));
+    lines.extend(time.map(|time| format!("recorded: the last {time}")));
+    lines.retain(|line| !line.is_empty());
+    lines.join("\n")
+}
+
+/// Lists the sites as `cluster partition` takes them.
+pub(crate) fn describe_sites(store: &StoreInfo) -> String {
+    let names = |site: &Vec<NodeId>| {
+        site.iter()
+            .map(NodeId::as_str)
+            .collect::<Vec<_>>()
+            .join(",")
+    };
+    let sites: Vec<String> = store.sites.iter().map(names).collect();
+    clean(&format!("sites: {}", sites.join(" / ")))
+}
+
+fn recorded(reach: &RecordingReach) -> String {
+    let time = |millis| roughly(Duration::from_millis(millis));
+    let mut layers = vec![
+        format!("operations for {}", time(reach.operations_ms)),
+        format!("messages for {}", time(reach.messages_ms)),
+    ];
+    let inputs = reach.inputs_ms.map(time);
+    layers.extend(inputs.map(|time| format!("every input for {time}")));
+    let (views, layers) = (time(reach.views_ms), join_names(&layers));
+    format!("\nrecorded: the last {views}, with {layers}")
+}
+
+struct Column {
+    header: &'static str,
+    is_number: bool,
+    cell: fn(&ClusterStatus, &NodeRow) -> String,
+}
+
+/// Returns the columns to show. The columns for votes and snapshots appear only if a node has any.
+fn columns(status: &ClusterStatus, store: Option<&StoreInfo>) -> Vec<Column> {
+    let column = |header, is_number, cell| Column {
+        header,
+        is_number,
+        cell,
+    };
+    let votes = |detail: &NodeDetail| detail.voted_for.is_some();
+    let snapshots = |detail: &NodeDetail| detail.snapshot_index > 0;
+    let any = |test: fn(&NodeDetail) -> bool| status.nodes.iter().filter_map(detail).any(test);
+    let mut columns = vec![
+        column("", false, |status, row| {
+            let leads = status.leader.as_ref() == Some(&row.id) && row.answer.is_some();
+            if leads { "*" } else { "" }.to_owned()
+        }),
+        column("node", false, |_, row| clean(row.id.as_str())),
+        column("state", false, |_, row| state_name(row.state).to_owned()),
+        column("role", false, role),
+        column("term", true, |_, row| {
+            format_number(row.answer.as_ref().map(|answer| answer.term))
+        }),
+        column("leader", false, |_, row| {
+            format_id(row.answer.as_ref().and_then(|a| a.leader_id.as_ref()))
+        }),
+        column("vote", false, |_, row| {
+            format_id(detail(row).and_then(|detail| detail.voted_for.as_ref()))
+        }),
+        column("keys", true, |_, row| {
+            format_number(row.answer.as_ref().map(|answer| answer.total_keys))
+        }),
+        column("log", true, |_, row| {
+            format_number(detail(row).map(|detail| detail.last_index))
+        }),
+        column("commit", true, |_, row| {
+            format_number(detail(row).map(|detail| detail.commit_index))
+        }),
+        column("snapshot", true, |_, row| {
+            format_number(detail(row).map(|detail| detail.snapshot_index))
+        }),
+        column("lag", true, lag),
+        column("address", false, |_, row| clean(&row.url)),
+        column("since", false, |_, row| {
+            row.since.as_deref().map_or_else(|| "-".to_owned(), ago)
+        }),
+    ];
+    if Visible::of(store).sites {
+        columns[0].cell = |_, row| if claims_to_lead(row) { "*" } else { "" }.to_owned();
+    }
+    columns.retain(|column| match column.header {
+        "vote" => any(votes),
+        "snapshot" => any(snapshots),
+        "since" => store.is_none_or(|store| !store.capabilities.attached),
+        header => Visible::of(store).has_column(header),
+    });
+    columns
+}
+
+fn detail(row: &NodeRow) -> Option<&NodeDetail> {
+    row.answer.as_ref()?.detail.as_ref()
+}
+
+fn format_number(number: Option<impl ToString>) -> String {
+    number.map_or_else(|| "-".to_owned(), |number| number.to_string())
+}
+
+fn format_id(id: Option<&NodeId>) -> String {
+    id.map_or_else(|| "-".to_owned(), |id| clean(id.as_str()))
+}
+
+fn state_name(state: NodeState) -> &'static str {
+    match state {
+        NodeState::Up => "up",
+        NodeState::Killed => "killed",
+        NodeState::Down => "DOWN",
+        NodeState::Silent => "SILENT",
+        NodeState::Paused => "paused",
+    }
+}
+
+/// Returns what the leader knows about the node of this row.
+fn member<'a>(status: &'a ClusterStatus, row: &NodeRow) -> Option<&'a MemberState> {
+    let leads = |other: &&NodeRow| Some(&other.id) == status.leader.as_ref();
+    let leader = status.nodes.iter().find(leads)?;
+    let mut members = detail(leader)?.members.iter();
+    members.find(|member| member.id == row.id)
+}
+
+fn role(status: &ClusterStatus, row: &NodeRow) -> String {
+    let Some(answer) = &row.answer else {
+        return "-".to_owned();
+    };
+    match (detail(row), member(status, row)) {
+        (Some(detail), _) if detail.disk.is_some() => "no disk".to_owned(),
+        (Some(detail), _) if detail.recovering => "recovering".to_owned(),
+        (_, Some(member)) if !member.voter => "learner".to_owned(),
+        _ if status.is_non_member(row) => "not a member".to_owned(),
+        _ => answer.role.to_string(),
+    }
+}
+
+fn lag(status: &ClusterStatus, row: &NodeRow) -> String {
+    let receives_snapshot = member(status, row).is_some_and(|member| member.snapshot);
+    match row.lag {
+        Some(lag) if receives_snapshot => format!("{lag}, receives a snapshot"),
+        lag => format_number(lag),
+    }
+}
+
+/// Reports entries that only lost disks held, and how to use a disk that the user kept.
+pub fn gone_entries(gone: &GoneEntries) -> String {
+    gone_entries_with(gone, &|command| command.to_string())
+}
+
+pub(crate) fn gone_entries_with(gone: &GoneEntries, name_cluster: FormatCommand) -> String {
+    let down = name_cluster(CommandLine::new("down"));
+    let up = name_cluster(CommandLine::new("up").option("data-dir", "old"));
+    let nodes: Vec<String> = gone.nodes.iter().map(|id| clean(id.as_str())).collect();
+    let (first, nodes) = (gone.first, nodes.join(", "));
+    match gone.last {
+        Some(last) => format!(
+            "✗ lost: log positions {first} to {last}, which may hold acknowledged writes: only the lost disks \
+            of {nodes} had them; to go back to a directory DIR that you kept of a node NODE, and give up \
+            all later writes: {down}; mkdir old && mv DIR old/NODE && {up}"
+        ),
+        None => format!(
+            "! perhaps lost: from log position {first} on, the lost disks of {nodes} may have held \
+            acknowledged writes that no other node has"
+        ),
+    }
+}
+
+/// Reports the acknowledged writes that are lost, and those that exist only on dead nodes.
+pub fn lost_writes(status: &ClusterStatus, name_cluster: impl Fn(&str) -> String) -> Vec<String> {
+    lost_writes_with(status, &|command| name_cluster(&command.to_string()))
+}
+
+pub(crate) fn lost_writes_with(status: &ClusterStatus, name_cluster: FormatCommand) -> Vec<String> {
+    let lost = &status.lost;
+    const MAX_KEYS: usize = 8;
+    let writes = |count| match count {
+        1 => "1 acknowledged write".to_owned(),
+        n => format!("{n} acknowledged writes"),
+    };
+    let mut lines = Vec::new();
+    if lost.count > 0 {
+        let keys = clean(&lost_keys(lost.writes.iter().rev(), lost.count, MAX_KEYS));
+        lines.push(format!(
+            "✗ lost: {}: {keys}  (why: {})",
+            writes(lost.count),
+            name_cluster(CommandLine::new("lost"))
+        ));
+    }
+    lines.extend(
+        lost.gone
+            .as_ref()
+            .map(|gone| gone_entries_with(gone, name_cluster)),
+    );
+    if let Some(missing) = &lost.missing {
+        let nodes: Vec<String> = missing.nodes.iter().map(|id| clean(id.as_str())).collect();
+        let (is, they, them) = match missing.count {
+            1 => ("is", "it", "it"),
+            _ => ("are", "they", "them"),
+        };
+        let (down, returns) = match nodes.len() {
+            1 => ("is", "returns"),
+            _ => ("are", "return"),
+        };
+        let mode = status.info.mode.as_ref();
+        let keeps = mode.is_some_and(|mode| mode.mode().is_linearizable());
+        let are_all_down = nodes.len() == status.total;
+        let consequence = match keeps || are_all_down {
+            true => {
+                let revive = name_cluster(CommandLine::new("revive").operands(&missing.nodes));
+                format!("to get {them} back: {revive}")
+            }
+            false => format!(
+                "{they} may be lost if another node leads when {} {returns}",
+                nodes.join(", ")
+            ),
+        };
+        lines.push(format!(
+            "! missing: {} {is} only on {}, which {down} down; {consequence}",
+            writes(missing.count),
+            nodes.join(", ")
+        ));
+    }
+    lines
+}
+
+/// Returns how long ago an RFC 3339 time was, roughly: `12s ago`.
+pub fn ago(timestamp: &str) -> String {
+    let Ok(time) = humantime::parse_rfc3339(timestamp) else {
+        return "-".to_owned();
+    };
+    let elapsed = SystemTime::now()
+        .duration_since(time)
+        .unwrap_or(Duration::ZERO);
+    format!("{} ago", roughly(elapsed))
+}
+
+/// Formats the two largest units of a duration: `3m 12s`.
+fn roughly(time: Duration) -> String {
+    let text = humantime::format_duration(Duration::from_secs(time.as_secs())).to_string();
+    let parts: Vec<&str> = text.split(' ').take(2).collect();
+    parts.join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::types::{Election, Replication};
+    use crate::model::wire::control::{ClusterInfoBrief, LostTotals, ModeInfo};
+
+    #[test]
+    fn control_characters_in_answers_of_a_server_are_escaped() {
+        let escape_sequence = || "\u{1b}[2J".to_owned();
+        let mode = ModeInfo {
+            election: Election::Raft,
+            replication: Replication::Quorum,
+            promise: escape_sequence(),
+        };
+        let info = ClusterInfoBrief {
+            program: escape_sequence(),
+            name: escape_sequence(),
+            pid: None,
+            started_at: None,
+            mode: Some(mode),
+            storage: Some(escape_sequence()),
+        };
+        let row = NodeRow {
+            id: NodeId::nth(1),
+            url: escape_sequence(),
+            state: NodeState::Down,
+            since: Some(escape_sequence()),
+            crash: Some(escape_sequence()),
+            cannot_start: Some(escape_sequence()),
+            lag: None,
+            answer: None,
+        };
+        let answer = ClusterStatus {
+            version: 1,
+            info,
+            leader: None,
+            term: None,
+            up: 0,
+            total: 1,
+            nodes: vec![row],
+            lost: LostTotals::default(),
+            faults: Vec::new(),
+            warnings: vec![escape_sequence()],
+            last_event: 0,
+            recording: None,
+        };
+        let shown = status(&answer, None, str::to_owned);
+        let moves = |c: char| c.is_control() && c != '\n';
+        assert!(!shown.contains(moves), "{shown:?}");
+        assert_eq!(shown.matches("\\u{1b}[2J").count(), 5, "{shown}");
+    }
+    #[test]
+    fn table_loses_dispensable_columns_and_breaks_long_cells_until_it_fits() {
+        let table = || {
+            let mut table = plain_table(&["name", "what", "since"]);
+            table.add_row(["cut-1", "no message passes between them", "12s ago"]);
+            table
+        };
+        let whole = fitted(table(), Some(80), [2]);
+        assert!(whole.contains("since"), "{whole}");
+        let narrower = fitted(table(), Some(42), [2]);
+        assert!(!narrower.contains("since"), "{narrower}");
+        assert!(
+            narrower.contains("no message passes between them"),
+            "{narrower}"
+        );
+        let narrow = fitted(table(), Some(30), [2]);
+        assert!(
+            narrow.lines().all(|line| line.chars().count() <= 30),
+            "{narrow}"
+        );
+        assert!(
+            narrow.contains("cut-1") && narrow.contains("between"),
+            "{narrow}"
+        );
+    }
+}

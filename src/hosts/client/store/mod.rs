@@ -1,0 +1,149 @@
+//! Store clients: each executes operations on the nodes of one kind of store, and probes them.
+
+pub(crate) mod bytes;
+pub(crate) mod chapter;
+pub(crate) mod digest;
+pub(crate) mod etcd;
+pub(crate) mod program;
+pub(crate) mod redis;
+pub(crate) mod sites;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+
+use self::digest::Digest;
+use crate::base::types::NodeId;
+use crate::base::value::{Key, Value};
+use crate::hosts::client::data::{RequestError, WriteOptions, WriteOutcome};
+use crate::model::wire::data::{Consistency, NodeStatus};
+use crate::model::wire::store::ClientCapabilities;
+
+/// A client of all nodes of one cluster. Many tasks use it at once, and may drop its futures at any time.
+///
+/// It sends a write at most once. It reports "not done" only if the store proves that; every other failure of a write
+/// is [`RequestError::OutcomeUnknown`]. Versions are opaque text that fits into an `ETag`.
+#[async_trait]
+pub(crate) trait StoreClient: Send + Sync {
+    fn capabilities(&self) -> ClientCapabilities;
+
+    /// Returns what `node` itself believes, without asking other nodes.
+    async fn probe(&self, node: &NodeId) -> Result<NodeStatus, RequestError>;
+
+    /// Returns the value and its version.
+    async fn get(
+        &self,
+        node: &NodeId,
+        key: &Key,
+        consistency: Consistency,
+    ) -> Result<Option<(Value, Option<String>)>, RequestError>;
+
+    /// Returns all concurrent values of the key, and their version.
+    async fn get_siblings(
+        &self,
+        node: &NodeId,
+        key: &Key,
+        consistency: Consistency,
+    ) -> Result<(Vec<Value>, Option<String>), RequestError> {
+        let found = self.get(node, key, consistency).await?;
+        Ok(found
+            .map(|(value, version)| (vec![value], version))
+            .unwrap_or_default())
+    }
+
+    /// The body of [`WriteOutcome::Applied`] is not used.
+    async fn put(
+        &self,
+        node: &NodeId,
+        key: &Key,
+        value: &Value,
+        options: &WriteOptions,
+    ) -> Result<WriteOutcome, RequestError>;
+
+    async fn delete(
+        &self,
+        node: &NodeId,
+        key: &Key,
+        options: &WriteOptions,
+    ) -> Result<WriteOutcome, RequestError>;
+
+    /// Returns one page of the keys that `node` holds.
+    async fn scan(&self, _node: &NodeId, _scan: &Scan) -> Result<Page, RequestError> {
+        Err(unsupported("list keys"))
+    }
+
+    /// Reads all data of `node`, for a comparison with other nodes.
+    async fn digest(&self, node: &NodeId) -> Result<Digest, RequestError> {
+        let (mut scan, mut digest) = (Scan::default(), Digest::default());
+        loop {
+            let page = self.scan(node, &scan).await?;
+            for entry in page.entries {
+                digest.add(entry.key, entry.value, false);
+            }
+            scan.cursor = page.next;
+            if scan.cursor.is_none() {
+                return Ok(digest);
+            }
+        }
+    }
+
+    /// Writes `entries` in their order, byte for byte. After an error any of them may have been written.
+    async fn put_all(&self, _node: &NodeId, _entries: &[RawEntry]) -> Result<(), RequestError> {
+        Err(unsupported("import keys"))
+    }
+
+    /// Asks `leader` to hand over to `to`.
+    async fn transfer(&self, _leader: &NodeId, _to: &NodeId) -> Result<(), RequestError> {
+        Err(unsupported("transfer the leadership"))
+    }
+}
+
+fn unsupported(what: &str) -> RequestError {
+    RequestError::Unavailable(format!("the client of this store cannot {what}"))
+}
+
+/// The ports of one node by their names in the recipe, each as `host:port`.
+#[derive(Debug, Clone)]
+pub(crate) struct Endpoint {
+    pub(crate) id: NodeId,
+    /// Where this client connects.
+    pub(crate) dial: BTreeMap<String, String>,
+    /// The addresses by which other nodes know this one.
+    pub(crate) advertised: BTreeMap<String, String>,
+}
+
+/// The two ways to the nodes of a cluster.
+#[derive(Clone)]
+pub(crate) struct StoreClients {
+    /// Passes the proxy as any client does, so `client` faults affect it.
+    pub(crate) client: Arc<dyn StoreClient>,
+    /// Reaches the nodes directly.
+    pub(crate) observer: Arc<dyn StoreClient>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Scan {
+    pub(crate) prefix: Vec<u8>,
+    /// [`Page::next`] of the page before.
+    pub(crate) cursor: Option<String>,
+    /// Whether the values stay empty.
+    pub(crate) keys_only: bool,
+    /// Whether the keys must include every acknowledged write, if the store can ensure that.
+    pub(crate) is_latest: bool,
+}
+
+/// Some keys. The client chooses how many, so that a page takes a few MiB at most.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Page {
+    pub(crate) entries: Vec<RawEntry>,
+    /// `None` on the last page.
+    pub(crate) next: Option<String>,
+}
+
+/// A key and its value as the store holds them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct RawEntry {
+    pub(crate) key: Vec<u8>,
+    pub(crate) value: Vec<u8>,
+}

@@ -1,0 +1,808 @@
+//! Detects lost writes. It tracks the acknowledged log entries and the log of each node: an acknowledged write is lost
+//! once no node holds it.
+//!
+//! A node that discards entries cannot detect this alone. It does not know which writes were acknowledged to clients,
+//! and another node, perhaps a dead one, may still hold the entries. So the process that runs the nodes tracks both.
+//! Most entries are acknowledged, so a few ranges of indexes for each leader term are enough.
+//!
+//! When a cluster with a data directory stops, it saves these ranges and where each log ends ([`SavedTracker`]). So its
+//! next run counts exactly, even if disks were removed or the mode has changed. After a crash the acknowledgements are
+//! unknown. Applied entries then count as acknowledged if the mode of the earlier run allows that.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::SystemTime;
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::event::{EntryRange, KEYS_NAMED, Loss, LostWrite};
+use crate::base::types::{EntryId, Incarnation, Index, Mode, NodeId, Replication, Term};
+use crate::hosts::cluster::loss_causes::{AcknowledgedWrite, LossCauses, RecentWrites};
+use crate::model::wire::control::{GoneEntries, LostTotals, MissingWrites};
+use crate::model::wire::lost::Cause;
+use crate::replica::protocol::log::{held_upto, is_in, last_common_index, ranges};
+use crate::replica::protocol::{LeaderEpoch, Node};
+
+/// The most ranges, and the most leader terms, that are kept. Beyond that, the oldest leader term is forgotten.
+const MAX_RANGES: usize = 200_000;
+
+/// The acknowledged entries of the leaders in this process, and the logs of its nodes.
+#[derive(Debug, Default)]
+pub struct AcknowledgedEntries(Mutex<Tracker>);
+
+/// The log on the disk of a node.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+struct HeldLog {
+    history: Arc<Vec<LeaderEpoch>>,
+    last: Index,
+    #[serde(skip)]
+    is_running: bool,
+}
+
+impl HeldLog {
+    /// Whether a log with `history` begins with all entries of this one.
+    fn is_continued_by(&self, history: &[LeaderEpoch], last: Index) -> bool {
+        let end = self.history.last().filter(|_| self.last > 0);
+        end.is_none_or(|epoch| is_in(history, last, &epoch.id(self.last)))
+    }
+}
+
+/// How the log on the disk of a node has changed.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct LogChange {
+    /// The entries that the node held before and has discarded. Those that no other node holds are lost.
+    pub discarded: Vec<EntryRange>,
+    /// New entries that counted as lost until now. They were in flight when the last disk that held them was lost.
+    pub found: Vec<EntryRange>,
+}
+
+/// A set of log entries, as ranges of indexes.
+#[derive(Debug, Default)]
+struct EntrySet {
+    /// Maps the first index of each range to its last index, by the leader that wrote the entries.
+    ranges: BTreeMap<(Term, NodeId, Incarnation), BTreeMap<Index, Index>>,
+    count: usize,
+}
+
+impl EntrySet {
+    /// Adds the entries of `range`. The set must not contain any of them yet.
+    fn insert(&mut self, range: &EntryRange) {
+        let ranges = self.ranges.entry(origin(range)).or_default();
+        let (mut first, mut last) = (range.first, range.last);
+        if let Some((before, end)) = ranges.range(..first).next_back()
+            && end + 1 == first
+        {
+            first = *before;
+        }
+        if let Some(end) = ranges.remove(&(last + 1)) {
+            last = end;
+            self.count -= 1;
+        }
+        self.count += usize::from(ranges.insert(first, last).is_none());
+    }
+
+    fn iter(&self) -> impl Iterator<Item = EntryRange> {
+        self.ranges
+            .iter()
+            .flat_map(|((term, leader, incarnation), ranges)| {
+                ranges.iter().map(|(first, last)| EntryRange {
+                    term: *term,
+                    leader: leader.clone(),
+                    incarnation: *incarnation,
+                    first: *first,
+                    last: *last,
+                })
+            })
+    }
+
+    fn contains(&self, entry: &EntryId) -> bool {
+        let origin = (entry.term, entry.leader.clone(), entry.incarnation);
+        let ranges = self.ranges.get(&origin);
+        let range = ranges.and_then(|ranges| ranges.range(..=entry.index).next_back());
+        range.is_some_and(|(_, last)| entry.index <= *last)
+    }
+
+    /// Removes the entries of `range`. Returns those that were in the set, in order.
+    fn take(&mut self, range: &EntryRange) -> Vec<EntryRange> {
+        let Some(ranges) = self.ranges.get_mut(&origin(range)) else {
+            return Vec::new();
+        };
+        let overlaps =
+            |(first, last): (&Index, &Index)| (*last >= range.first).then_some((*first, *last));
+        let found = ranges.range(..=range.last).rev().map_while(overlaps);
+        let found: Vec<(Index, Index)> = found.collect();
+        let mut taken = Vec::new();
+        for (first, last) in found.into_iter().rev() {
+            let (from, upto) = (first.max(range.first), last.min(range.last));
+            taken.push(EntryRange {
+                first: from,
+                last: upto,
+                ..range.clone()
+            });
+            ranges.remove(&first);
+            self.count -= 1;
+            for (first, last) in [(first, from - 1), (upto + 1, last)] {
+                if first <= last {
+                    ranges.insert(first, last);
+                    self.count += 1;
+                }
+            }
+        }
+        if ranges.is_empty() {
+            self.ranges.remove(&origin(range));
+        }
+        taken
+    }
+
+    /// Removes the entries of the oldest leader term if there are more than [`MAX_RANGES`] ranges. Returns this term.
+    fn forget_excess(&mut self) -> Option<(Term, NodeId)> {
+        if self.count <= MAX_RANGES {
+            return None;
+        }
+        let ((term, leader, _), ranges) = self.ranges.pop_first()?;
+        self.count -= ranges.len();
+        Some((term, leader))
+    }
+}
+
+fn origin(range: &EntryRange) -> (Term, NodeId, Incarnation) {
+    (range.term, range.leader.clone(), range.incarnation)
+}
+
+#[derive(Debug, Default)]
+struct Tracker {
+    /// Leaders whose acknowledged entries are all known: those of this process, and of earlier ones that saved them.
+    known_terms: BTreeSet<(Term, NodeId)>,
+    /// The acknowledged entries that are not lost.
+    acknowledged: EntrySet,
+    /// The acknowledged entries that are lost, as far as is known.
+    lost: EntrySet,
+    /// Names lost writes if no node can.
+    recent: RecentWrites,
+    logs: BTreeMap<NodeId, HeldLog>,
+    /// The log of each node when it first started in this process.
+    inherited: BTreeMap<NodeId, HeldLog>,
+    /// The mode in which the inherited entries were written.
+    earlier_mode: Mode,
+    mode: Mode,
+    nodes: usize,
+    /// The disks that were lost before their nodes ran in this process.
+    lost_disks: BTreeMap<NodeId, LostDisk>,
+}
+
+#[derive(Debug)]
+struct LostDisk {
+    /// Where its log ended, if that is known.
+    last: Option<Index>,
+    /// Whether the last run saved its log and the acknowledgements at its end, so that its lost writes are counted.
+    is_counted: bool,
+}
+
+/// What the next run of a cluster must know to count lost writes exactly.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SavedTracker {
+    known_terms: BTreeSet<(Term, NodeId)>,
+    acknowledged: Vec<EntryRange>,
+    logs: BTreeMap<NodeId, HeldLog>,
+}
+
+impl AcknowledgedEntries {
+    pub fn save(&self) -> SavedTracker {
+        let state = self.lock();
+        SavedTracker {
+            known_terms: state.known_terms.clone(),
+            // Lost writes can come back with a disk, and be lost again.
+            acknowledged: state.acknowledged.iter().chain(state.lost.iter()).collect(),
+            logs: state.logs.clone(),
+        }
+    }
+
+    /// Continues where an earlier run stopped. Each of `nodes` counts as dead, with the log that it had, until it starts.
+    pub fn restore(&self, mut saved: SavedTracker, nodes: &[NodeId]) {
+        let mut state = self.lock();
+        saved.logs.retain(|id, _| nodes.contains(id));
+        (state.known_terms, state.logs) = (saved.known_terms, saved.logs);
+        for range in &saved.acknowledged {
+            state.acknowledged.take(range);
+            state.acknowledged.insert(range);
+        }
+    }
+
+    /// Records that a node of this process leads `term`.
+    pub fn add_leader_term(&self, term: Term, leader: &NodeId) {
+        let known = &mut self.lock().known_terms;
+        known.insert((term, leader.clone()));
+        if known.len() > MAX_RANGES {
+            known.pop_first();
+        }
+    }
+
+    pub fn add(&self, writes: impl IntoIterator<Item = AcknowledgedWrite>) {
+        let now = SystemTime::now();
+        let mut state = self.lock();
+        for write in writes {
+            state.add(&write.entry);
+            state.recent.add(write, now);
+        }
+    }
+
+    /// `earlier`: the mode in which the disks were last used, if there are any.
+    pub fn set_mode(&self, mode: Mode, earlier: Option<Mode>, nodes: usize) {
+        let mut state = self.lock();
+        (state.mode, state.earlier_mode) = (mode, earlier.unwrap_or(mode));
+        state.nodes = nodes;
+    }
+
+    /// Records that the disk of `node` is gone, and that its log had ended at `last`. If the node ran in this process,
+    /// its entries are known exactly, and [`record_log`](Self::record_log) finds those that are lost.
+    pub fn add_lost_disk(&self, node: &NodeId, last: Option<Index>) {
+        let mut state = self.lock();
+        if !state.inherited.contains_key(node) {
+            let saved = state.logs.get(node);
+            let is_known = |epoch: &LeaderEpoch| {
+                state
+                    .known_terms
+                    .contains(&(epoch.term, epoch.leader.clone()))
+            };
+            let disk = LostDisk {
+                last: last.or(saved.map(|log| log.last)),
+                is_counted: saved.is_some_and(|log| log.history.last().is_none_or(is_known)),
+            };
+            state.lost_disks.insert(node.clone(), disk);
+        }
+    }
+
+    /// Whether any node that could read its disk has a log with entries.
+    pub fn has_entries(&self) -> bool {
+        let state = self.lock();
+        let mut logs = state.logs.iter();
+        logs.any(|(id, log)| log.last > 0 && state.inherited.contains_key(id))
+    }
+
+    /// Returns the index of the last entry of `node` that may have been acknowledged.
+    ///
+    /// An entry may have been acknowledged although the node does not know that it is committed. If the
+    /// acknowledgements of the last entry's leader are known, every entry is checked against them.
+    /// Otherwise, in raft, only applied entries count, because a majority holds whatever was acknowledged.
+    pub fn last_maybe_acknowledged(&self, node: &Node) -> Index {
+        let last = node.log().last();
+        let is_known = last.is_some_and(|entry| self.knows_leader_of(&entry));
+        if node.config().mode.is_linearizable() && !is_known {
+            node.applied_index()
+        } else {
+            node.log().last_index()
+        }
+    }
+
+    /// Whether all acknowledgements of the leader that wrote `entry` are known.
+    fn knows_leader_of(&self, entry: &EntryId) -> bool {
+        let leader_term = (entry.term, entry.leader.clone());
+        self.lock().known_terms.contains(&leader_term)
+    }
+
+    /// Records that the log on the disk of `node` has this history and ends at `last`.
+    pub fn record_log(
+        &self,
+        node: &NodeId,
+        history: &Arc<Vec<LeaderEpoch>>,
+        last: Index,
+    ) -> LogChange {
+        let mut state = self.lock();
+        let state = &mut *state;
+        let log = state.logs.entry(node.clone()).or_default();
+        let common = if log.is_continued_by(history, last) {
+            log.last
+        } else {
+            last_common_index(&log.history, log.last, history, last)
+        };
+        let discarded = ranges(&log.history, common + 1, log.last);
+        (log.history, log.last) = (history.clone(), last);
+        if !state.inherited.contains_key(node) {
+            state.inherited.insert(node.clone(), log.clone());
+        }
+        let mut found = Vec::new();
+        if state.lost.count > 0 {
+            let new = ranges(history, common + 1, last);
+            found.extend(new.iter().flat_map(|range| state.lost.take(range)));
+            found
+                .iter()
+                .for_each(|range| state.acknowledged.insert(range));
+        }
+        LogChange { discarded, found }
+    }
+
+    /// Records whether the node is running.
+    pub fn set_running(&self, node: &NodeId, is_running: bool) {
+        if let Some(log) = self.lock().logs.get_mut(node) {
+            log.is_running = is_running;
+        }
+    }
+
+    /// Returns the entries that only lost disks held, if acknowledged writes may be among them.
+    pub fn gone_with_disks(&self) -> Option<GoneEntries> {
+        self.lock().gone_with_disks()
+    }
+
+    /// Returns the acknowledged writes that only dead nodes hold.
+    pub fn missing(&self) -> Option<MissingWrites> {
+        self.lock().missing()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Tracker> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Tracker {
+    fn add(&mut self, entry: &EntryId) {
+        if !self.acknowledged.contains(entry) {
+            self.acknowledged.insert(&EntryRange {
+                term: entry.term,
+                leader: entry.leader.clone(),
+                incarnation: entry.incarnation,
+                first: entry.index,
+                last: entry.index,
+            });
+        }
+        while let Some(leader_term) = self.acknowledged.forget_excess() {
+            self.known_terms.remove(&leader_term);
+        }
+    }
+
+    /// Returns the highest index up to which one of the selected nodes holds the entries of `entry`'s leader; `None` if
+    /// no node holds `entry`.
+    fn held_upto(&self, entry: &EntryId, is_selected: impl Fn(&HeldLog) -> bool) -> Option<Index> {
+        let logs = self.logs.values().filter(|log| is_selected(log));
+        let held = logs.filter_map(|log| held_upto(&log.history, log.last, entry));
+        held.max()
+    }
+
+    /// Whether `entry` was acknowledged, is not counted as lost yet, and is in no log.
+    fn is_lost(&self, entry: &EntryId) -> bool {
+        self.acknowledged.contains(entry) && self.held_upto(entry, |_| true).is_none()
+    }
+
+    /// Counts the acknowledged entries of `range` that no node holds as lost, once. Returns them in order.
+    fn take_lost(&mut self, range: &EntryRange) -> Vec<EntryRange> {
+        let mut range = range.clone();
+        // A log that holds an entry also holds all earlier entries of the same leader. So the held entries come first.
+        while range.first <= range.last
+            && let Some(held) = self.held_upto(&range.first_entry(), |_| true)
+        {
+            range.first = held + 1;
+        }
+        let lost = self.acknowledged.take(&range);
+        for range in &lost {
+            // If the acknowledgements are unknown, an entry can be counted again.
+            self.lost.take(range);
+            self.lost.insert(range);
+        }
+        while self.lost.forget_excess().is_some() {}
+        lost
+    }
+
+    /// Returns the inherited logs of the nodes that kept their disks.
+    fn kept_logs(&self) -> impl Iterator<Item = &HeldLog> {
+        let logs = self.inherited.iter();
+        let kept = logs.filter(|(id, _)| !self.lost_disks.contains_key(*id));
+        kept.map(|(_, log)| log)
+    }
+
+    /// Whether the mode in which an applied entry was written allows that it was acknowledged. `is_replaced`: the present
+    /// leader lacks the entry.
+    fn may_be_acknowledged(&self, entry: &EntryId, is_replaced: bool) -> bool {
+        let holds = |log: &HeldLog| is_in(&log.history, log.last, entry);
+        let mode = match self.kept_logs().any(holds) {
+            true => self.earlier_mode,
+            false => self.mode,
+        };
+        match mode.replication {
+            Replication::Sync => !is_replaced,
+            // In mode `async`, a node also applies the inherited entries that no majority had.
+            Replication::Quorum if !self.mode.waits_for_commit() => {
+                2 * self.kept_logs().filter(|log| !holds(log)).count() < self.nodes
+            }
+            Replication::Quorum | Replication::Async => true,
+        }
+    }
+
+    fn gone_with_disks(&self) -> Option<GoneEntries> {
+        let kept = self.kept_logs().count();
+        // Every acknowledged write is on at least one of these disks.
+        let is_complete = match self.earlier_mode.replication {
+            Replication::Sync => kept > 0,
+            _ => self.earlier_mode.is_linearizable() && 2 * kept > self.nodes,
+        };
+        let are_counted = self.lost_disks.values().all(|disk| disk.is_counted);
+        if is_complete || (are_counted && self.lost.count == 0) {
+            return None;
+        }
+        self.gone_after_kept_logs()
+            .or_else(|| self.gone_beside_kept_logs())
+    }
+
+    fn gone_after_kept_logs(&self) -> Option<GoneEntries> {
+        let end = self.kept_logs().map(|log| log.last).max().unwrap_or(0);
+        let longer = self.lost_disks.iter();
+        let longer = longer.filter(|(_, disk)| disk.last.is_none_or(|last| last > end));
+        let lasts = longer.clone().map(|(_, disk)| disk.last);
+        Some(GoneEntries {
+            first: end + 1,
+            last: lasts.reduce(|one, other| Some(one?.max(other?)))?,
+            nodes: longer.map(|(id, _)| id.clone()).collect(),
+        })
+    }
+
+    /// Logs can diverge when the leader changes, so even a shorter lost log may have held entries that the others lack.
+    fn gone_beside_kept_logs(&self) -> Option<GoneEntries> {
+        let epochs = self.kept_logs().flat_map(|log| log.history.iter());
+        let first = epochs
+            .filter(|epoch| epoch.term > 1)
+            .map(|epoch| epoch.first)
+            .min()?;
+        let disks = self.lost_disks.iter();
+        let doubtful = disks.filter(|(_, disk)| !disk.is_counted && disk.last >= Some(first));
+        let nodes: Vec<NodeId> = doubtful.map(|(id, _)| id.clone()).collect();
+        (!nodes.is_empty()).then_some(GoneEntries {
+            first,
+            last: None,
+            nodes,
+        })
+    }
+
+    fn missing(&self) -> Option<MissingWrites> {
+        let mut missing = MissingWrites::default();
+        for ((term, leader, incarnation), ranges) in &self.acknowledged.ranges {
+            let Some((first, _)) = ranges.first_key_value() else {
+                continue;
+            };
+            let first = EntryId {
+                index: *first,
+                term: *term,
+                leader: leader.clone(),
+                incarnation: *incarnation,
+            };
+            // As above, the held entries of each leader come first.
+            let running = self.held_upto(&first, |log| log.is_running).unwrap_or(0);
+            let dead = self.held_upto(&first, |log| !log.is_running).unwrap_or(0);
+            if dead <= running {
+                continue;
+            }
+            let mut least = dead;
+            let behind = ranges.range(..=dead).rev();
+            for (first, last) in behind.take_while(|(_, last)| **last > running) {
+                least = *first.max(&(running + 1));
+                missing.count += last.min(&dead) + 1 - least;
+            }
+            let holds = |log: &HeldLog| {
+                held_upto(&log.history, log.last, &first).is_some_and(|upto| upto >= least)
+            };
+            let holders = self.logs.iter().filter(|(_, log)| holds(log));
+            missing.nodes.extend(holders.map(|(id, _)| id.clone()));
+        }
+        missing.nodes.sort();
+        missing.nodes.dedup();
+        (missing.count > 0).then_some(missing)
+    }
+}
+
+/// The most lost writes that are remembered if the acknowledgements are unknown. They prevent that a write is counted
+/// again when a second node discards it.
+const MAX_COUNTED: usize = 100_000;
+
+/// Counts lost writes from the reports of the nodes, each write once, and keeps their causes.
+#[derive(Debug, Default)]
+pub struct LossCounter {
+    totals: LostTotals,
+    pub(super) causes: LossCauses,
+    counted: BTreeSet<LostWrite>,
+}
+
+impl LossCounter {
+    /// Reduces `loss`, which `node` reports as discarded, to the acknowledged writes that no node holds any more. Adds
+    /// them to the total. Returns `None` if there are none. `was_applied`: whether the node had applied the entries.
+    pub fn count(
+        &mut self,
+        node: Option<&NodeId>,
+        loss: Loss,
+        was_applied: bool,
+        acknowledged: &AcknowledgedEntries,
+    ) -> Option<Loss> {
+        let mut state = acknowledged.lock();
+        if let Some(node) = node {
+            let leader = loss.to.clone().or_else(|| self.causes.new_leader(node));
+            for range in &loss.entries {
+                state.recent.record_discard(range, node, leader.as_ref());
+            }
+        }
+        let is_known = |range: &&EntryRange| {
+            let leader_term = (range.term, range.leader.clone());
+            state.known_terms.contains(&leader_term)
+        };
+        let (known, others): (Vec<_>, Vec<_>) = loss.entries.iter().partition(is_known);
+        let is_replaced = loss.to.is_some();
+        let mut writes = loss.writes;
+        let mut deletes = 0;
+        writes.retain(|write| match &write.entry {
+            Some(entry) if known.iter().any(|range| range.contains(entry)) => state.is_lost(entry),
+            Some(entry) => {
+                // The acknowledgements of this leader are unknown.
+                if was_applied
+                    && state.may_be_acknowledged(entry, is_replaced)
+                    && self.is_new(write)
+                {
+                    state.add(entry);
+                }
+                state.is_lost(entry)
+            }
+            None => {
+                let may_be = |range: &&EntryRange| {
+                    state.may_be_acknowledged(&range.first_entry(), is_replaced)
+                };
+                let is_new = was_applied && others.iter().any(may_be) && self.is_new(write);
+                deletes += u64::from(is_new);
+                is_new
+            }
+        });
+        let taken = loss.entries.iter().map(|range| state.take_lost(range));
+        let taken: Vec<Vec<EntryRange>> = taken.collect();
+        let lost = || taken.iter().flatten();
+        let count = deletes + lost().map(EntryRange::count).sum::<u64>();
+        // A node whose directory was deleted cannot name its writes.
+        let named: BTreeSet<EntryId> = writes.iter().filter_map(|w| w.entry.clone()).collect();
+        for (entry, key) in lost().flat_map(|range| state.recent.in_range(range)) {
+            if !named.contains(&entry) {
+                writes.push(LostWrite {
+                    key: key.clone(),
+                    entry: Some(entry),
+                });
+            }
+        }
+        let mut because: BTreeMap<String, usize> = BTreeMap::new();
+        for cause in writes
+            .iter()
+            .filter_map(|write| self.causes.explain(write, &state.recent))
+        {
+            // The event itself says that only this disk held the writes.
+            if !matches!(cause, Cause::DiskWiped { .. }) {
+                *because.entry(cause.to_string()).or_default() += 1;
+            }
+        }
+        self.totals.count += count;
+        self.totals.writes.extend(writes.iter().cloned());
+        let excess = self.totals.writes.len().saturating_sub(KEYS_NAMED);
+        self.totals.writes.drain(..excess);
+        writes.truncate(KEYS_NAMED);
+        let from_first_to_last = |taken: Vec<EntryRange>| {
+            let last = taken.last()?.last;
+            let first = taken.into_iter().next()?;
+            Some(EntryRange { last, ..first })
+        };
+        (count > 0).then_some(Loss {
+            count,
+            writes,
+            entries: taken.into_iter().filter_map(from_first_to_last).collect(),
+            to: loss.to,
+            because: because
+                .into_iter()
+                .max_by_key(|(_, count)| *count)
+                .map(|(cause, _)| cause),
+        })
+    }
+
+    /// Removes `entries`, which a node now holds, from the total. Returns those of them whose keys are known.
+    pub fn remove_found(&mut self, entries: &[EntryRange]) -> Vec<LostWrite> {
+        self.causes.remove_found(entries);
+        self.totals.count -= entries.iter().map(EntryRange::count).sum::<u64>();
+        let is_found = |write: &mut LostWrite| {
+            let entry = write.entry.as_ref();
+            entry.is_some_and(|entry| entries.iter().any(|range| range.contains(entry)))
+        };
+        self.totals.writes.extract_if(.., is_found).collect()
+    }
+
+    fn is_new(&mut self, write: &LostWrite) -> bool {
+        self.counted.len() >= MAX_COUNTED || self.counted.insert(write.clone())
+    }
+
+    pub fn totals(&self) -> &LostTotals {
+        &self.totals
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::value::Key;
+
+    fn entry(index: Index) -> EntryId {
+        EntryId {
+            index,
+            term: 1,
+            leader: NodeId::nth(1),
+            incarnation: 7,
+        }
+    }
+
+    fn write(index: Index) -> AcknowledgedWrite {
+        AcknowledgedWrite {
+            entry: entry(index),
+            key: Key::new(&format!("k{index}")),
+            value: None,
+        }
+    }
+
+    fn range(first: Index, last: Index) -> EntryRange {
+        EntryRange {
+            term: 1,
+            leader: NodeId::nth(1),
+            incarnation: 7,
+            first,
+            last,
+        }
+    }
+
+    #[test]
+    fn acknowledged_entries_are_taken_once_in_any_order() {
+        let acknowledged = AcknowledgedEntries::default();
+        acknowledged.add([1, 2, 5, 4, 9, 3, 7, 3].map(write));
+        // The ranges are 1 to 5, 7, and 9.
+        assert_eq!(acknowledged.lock().acknowledged.count, 3);
+        let mut state = acknowledged.lock();
+        assert!(state.is_lost(&entry(4)) && !state.is_lost(&entry(6)));
+        assert_eq!(state.take_lost(&range(2, 3)), [range(2, 3)]);
+        assert!(state.is_lost(&entry(1)) && state.is_lost(&entry(4)));
+        let lost = [range(1, 1), range(4, 5), range(7, 7)];
+        assert_eq!(state.take_lost(&range(1, 8)), lost);
+        assert_eq!(state.take_lost(&range(1, 100)), [range(9, 9)]);
+        assert_eq!(state.acknowledged.count, 0);
+    }
+
+    /// Returns the log of a node that holds the entries of node-1 up to `last`.
+    fn log(last: Index) -> (Arc<Vec<LeaderEpoch>>, Index) {
+        let epoch = LeaderEpoch {
+            first: 1,
+            term: 1,
+            leader: NodeId::nth(1),
+            incarnation: 7,
+        };
+        let epochs = if last == 0 { Vec::new() } else { vec![epoch] };
+        (Arc::new(epochs), last)
+    }
+
+    fn record_log(acknowledged: &AcknowledgedEntries, node: usize, last: Index) -> LogChange {
+        let (history, last) = log(last);
+        acknowledged.record_log(&NodeId::nth(node), &history, last)
+    }
+
+    fn discards(range: EntryRange) -> Loss {
+        Loss {
+            entries: vec![range],
+            to: Some(NodeId::nth(3)),
+            ..Loss::default()
+        }
+    }
+
+    #[test]
+    fn write_is_lost_once_the_last_node_that_holds_it_discards_it() {
+        let (acknowledged, mut counter) = (AcknowledgedEntries::default(), LossCounter::default());
+        acknowledged.add_leader_term(1, &NodeId::nth(1));
+        record_log(&acknowledged, 1, 6);
+        record_log(&acknowledged, 2, 5);
+        acknowledged.add([3, 4, 5, 6].map(write));
+        // Node-1 dies. Node-2 follows a leader that has only three entries.
+        let change = record_log(&acknowledged, 2, 3);
+        assert_eq!(change.discarded, [range(4, 5)]);
+        assert_eq!(
+            counter.count(None, discards(range(4, 5)), true, &acknowledged),
+            None
+        );
+        // Node-1 returns and discards them too, before it has applied them.
+        record_log(&acknowledged, 1, 3);
+        let lost = counter.count(None, discards(range(4, 6)), false, &acknowledged);
+        assert_eq!(lost.map(|lost| lost.count), Some(3));
+        assert_eq!(
+            counter.count(None, discards(range(1, 6)), true, &acknowledged),
+            None
+        );
+        assert_eq!(counter.totals().count, 3);
+    }
+
+    #[test]
+    fn write_that_arrives_after_the_loss_of_its_last_disk_is_not_lost() {
+        let (acknowledged, mut counter) = (AcknowledgedEntries::default(), LossCounter::default());
+        acknowledged.add_leader_term(1, &NodeId::nth(1));
+        record_log(&acknowledged, 1, 3);
+        acknowledged.add([1, 2, 3].map(write));
+        // Node-1 loses its disk while its messages are in flight. It cannot name the writes.
+        let change = record_log(&acknowledged, 1, 0);
+        let unnamed = Loss::unnamed(change.discarded);
+        let lost = counter.count(None, unnamed.clone(), true, &acknowledged);
+        assert_eq!(counter.count(None, unnamed, true, &acknowledged), None);
+        let keys = |writes: &[LostWrite]| -> Vec<String> {
+            let keys = writes.iter().map(|write| write.key.as_str().to_owned());
+            keys.collect()
+        };
+        assert_eq!(keys(&lost.expect("a loss").writes), ["k1", "k2", "k3"]);
+        // Two of them arrive.
+        let change = record_log(&acknowledged, 2, 2);
+        assert_eq!(change.found, [range(1, 2)]);
+        assert_eq!(keys(&counter.remove_found(&change.found)), ["k1", "k2"]);
+        let totals = counter.totals();
+        assert_eq!((totals.count, keys(&totals.writes)), (1, vec!["k3".into()]));
+        assert!(record_log(&acknowledged, 3, 2).found.is_empty());
+        // They are lost again once both nodes discard them.
+        record_log(&acknowledged, 2, 0);
+        record_log(&acknowledged, 3, 0);
+        let lost = counter.count(None, Loss::unnamed(vec![range(1, 3)]), true, &acknowledged);
+        assert_eq!(lost.map(|lost| lost.count), Some(2));
+    }
+
+    #[test]
+    fn write_that_only_a_dead_leader_holds_is_missing_and_not_lost() {
+        let acknowledged = AcknowledgedEntries::default();
+        acknowledged.add_leader_term(1, &NodeId::nth(1));
+        for (node, last) in [(1, 6), (2, 4), (3, 5)] {
+            record_log(&acknowledged, node, last);
+            acknowledged.set_running(&NodeId::nth(node), true);
+        }
+        acknowledged.add([2, 4, 6].map(write));
+        assert_eq!(acknowledged.missing(), None);
+        acknowledged.set_running(&NodeId::nth(1), false);
+        let missing = acknowledged
+            .missing()
+            .expect("node-1 alone holds the last one");
+        assert_eq!((missing.count, missing.nodes), (1, vec![NodeId::nth(1)]));
+        // Node-1 leads again, and the other nodes copy its log.
+        acknowledged.set_running(&NodeId::nth(1), true);
+        assert_eq!(record_log(&acknowledged, 2, 6), LogChange::default());
+        assert_eq!(acknowledged.missing(), None);
+    }
+
+    #[test]
+    fn entries_that_only_lost_disks_held_are_gone_unless_a_majority_has_its_disks() {
+        let acknowledged = AcknowledgedEntries::default();
+        acknowledged.set_mode(Mode::RAFT, None, 3);
+        record_log(&acknowledged, 3, 10);
+        acknowledged.add_lost_disk(&NodeId::nth(1), Some(21));
+        acknowledged.add_lost_disk(&NodeId::nth(2), Some(10));
+        let gone = GoneEntries {
+            first: 11,
+            last: Some(21),
+            nodes: vec![NodeId::nth(1)],
+        };
+        assert_eq!(acknowledged.gone_with_disks(), Some(gone.clone()));
+        // The lost disks held nothing of what the next leader writes.
+        let (history, _) = log(10);
+        let mut history = history.to_vec();
+        history.push(LeaderEpoch {
+            first: 11,
+            term: 2,
+            leader: NodeId::nth(3),
+            incarnation: 9,
+        });
+        acknowledged.add_leader_term(2, &NodeId::nth(3));
+        for node in 1..=3 {
+            acknowledged.record_log(&NodeId::nth(node), &Arc::new(history.clone()), 50);
+        }
+        assert_eq!(acknowledged.gone_with_disks(), Some(gone));
+        // A majority kept its disks, so the entries that only the lost disk held were never acknowledged.
+        let acknowledged = AcknowledgedEntries::default();
+        acknowledged.set_mode(Mode::RAFT, None, 3);
+        acknowledged.add_lost_disk(&NodeId::nth(1), Some(21));
+        record_log(&acknowledged, 2, 20);
+        record_log(&acknowledged, 3, 20);
+        assert_eq!(acknowledged.gone_with_disks(), None);
+    }
+
+    #[test]
+    fn oldest_leader_term_is_forgotten_when_memory_is_full() {
+        let acknowledged = AcknowledgedEntries::default();
+        let leader = NodeId::nth(1);
+        acknowledged.add_leader_term(1, &leader);
+        acknowledged.add((0..=MAX_RANGES as Index).map(|n| write(2 * n + 1)));
+        assert_eq!(acknowledged.lock().acknowledged.count, 0);
+        assert!(!acknowledged.knows_leader_of(&entry(1)));
+    }
+}

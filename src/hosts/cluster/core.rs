@@ -1,0 +1,86 @@
+//! What every cluster has, whatever runs its nodes: faults, events, links and the recorder.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use crate::base::event::Event;
+use crate::base::rng::Rng;
+use crate::base::shell::{self, CommandLine};
+use crate::base::types::NodeId;
+use crate::hosts::cluster::events::EventLog;
+use crate::hosts::cluster::faults::FaultRegistry;
+use crate::hosts::cluster::host::NodeHost;
+use crate::hosts::cluster::net::Network;
+use crate::model::engine::EngineError;
+use crate::model::recording::Recorder;
+
+pub(crate) struct ClusterCore {
+    name: String,
+    /// The host owns this value. Tasks that outlive a call, such as the end of a fault, must keep neither alive.
+    pub(super) host: Weak<dyn NodeHost>,
+    pub(crate) events: Arc<EventLog>,
+    pub(crate) net: Network,
+    pub(crate) recorder: Option<Recorder>,
+    pub(in crate::hosts) fault_registry: FaultRegistry,
+    seeds: Mutex<Rng>,
+}
+
+impl ClusterCore {
+    pub(crate) fn new(
+        name: &str,
+        host: Weak<dyn NodeHost>,
+        recorder: Option<Recorder>,
+        seeds: Rng,
+    ) -> Arc<ClusterCore> {
+        ClusterCore::on_network(Network::default(), name, host, recorder, seeds)
+    }
+
+    /// For a host whose proxy already uses `net`.
+    pub(crate) fn on_network(
+        net: Network,
+        name: &str,
+        host: Weak<dyn NodeHost>,
+        recorder: Option<Recorder>,
+        seeds: Rng,
+    ) -> Arc<ClusterCore> {
+        Arc::new(ClusterCore {
+            name: name.to_owned(),
+            host,
+            events: Arc::default(),
+            net,
+            recorder,
+            fault_registry: FaultRegistry::default(),
+            seeds: Mutex::new(seeds),
+        })
+    }
+
+    pub(crate) fn host(&self) -> Result<Arc<dyn NodeHost>, EngineError> {
+        self.host.upgrade().ok_or(EngineError::Stopping)
+    }
+
+    /// Returns all node ids in order.
+    pub(crate) fn ids(&self) -> Vec<NodeId> {
+        let nodes = self
+            .host()
+            .map(|host| host.info().nodes)
+            .unwrap_or_default();
+        nodes.into_iter().map(|node| node.id).collect()
+    }
+
+    pub(crate) fn report(&self, node: Option<NodeId>, event: Event) {
+        self.events.add(node, event);
+    }
+
+    /// Begins a command that reaches this cluster.
+    pub(crate) fn command(&self, name: &str) -> CommandLine {
+        CommandLine::new(name).in_cluster(shell::unless_default(&self.name))
+    }
+
+    pub(crate) fn node_is_dead(&self, id: &NodeId) -> EngineError {
+        let revive = self.command("revive").operand(id);
+        EngineError::Refused(format!("{id} is dead; first type: {revive}"))
+    }
+
+    pub(crate) fn seeds(&self) -> MutexGuard<'_, Rng> {
+        self.seeds.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,285 @@
+//! The event log of a cluster. Events are numbered without gaps; the latest ones are kept; each lost write is counted
+//! once.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::SystemTime;
+
+use tokio::sync::watch;
+
+use crate::base::event::Event;
+use crate::base::types::{Mode, NodeId};
+use crate::hosts::cluster::acknowledged::{AcknowledgedEntries, LossCounter};
+use crate::hosts::cluster::clock::rfc3339;
+use crate::model::wire::control::{EventRecord, LostTotals};
+use crate::model::wire::faults::ActiveFault;
+use crate::model::wire::lost::{Cause, LostWrites};
+
+const MAX_EVENTS: usize = 100_000;
+
+#[derive(Debug)]
+pub struct EventLog {
+    state: Mutex<LogState>,
+    last: watch::Sender<u64>,
+    acknowledged: Arc<AcknowledgedEntries>,
+}
+
+#[derive(Debug, Default)]
+struct LogState {
+    records: VecDeque<EventRecord>,
+    last: u64,
+    lost: LossCounter,
+}
+
+impl Default for EventLog {
+    fn default() -> EventLog {
+        EventLog {
+            state: Mutex::default(),
+            last: watch::Sender::new(0),
+            acknowledged: Arc::default(),
+        }
+    }
+}
+
+impl EventLog {
+    /// Adds an event. If a node has discarded entries, adds a loss only for acknowledged writes that no node holds any
+    /// more.
+    pub fn add(&self, node: Option<NodeId>, event: Event) {
+        let mut state = self.lock();
+        state.lost.causes.record_event(node.as_ref(), &event);
+        let loss = match event {
+            Event::Lost(loss) => state
+                .lost
+                .count(node.as_ref(), loss, true, &self.acknowledged),
+            Event::TailTruncated {
+                entries,
+                to,
+                discarded,
+            } => {
+                let event = Event::TailTruncated {
+                    entries,
+                    to,
+                    discarded: Box::default(),
+                };
+                self.push(&mut state, node.clone(), event);
+                state
+                    .lost
+                    .count(node.as_ref(), *discarded, false, &self.acknowledged)
+            }
+            Event::Found { count, entries, .. } => {
+                let writes = state.lost.remove_found(&entries);
+                let event = Event::Found {
+                    count,
+                    writes,
+                    entries,
+                };
+                self.push(&mut state, node.clone(), event);
+                None
+            }
+            event => {
+                self.track(node.as_ref(), &event);
+                self.push(&mut state, node.clone(), event);
+                None
+            }
+        };
+        if let Some(loss) = loss {
+            self.push(&mut state, node, Event::Lost(loss));
+        }
+    }
+
+    /// Adds lost or found writes that the caller has checked against the store, and counts itself.
+    pub(crate) fn add_checked(&self, node: NodeId, event: Event) {
+        self.push(&mut self.lock(), Some(node), event);
+    }
+
+    /// Returns the fault that held back bytes on a link from the time `sent` to `until`.
+    pub(crate) fn blocking_fault(
+        &self,
+        link: [&NodeId; 2],
+        sent: SystemTime,
+        until: SystemTime,
+    ) -> Option<Cause> {
+        self.lock().lost.causes.blocking_fault(link, sent, until)
+    }
+
+    /// Keeps track of leaders and running nodes.
+    fn track(&self, node: Option<&NodeId>, event: &Event) {
+        let Some(id) = node else { return };
+        match event {
+            Event::Leader { term } => self.acknowledged.add_leader_term(*term, id),
+            Event::Listening { .. } => self.acknowledged.set_running(id, true),
+            Event::Killed | Event::Crashed { .. } => self.acknowledged.set_running(id, false),
+            _ => {}
+        }
+    }
+
+    fn push(&self, state: &mut LogState, node: Option<NodeId>, event: Event) {
+        let time = rfc3339(SystemTime::now());
+        state.last += 1;
+        let seq = state.last;
+        state.records.push_back(EventRecord {
+            seq,
+            time,
+            node,
+            event,
+        });
+        if state.records.len() > MAX_EVENTS {
+            state.records.pop_front();
+        }
+        // Still under the lock, so that the announced numbers only grow.
+        self.last.send_replace(seq);
+    }
+
+    /// Returns up to `limit` events with numbers above `seq`.
+    pub fn after(&self, seq: u64, limit: usize) -> Vec<EventRecord> {
+        let state = self.lock();
+        let first = state.last - state.records.len() as u64;
+        let skip = seq.saturating_sub(first) as usize;
+        state
+            .records
+            .iter()
+            .skip(skip)
+            .take(limit)
+            .cloned()
+            .collect()
+    }
+
+    /// Waits for an event with a number above `seq`.
+    pub async fn wait_after(&self, seq: u64) {
+        // The sender lives as long as `self`.
+        let _ = self.last.subscribe().wait_for(|last| *last > seq).await;
+    }
+
+    /// Returns the number of the latest event, or 0.
+    pub fn last(&self) -> u64 {
+        *self.last.borrow()
+    }
+
+    /// Returns the tracker to which the nodes report acknowledged entries.
+    pub fn acknowledged(&self) -> Arc<AcknowledgedEntries> {
+        self.acknowledged.clone()
+    }
+
+    /// Records a fault as a possible cause of lost writes.
+    pub fn record_fault(&self, fault: &ActiveFault) {
+        self.lock().lost.causes.record_fault(fault);
+    }
+
+    /// Returns the lost writes with their causes, of one key if `key` is given.
+    pub fn explain_losses(&self, key: Option<&str>, mode: Mode) -> LostWrites {
+        let state = self.lock();
+        state
+            .lost
+            .causes
+            .report(state.lost.totals().count, key, mode)
+    }
+
+    pub fn lost_writes(&self) -> LostTotals {
+        LostTotals {
+            missing: self.acknowledged.missing(),
+            gone: self.acknowledged.gone_with_disks(),
+            ..self.lock().lost.totals().clone()
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, LogState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::event::{EntryRange, Loss, LostWrite};
+    use crate::base::types::{EntryId, Index};
+    use crate::base::value::Key;
+    use crate::hosts::cluster::loss_causes::AcknowledgedWrite;
+
+    fn entry(index: Index) -> EntryId {
+        EntryId {
+            index,
+            term: 1,
+            leader: NodeId::nth(1),
+            incarnation: 7,
+        }
+    }
+
+    /// Returns the event of a node that discards the entries up to `last`, which all write one key.
+    fn loss(last: Index) -> Event {
+        let write = |index| LostWrite {
+            key: Key::new("k"),
+            entry: Some(entry(index)),
+        };
+        let range = EntryRange {
+            term: 1,
+            leader: NodeId::nth(1),
+            incarnation: 7,
+            first: 1,
+            last,
+        };
+        Event::Lost(Loss {
+            count: last,
+            writes: (1..=last).map(write).collect(),
+            entries: vec![range],
+            to: Some(NodeId::nth(1)),
+            because: None,
+        })
+    }
+
+    fn counts(log: &EventLog) -> Vec<u64> {
+        let records = log.after(0, MAX_EVENTS).into_iter();
+        let counts = records.filter_map(|record| match record.event {
+            Event::Lost(loss) => Some(loss.count),
+            _ => None,
+        });
+        counts.collect()
+    }
+
+    #[test]
+    fn write_that_two_nodes_discard_is_lost_once() {
+        let log = EventLog::default();
+        log.add(Some(NodeId::nth(2)), loss(3));
+        log.add(Some(NodeId::nth(3)), loss(150));
+        log.add(Some(NodeId::nth(4)), loss(150));
+        assert_eq!(
+            (log.lost_writes().count, log.lost_writes().writes.len()),
+            (150, 100)
+        );
+        assert_eq!(counts(&log), [3, 147]);
+    }
+
+    #[test]
+    fn unacknowledged_write_is_not_lost() {
+        let log = EventLog::default();
+        log.add(Some(NodeId::nth(1)), Event::Leader { term: 1 });
+        let write = |index| AcknowledgedWrite {
+            entry: entry(index),
+            key: Key::new("k"),
+            value: None,
+        };
+        log.acknowledged().add([1, 2, 5].map(write));
+        log.add(Some(NodeId::nth(2)), loss(4));
+        log.add(Some(NodeId::nth(3)), loss(9));
+        log.add(Some(NodeId::nth(1)), loss(9));
+        assert_eq!(counts(&log), [2, 1]);
+        let named: Vec<_> = log
+            .lost_writes()
+            .writes
+            .into_iter()
+            .flat_map(|w| w.entry)
+            .collect();
+        assert_eq!(named, [1, 2, 5].map(entry));
+    }
+
+    #[test]
+    fn events_are_numbered_without_gaps_and_the_oldest_are_forgotten() {
+        let log = EventLog::default();
+        for _ in 0..MAX_EVENTS + 5 {
+            log.add(None, Event::Stopping);
+        }
+        let seqs: Vec<u64> = log.after(0, 3).iter().map(|record| record.seq).collect();
+        assert_eq!(seqs, [6, 7, 8]);
+        assert_eq!(log.after(log.last() - 1, 9).len(), 1);
+        assert!(log.after(log.last() + 7, 9).is_empty());
+    }
+}

@@ -1,0 +1,156 @@
+//! Faults of links, and their rules in the network.
+
+use crate::base::rng::mix;
+use crate::base::types::NodeId;
+use crate::hosts::cluster::core::ClusterCore;
+use crate::hosts::cluster::faults::nodes::check_burst;
+use crate::hosts::cluster::faults::{FaultContext, NewFault};
+use crate::model::engine::EngineError;
+use crate::model::faults::partitions::BlockedLinks;
+use crate::model::faults::target::Target;
+use crate::model::faults::{self, DeliveryRules, Fault, Link, LinkFault, fault_text};
+use crate::model::wire::faults::{ActiveFault, Healed};
+
+/// Groups `links` by sender, for one rule each. A fault with bursts gets a rule for each link, because each link has
+/// its own bursts.
+fn group_links(links: &[Link], fault: LinkFault) -> Vec<BlockedLinks<NodeId>> {
+    let shares_rule = |a: &Link, b: &Link| fault.burst == 0 && a.from == b.from;
+    let block = |links: &[Link]| {
+        let to = links.iter().map(|link| link.to.clone());
+        (vec![links[0].from.clone()], to.collect())
+    };
+    links.chunk_by(shares_rule).map(block).collect()
+}
+
+/// Replaces the links that the fault `number` cuts.
+fn replace_cut(faults: &mut DeliveryRules, number: u32, links: &[Link]) {
+    faults.remove(number);
+    for (from, to) in group_links(links, LinkFault::CUT) {
+        faults.inject(number, &from, &to, LinkFault::CUT);
+    }
+}
+
+impl ClusterCore {
+    pub(super) fn inject_on_links(
+        &self,
+        fault: Fault,
+        context: &FaultContext,
+    ) -> Result<ActiveFault, EngineError> {
+        let links = fault.blocks(&context.nodes);
+        let (blocks, effect, only) = links.map_err(EngineError::InvalidRequest)?;
+        let links: Vec<Link> = faults::list_links(&blocks).into_iter().collect();
+        if links.is_empty() {
+            let why = match fault {
+                Fault::Partition { .. } => {
+                    "a partition needs two groups: leave some nodes out, or name more groups"
+                }
+                _ => "there is no link between these nodes",
+            };
+            return Err(EngineError::InvalidRequest(why.to_owned()));
+        }
+        if effect == LinkFault::default() {
+            return Err(EngineError::InvalidRequest(
+                "no fault given: set cut, delay, jitter, loss, …".to_owned(),
+            ));
+        }
+        check_burst(&effect)?;
+        let number = self.fault_registry.next_number();
+        let rules = group_links(&links, effect);
+        self.net.change(|faults| {
+            for (position, (from, to)) in rules.iter().enumerate() {
+                let seed = mix(context.seed ^ mix(position as u64));
+                faults.inject_seeded(number, seed, from, to, effect, &only);
+            }
+            faults.select_paths(number, &context.paths);
+        });
+        let entry = NewFault {
+            fault,
+            affected_nodes: faults::endpoints(&links),
+            links,
+        };
+        Ok(self.fault_registry.add(number, entry, context))
+    }
+
+    /// Adapts partitions to the present nodes after one was added or removed. The caller holds `change_lock`.
+    pub(in crate::hosts) fn update_partitions(&self) {
+        let now = self.ids();
+        for mut registered in self
+            .fault_registry
+            .all()
+            .into_iter()
+            .filter(|registered| registered.fault.applies_to_new_nodes())
+        {
+            let before = std::mem::replace(&mut registered.known_nodes, now.clone());
+            let active = &mut registered.active;
+            let links = registered
+                .fault
+                .links_after_change(&active.links, &before, &now);
+            if links.is_empty() {
+                self.net.change(|faults| {
+                    faults.remove(registered.number);
+                });
+                self.fault_registry.remove(&active.name);
+                self.report_healed(active, "the node was removed");
+                continue;
+            }
+            if links != active.links {
+                self.net
+                    .change(|faults| replace_cut(faults, registered.number, &links));
+                let plain = fault_text::describe(&active.fault, before.len());
+                let exemptions = active
+                    .description
+                    .strip_prefix(&plain)
+                    .unwrap_or_default()
+                    .to_owned();
+                active.fault = registered.fault.with_all_groups(&now);
+                active.description = fault_text::describe(&active.fault, now.len()) + &exemptions;
+                (active.affected_nodes, active.links) = (faults::endpoints(&links), links);
+                self.report_injected(active);
+            }
+            self.fault_registry.update(&registered);
+        }
+    }
+
+    /// Heals all faults of the links between two nodes. Faults that also affect other links remain there.
+    pub(super) async fn heal_between(
+        &self,
+        a: &Target,
+        b: &Target,
+        by: &str,
+    ) -> Result<Healed, EngineError> {
+        let seed = self.seeds().draw();
+        let resolver = self.resolver(seed).await?;
+        let (a, b) = (resolver.clone().node(a)?, resolver.node(b)?);
+        if a == b {
+            return Err(EngineError::InvalidRequest(format!(
+                "there is no link between {a} and itself"
+            )));
+        }
+        let (mut healed, mut reduced) = (Vec::new(), Vec::new());
+        let is_between =
+            |link: &Link| (link.from == a && link.to == b) || (link.from == b && link.to == a);
+        // Held until the end. If two callers heal parts of the same fault, the second one must see what the first one
+        // has left.
+        let _change_lock = self.fault_registry.change_lock.lock().await;
+        for mut registered in self.fault_registry.all() {
+            if !registered.active.links.iter().any(is_between) {
+                continue;
+            }
+            if registered.active.links.iter().all(is_between) {
+                healed.extend(self.heal_fault_locked(&registered.active.name, by).await?);
+                continue;
+            }
+            self.net.change(|faults| {
+                faults.exempt_link(registered.number, &a, &b);
+                faults.exempt_link(registered.number, &b, &a);
+            });
+            registered.active.links.retain(|link| !is_between(link));
+            registered.active.description =
+                fault_text::describe_without_link(&registered.active.description, &a, &b);
+            self.fault_registry.update(&registered);
+            self.report_injected(&registered.active);
+            reduced.push(registered.active);
+        }
+        Ok(Healed { healed, reduced })
+    }
+}

@@ -1,0 +1,416 @@
+//! Injects and heals the faults of a running cluster, and keeps a registry of the active ones.
+
+mod links;
+pub(in crate::hosts) mod nodes;
+mod triggers;
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, SystemTime};
+
+use crate::base::event::Event;
+use crate::base::task;
+use crate::base::types::NodeId;
+use crate::hosts::cluster::clock::rfc3339;
+use crate::hosts::cluster::core::ClusterCore;
+use crate::model::engine::{Caller, DesiredState, EngineError};
+use crate::model::faults::target::{ResolvedRole, Resolver};
+use crate::model::faults::{Fault, Link, fault_text};
+use crate::model::wire::faults::{ActiveFault, FaultRequest, HealRequest, Healed, NO_PATHS};
+use crate::model::wire::store::{LinkControl, StoreInfo};
+
+/// The active faults, each with a unique name.
+#[derive(Debug, Default)]
+pub(in crate::hosts) struct FaultRegistry {
+    state: Mutex<RegistryState>,
+    /// Held while faults are injected or healed.
+    pub(in crate::hosts) change_lock: tokio::sync::Mutex<()>,
+}
+
+#[derive(Debug, Default)]
+struct RegistryState {
+    /// The number of faults of each kind so far, for their names.
+    counts: BTreeMap<&'static str, u32>,
+    last: u32,
+    faults: Vec<RegisteredFault>,
+}
+
+#[derive(Debug, Clone)]
+struct RegisteredFault {
+    /// Identifies the fault in the network.
+    number: u32,
+    /// The requested fault with node ids in place of roles. Determines what the fault does to nodes that are added
+    /// later.
+    fault: Fault,
+    /// The nodes for which the fault was last computed.
+    known_nodes: Vec<NodeId>,
+    active: ActiveFault,
+}
+
+/// A fault that is to be registered.
+struct NewFault {
+    fault: Fault,
+    affected_nodes: Vec<NodeId>,
+    links: Vec<Link>,
+}
+
+/// What all faults of one request share.
+struct FaultContext {
+    /// `None` for the built-in store.
+    store: Option<StoreInfo>,
+    /// Paths that select messages, besides the classes of the fault.
+    paths: Vec<String>,
+    roles: Vec<ResolvedRole>,
+    duration: Option<Duration>,
+    by: String,
+    seed: u64,
+    nodes: Vec<NodeId>,
+}
+
+impl FaultRegistry {
+    fn lock(&self) -> MutexGuard<'_, RegistryState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn list(&self) -> Vec<ActiveFault> {
+        let state = self.lock();
+        state
+            .faults
+            .iter()
+            .map(|registered| registered.active.clone())
+            .collect()
+    }
+
+    fn has_any(&self, predicate: impl Fn(&ActiveFault) -> bool) -> bool {
+        let state = self.lock();
+        state
+            .faults
+            .iter()
+            .any(|registered| predicate(&registered.active))
+    }
+
+    fn next_number(&self) -> u32 {
+        let mut state = self.lock();
+        state.last += 1;
+        state.last
+    }
+
+    /// Registers a fault under a new name. Does not keep a fault that happens only once.
+    fn add(&self, number: u32, entry: NewFault, context: &FaultContext) -> ActiveFault {
+        let mut state = self.lock();
+        let prefix = fault_text::name_prefix(&entry.fault);
+        let count = state.counts.entry(prefix).or_default();
+        *count += 1;
+        let name = format!("{prefix}-{count}");
+        let now = SystemTime::now();
+        let mut active = ActiveFault {
+            roles: context.roles.clone(),
+            since: rfc3339(now),
+            until: match (entry.fault.lasts(), context.duration) {
+                (true, Some(time)) => Some(rfc3339(now + time)),
+                _ => None,
+            },
+            by: context.by.clone(),
+            ..ActiveFault::new(
+                name,
+                &entry.fault,
+                entry.affected_nodes,
+                entry.links,
+                &context.nodes,
+            )
+        };
+        if let Some(store) = context.store.as_ref().filter(|store| store.has_sites()) {
+            active.expect =
+                fault_text::expected_site_effect(&entry.fault, store.promise.siblings).to_owned();
+        } else if let Some(store) = &context.store {
+            active.expect = fault_text::expected_engine_effect(
+                &entry.fault,
+                carries_messages(store),
+                store.promise.no_lost_acks,
+            );
+        }
+        active.description += &fault_text::describe_paths(&entry.fault, &context.paths);
+        if active.lasts {
+            state.faults.push(RegisteredFault {
+                number,
+                fault: entry.fault,
+                known_nodes: context.nodes.clone(),
+                active: active.clone(),
+            });
+        }
+        active
+    }
+
+    fn all(&self) -> Vec<RegisteredFault> {
+        self.lock().faults.clone()
+    }
+
+    fn find(&self, name: &str) -> Option<RegisteredFault> {
+        let state = self.lock();
+        let mut faults = state.faults.iter();
+        faults.find(|known| known.active.name == name).cloned()
+    }
+
+    fn remove(&self, name: &str) {
+        let mut state = self.lock();
+        state
+            .faults
+            .retain(|registered| registered.active.name != name);
+    }
+
+    fn update(&self, registered: &RegisteredFault) {
+        let mut state = self.lock();
+        let mut known = state.faults.iter_mut();
+        if let Some(known) = known.find(|known| known.number == registered.number) {
+            *known = registered.clone();
+        }
+    }
+}
+
+/// The longest duration of a fault, in milliseconds: a day.
+const MAX_DURATION_MS: u64 = 86_400_000;
+
+/// The pause between two attempts to heal a fault whose duration has passed.
+const HEAL_RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+fn check_duration(for_ms: Option<u64>) -> Result<(), EngineError> {
+    let why = match for_ms {
+        Some(0) => "a fault that lasts no time has no effect",
+        Some(time) if time > MAX_DURATION_MS => {
+            "a fault lasts at most a day, or until it is healed"
+        }
+        _ => return Ok(()),
+    };
+    Err(EngineError::InvalidRequest(why.to_owned()))
+}
+
+fn carries_messages(store: &StoreInfo) -> bool {
+    store.capabilities.links == LinkControl::Messages
+}
+
+impl ClusterCore {
+    /// Returns the active faults, oldest first.
+    pub(crate) fn faults(&self) -> Vec<ActiveFault> {
+        self.fault_registry.list()
+    }
+
+    /// Refuses a fault that the store cannot have.
+    pub(in crate::hosts) fn check_supported(&self, fault: &Fault) -> Result<(), EngineError> {
+        let Some(store) = self.host()?.store() else {
+            return Ok(());
+        };
+        match store.capabilities.refusal(fault) {
+            Some(why) => Err(EngineError::Unsupported(format!(
+                "{} cannot have this fault: {why}",
+                store.engine
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the nodes that targets select now.
+    async fn resolver(&self, seed: u64) -> Result<Resolver, EngineError> {
+        let host = self.host()?;
+        let desired = host.desired_states();
+        let is_running =
+            |node: &&DesiredState| node.alive && node.crash.is_none() && !self.is_paused(&node.id);
+        let running = desired.iter().filter(is_running);
+        Ok(Resolver::new(
+            desired.iter().map(|node| node.id.clone()).collect(),
+            running.map(|node| node.id.clone()).collect(),
+            host.find_leader().await,
+            seed,
+        ))
+    }
+
+    /// Injects the requested faults, and schedules their end if they have a duration.
+    pub(crate) async fn inject_faults(
+        &self,
+        caller: &Caller,
+        mut request: FaultRequest,
+        paths: Vec<String>,
+    ) -> Result<Vec<ActiveFault>, EngineError> {
+        let _change_lock = caller
+            .wait_for(self.fault_registry.change_lock.lock())
+            .await?;
+        check_duration(request.for_ms)?;
+        self.check_supported(&request.fault)?;
+        let store = self.host()?.store();
+        if let Fault::Links { fault, .. } = &mut request.fault
+            && !paths.is_empty()
+        {
+            if !store.as_ref().is_some_and(carries_messages) {
+                return Err(EngineError::InvalidRequest(NO_PATHS.to_owned()));
+            }
+            // Readers of an active fault do not see its paths, and would take `cut` for a cut of the whole link.
+            if fault.cut {
+                (fault.cut, fault.loss) = (false, 1000);
+            }
+        }
+        let seed = request.seed.unwrap_or_else(|| self.seeds().draw());
+        let (fault, roles) = self.resolver(seed).await?.fault(request.fault)?;
+        let context = FaultContext {
+            store,
+            paths,
+            roles,
+            duration: request.for_ms.map(Duration::from_millis),
+            by: request.by,
+            seed,
+            nodes: self.ids(),
+        };
+        let injected = if fault.affects_links() {
+            self.host()?.check_links().await?;
+            vec![self.inject_on_links(fault, &context)?]
+        } else {
+            self.inject_on_nodes(fault, &context).await?
+        };
+        for fault in &injected {
+            self.report_injected(fault);
+        }
+        if let Some(time) = context.duration {
+            let lasting = injected.iter().filter(|fault| fault.lasts);
+            self.heal_after(time, lasting.map(|fault| fault.name.clone()).collect());
+        }
+        Ok(injected)
+    }
+
+    fn report_injected(&self, fault: &ActiveFault) {
+        self.events.record_fault(fault);
+        let (name, what, by) = (
+            fault.name.clone(),
+            fault.description.clone(),
+            fault.by.clone(),
+        );
+        let until = fault.until.clone();
+        let event = Event::FaultInjected {
+            name,
+            what,
+            until,
+            by,
+        };
+        self.report(None, event);
+    }
+
+    /// Heals each of these faults after `time`, independently of the client and of each other.
+    fn heal_after(&self, time: Duration, names: Vec<String>) {
+        for name in names {
+            let cluster = self.host.clone();
+            task::spawn(async move {
+                tokio::time::sleep(time).await;
+                // The fault may be healed already. Healing fails if it has to restart a node that cannot start yet.
+                while let Some(cluster) = cluster.upgrade()
+                    && let Err(error) = cluster.core().heal_fault(&name, "its time is over").await
+                    && !matches!(error, EngineError::Stopping)
+                {
+                    drop(cluster);
+                    tokio::time::sleep(HEAL_RETRY_PAUSE).await;
+                }
+            });
+        }
+    }
+
+    /// Heals the requested faults. Fails without healing any if one of the names is unknown. If a fault cannot be
+    /// healed, heals the others and returns the first error.
+    pub(in crate::hosts) async fn heal_faults(
+        &self,
+        caller: &Caller,
+        request: HealRequest,
+    ) -> Result<Healed, EngineError> {
+        // If the client leaves before its turn, nothing is healed. After that, each fault takes the lock for itself.
+        drop(
+            caller
+                .wait_for(self.fault_registry.change_lock.lock())
+                .await?,
+        );
+        if let Some((a, b)) = &request.between {
+            return self.heal_between(a, b, &request.by).await;
+        }
+        let active: Vec<String> = self
+            .fault_registry
+            .list()
+            .into_iter()
+            .map(|fault| fault.name)
+            .collect();
+        let is_all = request.names.is_none();
+        if is_all {
+            self.net.requests().remove_waiting();
+        }
+        let names = request.names.unwrap_or_else(|| active.clone());
+        let is_unknown = |name: &&String| !active.contains(name);
+        let unknown: Vec<String> = names.iter().filter(is_unknown).cloned().collect();
+        if !unknown.is_empty() {
+            return Err(EngineError::UnknownFaults {
+                names: unknown,
+                active,
+            });
+        }
+        let (mut healed, mut failed): (Vec<ActiveFault>, _) = (Vec::new(), None);
+        for name in names {
+            match self.heal_fault(&name, &request.by).await {
+                // `None` means that the fault ended by itself a moment ago.
+                Ok(fault) => healed.extend(fault),
+                Err(error) => failed = failed.or(Some(error)),
+            }
+        }
+        if is_all {
+            self.heal_unregistered().await;
+        }
+        match failed {
+            None => Ok(Healed {
+                healed,
+                reduced: Vec::new(),
+            }),
+            Some(source) => Err(EngineError::PartlyHealed {
+                undone: healed.into_iter().map(|fault| fault.name).collect(),
+                source: Box::new(source),
+            }),
+        }
+    }
+
+    /// Removes faults of links that are not registered, because they have no name by which they could be healed.
+    async fn heal_unregistered(&self) {
+        let _change_lock = self.fault_registry.change_lock.lock().await;
+        let known: Vec<u32> = self
+            .fault_registry
+            .all()
+            .iter()
+            .map(|registered| registered.number)
+            .collect();
+        self.net.change(|faults| faults.lift_all_but(&known));
+    }
+
+    async fn heal_fault(&self, name: &str, by: &str) -> Result<Option<ActiveFault>, EngineError> {
+        let _change_lock = self.fault_registry.change_lock.lock().await;
+        self.heal_fault_locked(name, by).await
+    }
+
+    /// The caller holds `change_lock`.
+    async fn heal_fault_locked(
+        &self,
+        name: &str,
+        by: &str,
+    ) -> Result<Option<ActiveFault>, EngineError> {
+        let Some(registered) = self.fault_registry.find(name) else {
+            return Ok(None);
+        };
+        if registered.active.fault.affects_links() {
+            self.net.change(|faults| {
+                faults.remove(registered.number);
+            })
+        } else {
+            self.heal_on_nodes(&registered.active, registered.number)
+                .await?;
+        }
+        // If healing restarted a node, that may have removed and reported the fault already.
+        if self.fault_registry.find(name).is_some() {
+            self.fault_registry.remove(name);
+            self.report_healed(&registered.active, by);
+        }
+        Ok(Some(registered.active))
+    }
+
+    fn report_healed(&self, fault: &ActiveFault, by: &str) {
+        let (name, what, by) = (fault.name.clone(), fault.description.clone(), by.to_owned());
+        self.report(None, Event::FaultHealed { name, what, by });
+    }
+}

@@ -1,0 +1,210 @@
+//! Arms triggers, and turns one that fires into an ordinary fault of the node that received the request.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::base::event::Event;
+use crate::base::task;
+use crate::base::types::NodeId;
+use crate::hosts::cluster::core::ClusterCore;
+use crate::hosts::cluster::faults::check_duration;
+use crate::hosts::cluster::faults::nodes::invalid_request;
+use crate::hosts::cluster::requests::MAX_TRIGGERS;
+use crate::model::engine::{Caller, EngineError};
+use crate::model::faults::target::Target;
+use crate::model::faults::{Direction, DiskDamage, Fault};
+use crate::model::wire::faults::FaultRequest;
+use crate::model::wire::triggers::{
+    ClientRequest, Moment, RequestFault, TURN, Trigger, TriggerState,
+};
+
+/// The registered methods of HTTP, and two that caches use.
+const HTTP_METHODS: &str = "ACL BAN BASELINE-CONTROL BIND CHECKIN CHECKOUT CONNECT COPY DELETE GET HEAD LABEL LINK LOCK \
+    MERGE MKACTIVITY MKCALENDAR MKCOL MKREDIRECTREF MKWORKSPACE MOVE OPTIONS ORDERPATCH PATCH POST PROPFIND PROPPATCH PURGE \
+    PUT QUERY REBIND REPORT SEARCH TRACE UNBIND UNCHECKOUT UNLINK UNLOCK UPDATE UPDATEREDIRECTREF VERSION-CONTROL";
+
+/// Schemes of protocols that the proxy does not read. Any other name may stand for one that it does.
+const UNREAD_SCHEMES: [&str; 12] = [
+    "amqp",
+    "grpc",
+    "https",
+    "memcached",
+    "mongodb",
+    "mqtt",
+    "mysql",
+    "nats",
+    "postgres",
+    "postgresql",
+    "rediss",
+    "smtp",
+];
+
+fn node_fault(fault: RequestFault, node: &NodeId) -> Option<Fault> {
+    let nodes = vec![Target::from(node.clone())];
+    Some(match fault {
+        RequestFault::Drop | RequestFault::Reset => return None,
+        RequestFault::Kill => Fault::Kill {
+            nodes,
+            disk: DiskDamage::None,
+        },
+        RequestFault::Pause => Fault::Pause { nodes },
+        RequestFault::Isolate => Fault::Isolate {
+            nodes,
+            direction: Direction::Both,
+        },
+    })
+}
+
+impl ClusterCore {
+    pub(crate) fn arm(&self, trigger: Trigger) -> Result<TriggerState, EngineError> {
+        trigger.check().map_err(invalid_request)?;
+        self.check_moment(&trigger)?;
+        if let Some(why) = self.why_never(&trigger)? {
+            return Err(invalid_request(&why));
+        }
+        self.arm_for_seen_request(trigger)
+    }
+
+    fn check_moment(&self, trigger: &Trigger) -> Result<(), EngineError> {
+        check_duration(trigger.for_ms)?;
+        if let Some(store) = self.host()?.store()
+            && let Some(why) = store.capabilities.trigger_refusal(trigger.at)
+        {
+            return Err(EngineError::Unsupported(format!(
+                "{} cannot have this trigger: {why}",
+                store.engine
+            )));
+        }
+        Ok(())
+    }
+
+    /// Arms a trigger for a request that an earlier run has seen, whatever its method.
+    pub(crate) fn arm_for_seen_request(
+        &self,
+        trigger: Trigger,
+    ) -> Result<TriggerState, EngineError> {
+        self.check_moment(&trigger)?;
+        self.net
+            .requests()
+            .arm(trigger, self.host.clone())
+            .ok_or_else(|| {
+                let heal = self.command("heal");
+                EngineError::Refused(format!(
+                    "{MAX_TRIGGERS} triggers wait already; to remove them: {heal}"
+                ))
+            })
+    }
+
+    /// Returns why no request to these nodes can fire `trigger`, or why its fault would do nothing.
+    fn why_never(&self, trigger: &Trigger) -> Result<Option<String>, EngineError> {
+        let host = self.host()?;
+        let (nodes, store) = (host.info().nodes, host.store());
+        if trigger.fault == RequestFault::Isolate && nodes.len() < 2 {
+            return Ok(Some(
+                "a single node cannot be isolated; use pause or kill".to_owned(),
+            ));
+        }
+        let lacks =
+            |methods: &[&str]| trigger.method.is_some() && !trigger.has_method_among(methods);
+        let Some(store) = store.filter(|store| !store.capabilities.in_process) else {
+            let why = "the methods of the built-in store are GET, HEAD, PUT and DELETE";
+            return Ok(lacks(&["GET", "HEAD", "PUT", "DELETE"]).then(|| why.to_owned()));
+        };
+        let scheme = nodes.first().and_then(|node| node.url.split(':').next());
+        // The scheme describes only the client port.
+        let has_one_port = store.addresses.values().all(BTreeMap::is_empty);
+        let why = match scheme.unwrap_or_default() {
+            _ if store.programs.is_some() && trigger.has_method_among(&["OPTIONS"]) => {
+                "OPTIONS does not count as a request".to_owned()
+            }
+            "http"
+                if has_one_port
+                    && lacks(&Vec::from_iter(HTTP_METHODS.split(' ')))
+                    && !trigger.has_method_among(&[TURN]) =>
+            {
+                "the nodes speak HTTP: give one of its methods, such as POST".to_owned()
+            }
+            "redis" if trigger.has_method_among(&["HEAD", "POST", "PUT", "PATCH", "DELETE"]) => {
+                "the nodes speak Redis's protocol: give one of its commands, such as SET".to_owned()
+            }
+            scheme
+                if has_one_port
+                    && UNREAD_SCHEMES.contains(&scheme)
+                    && !trigger.can_fire_at_turn() =>
+            {
+                format!(
+                    "the proxy takes turns in {scheme}, and sees no method, key or effect; use --at before or --at answered, with --nth"
+                )
+            }
+            _ => return Ok(None),
+        };
+        Ok(Some(why))
+    }
+
+    /// Returns when `request` may go on.
+    pub(in crate::hosts) async fn fire(
+        &self,
+        fired: &TriggerState,
+        request: &ClientRequest,
+    ) -> Result<(), EngineError> {
+        let (
+            Trigger {
+                fault, at, for_ms, ..
+            },
+            node,
+        ) = (fired.trigger.clone(), &request.node);
+        let Some(injected) = node_fault(fault, node) else {
+            let fate = request.fate(at, fault);
+            let event = Event::FaultInjected {
+                name: fired.name.clone(),
+                what: if fate.contains(node.as_str()) {
+                    format!("{request} {fate}")
+                } else {
+                    format!("{request} at {node} {fate}")
+                },
+                until: None,
+                by: String::new(),
+            };
+            self.report(None, event);
+            return Ok(());
+        };
+        let by = format!("{}, at {request}", fired.name);
+        let injected = FaultRequest {
+            for_ms,
+            ..FaultRequest::new(injected, &by)
+        };
+        self.inject_faults(&Caller::default(), injected, Vec::new())
+            .await?;
+        match (fault, for_ms) {
+            (RequestFault::Kill, Some(time)) => {
+                self.revive_after(Duration::from_millis(time), node.clone())
+            }
+            // The proxy holds the answer of an engine, and would otherwise deliver it during the pause.
+            (RequestFault::Pause, _) if at >= Moment::Applied => self.resumed(node).await,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn revive_after(&self, time: Duration, node: NodeId) {
+        let host = self.host.clone();
+        task::spawn(async move {
+            tokio::time::sleep(time).await;
+            if let Some(host) = host.upgrade() {
+                // The status tells why a node cannot start.
+                let _ = host.revive(&Caller::default(), &node, false).await;
+            }
+        });
+    }
+
+    /// Waits for the end of the pause, which a kill also ends.
+    async fn resumed(&self, node: &NodeId) {
+        loop {
+            let seen = self.events.last();
+            if !self.is_paused(node) {
+                return;
+            }
+            self.events.wait_after(seen).await;
+        }
+    }
+}

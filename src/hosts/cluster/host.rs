@@ -1,0 +1,106 @@
+//! The seam between a cluster and whatever runs its nodes: tasks, processes, or someone else.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+
+use crate::base::types::NodeId;
+use crate::hosts::client::store::StoreClients;
+use crate::hosts::cluster::core::ClusterCore;
+use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
+use crate::model::faults::{DiskDamage, Fault};
+use crate::model::wire::control::{ClusterInfo, LostTotals, NodeAddress};
+use crate::model::wire::lost::{LostWrites, UncheckedWrites};
+use crate::model::wire::store::{OutputLine, StoreInfo};
+
+/// Starts, kills, pauses and wipes nodes. Faults of links, the registry of faults, the events and the recorder belong
+/// to the [`ClusterCore`]. Methods with the names of [`Engine`](crate::model::engine::Engine) keep its contracts.
+#[async_trait]
+pub(crate) trait NodeHost: Send + Sync + 'static {
+    fn core(&self) -> &Arc<ClusterCore>;
+
+    fn info(&self) -> ClusterInfo;
+
+    fn desired_states(&self) -> Vec<DesiredState>;
+
+    /// Returns the running node that leads the highest term.
+    async fn find_leader(&self) -> Option<NodeId>;
+
+    async fn kill(
+        &self,
+        caller: &Caller,
+        node: &NodeId,
+        damage: DiskDamage,
+    ) -> Result<bool, EngineError>;
+
+    async fn revive(
+        &self,
+        caller: &Caller,
+        node: &NodeId,
+        force_voter: bool,
+    ) -> Result<Revived, EngineError>;
+
+    /// Checks that `fault`, a fault of single nodes, is possible on this node now.
+    async fn check_fault(&self, node: &NodeId, fault: &Fault) -> Result<(), EngineError>;
+
+    /// Carries out a fault of one node, such as a pause. Kills and faults of clients do not come here.
+    async fn inject_on_node(&self, node: &NodeId, fault: &Fault) -> Result<(), EngineError>;
+
+    async fn heal_on_node(&self, node: &NodeId, fault: &Fault) -> Result<(), EngineError>;
+
+    /// Checks that a fault of links would reach all traffic between the nodes.
+    async fn check_links(&self) -> Result<(), EngineError> {
+        Ok(())
+    }
+
+    async fn add(&self, _caller: &Caller) -> Result<NodeAddress, EngineError> {
+        Err(fixed_members())
+    }
+
+    async fn remove(&self, _caller: &Caller, _node: &NodeId) -> Result<(), EngineError> {
+        Err(fixed_members())
+    }
+
+    async fn transfer(&self, caller: &Caller, to: Option<NodeId>) -> Result<NodeId, EngineError>;
+
+    fn lost_writes(&self) -> LostTotals;
+
+    fn explain_losses(&self, key: Option<&str>) -> LostWrites;
+
+    /// Returns what the monitor of an engine could not decide.
+    fn unchecked_writes(&self) -> Option<UncheckedWrites> {
+        None
+    }
+
+    /// Returns whether the running nodes hold the same data, if the host sees that without a store client.
+    fn has_equal_data(&self) -> Option<bool> {
+        None
+    }
+
+    /// Describes the store, unless it is the built-in one.
+    fn store(&self) -> Option<StoreInfo> {
+        None
+    }
+
+    /// Returns the clients behind the gateway. The built-in nodes need none.
+    fn store_clients(&self) -> Option<StoreClients> {
+        None
+    }
+
+    /// Returns at most `limit` stored lines of the processes with a number above `seq`, oldest first.
+    fn output_after(&self, _seq: u64, _limit: usize) -> Vec<OutputLine> {
+        Vec::new()
+    }
+
+    /// Reports that the cluster stops, ends all nodes and frees their ports.
+    async fn stop(&self);
+
+    /// Like [`stop`](NodeHost::stop), but kills processes at once if that loses nothing and leaves nothing behind.
+    async fn discard(&self) {
+        self.stop().await;
+    }
+}
+
+fn fixed_members() -> EngineError {
+    EngineError::Unsupported("cluster does not change the members of this store".to_owned())
+}

@@ -1,0 +1,431 @@
+//! Watches the requests of clients: logs them for a sweep, and fires the triggers that wait for them.
+//!
+//! A node, or the proxy in front of it, reports each [`Moment`] of a request. If a trigger fires, the request stays at
+//! that moment until the fault is in place.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::SystemTime;
+
+use tokio::sync::watch;
+
+use crate::base::task;
+use crate::base::types::NodeId;
+use crate::hosts::cluster::host::NodeHost;
+use crate::model::wire::key;
+use crate::model::wire::triggers::{
+    ClientRequest, Moment, PassedRequest, Protocol, RequestFault, TOOK_EFFECT, Trigger,
+    TriggerState, WAS_EXECUTED,
+};
+
+pub(super) const MAX_TRIGGERS: usize = 100;
+pub(crate) const MAX_LOGGED_REQUESTS: usize = 100_000;
+
+#[derive(Debug, Default)]
+pub(crate) struct RequestWatch {
+    /// Whether a trigger waits or the log is kept. Otherwise a request costs one look at this flag.
+    is_active: AtomicBool,
+    /// Counts the connections and requests of clients.
+    contacts: AtomicU64,
+    last_connection: AtomicU64,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    triggers: Vec<Armed>,
+    last_number: u32,
+    log: Option<Vec<LoggedRequest>>,
+    last_connection_with_turns: u64,
+    unwatched: Unwatched,
+}
+
+/// Counts the connections with bytes at which no trigger can fire.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Unwatched {
+    /// The sender closed before the proxy could tell whether it was a client.
+    pub(crate) of_unknown_senders: usize,
+    /// The node sent bytes that neither begin an answer nor count as a message.
+    pub(crate) with_unasked_bytes: usize,
+}
+
+/// What an answer shows about its request.
+pub(crate) struct Answer {
+    /// `Applied` or `Answered`.
+    pub(crate) moment: Moment,
+    pub(crate) outcome: String,
+    /// How many bytes the client sent, if the request is a turn.
+    pub(crate) size: Option<usize>,
+}
+
+#[derive(Debug)]
+struct Armed {
+    state: TriggerState,
+    matched: u64,
+    host: Weak<dyn NodeHost>,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct LoggedRequest {
+    pub(crate) request: ClientRequest,
+    /// Tells the connections to one node apart.
+    pub(crate) connection: u64,
+    /// The bytes of a turn that has an answer.
+    pub(crate) size: Option<usize>,
+    /// The length of the log when the answer came. All requests from there on began after it.
+    pub(crate) answered_at: Option<usize>,
+    pub(crate) reached: Vec<Moment>,
+    /// The names of the triggers that the request fired, each with the time.
+    pub(crate) fired: Vec<(String, SystemTime)>,
+}
+
+/// What the client gets in place of an answer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Interruption {
+    Silence,
+    Reset,
+}
+
+/// A request in progress.
+#[derive(Debug)]
+pub(crate) struct WatchedRequest {
+    pub(crate) request: ClientRequest,
+    watch: Arc<RequestWatch>,
+    log_position: Option<usize>,
+    /// Lets the node's task interrupt the handler that waits for it.
+    interruption: watch::Sender<Option<Interruption>>,
+}
+
+impl ClientRequest {
+    pub(crate) fn http(node: &NodeId, method: &str, path: &str) -> ClientRequest {
+        let key = path.starts_with("/key/").then(|| key::decode(path).ok());
+        let key = key.flatten().map(|key| key.as_str().to_owned());
+        ClientRequest {
+            path: key.is_none().then(|| path.to_owned()),
+            key,
+            ..ClientRequest::new(node, Protocol::Http1, method)
+        }
+    }
+
+    /// Whether its answer is one that often follows an effect, although it shows none.
+    pub(crate) fn may_hide_effect(&self) -> bool {
+        let status = self
+            .outcome
+            .as_deref()
+            .and_then(|outcome| outcome.rsplit(' ').next()?.parse::<u16>().ok());
+        let is_redirect_or_error = matches!(status, Some(301..=303 | 500..=502 | 504));
+        self.turn.is_some() || self.script.is_some() || (is_redirect_or_error && !self.is_read())
+    }
+
+    pub(crate) fn http_answer(&self, status: u16) -> Answer {
+        if !((200..300).contains(&status) || (status == 404 && self.is_read())) {
+            return Answer::answered(format!("was answered with {status}"));
+        }
+        // Gateways of gRPC services, such as etcd's, also take reads and comparisons as POST.
+        let path = self.path.as_deref().unwrap_or_default();
+        let may_only_read = ["/range", "/txn", "/watch"]
+            .iter()
+            .any(|end| path.ends_with(end));
+        Answer::applied(if self.is_read() || may_only_read {
+            WAS_EXECUTED
+        } else {
+            TOOK_EFFECT
+        })
+    }
+}
+
+impl Answer {
+    pub(crate) fn applied(outcome: &str) -> Answer {
+        Answer {
+            moment: Moment::Applied,
+            ..Answer::answered(outcome)
+        }
+    }
+
+    pub(crate) fn answered(outcome: impl Into<String>) -> Answer {
+        Answer {
+            moment: Moment::Answered,
+            outcome: outcome.into(),
+            size: None,
+        }
+    }
+
+    /// For an answer in bytes that the proxy does not understand.
+    pub(crate) fn unread(node: &NodeId) -> Answer {
+        Answer::answered(format!("reached {node}"))
+    }
+}
+
+impl RequestWatch {
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
+        let mut state = self.lock();
+        let result = change(&mut state);
+        let is_active = state.log.is_some() || state.triggers.iter().any(Armed::waits);
+        self.is_active.store(is_active, Ordering::SeqCst);
+        result
+    }
+
+    pub(crate) fn is_active(&self) -> bool {
+        self.is_active.load(Ordering::Relaxed)
+    }
+
+    /// Returns `None` if no trigger and no log needs the request.
+    pub(crate) fn begin(
+        self: &Arc<Self>,
+        connection: u64,
+        request: impl FnOnce() -> ClientRequest,
+    ) -> Option<Arc<WatchedRequest>> {
+        self.note_client();
+        let request = self.is_active().then(request)?;
+        let mut state = self.lock();
+        let log = state
+            .log
+            .as_mut()
+            .filter(|log| log.len() < MAX_LOGGED_REQUESTS);
+        let log_position = log.map(|log| {
+            log.push(LoggedRequest {
+                request: request.clone(),
+                connection,
+                size: None,
+                answered_at: None,
+                reached: Vec::new(),
+                fired: Vec::new(),
+            });
+            log.len() - 1
+        });
+        Some(Arc::new(WatchedRequest {
+            request,
+            watch: self.clone(),
+            log_position,
+            interruption: watch::Sender::new(None),
+        }))
+    }
+
+    /// Begins the log, and counts the turns from here on.
+    pub(crate) fn begin_log(&self) {
+        self.change(|state| {
+            (state.log, state.unwatched) = (Some(Vec::new()), Unwatched::default());
+            state.last_connection_with_turns = 0;
+        });
+    }
+
+    /// Whether the numbers of turns matter now, which is worth a delay of each answer.
+    pub(crate) fn counts_turns(&self) -> bool {
+        let state = self.lock();
+        let counts = |armed: &Armed| armed.waits() && armed.state.trigger.can_fire_at_turn();
+        state.log.is_some() || state.triggers.iter().any(counts)
+    }
+
+    pub(crate) fn new_connection(&self) -> u64 {
+        self.last_connection.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// These have numbers of their own, which a further health check over HTTP does not shift.
+    pub(crate) fn new_connection_with_turns(&self) -> u64 {
+        let mut state = self.lock();
+        state.last_connection_with_turns += 1;
+        state.last_connection_with_turns
+    }
+
+    pub(crate) fn note_unwatched(&self, note: impl FnOnce(&mut Unwatched)) {
+        note(&mut self.lock().unwatched);
+    }
+
+    pub(crate) fn unwatched(&self) -> Unwatched {
+        self.lock().unwatched
+    }
+
+    pub(crate) fn note_client(&self) {
+        self.contacts.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn contacts(&self) -> u64 {
+        self.contacts.load(Ordering::Relaxed)
+    }
+
+    /// Returns the requests since [`begin_log`](RequestWatch::begin_log), in the order of their arrival.
+    pub(crate) fn log(&self) -> Vec<LoggedRequest> {
+        self.lock().log.clone().unwrap_or_default()
+    }
+
+    /// Returns `None` if too many triggers wait. Forgets the oldest fired trigger to make room.
+    pub(super) fn arm(&self, trigger: Trigger, host: Weak<dyn NodeHost>) -> Option<TriggerState> {
+        self.change(|state| {
+            if state.triggers.len() == MAX_TRIGGERS {
+                let oldest = state.triggers.iter().position(|armed| !armed.waits())?;
+                state.triggers.remove(oldest);
+            }
+            state.last_number += 1;
+            let armed = TriggerState {
+                name: format!("trigger-{}", state.last_number),
+                what: trigger.to_string(),
+                trigger,
+                fired: None,
+                error: None,
+                passed: None,
+            };
+            state.triggers.push(Armed {
+                state: armed.clone(),
+                matched: 0,
+                host,
+            });
+            Some(armed)
+        })
+    }
+
+    pub(crate) fn triggers(&self) -> Vec<TriggerState> {
+        self.lock()
+            .triggers
+            .iter()
+            .map(|armed| armed.state.clone())
+            .collect()
+    }
+
+    pub(super) fn remove_waiting(&self) {
+        self.change(|state| state.triggers.retain(|armed| !armed.waits()));
+    }
+
+    fn set_error(&self, name: &str, error: String) {
+        let mut state = self.lock();
+        if let Some(armed) = state
+            .triggers
+            .iter_mut()
+            .find(|armed| armed.state.name == name)
+        {
+            armed.state.error = Some(error);
+        }
+    }
+}
+
+impl Armed {
+    fn waits(&self) -> bool {
+        self.state.fired.is_none()
+    }
+}
+
+impl WatchedRequest {
+    /// Passes the moments before and after `execute`. `read` returns `None` if no answer can be lost.
+    pub(crate) async fn around<T>(
+        &self,
+        execute: impl Future<Output = T>,
+        read: impl FnOnce(&T) -> Option<Answer>,
+    ) -> Result<T, Interruption> {
+        self.reach(Moment::Before).await?;
+        let answer = tokio::select! {
+            biased;
+            interruption = self.interrupted() => return Err(interruption),
+            answer = execute => answer,
+        };
+        if let Some(read) = read(&answer) {
+            self.answer(read).await?;
+        }
+        Ok(answer)
+    }
+
+    async fn interrupted(&self) -> Interruption {
+        let mut changes = self.interruption.subscribe();
+        let interruption = changes.wait_for(Option::is_some).await.ok();
+        interruption
+            .and_then(|found| *found)
+            .expect("the request holds the sender")
+    }
+
+    /// Returns when the request may go on.
+    pub(crate) async fn reach(&self, moment: Moment) -> Result<(), Interruption> {
+        self.pass(moment, &self.request, None).await
+    }
+
+    /// Returns when the answer may go on.
+    pub(crate) async fn answer(&self, answer: Answer) -> Result<(), Interruption> {
+        let request = ClientRequest {
+            outcome: Some(answer.outcome),
+            ..self.request.clone()
+        };
+        self.pass(answer.moment, &request, answer.size).await
+    }
+
+    /// Whether a trigger would fire if the request reached `moment` now.
+    pub(crate) fn would_fire(&self, moment: Moment) -> bool {
+        self.watch.lock().triggers.iter().any(|armed| {
+            let trigger = &armed.state.trigger;
+            trigger.at == moment
+                && trigger.matches(&self.request)
+                && armed.matched + 1 == trigger.nth
+        })
+    }
+
+    async fn pass(
+        &self,
+        moment: Moment,
+        request: &ClientRequest,
+        size: Option<usize>,
+    ) -> Result<(), Interruption> {
+        let mut interruption = None;
+        for (fired, host) in self.count(moment, request, size) {
+            let (name, fault, request) = (fired.name.clone(), fired.trigger.fault, request.clone());
+            let watch = self.watch.clone();
+            // A kill drops this future, so the injection needs a task of its own.
+            let injection = task::spawn(async move {
+                let host = host.upgrade()?;
+                let injected = host.core().fire(&fired, &request).await;
+                injected
+                    .map_err(|error| watch.set_error(&name, error.to_string()))
+                    .ok()
+            });
+            interruption = interruption.or(match (injection.await, fault) {
+                (Ok(Some(())), RequestFault::Drop) => Some(Interruption::Silence),
+                (Ok(Some(())), RequestFault::Reset | RequestFault::Kill) => {
+                    Some(Interruption::Reset)
+                }
+                _ => None,
+            });
+        }
+        interruption.map_or(Ok(()), |interruption| {
+            self.interruption.send_replace(Some(interruption));
+            Err(interruption)
+        })
+    }
+
+    /// Returns the triggers that fire.
+    fn count(
+        &self,
+        moment: Moment,
+        request: &ClientRequest,
+        size: Option<usize>,
+    ) -> Vec<(TriggerState, Weak<dyn NodeHost>)> {
+        self.watch.change(|state| {
+            let mut fired = Vec::new();
+            for armed in state.triggers.iter_mut().filter(|armed| armed.waits()) {
+                let trigger = &armed.state.trigger;
+                armed.matched += u64::from(trigger.at == moment && trigger.matches(request));
+                if armed.matched == trigger.nth {
+                    armed.state.fired = Some(request.clone());
+                    fired.push((armed.state.clone(), armed.host.clone()));
+                } else {
+                    armed.state.passed = Some(PassedRequest {
+                        request: request.clone(),
+                        at: moment,
+                    });
+                }
+            }
+            let length = state.log.as_ref().map(Vec::len);
+            let logged = state.log.as_mut().zip(self.log_position);
+            if let Some(logged) = logged.and_then(|(log, position)| log.get_mut(position)) {
+                logged.reached.push(moment);
+                logged.request.outcome.clone_from(&request.outcome);
+                logged.size = size;
+                logged.answered_at = length.filter(|_| moment >= Moment::Applied);
+                logged.fired.extend(
+                    fired
+                        .iter()
+                        .map(|(state, _)| (state.name.clone(), SystemTime::now())),
+                );
+            }
+            fired
+        })
+    }
+}

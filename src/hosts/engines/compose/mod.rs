@@ -1,0 +1,310 @@
+//! Turns the services of a Compose file into nodes that run as local processes.
+#![doc = include_str!("README.md")]
+
+mod container;
+mod dockerfile;
+mod env_file;
+mod hosts;
+mod layers;
+mod literals;
+mod paths;
+mod patterns;
+mod rewrite;
+mod scalars;
+mod service;
+#[cfg(test)]
+mod tests;
+mod variables;
+mod words;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use crate::hosts::engines::layout::MAX_NODES;
+use crate::hosts::engines::{EngineSpec, StartError, StudentNode};
+use container::Container;
+use service::Service;
+use variables::Interpolator;
+
+/// The longest Compose file, Dockerfile or file of variables, in bytes.
+const MAX_FILE: u64 = 256 << 10;
+const FILE_NAMES: [&str; 4] = [
+    "compose.yaml",
+    "compose.yml",
+    "docker-compose.yml",
+    "docker-compose.yaml",
+];
+
+type Env = BTreeMap<String, String>;
+
+#[derive(Debug)]
+pub(crate) struct Compose {
+    /// In the order of their ids.
+    pub(crate) nodes: Vec<StudentNode>,
+    /// What the user must read before the nodes start: the `RUN` lines, and what differs from Docker.
+    pub(crate) notes: Vec<String>,
+}
+
+impl Compose {
+    /// Without `keeps_ports`, the options of the cluster choose the ports for clients.
+    pub(crate) fn into_spec(mut self, keeps_ports: bool) -> EngineSpec {
+        for node in &mut self.nodes {
+            node.published_port = node.published_port.filter(|_| keeps_ports);
+        }
+        EngineSpec::of_nodes(self.nodes)
+    }
+}
+
+/// Reads a Compose file, or the one in a directory. Runs and writes nothing.
+pub(crate) fn load(path: &Path) -> Result<Compose, StartError> {
+    let shell = std::env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
+    let inside = FILE_NAMES
+        .iter()
+        .map(|name| path.join(name))
+        .find(|file| file.is_file());
+    load_with(inside.as_deref().unwrap_or(path), shell.collect()).map_err(|why| {
+        StartError::invalid(
+            why,
+            "correct that, or name the program instead of the file: --exec 'python3 node.py'",
+        )
+    })
+}
+
+fn load_with(path: &Path, shell: Env) -> Result<Compose, String> {
+    let text = read(path)?;
+    let mut project = Project::open(path, shell)?;
+    let nodes = project.nodes(&text).map_err(|why| {
+        format!(
+            "{}: {why}{}",
+            path.display(),
+            pasting_mistake(&text).unwrap_or_default()
+        )
+    })?;
+    Ok(Compose {
+        nodes,
+        notes: project.into_notes(),
+    })
+}
+
+/// What the services of one file share.
+#[derive(Default)]
+struct Project {
+    directory: PathBuf,
+    /// The variables of the shell and of `.env`.
+    variables: Env,
+    interpolator: Interpolator,
+    ignored: BTreeSet<String>,
+    notes: Vec<String>,
+}
+
+impl Project {
+    fn open(file: &Path, shell: Env) -> Result<Project, String> {
+        let file = std::path::absolute(file).map_err(|error| error.to_string())?;
+        let directory = file
+            .with_file_name("")
+            .canonicalize()
+            .map_err(|error| error.to_string())?;
+        let mut project = Project {
+            directory,
+            ..Project::default()
+        };
+        let defaults = project.directory.join(".env");
+        if defaults.is_file() {
+            env_file::load(
+                &defaults,
+                &[&shell],
+                &mut project.variables,
+                &mut project.interpolator,
+            )?;
+        }
+        project.variables.extend(shell);
+        for other in ["override.yml", "override.yaml"].map(|end| file.with_extension(end)) {
+            if other.is_file() {
+                project.ignored.insert(other.display().to_string());
+            }
+        }
+        Ok(project)
+    }
+
+    fn nodes(&mut self, text: &str) -> Result<Vec<StudentNode>, String> {
+        let services = self.services(text)?;
+        let mut containers = Vec::new();
+        for service in &services {
+            containers
+                .push(Container::new(service, &services, self).map_err(in_service(&service.name))?);
+        }
+        containers.sort_by(|a, b| a.id.cmp(&b.id));
+        container::check_distinct(&containers)?;
+        service::warn_of_shared_volumes(&services, self);
+        let mut rewritten = Vec::new();
+        for own in &containers {
+            rewritten.push(rewrite::node(own, &containers, self).map_err(in_service(&own.name))?);
+        }
+        let (nodes, alone): (Vec<_>, Vec<_>) = rewritten.into_iter().unzip();
+        let positions = || 0..nodes.len();
+        let has_links =
+            positions().any(|from| positions().any(|to| from != to && nodes[from].reaches(to)));
+        for ((own, node), alone) in containers.iter().zip(&nodes).zip(alone) {
+            alone
+                .iter()
+                .try_for_each(|name| name.check(node, &containers, has_links, self))
+                .and_then(|()| literals::check(own, node, &containers, has_links, self))
+                .map_err(in_service(&own.name))?;
+        }
+        if !has_links && nodes.len() > 1 {
+            self.note("warning: the nodes cannot reach each other, because no variable or argument has the address of another service; add one such as PEERS=http://node2:4000".to_owned());
+        }
+        Ok(nodes)
+    }
+
+    fn services(&mut self, text: &str) -> Result<Vec<Service>, String> {
+        let mut file = parse_yaml(text)?;
+        if file.get("include").is_some() {
+            return Err("`include` is not supported; put all services into one file".to_owned());
+        }
+        let Some(Value::Object(entries)) = file.get_mut("services").map(Value::take) else {
+            return Err("it has no map of `services`".to_owned());
+        };
+        let name = match file.get("name").and_then(Value::as_str) {
+            Some(name) => self.interpolator.fill(name, &[&self.variables])?,
+            None => self
+                .directory
+                .file_name()
+                .unwrap_or_default()
+                .to_string_lossy()
+                .to_lowercase(),
+        };
+        let name = name.replace(
+            |c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_',
+            "",
+        );
+        self.variables
+            .entry("COMPOSE_PROJECT_NAME".to_owned())
+            .or_insert(name);
+        self.ignore_others(&file, "", &["name", "services", "version", "volumes"]);
+        let mut services = Vec::new();
+        for (name, mut entry) in entries {
+            self.interpolate(&mut entry).map_err(in_service(&name))?;
+            services.extend(Service::parse(&name, &entry, self).map_err(in_service(&name))?);
+        }
+        match services.len() {
+            1..=MAX_NODES => Ok(services),
+            count => Err(format!(
+                "it starts {count} services, and a cluster of processes has 1 to {MAX_NODES} nodes"
+            )),
+        }
+    }
+
+    fn interpolate(&mut self, value: &mut Value) -> Result<(), String> {
+        match value {
+            Value::String(text) => *text = self.interpolator.fill(text, &[&self.variables])?,
+            Value::Array(items) => items
+                .iter_mut()
+                .try_for_each(|item| self.interpolate(item))?,
+            Value::Object(map) => map
+                .values_mut()
+                .try_for_each(|item| self.interpolate(item))?,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn ignore_others(&mut self, map: &Value, prefix: &str, used: &[&str]) {
+        let keys = map.as_object().into_iter().flat_map(|map| map.keys());
+        let others = keys.filter(|key| !key.starts_with("x-") && !used.contains(&key.as_str()));
+        self.ignored
+            .extend(others.map(|key| format!("{prefix}{key}")));
+    }
+
+    /// Services usually share a Dockerfile and their settings, so a repeated note is dropped.
+    fn note(&mut self, text: String) {
+        if !self.notes.contains(&text) {
+            self.notes.push(text);
+        }
+    }
+
+    fn into_notes(mut self) -> Vec<String> {
+        for (start, names) in [
+            (
+                "warning: these variables are not set, and count as empty",
+                self.interpolator.unset,
+            ),
+            (
+                "note: ignored, because the nodes are local processes",
+                self.ignored,
+            ),
+        ] {
+            if !names.is_empty() {
+                self.notes
+                    .push(format!("{start}: {}", Vec::from_iter(names).join(", ")));
+            }
+        }
+        self.notes
+    }
+}
+
+fn in_service(name: &str) -> impl Fn(String) -> String {
+    move |why| format!("service {name}: {why}")
+}
+
+/// Finds what a copy from a web page leaves in a file, and what the errors of YAML do not name.
+fn pasting_mistake(text: &str) -> Option<String> {
+    (1..).zip(text.lines()).find_map(|(number, line)| {
+        let code = line.split('#').next()?;
+        if code.trim_start().starts_with("```") {
+            return Some(format!(" (line {number} is a Markdown fence; remove it)"));
+        }
+        code.contains('\u{a0}')
+            .then(|| format!(" (line {number} has a no-break space; type a plain space)"))
+    })
+}
+
+fn parse_yaml(text: &str) -> Result<Value, String> {
+    if text.trim_start().starts_with("```") {
+        return Err(
+            "it begins with the ``` of a Markdown block; remove that line and the last one"
+                .to_owned(),
+        );
+    }
+    // Compose passes `yes` and `on` to a program as they are written.
+    let options = serde_saphyr::options! { strict_booleans: true, with_snippet: false };
+    serde_saphyr::from_str_with_options(&scalars::quote_numbers(text), options).map_err(|error| {
+        format!(
+            "invalid YAML: {}",
+            error.render_with_formatter(&serde_saphyr::UserMessageFormatter)
+        )
+    })
+}
+
+fn read(path: &Path) -> Result<String, String> {
+    let failed = |why: String| format!("cannot read {}: {why}", path.display());
+    // Opening a named pipe would wait for ever.
+    if path.exists() && !path.is_file() {
+        return Err(failed("it is not a regular file".to_owned()));
+    }
+    let mut bytes = Vec::new();
+    File::open(path)
+        .and_then(|file| file.take(MAX_FILE + 1).read_to_end(&mut bytes))
+        .map_err(|error| failed(error.to_string()))?;
+    if bytes.len() as u64 > MAX_FILE {
+        return Err(failed(format!("it is longer than {MAX_FILE} bytes")));
+    }
+    let text = match bytes.as_slice() {
+        // PowerShell writes UTF-16.
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
+            crate::check::read::decode(&bytes).ok().map(String::from)
+        }
+        _ => String::from_utf8(bytes).ok(),
+    };
+    let text = text.filter(|text| !text.contains('\0'));
+    let text = text.ok_or_else(|| failed("it is not UTF-8 text; save it as UTF-8".to_owned()))?;
+    Ok(text
+        .trim_start_matches('\u{feff}')
+        .replace("\r\n", "\n")
+        .replace('\r', "\n"))
+}

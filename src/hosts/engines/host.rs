@@ -1,0 +1,441 @@
+//! The node host whose nodes are processes.
+
+use std::io;
+use std::sync::{Arc, Mutex as SyncMutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::time::{Duration, SystemTime};
+
+use async_trait::async_trait;
+use futures_util::future::{join_all, select_all};
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use crate::base::event::Event;
+use crate::base::rng::Rng;
+use crate::base::task;
+use crate::base::types::NodeId;
+use crate::hosts::client::store::StoreClients;
+use crate::hosts::cluster::boot::random_seed;
+use crate::hosts::cluster::clock::rfc3339;
+use crate::hosts::cluster::core::ClusterCore;
+use crate::hosts::cluster::host::NodeHost;
+use crate::hosts::cluster::net::Network;
+use crate::hosts::cluster::{BootError, ClusterOptions};
+use crate::hosts::engines::description;
+use crate::hosts::engines::node::{Environment, NodeProcesses};
+use crate::hosts::engines::startup::POLL_INTERVAL;
+use crate::hosts::monitor::Monitor;
+use crate::hosts::process::STOP_GRACE;
+use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
+use crate::model::faults::{DiskDamage, Fault};
+use crate::model::wire::control::{ClusterInfo, LostTotals, NodeAddress};
+use crate::model::wire::lost::{LostWrites, UncheckedWrites};
+use crate::model::wire::store::{NO_CLIENT, OutputLine, StoreInfo};
+
+/// Nodes may find a way around the proxy at any time, above all during a cut.
+const BYPASS_INTERVAL: Duration = Duration::from_secs(1);
+const MAX_BYPASSES: usize = 20;
+
+pub(super) struct ProcessHost {
+    core: Arc<ClusterCore>,
+    environment: Arc<Environment>,
+    info: ClusterInfo,
+    store: SyncMutex<StoreInfo>,
+    slots: Vec<Arc<Slot>>,
+    /// Absent without a store client.
+    monitor: OnceLock<Arc<Monitor>>,
+    keeps_data: bool,
+    /// Ends the starts that are under way.
+    stopping: CancellationToken,
+    weak_self: Weak<ProcessHost>,
+}
+
+struct Slot {
+    id: NodeId,
+    /// Held while the node starts or dies.
+    processes: Mutex<NodeProcesses>,
+    desired: SyncMutex<DesiredState>,
+}
+
+fn lock<T>(mutex: &SyncMutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Slot {
+    fn new((address, processes): (NodeAddress, NodeProcesses)) -> Arc<Slot> {
+        let NodeAddress { id, url } = address;
+        let since = rfc3339(SystemTime::now());
+        Arc::new(Slot {
+            id: id.clone(),
+            processes: Mutex::new(processes),
+            desired: SyncMutex::new(DesiredState {
+                id,
+                url,
+                alive: true,
+                paused: false,
+                since,
+                crash: None,
+                cannot_start: None,
+            }),
+        })
+    }
+
+    fn set_desired(&self, alive: bool, crash: Option<String>) {
+        let mut desired = lock(&self.desired);
+        (desired.alive, desired.crash) = (alive, crash);
+        desired.since = rfc3339(SystemTime::now());
+    }
+
+    async fn take_turn(
+        &self,
+        caller: &Caller,
+    ) -> Result<tokio::sync::MutexGuard<'_, NodeProcesses>, EngineError> {
+        let processes = caller.wait_for(self.processes.lock()).await?;
+        if processes.is_stopped() {
+            return Err(EngineError::Stopping);
+        }
+        Ok(processes)
+    }
+
+    /// Whether the node is dead, and no start is under way.
+    fn is_dead(&self) -> bool {
+        let desired = lock(&self.desired);
+        (!desired.alive || desired.crash.is_some()) && self.processes.try_lock().is_ok()
+    }
+
+    /// Ends the other processes of a node after one has failed, so that `revive` starts it as a whole. Returns `why`
+    /// without the name of the node.
+    async fn crash(&self, core: &ClusterCore, processes: &mut NodeProcesses, why: &str) -> String {
+        let why = why.trim_start_matches(&format!("{}: ", self.id)).to_owned();
+        self.set_desired(true, Some(why.clone()));
+        core.end_pause_of_killed(&self.id);
+        processes.kill().await;
+        core.report(Some(self.id.clone()), Event::Crashed { why: why.clone() });
+        why
+    }
+}
+
+impl ProcessHost {
+    /// Takes over `nodes`, which run already.
+    pub(super) async fn start(
+        environment: Arc<Environment>,
+        net: Network,
+        nodes: Vec<NodeProcesses>,
+        clients: Option<StoreClients>,
+        options: &ClusterOptions,
+    ) -> Result<Arc<ProcessHost>, BootError> {
+        let mut seeds = Rng::new(random_seed()?);
+        let info = description::cluster_info(&environment, options, seeds.draw());
+        let host = Arc::new_cyclic(|host: &Weak<ProcessHost>| ProcessHost {
+            core: ClusterCore::on_network(
+                net,
+                &options.name,
+                host.clone(),
+                options.recorder.clone(),
+                seeds,
+            ),
+            store: SyncMutex::new(description::store_info(&environment)),
+            slots: info
+                .nodes
+                .iter()
+                .cloned()
+                .zip(nodes)
+                .map(Slot::new)
+                .collect(),
+            monitor: OnceLock::new(),
+            keeps_data: options.data_dir.is_some(),
+            stopping: CancellationToken::new(),
+            weak_self: host.clone(),
+            environment,
+            info,
+        });
+        for slot in &host.slots {
+            host.announce(slot, &*slot.processes.lock().await);
+        }
+        if let Some(clients) = clients {
+            host.monitor
+                .get_or_init(|| Monitor::start(host.core.clone(), clients));
+        }
+        host.find_bypasses().await;
+        task::spawn(watch_bypasses(Arc::downgrade(&host)));
+        Ok(host)
+    }
+
+    /// Reports that a node runs, and watches it until it dies.
+    fn announce(&self, slot: &Arc<Slot>, processes: &NodeProcesses) {
+        let url = lock(&slot.desired).url.clone();
+        self.core
+            .report(Some(slot.id.clone()), Event::Listening { url });
+        let (host, id) = (self.weak_self.clone(), slot.id.clone());
+        task::spawn(watch_node(host, id, processes.deaths));
+    }
+
+    /// Whether a fault or a dead node may keep a node from starting.
+    fn is_impaired(&self) -> bool {
+        !self.core.faults().is_empty() || self.slots.iter().any(|slot| slot.is_dead())
+    }
+
+    fn slot(&self, id: &NodeId) -> Result<&Arc<Slot>, EngineError> {
+        let slot = self.slots.iter().find(|slot| slot.id == *id);
+        slot.ok_or_else(|| EngineError::UnknownNode(id.to_string()))
+    }
+
+    /// Returns the first bypass that was ever seen.
+    async fn find_bypasses(&self) -> Option<String> {
+        let found = self.environment.proxy.bypasses().await;
+        let known = &mut lock(&self.store).bypasses;
+        for bypass in found {
+            if known.len() < MAX_BYPASSES && !known.contains(&bypass) {
+                known.push(bypass);
+            }
+        }
+        known.first().cloned()
+    }
+
+    /// Returns what the node waits for, if it seems to need nodes that are away. Its start then goes on in
+    /// [`watch_node`].
+    async fn start_again(&self, processes: &mut NodeProcesses) -> Result<Option<String>, String> {
+        let began = Instant::now();
+        let first = &self.environment.spec.recipe.processes[0];
+        processes.start(first).await?;
+        while let Some(awaited) = processes.advance(self.is_impaired()).await? {
+            if began.elapsed() > processes.slack() && self.is_impaired() {
+                return Ok(Some(format!(
+                    "{awaited}, and may need other nodes for that"
+                )));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(None)
+    }
+
+    async fn set_paused(&self, id: &NodeId, is_paused: bool) -> Result<(), EngineError> {
+        let mut processes = self.slot(id)?.take_turn(&Caller::default()).await?;
+        if processes.running.is_empty() {
+            return Err(self.core.node_is_dead(id));
+        }
+        processes.set_paused(is_paused).await;
+        Ok(())
+    }
+
+    async fn stop_within(&self, grace: Duration) {
+        self.core.report(None, Event::Stopping);
+        self.stopping.cancel();
+        join_all(
+            self.slots
+                .iter()
+                .map(|slot| async { slot.processes.lock().await.stop(grace).await }),
+        )
+        .await;
+        let escapes = self.environment.escapes.borrow().clone();
+        escapes.into_iter().for_each(self.environment.notify);
+        self.environment.guardian.stop().await;
+    }
+}
+
+/// Completes the start of a node, opens its late fronts, and reports its crash. Ends with its next death.
+async fn watch_node(host: Weak<ProcessHost>, id: NodeId, deaths: u64) -> Option<()> {
+    loop {
+        let (interval, exit) = {
+            let host = host.upgrade()?;
+            let slot = host.slot(&id).ok()?;
+            let mut processes = slot.processes.lock().await;
+            if processes.deaths != deaths {
+                return None;
+            }
+            if let Err(why) = processes.advance(host.is_impaired()).await {
+                slot.crash(&host.core, &mut processes, &why).await;
+                return None;
+            }
+            let exits = processes.running.iter().map(|it| Box::pin(it.exited()));
+            (processes.poll_interval(), select_all(exits))
+        };
+        let _ = timeout(interval, exit).await;
+    }
+}
+
+async fn watch_bypasses(host: Weak<ProcessHost>) {
+    loop {
+        tokio::time::sleep(BYPASS_INTERVAL).await;
+        let Some(host) = host.upgrade() else { return };
+        host.find_bypasses().await;
+    }
+}
+
+fn system(node: &NodeId, what: &'static str, source: io::Error) -> EngineError {
+    EngineError::System {
+        node: node.clone(),
+        what,
+        source,
+    }
+}
+
+#[async_trait]
+impl NodeHost for ProcessHost {
+    fn core(&self) -> &Arc<ClusterCore> {
+        &self.core
+    }
+
+    fn info(&self) -> ClusterInfo {
+        self.info.clone()
+    }
+
+    fn desired_states(&self) -> Vec<DesiredState> {
+        let desired = |slot: &Arc<Slot>| DesiredState {
+            paused: self.core.is_paused(&slot.id),
+            ..lock(&slot.desired).clone()
+        };
+        self.slots.iter().map(desired).collect()
+    }
+
+    async fn find_leader(&self) -> Option<NodeId> {
+        self.monitor.get()?.find_leader().await
+    }
+
+    async fn kill(
+        &self,
+        caller: &Caller,
+        id: &NodeId,
+        damage: DiskDamage,
+    ) -> Result<bool, EngineError> {
+        let slot = self.slot(id)?;
+        let mut processes = slot.take_turn(caller).await?;
+        let was_running = !processes.running.is_empty();
+        slot.set_desired(false, None);
+        if was_running {
+            self.core.end_pause_of_killed(id);
+            processes.kill().await;
+            self.core.report(Some(id.clone()), Event::Killed);
+        }
+        let wipes = damage == DiskDamage::Wipe && processes.directory().exists();
+        if wipes {
+            let removed = tokio::fs::remove_dir_all(processes.directory()).await;
+            removed.map_err(|error| system(id, "cannot remove its directory", error))?;
+            self.core.report(Some(id.clone()), Event::Wiped);
+        }
+        Ok(was_running || wipes)
+    }
+
+    async fn revive(
+        &self,
+        caller: &Caller,
+        id: &NodeId,
+        force_voter: bool,
+    ) -> Result<Revived, EngineError> {
+        let slot = self.slot(id)?;
+        let mut processes = slot.take_turn(caller).await?;
+        let changed = processes.running.is_empty();
+        let mut awaited = None;
+        if changed {
+            let started = self
+                .stopping
+                .run_until_cancelled(self.start_again(&mut processes));
+            awaited = match started.await.ok_or(EngineError::Stopping)? {
+                Ok(awaited) => awaited,
+                Err(why) => {
+                    let why = slot.crash(&self.core, &mut processes, &why).await;
+                    return Err(system(id, "cannot start again", io::Error::other(why)));
+                }
+            };
+            slot.set_desired(true, None);
+            self.core.report(Some(id.clone()), Event::Revived);
+            self.announce(slot, &processes);
+        }
+        let untrusted =
+            force_voter.then(|| "--bootstrap affects only the built-in store".to_owned());
+        Ok(Revived {
+            changed,
+            untrusted: untrusted.or(awaited),
+        })
+    }
+
+    // The capabilities leave the pause as the only fault of a node.
+    async fn check_fault(&self, id: &NodeId, _pause: &Fault) -> Result<(), EngineError> {
+        self.slot(id).map(drop)
+    }
+
+    async fn inject_on_node(&self, id: &NodeId, _pause: &Fault) -> Result<(), EngineError> {
+        self.set_paused(id, true).await
+    }
+
+    async fn heal_on_node(&self, id: &NodeId, _pause: &Fault) -> Result<(), EngineError> {
+        match self.set_paused(id, false).await {
+            // The node has died, which ends a pause too.
+            Err(EngineError::Refused(_)) => Ok(()),
+            resumed => resumed,
+        }
+    }
+
+    async fn check_links(&self) -> Result<(), EngineError> {
+        match self.find_bypasses().await {
+            Some(bypass) if self.environment.spec.students.is_some() => {
+                Err(EngineError::Refused(format!(
+                    "the fault would miss a connection: {bypass}; a node must use only the addresses in PEERS"
+                )))
+            }
+            Some(bypass) => Err(EngineError::Refused(format!(
+                "the fault would miss a connection: {bypass}; the recipe must advertise only {{{{front.NAME}}}} ports"
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    async fn transfer(&self, _caller: &Caller, to: Option<NodeId>) -> Result<NodeId, EngineError> {
+        let monitor = self
+            .monitor
+            .get()
+            .ok_or_else(|| EngineError::Unsupported(NO_CLIENT.to_owned()))?;
+        monitor.transfer(to).await
+    }
+
+    fn lost_writes(&self) -> LostTotals {
+        self.monitor
+            .get()
+            .map(|monitor| monitor.lost_writes())
+            .unwrap_or_default()
+    }
+
+    fn unchecked_writes(&self) -> Option<UncheckedWrites> {
+        Some(self.monitor.get()?.unchecked_writes())
+    }
+
+    fn explain_losses(&self, key: Option<&str>) -> LostWrites {
+        self.monitor
+            .get()
+            .map(|monitor| monitor.explain_losses(key))
+            .unwrap_or_default()
+    }
+
+    fn store(&self) -> Option<StoreInfo> {
+        let mut store = lock(&self.store).clone();
+        let escapes = self.environment.escapes.borrow().clone();
+        store
+            .bypasses
+            .extend(escapes.into_iter().take(MAX_BYPASSES));
+        if let (Some(programs), Some(monitor)) = (&mut store.programs, self.monitor.get()) {
+            programs.warnings = self.environment.program_warnings(monitor);
+        }
+        Some(store)
+    }
+
+    fn store_clients(&self) -> Option<StoreClients> {
+        Some(self.monitor.get()?.clients())
+    }
+
+    fn output_after(&self, seq: u64, limit: usize) -> Vec<OutputLine> {
+        self.environment.output.after(seq, limit)
+    }
+
+    async fn stop(&self) {
+        self.stop_within(STOP_GRACE).await;
+    }
+
+    async fn discard(&self) {
+        let grace = if self.keeps_data {
+            STOP_GRACE
+        } else {
+            Duration::ZERO
+        };
+        self.stop_within(grace).await;
+    }
+}

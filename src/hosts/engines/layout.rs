@@ -1,0 +1,271 @@
+//! The ports and directories of an engine's nodes. Engines store each other's addresses, so a data directory keeps its
+//! ports.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::shell::quote_path;
+use crate::hosts::cluster::ClusterOptions;
+use crate::hosts::cluster::boot::{random_seed, reserve_port};
+use crate::hosts::cluster::sockets::ReservedPort;
+use crate::hosts::engines::recipe::CLIENT_PORT;
+use crate::hosts::engines::template::{NodePorts, PortPair};
+use crate::hosts::engines::{EngineSpec, StartError};
+use crate::hosts::process::Guardian;
+
+/// Marks a data directory as made by this program for an engine.
+const MANIFEST: &str = "engine.json";
+/// Below the ports of outgoing connections, one of which could otherwise take the port of a dead process.
+const PORTS: Range<u16> = 20_000..32_000;
+pub(super) const MAX_NODES: usize = 25;
+const OTHER_DIRECTORY: &str = "nothing was changed; choose another --data-dir";
+
+#[derive(Serialize, Deserialize)]
+struct Manifest {
+    engine: String,
+    nodes: Vec<NodePorts>,
+}
+
+pub(super) struct Layout {
+    pub(super) root: PathBuf,
+    pub(super) nodes: Vec<NodePorts>,
+    /// A process must bind its private port itself. Other clusters skip a port whose UDP twin is taken.
+    claims: Vec<UdpSocket>,
+    _lock: File,
+}
+
+/// The front ports of one node by their names.
+pub(super) type ReservedFronts = BTreeMap<String, ReservedPort>;
+
+pub(super) fn loopback(port: u16) -> SocketAddr {
+    (Ipv4Addr::LOCALHOST, port).into()
+}
+
+/// Returns the name of the port through which the node at `from` reaches a user's program.
+pub(super) fn link_port(from: usize) -> String {
+    format!("from-{}", from + 1)
+}
+
+/// Whether a program can bind `port` even without `SO_REUSEADDR`.
+pub(super) fn is_unused(port: u16) -> bool {
+    tokio::net::TcpSocket::new_v4().is_ok_and(|socket| socket.bind(loopback(port)).is_ok())
+}
+
+/// Returns an unused port, and the UDP socket that keeps other clusters away from it.
+pub(super) fn claim_port() -> Result<(u16, ReservedPort, UdpSocket), StartError> {
+    let start = random_seed()? as usize % PORTS.len();
+    for port in PORTS.cycle().skip(start).take(PORTS.len()) {
+        if let Ok(claim) = UdpSocket::bind(loopback(port))
+            && is_unused(port)
+            && let Ok(reserved) = ReservedPort::new(loopback(port))
+        {
+            return Ok((port, reserved, claim));
+        }
+    }
+    let message = format!(
+        "no port from {} to {} can be opened",
+        PORTS.start, PORTS.end
+    );
+    Err(StartError::failed(
+        "port-taken",
+        message,
+        "stop other clusters (cluster ls), or raise ulimit -n",
+    ))
+}
+
+/// Returns the port for the clients of a node; `None` for any free one.
+fn client_port(spec: &EngineSpec, first_port: u16, position: usize) -> Option<u16> {
+    match spec.listed_nodes() {
+        _ if first_port == 0 => None,
+        Some(nodes) if nodes.iter().any(|node| node.published_port.is_some()) => {
+            nodes[position].published_port
+        }
+        _ => first_port.checked_add(position as u16),
+    }
+}
+
+/// Returns the engine whose data is in `directory`, and the number of its nodes.
+pub(crate) fn stored_engine(directory: &Path) -> Option<(String, usize)> {
+    let manifest = read_manifest(directory).ok()?;
+    Some((manifest.engine, manifest.nodes.len()))
+}
+
+fn read_manifest(directory: &Path) -> io::Result<Manifest> {
+    Ok(serde_json::from_slice(&fs::read(
+        directory.join(MANIFEST),
+    )?)?)
+}
+
+impl Layout {
+    pub(super) fn create(
+        spec: &EngineSpec,
+        options: &ClusterOptions,
+        guardian: &Guardian,
+    ) -> Result<(Layout, Vec<ReservedFronts>), StartError> {
+        let wanted = spec.listed_nodes().map(<[_]>::len).or(options.nodes);
+        if wanted.is_some_and(|nodes| nodes > MAX_NODES) {
+            let message = format!("a cluster of processes has at most {MAX_NODES} nodes");
+            return Err(StartError::invalid(message, "choose fewer --nodes"));
+        }
+        let root = match &options.data_dir {
+            Some(path) => fs::create_dir_all(path)
+                .and_then(|()| path.canonicalize())
+                .map_err(unusable(path))?,
+            None => guardian
+                .temporary_directory()
+                .map_err(unusable(&std::env::temp_dir()))?,
+        };
+        let mut layout = Layout {
+            _lock: lock(&root)?,
+            nodes: stored_ports(&root, spec, wanted)?,
+            claims: Vec::new(),
+            root,
+        };
+        if !layout.nodes.is_empty() {
+            let fronts = layout.reserve_stored(spec)?;
+            return Ok((layout, fronts));
+        }
+        let count = wanted.unwrap_or(3);
+        let fronts = (0..count).map(|_| layout.add_node(spec, options.port, count));
+        let fronts = fronts.collect::<Result<_, _>>()?;
+        let manifest = Manifest {
+            engine: spec.recipe.name.clone(),
+            nodes: layout.nodes.clone(),
+        };
+        let manifest = serde_json::to_vec_pretty(&manifest).expect("names and numbers are JSON");
+        fs::write(layout.root.join(MANIFEST), manifest).map_err(unusable(&layout.root))?;
+        Ok((layout, fronts))
+    }
+
+    fn add_node(
+        &mut self,
+        spec: &EngineSpec,
+        first_port: u16,
+        count: usize,
+    ) -> Result<ReservedFronts, StartError> {
+        let position = self.nodes.len();
+        let (mut ports, mut fronts) = (NodePorts::new(), ReservedFronts::new());
+        for name in spec.recipe.ports() {
+            let (front, reserved) = if name == CLIENT_PORT
+                && let Some(port) = client_port(spec, first_port, position)
+            {
+                (
+                    port,
+                    reserve_port(loopback(port), spec.id(position).as_str())?,
+                )
+            } else {
+                self.claim_port()?
+            };
+            let (private, _) = self.claim_port()?;
+            ports.insert(name.clone(), PortPair { private, front });
+            fronts.insert(name.clone(), reserved);
+        }
+        let has_front = |from| from != position || spec.has_shared_front(position);
+        for from in (0..count).filter(|from| spec.students.is_some() && has_front(*from)) {
+            let (front, reserved) = self.claim_port()?;
+            ports.insert(
+                link_port(from),
+                PortPair {
+                    front,
+                    ..ports[CLIENT_PORT]
+                },
+            );
+            fronts.insert(link_port(from), reserved);
+        }
+        self.nodes.push(ports);
+        Ok(fronts)
+    }
+
+    fn claim_port(&mut self) -> Result<(u16, ReservedPort), StartError> {
+        let (port, reserved, claim) = claim_port()?;
+        self.claims.push(claim);
+        Ok((port, reserved))
+    }
+
+    fn reserve_stored(&mut self, spec: &EngineSpec) -> Result<Vec<ReservedFronts>, StartError> {
+        let mut all = Vec::new();
+        for (position, ports) in self.nodes.iter().enumerate() {
+            let reserve = |port| {
+                reserve_port(loopback(port), spec.id(position).as_str()).map_err(|error| {
+                    let hint = "the nodes in this --data-dir know each other by their ports: free that port";
+                    StartError::failed("port-taken", error.to_string(), hint)
+                })
+            };
+            let mut fronts = ReservedFronts::new();
+            for (name, pair) in ports {
+                reserve(pair.private)?;
+                self.claims.extend(UdpSocket::bind(loopback(pair.private)));
+                fronts.insert(name.clone(), reserve(pair.front)?);
+            }
+            all.push(fronts);
+        }
+        Ok(all)
+    }
+}
+
+fn unusable(path: &Path) -> impl Fn(io::Error) -> StartError {
+    move |error| {
+        let message = format!("cannot use {}: {error}", quote_path(path));
+        StartError::failed(
+            "disk",
+            message,
+            "check that you may write there, and that the disk has free space",
+        )
+    }
+}
+
+fn lock(root: &Path) -> Result<File, StartError> {
+    let file = File::open(root).map_err(unusable(root))?;
+    let in_use = |_| {
+        StartError::failed(
+            "in-use",
+            format!("another cluster uses {}", quote_path(root)),
+            OTHER_DIRECTORY,
+        )
+    };
+    file.try_lock().map_err(in_use)?;
+    Ok(file)
+}
+
+/// Returns no ports for an empty directory. Refuses one that holds other files, which `--wipe` could remove.
+fn stored_ports(
+    root: &Path,
+    spec: &EngineSpec,
+    wanted: Option<usize>,
+) -> Result<Vec<NodePorts>, StartError> {
+    let refuse = |code, why: String| {
+        StartError::failed(code, format!("{} {why}", quote_path(root)), OTHER_DIRECTORY)
+    };
+    if fs::read_dir(root).map_err(unusable(root))?.next().is_none() {
+        return Ok(Vec::new());
+    }
+    let Manifest { engine, nodes } = read_manifest(root).map_err(|error| {
+        refuse(
+            "foreign-disk",
+            format!(
+                "is not empty, and cluster did not make it for an engine ({MANIFEST}: {error})"
+            ),
+        )
+    })?;
+    let recipe = &spec.recipe;
+    let has_ports = |ports: &NodePorts| recipe.ports().all(|name| ports.contains_key(name));
+    if engine != recipe.name || !nodes.iter().all(has_ports) {
+        return Err(refuse(
+            "foreign-disk",
+            format!("holds the data of another recipe, called {engine}"),
+        ));
+    }
+    match wanted {
+        Some(wanted) if wanted != nodes.len() => Err(refuse(
+            "other-members",
+            format!("holds the data of {} nodes, not of {wanted}", nodes.len()),
+        )),
+        _ => Ok(nodes),
+    }
+}

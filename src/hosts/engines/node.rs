@@ -1,0 +1,422 @@
+//! The processes of one node: starts, pauses and ends them, and opens and closes their fronts.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
+use std::net::{SocketAddr, UdpSocket};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::process::Command;
+use tokio::sync::watch;
+
+use crate::base::text::{clean, cut};
+use crate::base::types::NodeId;
+use crate::hosts::cluster::sockets::{self, ReservedPort};
+use crate::hosts::engines::layout::{Layout, ReservedFronts, link_port, loopback};
+use crate::hosts::engines::recipe::{CLIENT_PORT, ProcessRecipe};
+use crate::hosts::engines::startup::{Boot, Progress, Step, listens};
+use crate::hosts::engines::{EngineSpec, StartError};
+use crate::hosts::process::{
+    Guardian, OutputLog, Process, describe_exit, find_program, reaches_descendants,
+};
+use crate::hosts::proxy::{Front, Proxy};
+
+/// How much of the output of a process an error quotes: lines, and characters of each.
+const QUOTED: (usize, usize) = (5, 300);
+const QUOTED_AROUND_STACK: usize = 12;
+const MAX_USAGE_LINES: usize = 200;
+
+/// What all nodes of a cluster share.
+pub(super) struct Environment {
+    pub(super) spec: EngineSpec,
+    pub(super) layout: Layout,
+    pub(super) guardian: Arc<Guardian>,
+    pub(super) proxy: Arc<Proxy>,
+    pub(super) output: OutputLog,
+    /// Where each node listens for clients at present.
+    pub(super) backends: Vec<watch::Sender<SocketAddr>>,
+    /// One sentence for each topic.
+    pub(super) warnings: watch::Sender<BTreeMap<&'static str, String>>,
+    /// The names of the ports that have listened on any node.
+    pub(super) listened: watch::Sender<BTreeSet<String>>,
+    /// One sentence for each process that signals have not reached.
+    pub(super) escapes: watch::Sender<BTreeSet<String>>,
+    /// Tells the user a sentence.
+    pub(super) notify: fn(String),
+}
+
+impl Environment {
+    pub(super) fn warn(&self, topic: &'static str, sentence: impl FnOnce() -> String) {
+        self.warnings.send_modify(|warnings| {
+            warnings.entry(topic).or_insert_with(sentence);
+        });
+    }
+
+    fn front(
+        &self,
+        position: usize,
+        name: &str,
+        port: ReservedPort,
+        backend: SocketAddr,
+    ) -> std::io::Result<Front> {
+        let to = self.spec.id(position);
+        if self.spec.students.is_none() {
+            return self.proxy.front(&to, port, backend);
+        }
+        let from = (0..self.layout.nodes.len()).find(|from| link_port(*from) == name);
+        self.proxy.link(
+            from.map(|from| self.spec.id(from)).as_ref(),
+            &to,
+            port,
+            backend,
+        )
+    }
+
+    pub(super) fn fill(&self, position: usize, template: &str) -> String {
+        let variables = self
+            .spec
+            .variables(&self.layout.root, &self.layout.nodes, position);
+        variables
+            .fill(template)
+            .expect("loading the recipe has checked its templates")
+    }
+}
+
+/// Finds the program of `process`. A relative path begins in the directory of the recipe.
+pub(crate) fn program(spec: &EngineSpec, process: &ProcessRecipe) -> Result<PathBuf, StartError> {
+    let name = process.command[0].replace("{{recipe-dir}}", ".");
+    let found = if name.contains('/') {
+        Some(spec.directory.join(&name)).filter(|path| path.is_file())
+    } else {
+        find_program(&name)
+    };
+    found.ok_or_else(|| {
+        let message = format!(
+            "{} needs the program {name}, which was not found",
+            spec.recipe.name
+        );
+        let hint = process.install.as_ref().map_or(
+            "install it, or add its directory to PATH".to_owned(),
+            |how| format!("install it: {how}"),
+        );
+        StartError::failed("not-installed", message, hint)
+    })
+}
+
+/// Returns a command without the variables that `recipe` unsets.
+pub(super) fn command_for(program: impl AsRef<OsStr>, recipe: &ProcessRecipe) -> Command {
+    let mut command = Command::new(program);
+    for (name, _) in std::env::vars_os() {
+        if recipe
+            .unset
+            .iter()
+            .any(|prefix| name.to_string_lossy().starts_with(prefix))
+        {
+            command.env_remove(name);
+        }
+    }
+    command
+}
+
+pub(super) struct NodeProcesses {
+    pub(super) environment: Arc<Environment>,
+    pub(super) id: NodeId,
+    pub(super) position: usize,
+    /// Claims a private port that replaces the one of the layout.
+    pub(super) claim: Option<UdpSocket>,
+    pub(super) fronts: BTreeMap<String, Front>,
+    /// In the order of the recipe; empty while the node is dead.
+    pub(super) running: Vec<Process>,
+    pub(super) is_paused: bool,
+    /// How often the node has died.
+    pub(super) deaths: u64,
+    pub(super) progress: Progress,
+    pub(super) boot: Boot,
+}
+
+impl NodeProcesses {
+    pub(super) fn new(
+        environment: Arc<Environment>,
+        position: usize,
+        reserved: ReservedFronts,
+    ) -> std::io::Result<NodeProcesses> {
+        let id = environment.spec.id(position);
+        let mut fronts = BTreeMap::new();
+        for (name, port) in reserved {
+            let backend = loopback(environment.layout.nodes[position][&name].private);
+            let front = environment.front(position, &name, port, backend)?;
+            fronts.insert(name, front);
+        }
+        Ok(NodeProcesses {
+            environment,
+            id,
+            position,
+            fronts,
+            running: Vec::new(),
+            claim: None,
+            is_paused: false,
+            deaths: 0,
+            progress: Progress::default(),
+            boot: Boot::begin(),
+        })
+    }
+
+    pub(super) fn directory(&self) -> PathBuf {
+        // An id from a compose file could name any path.
+        self.environment
+            .layout
+            .root
+            .join(NodeId::nth(self.position + 1).as_str())
+    }
+
+    pub(super) fn fill(&self, template: &str) -> String {
+        self.environment.fill(self.position, template)
+    }
+
+    pub(super) fn private_port(&self, name: &str) -> u16 {
+        self.environment.layout.nodes[self.position][name].private
+    }
+
+    pub(super) fn backend(&self, port: &str) -> SocketAddr {
+        match self.environment.spec.students {
+            Some(_) => *self.environment.backends[self.position].borrow(),
+            None => loopback(self.private_port(port)),
+        }
+    }
+
+    /// Starts the next process. Only for a user's own program does this wait until it listens.
+    pub(super) async fn start(&mut self, recipe: &ProcessRecipe) -> Result<(), String> {
+        if let Some(students) = &self.environment.clone().spec.students {
+            return self.start_student(students).await;
+        }
+        let program = program(&self.environment.spec, recipe).map_err(|error| error.to_string())?;
+        let spawned = self
+            .write_files(recipe)
+            .and_then(|()| self.spawn(self.command(&program, recipe), recipe));
+        spawned
+            .map_err(|error| format!("{}: cannot start {}: {error}", self.id, program.display()))?;
+        self.begin(match recipe.creates {
+            Some(_) => Step::Create,
+            None => Step::Listen,
+        });
+        Ok(())
+    }
+
+    /// Keeps existing files, because engines store state in their configuration.
+    fn write_files(&self, recipe: &ProcessRecipe) -> std::io::Result<()> {
+        std::fs::create_dir_all(self.directory())?;
+        for (name, template) in &recipe.files {
+            let path = self.directory().join(name);
+            if !path.exists() {
+                std::fs::write(path, self.fill(template))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn command(&self, program: &Path, recipe: &ProcessRecipe) -> Command {
+        let spec = &self.environment.spec;
+        let mut command = command_for(program, recipe);
+        command
+            .args(
+                recipe.command[1..]
+                    .iter()
+                    .map(|argument| self.fill(argument)),
+            )
+            .args(spec.arguments.get(&recipe.name).into_iter().flatten())
+            .envs(
+                recipe
+                    .env
+                    .iter()
+                    .map(|(name, value)| (name, self.fill(value))),
+            )
+            .current_dir(self.directory());
+        command
+    }
+
+    pub(super) fn spawn(
+        &mut self,
+        command: Command,
+        recipe: &ProcessRecipe,
+    ) -> std::io::Result<()> {
+        let Environment {
+            guardian,
+            proxy,
+            output,
+            ..
+        } = &*self.environment;
+        let _starting = proxy.starting();
+        let mut process = guardian.spawn_server(command)?;
+        process.stdin = None;
+        output.capture(&self.id, &recipe.name, &mut process);
+        self.running.push(process);
+        self.register();
+        Ok(())
+    }
+
+    /// Tells the proxy which processes make up the node.
+    pub(super) fn register(&self) {
+        let ids = self.running.iter().flat_map(Process::ids);
+        self.environment.proxy.set_groups(&self.id, ids.collect());
+    }
+
+    /// Leads all fronts, which must be closed, to `backend`.
+    pub(super) async fn move_fronts(&mut self, backend: SocketAddr) -> std::io::Result<()> {
+        let present = &self.environment.backends[self.position];
+        let ports = &self.environment.layout.nodes[self.position];
+        if present.send_replace(backend) == backend && self.fronts.len() == ports.len() {
+            return Ok(());
+        }
+        for (name, pair) in ports {
+            self.fronts.remove(name);
+            if *name == link_port(self.position) && self.shared_front(self.position).is_none() {
+                continue;
+            }
+            let port = ReservedPort::rebind(loopback(pair.front)).await?;
+            self.fronts.insert(
+                name.clone(),
+                self.environment.front(self.position, name, port, backend)?,
+            );
+        }
+        Ok(())
+    }
+
+    /// Opens the fronts of a process whose ports all listen.
+    pub(super) async fn open_fronts(&mut self, recipe: &ProcessRecipe) -> Result<(), String> {
+        for port in &recipe.ports {
+            self.open_port(port).await?;
+        }
+        Ok(())
+    }
+
+    /// Opens the fronts that lead to `port`, which listens. Fails if the listener is not this node.
+    pub(super) async fn open_port(&mut self, port: &str) -> Result<(), String> {
+        // By now the id of the program is known.
+        self.register();
+        let (environment, backend) = (&self.environment, self.backend(port));
+        if (environment.proxy.has_foreign_listener(&self.id, backend)).await {
+            let holder = sockets::owner(backend.port());
+            return Err(format!(
+                "{}: its port {port} ({backend}) is held by {}, which is not a process of this node, so no fault would reach it",
+                self.id,
+                clean(holder.as_deref().unwrap_or("another program"))
+            ));
+        }
+        let has_links = environment.spec.students.is_some();
+        for (_, front) in (self.fronts.iter()).filter(|(name, _)| has_links || *name == port) {
+            front.open().await.map_err(|error| {
+                format!("{}: cannot listen on {}: {error}", self.id, front.address())
+            })?;
+        }
+        self.progress.open.insert(port.to_owned());
+        environment.listened.send_modify(|ports| {
+            ports.insert(port.to_owned());
+        });
+        Ok(())
+    }
+
+    /// Describes the first process that has ended by itself.
+    pub(super) async fn exit(&self) -> Option<String> {
+        let mut processes = self
+            .running
+            .iter()
+            .zip(&self.environment.spec.recipe.processes);
+        let (status, recipe) =
+            processes.find_map(|(process, recipe)| Some((process.exit_status()?, recipe)))?;
+        Some(format!(
+            "{} {}{}",
+            recipe.name,
+            describe_exit(status),
+            self.last_lines(recipe).await
+        ))
+    }
+
+    pub(super) async fn last_lines(&self, recipe: &ProcessRecipe) -> String {
+        let mut lines = self
+            .environment
+            .output
+            .last_lines(&self.id, &recipe.name, MAX_USAGE_LINES)
+            .await;
+        if lines.is_empty() {
+            return ", and printed nothing".to_owned();
+        }
+        // Node.js and Java print an error above its stack, and Node.js its fields below that.
+        let is_frame =
+            |line: &String| line.starts_with([' ', '\t']) && line.trim_start().starts_with("at ");
+        let count = if lines.iter().any(is_frame) {
+            QUOTED_AROUND_STACK
+        } else {
+            QUOTED.0
+        };
+        lines.dedup_by(|line, former| is_frame(line) && is_frame(former));
+        // A program that rejects an option names it first, and then prints its usage.
+        let is_usage = lines
+            .get(1)
+            .is_some_and(|line| line.to_lowercase().starts_with("usage"));
+        let first = usize::from(is_usage);
+        lines.drain(first..lines.len().saturating_sub(count).max(first));
+        let lines = lines
+            .iter()
+            .map(|line| format!("\n    {}", clean(&cut(line, QUOTED.1))));
+        format!("; its last lines:{}", lines.collect::<String>())
+    }
+
+    pub(super) async fn set_paused(&mut self, is_paused: bool) {
+        self.is_paused = is_paused;
+        if is_paused {
+            join_all(self.running.iter().map(Process::pause)).await;
+        } else {
+            join_all(self.running.iter().map(Process::resume)).await;
+        }
+        self.note_escapes();
+    }
+
+    fn note_escapes(&self) {
+        let recipes = &self.environment.spec.recipe.processes;
+        for (process, ProcessRecipe { name, .. }) in self.running.iter().zip(recipes) {
+            let describe = |why: String| {
+                format!(
+                    "faults miss a part of {name} on {}: {}",
+                    self.id,
+                    clean(&why)
+                )
+            };
+            let sentences = process.escapes().into_iter().map(describe);
+            (self.environment.escapes).send_modify(|escapes| escapes.extend(sentences));
+        }
+    }
+
+    /// Closes the fronts first, so that a client never connects to a node that is already dead.
+    pub(super) async fn kill(&mut self) {
+        join_all(self.fronts.values().map(Front::close)).await;
+        join_all(self.running.iter().map(Process::kill)).await;
+        // Without a subreaper, only its port reveals a daemon.
+        if !reaches_descendants() && listens(self.backend(CLIENT_PORT)).await {
+            let sentence = format!("a process of {} still listens after its kill", self.id);
+            (self.environment.escapes).send_modify(|escapes| _ = escapes.insert(sentence));
+        }
+        self.forget_processes();
+    }
+
+    /// Ends the node for good, and frees its ports. Its processes have `grace` to stop by themselves.
+    pub(super) async fn stop(&mut self, grace: Duration) {
+        join_all(self.fronts.values().map(Front::close)).await;
+        join_all(self.running.iter().map(|process| process.stop(grace))).await;
+        self.forget_processes();
+        self.fronts.clear();
+    }
+
+    fn forget_processes(&mut self) {
+        self.note_escapes();
+        self.running.clear();
+        self.register();
+        (self.is_paused, self.progress) = (false, Progress::default());
+        self.deaths += 1;
+    }
+
+    pub(super) fn is_stopped(&self) -> bool {
+        self.fronts.is_empty()
+    }
+}

@@ -1,0 +1,50 @@
+//! Describes an engine before it runs, so that a command can refuse what is impossible without starting a process.
+
+use std::collections::BTreeMap;
+
+use crate::hosts::client::store::{chapter, etcd, redis};
+use crate::hosts::engines::EngineSpec;
+use crate::hosts::engines::recipe::Client;
+use crate::hosts::proxy::Proxy;
+use crate::model::wire::store::{Capabilities, ClientCapabilities, LinkControl, StoreInfo};
+
+impl EngineSpec {
+    /// Returns what the recipe alone says: all but addresses and bypasses.
+    pub(crate) fn store(&self) -> StoreInfo {
+        let recipe = &self.recipe;
+        StoreInfo {
+            engine: recipe.name.clone(),
+            capabilities: Capabilities {
+                client: recipe.client.as_ref().map(capabilities),
+                attached: false,
+                links: if self.students.is_some() {
+                    LinkControl::Messages
+                } else if Proxy::identifies_senders() {
+                    LinkControl::Bytes
+                } else {
+                    LinkControl::None
+                },
+                in_process: false,
+                wipe_refusal: recipe.no_wipe.clone(),
+            },
+            promise: recipe.promise(),
+            timers: recipe.timers(),
+            addresses: BTreeMap::new(),
+            sites: Vec::new(),
+            bypasses: Vec::new(),
+            programs: self.programs(),
+        }
+    }
+}
+
+fn capabilities(client: &Client) -> ClientCapabilities {
+    let unconnected = match client {
+        Client::Etcd {} => etcd::local(&[]),
+        Client::Redis {} => redis::connect(&[]),
+        Client::Chapter { raft } => return chapter::capabilities(*raft),
+        Client::Program(program) => return program.capabilities(),
+    };
+    unconnected
+        .expect("only an endpoint can be invalid")
+        .capabilities()
+}

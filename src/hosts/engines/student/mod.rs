@@ -1,0 +1,164 @@
+//! Describes nodes that run a user's own program under the chapter's contract.
+#![doc = include_str!("README.md")]
+
+mod addresses;
+mod files;
+mod home;
+mod start;
+mod warnings;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::base::types::NodeId;
+use crate::hosts::engines::EngineSpec;
+use crate::hosts::engines::recipe::{Client, Recipe};
+use crate::model::faults::target::Target;
+use crate::model::wire::programs::Programs;
+
+pub(crate) use files::{Entry, Files};
+
+pub(super) const START_HINT: &str = "the program must keep running, listen on 127.0.0.1 at the port in the variable PORT, and answer \
+    GET /status with JSON; for a node to start from, type: cluster init python";
+
+pub(crate) const ELECTION_HINT: &str = "the addresses in PEERS are opaque, so a node cannot derive ids from them or sort them among \
+    ids: read the ids from PEER_IDS (in the same order), or from GET /status of each peer";
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct StudentNode {
+    pub(crate) id: NodeId,
+    /// A second name that commands accept.
+    pub(crate) alias: Option<String>,
+    /// The program and its arguments. No shell reads them.
+    pub(crate) command: Vec<Text>,
+    /// A path of the container, if the node has `files`.
+    pub(crate) directory: PathBuf,
+    pub(crate) files: Option<Arc<Files>>,
+    /// `PORT` and `DATA_DIR` are always replaced. `NODE_ID` and `PEER_IDS` are added if they are missing.
+    pub(crate) env: BTreeMap<String, Text>,
+    /// The port for clients, unless the cluster is to take free ports.
+    pub(crate) published_port: Option<u16>,
+    /// No other container has the port of this one, so the program may find itself in a list by its `PORT`.
+    pub(crate) has_unique_port: bool,
+}
+
+/// A text with parts that are known only when the node starts.
+pub(crate) type Text = Vec<Part>;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Part {
+    Literal(String),
+    OwnPort,
+    DataDir,
+    /// The directory of the node's files, which stands for the `/` of its container.
+    Root,
+    /// `127.0.0.1:PORT`, by which this node knows the node at that position.
+    LinkTo(usize),
+    /// The port of that address.
+    PortOf(usize),
+}
+
+#[derive(Debug, Clone)]
+pub(super) enum Students {
+    /// One shell command for any number of nodes.
+    Exec(String),
+    Listed(Vec<StudentNode>),
+}
+
+impl Students {
+    fn node(&self, position: usize, count: usize) -> StudentNode {
+        let command = match self {
+            Students::Listed(nodes) => return nodes[position].clone(),
+            Students::Exec(command) => command,
+        };
+        let literal = |text: &str| Part::Literal(text.to_owned());
+        let others = (0..count).filter(|other| *other != position);
+        let peers: Vec<Text> = others
+            .map(|other| vec![literal("http://"), Part::LinkTo(other)])
+            .collect();
+        StudentNode {
+            id: NodeId::nth(position + 1),
+            alias: None,
+            command: ["/bin/sh", "-c", command]
+                .map(|word| vec![literal(word)])
+                .into(),
+            directory: ".".into(),
+            env: [("PEERS".to_owned(), peers.join(&literal(",")))].into(),
+            files: None,
+            published_port: None,
+            has_unique_port: false,
+        }
+    }
+}
+
+impl EngineSpec {
+    /// Runs `command` with `sh -c` in the current directory, once for each node.
+    pub(crate) fn exec(command: &str) -> EngineSpec {
+        EngineSpec::of_students(Students::Exec(command.to_owned()))
+    }
+
+    /// Runs exactly these nodes, whatever number the options ask for.
+    pub(crate) fn of_nodes(nodes: Vec<StudentNode>) -> EngineSpec {
+        EngineSpec::of_students(Students::Listed(nodes))
+    }
+
+    fn of_students(students: Students) -> EngineSpec {
+        let text = include_str!("recipe.toml");
+        EngineSpec {
+            recipe: Recipe::parse(text).expect("the built-in recipe is valid"),
+            text: text.to_owned(),
+            directory: PathBuf::new(),
+            arguments: BTreeMap::new(),
+            students: Some(students),
+        }
+    }
+
+    /// The nodes offer linearizable reads and promise linearizability, and each 503 means "not done".
+    pub(crate) fn with_raft_contract(mut self) -> EngineSpec {
+        self.recipe.client = Some(Client::Chapter { raft: true });
+        let promise = &mut self.recipe.promise;
+        (promise.linearizable, promise.one_leader_per_term) = (true, true);
+        promise.text = None;
+        self
+    }
+
+    /// Sets the usual time from the loss of a leader to a new one.
+    pub(crate) fn with_failover(mut self, failover: Duration) -> EngineSpec {
+        let timers = &mut self.recipe.timers;
+        timers.failover = failover;
+        timers.settle = timers.settle.max(5 * failover);
+        self
+    }
+
+    /// An alias never hides an id or a role.
+    pub(super) fn programs(&self) -> Option<Programs> {
+        self.students.as_ref()?;
+        let nodes = self.listed_nodes().unwrap_or_default();
+        let is_free = |name: &String| {
+            Target::role(name).is_none() && nodes.iter().all(|node| node.id.as_str() != name)
+        };
+        let alias =
+            |node: &StudentNode| Some((node.alias.clone().filter(is_free)?, node.id.clone()));
+        Some(Programs {
+            aliases: nodes.iter().filter_map(alias).collect(),
+            warnings: Vec::new(),
+        })
+    }
+
+    /// Returns the nodes, if the spec fixes them.
+    pub(crate) fn listed_nodes(&self) -> Option<&[StudentNode]> {
+        match &self.students {
+            Some(Students::Listed(nodes)) => Some(nodes),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn id(&self, position: usize) -> NodeId {
+        self.listed_nodes().map_or_else(
+            || NodeId::nth(position + 1),
+            |nodes| nodes[position].id.clone(),
+        )
+    }
+}

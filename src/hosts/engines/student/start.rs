@@ -1,0 +1,330 @@
+//! Starts a user's program, and names the cause if it does not become a node.
+
+use std::ffi::OsString;
+use std::io;
+use std::net::{Ipv6Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use tokio::io::AsyncWriteExt;
+use tokio::process::Command;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::base::own_connections;
+use crate::base::task;
+use crate::hosts::client::data::RequestError;
+use crate::hosts::client::store::StoreClient;
+use crate::hosts::engines::layout::{claim_port, is_unused, link_port, loopback};
+use crate::hosts::engines::node::{NodeProcesses, command_for};
+use crate::hosts::engines::recipe::{CLIENT_PORT, ProcessRecipe};
+use crate::hosts::engines::student::{Part, StudentNode, Students, Text, files, home};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// The search for the ports of a program reads much of `/proc`.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
+/// A program may open another port first, such as that of a debugger.
+const MAX_SEARCHES_WITH_OTHER_PORT: usize = 8;
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+/// A program may answer with errors while it prepares itself.
+const WRONG_ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+const ANSWER_INTERVAL: Duration = Duration::from_millis(100);
+const SLOW_START: Duration = Duration::from_secs(5);
+
+impl NodeProcesses {
+    fn recipe(&self) -> &ProcessRecipe {
+        &self.environment.spec.recipe.processes[0]
+    }
+
+    /// Starts the program, and opens its fronts as soon as it listens.
+    pub(in crate::hosts::engines) async fn start_student(
+        &mut self,
+        students: &Students,
+    ) -> Result<(), String> {
+        let (environment, began) = (self.environment.clone(), Instant::now());
+        let recipe = &environment.spec.recipe.processes[0];
+        let node = students.node(self.position, environment.layout.nodes.len());
+        let is_fresh = !self.directory().exists();
+        let address = loop {
+            let address = self.launch(&node).await?;
+            if self.shared_front(self.position) != Some(address.port()) {
+                break address;
+            }
+            self.undo_start(is_fresh)
+                .await
+                .map_err(|error| format!("{}: cannot use its directory: {error}", self.id))?;
+        };
+        // This keeps what has reached the former private port, which a new one replaces.
+        environment.proxy.leaks.findings().await;
+        self.declare_ports(address.port());
+        self.move_fronts(address)
+            .await
+            .map_err(|error| format!("{}: cannot keep its ports: {error}", self.id))?;
+        if began.elapsed() > SLOW_START {
+            environment.warn("slow", || format!("{} took {} s to listen, and each revive will take as long; build the program beforehand if you can", self.id, began.elapsed().as_secs()));
+        }
+        self.open_fronts(recipe).await
+    }
+
+    /// Returns the address on which the program listens.
+    async fn launch(&mut self, node: &StudentNode) -> Result<SocketAddr, String> {
+        let environment = self.environment.clone();
+        let former = environment.proxy.leaks.private_port(&self.id);
+        self.prepare_directory(node, former.is_none())
+            .await
+            .map_err(|error| format!("{}: cannot make its directory: {error}", self.id))?;
+        let former_claim = self.claim.take();
+        let port = self.unused_port()?;
+        let mut ports = vec![port];
+        if node.files.is_some() {
+            // An earlier start may have written its port into a file of the copy.
+            ports.extend([self.private_port(CLIENT_PORT)].into_iter().chain(former));
+        }
+        if let Some(own) = self
+            .shared_front(self.position)
+            .filter(|_| former.is_none())
+        {
+            // The port stays free until the program listens, to see whether the program binds it.
+            self.fronts.remove(&link_port(self.position));
+            ports.push(own);
+        }
+        if former.is_none() {
+            self.declare_ports(port);
+        }
+        let command = self.student_command(node, port)?;
+        let program = command.as_std().get_program().to_owned();
+        self.spawn(command, &environment.spec.recipe.processes[0])
+            .map_err(|error| {
+                let program = Path::new(&program);
+                let inside = program
+                    .strip_prefix(self.root())
+                    .map(|path| Path::new("/").join(path));
+                format!(
+                    "{}: cannot start {} in {}: {error}",
+                    self.id,
+                    inside.as_deref().unwrap_or(program).display(),
+                    node.directory.display()
+                )
+            })?;
+        ports.dedup();
+        let address = self.wait_until_listening(&ports).await?;
+        if former == Some(address.port()) {
+            self.claim = former_claim;
+        }
+        Ok(address)
+    }
+
+    /// The copy is beside the data directory, which starts empty.
+    fn root(&self) -> PathBuf {
+        self.directory().with_extension("files")
+    }
+
+    /// A revived node finds its copy as it left it, unless a wipe has removed its data directory.
+    async fn prepare_directory(&self, node: &StudentNode, is_boot: bool) -> io::Result<()> {
+        let (root, data) = (self.root(), self.directory());
+        match node.files.clone().filter(|_| is_boot || !data.exists()) {
+            Some(files) => tokio::task::spawn_blocking(move || files.copy(&root, &data)).await?,
+            None => std::fs::create_dir_all(data),
+        }
+    }
+
+    /// Ends a program that has bound its shared front. It may have stored addresses that its next start does not get.
+    async fn undo_start(&mut self, is_fresh: bool) -> io::Result<()> {
+        self.kill().await;
+        if is_fresh {
+            tokio::fs::remove_dir_all(self.directory()).await?;
+        }
+        std::fs::write(self.binding_mark(), "")
+    }
+
+    /// The connections of a killed program linger, and keep one without `SO_REUSEADDR` from its former port.
+    fn unused_port(&mut self) -> Result<u16, String> {
+        let first = self.private_port(CLIENT_PORT);
+        if is_unused(first) {
+            return Ok(first);
+        }
+        let (port, _, claim) = claim_port().map_err(|error| error.to_string())?;
+        self.claim = Some(claim);
+        Ok(port)
+    }
+
+    fn student_command(&self, node: &StudentNode, port: u16) -> Result<Command, String> {
+        let mut words = node.command.iter().map(|word| self.expand(word, port));
+        let program = words
+            .next()
+            .ok_or_else(|| format!("{} has no command", self.id))?;
+        let mut command = command_for(&program, self.recipe());
+        if node.files.is_some() {
+            let directory = files::within(&self.root(), &node.directory);
+            command
+                .current_dir(&directory)
+                .env("PWD", directory)
+                .env_remove("OLDPWD")
+                .env("CONTAINER_ROOT", self.root());
+            home::confine(&mut command, &self.root());
+        }
+        command
+            .args(words)
+            .env("NODE_ID", self.id.as_str())
+            .env("PYTHONUNBUFFERED", "1")
+            .envs(search_path().map(|path| ("PATH", path)))
+            .envs(self.peer_ids(node, port).map(|ids| ("PEER_IDS", ids)))
+            .envs(
+                node.env
+                    .iter()
+                    .map(|(name, text)| (name, self.expand(text, port))),
+            )
+            .env("PORT", port.to_string())
+            .env("DATA_DIR", self.directory());
+        Ok(command)
+    }
+
+    fn expand(&self, text: &Text, port: u16) -> String {
+        let expand = |part: &Part| match part {
+            Part::Literal(text) => text.clone(),
+            Part::OwnPort => port.to_string(),
+            Part::DataDir => self.directory().display().to_string(),
+            Part::Root => self.root().display().to_string(),
+            Part::LinkTo(to) => self.address_of(*to, port).to_string(),
+            Part::PortOf(to) => self.address_of(*to, port).port().to_string(),
+        };
+        text.iter().map(expand).collect()
+    }
+
+    /// Returns `None` unless each entry of `PEERS` is a node.
+    fn peer_ids(&self, node: &StudentNode, port: u16) -> Option<String> {
+        let peers = node.env.get("PEERS")?;
+        let ids = peers.iter().filter_map(|part| match part {
+            Part::LinkTo(to) => Some(self.environment.spec.id(*to).to_string()),
+            _ => None,
+        });
+        let (ids, peers): (Vec<_>, _) = (ids.collect(), self.expand(peers, port));
+        let entries = peers.split(',').filter(|entry| !entry.trim().is_empty());
+        (entries.count() == ids.len()).then(|| ids.join(","))
+    }
+
+    /// The first of `ports` is `PORT`.
+    async fn wait_until_listening(&self, ports: &[u16]) -> Result<SocketAddr, String> {
+        let port = ports[0];
+        let (began, limit) = (Instant::now(), self.environment.spec.recipe.timers.start);
+        let (mut searched, mut findings) = (began, 0);
+        while began.elapsed() < limit {
+            for port in ports {
+                if let Some(address) = listening_address(*port).await {
+                    return Ok(address);
+                }
+            }
+            self.check_running(port).await?;
+            if searched.elapsed() > SEARCH_INTERVAL {
+                searched = Instant::now();
+                let others = self.environment.proxy.listeners(&self.id).await;
+                findings += usize::from(!others.is_empty());
+                if findings == MAX_SEARCHES_WITH_OTHER_PORT {
+                    return Err(self.failure(&listens_elsewhere(others[0], port)).await);
+                }
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        let cause = format!(
+            "did not listen on PORT={port} within {limit:?}: it hangs, starts too slowly or ignores PORT"
+        );
+        Err(self.failure(&cause).await)
+    }
+
+    async fn check_running(&self, port: u16) -> Result<(), String> {
+        let Some(exit) = self.exit().await else {
+            return Ok(());
+        };
+        let is_port_taken = ["already in use", "eaddrinuse", "addrinuse", "is in use"]
+            .iter()
+            .any(|sign| exit.to_lowercase().contains(sign));
+        if is_port_taken && !exit.contains(&port.to_string()) {
+            return Err(format!(
+                "{}: the program seems to ignore PORT={port}, because it asked for a port that is taken. The {exit}",
+                self.id
+            ));
+        }
+        Err(format!("{}: the {exit}", self.id))
+    }
+
+    /// Waits for a status that the store client can read.
+    pub(in crate::hosts::engines) async fn wait_for_status(
+        &self,
+        observer: &dyn StoreClient,
+    ) -> Result<(), String> {
+        let began = Instant::now();
+        loop {
+            let cause = match timeout(ANSWER_TIMEOUT, observer.probe(&self.id)).await {
+                Ok(Ok(_)) => break,
+                Err(_) => format!(
+                    "hangs: it accepts connections, but did not finish an answer to GET /status within {ANSWER_TIMEOUT:?}"
+                ),
+                Ok(Err(RequestError::ConnectionRefused)) => "closed its port again".to_owned(),
+                Ok(Err(
+                    RequestError::UnexpectedResponse(why)
+                    | RequestError::OutcomeUnknown(why)
+                    | RequestError::Unavailable(why),
+                )) => format!("fails at GET /status: {why}"),
+            };
+            if let Some(exit) = self.exit().await {
+                return Err(format!("{}: the {exit}", self.id));
+            }
+            if began.elapsed() > WRONG_ANSWER_TIMEOUT {
+                return Err(self.failure(&cause).await);
+            }
+            sleep(ANSWER_INTERVAL).await;
+        }
+        self.warn_if_public().await;
+        Ok(())
+    }
+
+    async fn warn_if_public(&self) {
+        let listeners = self.environment.proxy.listeners(&self.id).await;
+        if let Some(public) = listeners
+            .iter()
+            .find(|address| address.ip().is_unspecified())
+        {
+            self.environment.warn("public", || format!("the program listens on all addresses ({}), so other machines can read and write its keys; outside Docker, listen on 127.0.0.1", public.ip()));
+        }
+    }
+
+    async fn failure(&self, cause: &str) -> String {
+        format!(
+            "{}: the program {cause}{}",
+            self.id,
+            self.last_lines(self.recipe()).await
+        )
+    }
+}
+
+fn listens_elsewhere(address: SocketAddr, port: u16) -> String {
+    if address.port() == port {
+        format!("listens on {address}, not on 127.0.0.1")
+    } else {
+        format!("ignores PORT={port}: it listens on {address}")
+    }
+}
+
+/// Appends the directory of this program, so that `cluster node` works before `cluster` is installed.
+fn search_path() -> Option<OsString> {
+    let own = std::env::current_exe().ok()?.parent()?.to_owned();
+    std::env::join_paths(std::env::split_paths(&std::env::var_os("PATH")?).chain([own])).ok()
+}
+
+/// A program that listens on `localhost` may get either address.
+async fn listening_address(port: u16) -> Option<SocketAddr> {
+    for address in [loopback(port), (Ipv6Addr::LOCALHOST, port).into()] {
+        if let Ok(Ok(mut stream)) =
+            timeout(SEARCH_INTERVAL, own_connections::connect(address)).await
+        {
+            // A connection without a request crashes some hand-written servers.
+            let request =
+                format!("GET /status HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
+            task::spawn(timeout(WRONG_ANSWER_TIMEOUT, async move {
+                stream.write_all(request.as_bytes()).await?;
+                tokio::io::copy(&mut stream, &mut tokio::io::sink()).await
+            }));
+            return Some(address);
+        }
+    }
+    None
+}

@@ -1,0 +1,219 @@
+//! A store client that shows its operations to the recording and the ledger.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Instant;
+
+use async_trait::async_trait;
+use http::{HeaderMap, Method, StatusCode};
+
+use crate::base::types::NodeId;
+use crate::base::value::{Key, Value};
+use crate::hosts::client::data::{RequestError, WriteOptions, WriteOutcome};
+use crate::hosts::client::store::digest::Digest;
+use crate::hosts::client::store::{Page, RawEntry, Scan, StoreClient};
+use crate::hosts::monitor::Shared;
+use crate::model::recording::{EndedOperation, WriteCounters};
+use crate::model::wire::data::{Consistency, NodeStatus};
+use crate::model::wire::outcome::Outcome;
+use crate::model::wire::store::ClientCapabilities;
+
+pub(super) type Counters = BTreeMap<NodeId, WriteCounters>;
+
+pub(super) struct WatchedClient {
+    inner: Arc<dyn StoreClient>,
+    shared: Arc<Shared>,
+    records_reads: bool,
+}
+
+/// An operation under way. It is recorded when it is dropped, so also if its client stops waiting.
+struct Operation<'a> {
+    shared: &'a Shared,
+    node: &'a NodeId,
+    method: Method,
+    key: &'a Key,
+    value: Option<Value>,
+    began: Instant,
+    status: Option<StatusCode>,
+}
+
+impl Drop for Operation<'_> {
+    fn drop(&mut self) {
+        let Some(recorder) = &self.shared.core.recorder else {
+            return;
+        };
+        if self.method != Method::GET
+            && let Some(counters) = self.shared.counters.get(self.node)
+        {
+            counters.add(
+                self.status.unwrap_or(StatusCode::GATEWAY_TIMEOUT),
+                self.began.elapsed(),
+            );
+        }
+        let headers = HeaderMap::new();
+        let ended = EndedOperation {
+            node: self.node,
+            method: &self.method,
+            key: self.key,
+            value: self.value.as_ref().filter(|_| !self.shared.is_attached),
+            answer: self.status.map(|status| (status, &headers)),
+        };
+        recorder.add_operation(self.began, &ended);
+    }
+}
+
+impl WatchedClient {
+    pub(super) fn wrap(
+        inner: Arc<dyn StoreClient>,
+        shared: &Arc<Shared>,
+        records_reads: bool,
+    ) -> Arc<dyn StoreClient> {
+        Arc::new(WatchedClient {
+            inner,
+            shared: shared.clone(),
+            records_reads,
+        })
+    }
+
+    fn begin<'a>(&'a self, method: Method, node: &'a NodeId, key: &'a Key) -> Operation<'a> {
+        Operation {
+            shared: &self.shared,
+            node,
+            method,
+            key,
+            value: None,
+            began: Instant::now(),
+            status: None,
+        }
+    }
+
+    /// Puts `value`, or deletes the key without one.
+    async fn write(
+        &self,
+        node: &NodeId,
+        key: &Key,
+        value: Option<&Value>,
+        options: &WriteOptions,
+    ) -> Result<WriteOutcome, RequestError> {
+        let shared = &self.shared;
+        let number = shared
+            .tracks_losses()
+            .then(|| shared.state().ledger.begin(node, key, value));
+        let (method, request) = match value {
+            Some(value) => (Method::PUT, self.inner.put(node, key, value, options)),
+            None => (Method::DELETE, self.inner.delete(node, key, options)),
+        };
+        let mut operation = self.begin(method, node, key);
+        operation.value = value.cloned();
+        let result = request.await;
+        let status = result.as_ref().map_or_else(error_status, write_status);
+        operation.status = Some(status);
+        if let Some(number) = number {
+            shared
+                .state()
+                .ledger
+                .end(key, number, Outcome::of_status(status));
+        }
+        result
+    }
+}
+
+fn write_status(outcome: &WriteOutcome) -> StatusCode {
+    match outcome {
+        WriteOutcome::Applied { .. } => StatusCode::OK,
+        WriteOutcome::NoSuchKey => StatusCode::NOT_FOUND,
+        WriteOutcome::PreconditionFailed(_) => StatusCode::PRECONDITION_FAILED,
+        WriteOutcome::NotLeader { .. } => StatusCode::SERVICE_UNAVAILABLE,
+        WriteOutcome::Rejected(code, _) => {
+            StatusCode::from_u16(*code).unwrap_or(StatusCode::BAD_GATEWAY)
+        }
+    }
+}
+
+fn error_status(error: &RequestError) -> StatusCode {
+    match error {
+        RequestError::ConnectionRefused | RequestError::Unavailable(_) => {
+            StatusCode::SERVICE_UNAVAILABLE
+        }
+        RequestError::OutcomeUnknown(_) | RequestError::UnexpectedResponse(_) => {
+            StatusCode::GATEWAY_TIMEOUT
+        }
+    }
+}
+
+#[async_trait]
+impl StoreClient for WatchedClient {
+    fn capabilities(&self) -> ClientCapabilities {
+        self.inner.capabilities()
+    }
+
+    /// The monitor learns from each answer, so the events never lag behind what a command has seen.
+    async fn probe(&self, node: &NodeId) -> Result<NodeStatus, RequestError> {
+        let began = Instant::now();
+        let answer = self.inner.probe(node).await?;
+        self.shared.publish(node, began, Some(&answer));
+        Ok(answer)
+    }
+
+    async fn get(
+        &self,
+        node: &NodeId,
+        key: &Key,
+        consistency: Consistency,
+    ) -> Result<Option<(Value, Option<String>)>, RequestError> {
+        let operation = self
+            .records_reads
+            .then(|| self.begin(Method::GET, node, key));
+        let result = self.inner.get(node, key, consistency).await;
+        if let Some(mut operation) = operation {
+            (operation.status, operation.value) = match &result {
+                Ok(Some((value, _))) => (Some(StatusCode::OK), Some(value.clone())),
+                Ok(None) => (Some(StatusCode::NOT_FOUND), None),
+                Err(error) => (Some(error_status(error)), None),
+            };
+        }
+        result
+    }
+
+    async fn put(
+        &self,
+        node: &NodeId,
+        key: &Key,
+        value: &Value,
+        options: &WriteOptions,
+    ) -> Result<WriteOutcome, RequestError> {
+        self.write(node, key, Some(value), options).await
+    }
+
+    async fn delete(
+        &self,
+        node: &NodeId,
+        key: &Key,
+        options: &WriteOptions,
+    ) -> Result<WriteOutcome, RequestError> {
+        self.write(node, key, None, options).await
+    }
+
+    async fn scan(&self, node: &NodeId, scan: &Scan) -> Result<Page, RequestError> {
+        self.inner.scan(node, scan).await
+    }
+
+    async fn digest(&self, node: &NodeId) -> Result<Digest, RequestError> {
+        self.inner.digest(node).await
+    }
+
+    async fn put_all(&self, node: &NodeId, entries: &[RawEntry]) -> Result<(), RequestError> {
+        // An import may bring an earlier value back, which must not look like a loss.
+        for key in entries
+            .iter()
+            .filter_map(|entry| std::str::from_utf8(&entry.key).ok())
+        {
+            self.shared.state().ledger.close(&Key::new(key), u64::MAX);
+        }
+        self.inner.put_all(node, entries).await
+    }
+
+    async fn transfer(&self, leader: &NodeId, to: &NodeId) -> Result<(), RequestError> {
+        self.inner.transfer(leader, to).await
+    }
+}

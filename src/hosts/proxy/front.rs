@@ -1,0 +1,287 @@
+//! A port that a node advertises, and the connections that it passes on to the node's private port.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::io;
+use std::mem::MaybeUninit;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
+use socket2::SockRef;
+use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::oneshot;
+use tokio::task::{JoinHandle, JoinSet};
+
+use super::link::Link;
+use super::requests;
+use super::sender::Sender;
+use super::{Proxy, http};
+use crate::base::own_connections;
+use crate::base::task;
+use crate::base::types::NodeId;
+use crate::hosts::cluster::sockets::{ReservedPort, port_taken};
+
+/// Further connections wait in the backlog of the port.
+const MAX_CONNECTIONS: usize = 4096;
+/// How many connections that one sender opened during a cut are kept. Programs dial again and again, and the cut also
+/// holds back the end of each attempt.
+pub(super) const MAX_HELD_CONNECTIONS: usize = 64;
+/// The pause after a failed `accept`, which usually lacked a file descriptor.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(20);
+
+/// Dropping a front resets its connections and frees its port.
+pub(crate) struct Front {
+    address: SocketAddr,
+    route: Arc<Route>,
+    state: tokio::sync::Mutex<State>,
+}
+
+enum State {
+    Closed(Option<ReservedPort>),
+    /// The task ends when the sender is dropped.
+    Open(oneshot::Sender<()>, JoinHandle<()>),
+}
+
+pub(super) struct Route {
+    pub(super) proxy: Arc<Proxy>,
+    /// `None` if all senders share the front.
+    sender: Option<Sender>,
+    pub(super) node: NodeId,
+    pub(super) backend: SocketAddr,
+    /// The connections that were opened during a cut, oldest first. Dropping an entry resets its connection.
+    held: Mutex<BTreeMap<Sender, VecDeque<oneshot::Sender<()>>>>,
+}
+
+impl Front {
+    pub(super) fn new(
+        proxy: Arc<Proxy>,
+        sender: Option<Sender>,
+        node: NodeId,
+        port: ReservedPort,
+        backend: SocketAddr,
+    ) -> io::Result<Front> {
+        Ok(Front {
+            address: port.address()?,
+            route: Arc::new(Route {
+                proxy,
+                sender,
+                node,
+                backend,
+                held: Mutex::default(),
+            }),
+            state: State::Closed(port.keep_if_refusing()).into(),
+        })
+    }
+
+    pub(crate) fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Accepts connections from now on. An open front stays as it is.
+    pub(crate) async fn open(&self) -> io::Result<()> {
+        let mut state = self.state.lock().await;
+        let State::Closed(port) = &mut *state else {
+            return Ok(());
+        };
+        let port = match port.take() {
+            Some(port) => Ok(port),
+            None => ReservedPort::rebind(self.address).await,
+        };
+        let listener = port
+            .and_then(ReservedPort::listen)
+            .and_then(TcpListener::from_std)
+            .map_err(|error| port_taken(self.address.port(), error))?;
+        let (stop, stopped) = oneshot::channel();
+        *state = State::Open(
+            stop,
+            task::spawn(self.route.clone().accept(listener, stopped)),
+        );
+        Ok(())
+    }
+
+    /// Resets all connections and refuses new ones, but keeps the port.
+    pub(crate) async fn close(&self) {
+        let mut state = self.state.lock().await;
+        *state = match std::mem::replace(&mut *state, State::Closed(None)) {
+            State::Open(stop, task) => {
+                drop(stop);
+                let _ = task.await;
+                // If another program has taken the port, `open` reports that.
+                State::Closed(
+                    ReservedPort::for_dead_node(self.address)
+                        .await
+                        .unwrap_or(None),
+                )
+            }
+            closed => closed,
+        };
+    }
+}
+
+impl Route {
+    async fn accept(self: Arc<Self>, listener: TcpListener, mut stopped: oneshot::Receiver<()>) {
+        let mut connections = JoinSet::new();
+        // These share one task. With a task for each, the scheduler would reorder the requests on a healthy link.
+        let mut in_order = FuturesUnordered::new();
+        loop {
+            tokio::select! {
+                _ = &mut stopped => break,
+                Some(_) = connections.join_next() => {}
+                Some(()) = in_order.next() => {}
+                accepted = listener.accept(), if connections.len() + in_order.len() < MAX_CONNECTIONS => match accepted {
+                    Ok((stream, source)) => {
+                        prepare(&stream);
+                        if let Some(sender) = self.sender.clone() {
+                            in_order.push(http::serve(self.clone(), sender, stream).boxed());
+                        } else {
+                            connections.spawn(self.clone().serve(stream, source).boxed());
+                        }
+                    }
+                    Err(_) => tokio::time::sleep(ACCEPT_RETRY_DELAY).await,
+                },
+            }
+        }
+        connections.shutdown().await;
+    }
+
+    async fn serve(self: Arc<Self>, mut stream: TcpStream, source: SocketAddr) {
+        let Ok(front) = stream.local_addr() else {
+            return;
+        };
+        let sender = self.proxy.sender(source, front).await;
+        self.pass_bytes(sender, None, &[], &mut stream).await;
+    }
+
+    /// Passes on `read` and the rest of `stream`, whatever their protocol. `http` numbers a connection on which the
+    /// caller has tried to read HTTP.
+    pub(super) async fn pass_bytes(
+        &self,
+        sender: Sender,
+        http: Option<u64>,
+        read: &[u8],
+        stream: &mut TcpStream,
+    ) {
+        if sender == Sender::Client {
+            self.proxy.net.requests().note_client();
+        } else if matches!(&sender, Sender::Node(from) if *from != self.node) {
+            self.proxy.net.count_stream();
+        }
+        let inward = self.link_from(&sender);
+        let outward = inward.reversed();
+        let mut relay = std::pin::pin!(async {
+            inward.wait_while_cut().await;
+            match own_connections::connect(self.backend).await {
+                Ok(inner) => self.splice(&sender, http, read, stream, inner).await,
+                Err(_) => outward.wait_while_cut().await,
+            }
+        });
+        let is_passable = || !inward.is_cut() && !outward.is_cut();
+        if !is_passable() {
+            tokio::select! {
+                () = self.proxy.net.until(is_passable) => {}
+                _ = self.hold(sender.clone()) => return,
+                () = &mut relay => return,
+            }
+        }
+        relay.await;
+    }
+
+    pub(super) fn link_from(&self, sender: &Sender) -> Link {
+        let net = self.proxy.net.clone();
+        let senders = match sender {
+            Sender::Node(node) => vec![node.clone()],
+            Sender::Client => vec![net.clients().clone()],
+            Sender::Unknown => {
+                let groups = self.proxy.groups.borrow();
+                groups.keys().chain([net.clients()]).cloned().collect()
+            }
+        };
+        let others = senders.into_iter().filter(|from| *from != self.node);
+        let ends = others.map(|from| (from, self.node.clone())).collect();
+        Link { net, ends }
+    }
+
+    /// Counts a connection as held until the result is dropped. The result completes if newer ones displace it.
+    pub(super) fn hold(&self, sender: Sender) -> oneshot::Receiver<()> {
+        let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
+        let held = held.entry(sender).or_default();
+        held.retain(|connection| !connection.is_closed());
+        if held.len() == MAX_HELD_CONNECTIONS {
+            held.pop_front();
+        }
+        let (entry, displaced) = oneshot::channel();
+        held.push_back(entry);
+        displaced
+    }
+
+    /// Carries bytes both ways until both streams have ended. `read` is what the caller has already read from `outer`.
+    pub(super) async fn splice(
+        &self,
+        sender: &Sender,
+        http: Option<u64>,
+        read: &[u8],
+        outer: &mut TcpStream,
+        mut inner: TcpStream,
+    ) {
+        prepare(&inner);
+        let inward = self.link_from(sender);
+        let is_client = match sender {
+            Sender::Client => self.sender.is_some() || Proxy::identifies_senders(),
+            // Without other nodes, only a client remains.
+            Sender::Unknown => inward.ends.len() == 1,
+            Sender::Node(_) => false,
+        };
+        if is_client {
+            return requests::splice(self, http, read, outer, &mut inner, &inward).await;
+        }
+        // A sender that has closed its socket has sent all that it had.
+        let has_bytes = || {
+            SockRef::from(&*outer)
+                .peek(&mut [MaybeUninit::uninit()])
+                .is_ok_and(|length| length > 0)
+        };
+        if *sender == Sender::Unknown && has_bytes() {
+            let watch = self.proxy.net.requests();
+            watch.note_unwatched(|unwatched| unwatched.of_unknown_senders += 1);
+        }
+        let ((from_sender, to_sender), (from_node, to_node)) = (outer.split(), inner.split());
+        let from_sender = AsyncReadExt::chain(read, from_sender);
+        carry_both_ways(
+            &inward,
+            (from_sender, to_node.as_ref()),
+            (from_node, to_sender.as_ref()),
+        )
+        .await;
+    }
+}
+
+/// Takes the source and the sink of each direction.
+pub(super) async fn carry_both_ways(
+    inward: &Link,
+    (from_sender, to_node): (impl AsyncRead + Unpin, &TcpStream),
+    (from_node, to_sender): (impl AsyncRead + Unpin, &TcpStream),
+) {
+    let outward = inward.reversed();
+    let ended = tokio::try_join!(
+        inward.carry(from_sender, to_node),
+        outward.carry(from_node, to_sender)
+    );
+    if ended.is_ok() {
+        close_gracefully(to_sender);
+        close_gracefully(to_node);
+    }
+}
+
+/// Makes `stream` end without a reset when it is dropped.
+pub(super) fn close_gracefully(stream: &TcpStream) {
+    let _ = SockRef::from(stream).set_linger(None);
+}
+
+/// Makes `stream` send without delay, and reset when it is dropped: a broken stream must not look complete.
+fn prepare(stream: &TcpStream) {
+    let _ = stream.set_nodelay(true);
+    let _ = SockRef::from(stream).set_linger(Some(Duration::ZERO));
+}

@@ -1,0 +1,126 @@
+//! Serves a connection whose sender is known, one HTTP exchange after the other.
+//!
+//! ```text
+//! sender ─▶ whole request ─▶ lost? ─▶ delay ─▶ connect, write ─▶ node
+//! sender ◀─ delay ◀─ lost? ◀─ close ◀─ whole response ◀───────────┘
+//! ```
+
+mod exchange;
+pub(super) mod framing;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
+
+use super::front::{Route, close_gracefully};
+use super::sender::Sender;
+use crate::hosts::cluster::requests::{Answer, Interruption};
+use crate::model::wire::triggers::ClientRequest;
+use exchange::{Ending, Exchange, Lost, Response};
+use framing::{Reader, RequestHead, Stop};
+
+pub(super) async fn serve(route: Arc<Route>, sender: Sender, mut stream: TcpStream) {
+    let sender = route.true_sender(sender, &stream).await;
+    if sender == Sender::Unknown {
+        return route.pass_bytes(sender, None, &[], &mut stream).await;
+    }
+    let front = stream.local_addr().map_or(0, |front| front.port());
+    let mut outer = Reader::new(stream, &route.proxy.memory);
+    let connection = route.proxy.net.requests().new_connection();
+    loop {
+        let head = match read_request(&mut outer).await {
+            Ok(head) => head,
+            Err(Stop::Broken) => return,
+            Err(_) if outer.is_empty() => return close_gracefully(outer.stream()),
+            Err(_) => {
+                if sender == Sender::Client {
+                    route.proxy.leaks.suspect_links();
+                }
+                watch_both(&route, &sender).await;
+                let read = outer.take_all();
+                return route
+                    .pass_bytes(sender, Some(connection), &read.bytes, outer.stream())
+                    .await;
+            }
+        };
+        let is_counted = sender == Sender::Client && !head.is_observer && head.method != "OPTIONS";
+        let describe = || ClientRequest::http(&route.node, &head.method, head.path());
+        let watched = is_counted.then(|| route.proxy.net.requests().begin(connection, describe));
+        let exchange = Exchange::new(route.clone(), &sender, front, head);
+        let running = exchange.run(outer.take(), &mut outer);
+        let result = match watched.flatten() {
+            Some(watched) => {
+                let read = |result: &Result<Response, Lost>| match result.as_ref().ok()? {
+                    Response {
+                        status: Some(status),
+                        ..
+                    } => Some(watched.request.http_answer(*status)),
+                    Response { frame, .. } => frame.as_ref().map(|_| Answer::unread(&route.node)),
+                };
+                watched.around(running, read).await
+            }
+            None => Ok(running.await),
+        };
+        let result = match result {
+            Ok(result) => result,
+            Err(Interruption::Silence) => return outer.closed().await,
+            Err(Interruption::Reset) => return,
+        };
+        let response = match result {
+            Ok(response) => response,
+            // The reset at the end frees a sender without a timeout.
+            Err(Lost(way)) => {
+                return tokio::select! {
+                    () = outer.closed() => {}
+                    () = exchange.healed(way) => {}
+                    _ = route.hold(sender) => {}
+                };
+            }
+        };
+        if let Some(frame) = response.frame {
+            // A sender that has left may have pipelined more requests.
+            let _ = outer.stream().write_all(&frame.bytes).await;
+        }
+        match response.ending {
+            Ending::KeepAlive => outer.skip_empty_lines().await,
+            Ending::Close => return close_gracefully(outer.stream()),
+            Ending::Reset => return,
+            Ending::Bytes(inner) => {
+                watch_both(&route, &sender).await;
+                let read = outer.take_all();
+                return route
+                    .splice(
+                        &sender,
+                        Some(connection),
+                        &read.bytes,
+                        outer.stream(),
+                        inner,
+                    )
+                    .await;
+            }
+        }
+    }
+}
+
+/// Bytes that the proxy does not read may hold the private port of either node.
+async fn watch_both(route: &Route, sender: &Sender) {
+    if let Sender::Node(node) = sender {
+        route.proxy.leaks.watch(node, false).await;
+    }
+    route.proxy.leaks.watch(&route.node, false).await;
+}
+
+async fn read_request(outer: &mut Reader<TcpStream>) -> Result<RequestHead, Stop> {
+    let head = outer.request_head().await?;
+    if head.expects_continue {
+        let _ = outer
+            .stream()
+            .write_all(b"HTTP/1.1 100 Continue\r\n\r\n")
+            .await;
+    }
+    outer.body(head.framing).await?;
+    Ok(head)
+}

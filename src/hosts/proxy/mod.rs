@@ -1,0 +1,145 @@
+#![doc = include_str!("README.md")]
+
+mod bypass;
+mod front;
+mod http;
+mod leaks;
+mod link;
+mod listeners;
+mod processes;
+mod requests;
+mod sender;
+mod socket_table;
+#[cfg(all(test, target_os = "linux"))]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+
+use tokio::sync::{Semaphore, watch};
+
+use crate::base::types::NodeId;
+use crate::hosts::cluster::net::Network;
+use crate::hosts::cluster::sockets::ReservedPort;
+use crate::model::recording::Recorder;
+
+pub(crate) use front::Front;
+use sender::Sender;
+
+/// The ids of the programs and the supervisors of each node. A node consists of these and their descendants.
+type Groups = BTreeMap<NodeId, Vec<u32>>;
+
+/// Each connection takes two file descriptors, and the usual limit is 1,024.
+const WANTED_DESCRIPTORS: u64 = 65_536;
+
+/// The most bytes of HTTP messages that all fronts together hold.
+const MESSAGE_MEMORY_BYTES: usize = 256 << 20;
+
+/// What the fronts of one cluster share: the faults, and which processes make up each node.
+pub(crate) struct Proxy {
+    net: Network,
+    groups: watch::Sender<Groups>,
+    /// How many processes may run that `groups` does not list yet.
+    starting: watch::Sender<usize>,
+    recorder: OnceLock<Recorder>,
+    /// One permit for each byte of HTTP messages.
+    memory: Arc<Semaphore>,
+    pub(crate) leaks: leaks::Leaks,
+}
+
+impl Proxy {
+    pub(crate) fn new(net: Network) -> Arc<Proxy> {
+        // With a lower limit the fronts still work, but accept fewer connections.
+        let _ = rlimit::increase_nofile_limit(WANTED_DESCRIPTORS);
+        Arc::new(Proxy {
+            net,
+            groups: watch::Sender::default(),
+            starting: watch::Sender::default(),
+            recorder: OnceLock::new(),
+            memory: Arc::new(Semaphore::new(MESSAGE_MEMORY_BYTES)),
+            leaks: leaks::Leaks::default(),
+        })
+    }
+
+    /// Whether this system reveals who opened a connection. Otherwise every sender counts as a client.
+    pub(crate) fn identifies_senders() -> bool {
+        cfg!(target_os = "linux") && Path::new(socket_table::IPV4_TABLE).exists()
+    }
+
+    /// Puts `port` in front of `backend`, a private port of `node`. The front refuses connections until it is opened.
+    pub(crate) fn front(
+        self: &Arc<Self>,
+        node: &NodeId,
+        port: ReservedPort,
+        backend: SocketAddr,
+    ) -> io::Result<Front> {
+        Front::new(self.clone(), None, node.clone(), port, backend)
+    }
+
+    /// Like [`front`](Proxy::front), for a port that only `from` uses, or only clients if that is `None`. Such a front
+    /// reads HTTP.
+    pub(crate) fn link(
+        self: &Arc<Self>,
+        from: Option<&NodeId>,
+        to: &NodeId,
+        port: ReservedPort,
+        backend: SocketAddr,
+    ) -> io::Result<Front> {
+        let sender = from.cloned().map_or(Sender::Client, Sender::Node);
+        Front::new(self.clone(), Some(sender), to.clone(), port, backend)
+    }
+
+    /// Records the HTTP messages between nodes from now on. The first recorder stays.
+    pub(crate) fn record_into(&self, recorder: Recorder) {
+        let _ = self.recorder.set(recorder);
+    }
+
+    /// Replaces the processes of `node`. A supervisor must stay listed until its descendants are gone.
+    pub(crate) fn set_groups(&self, node: &NodeId, groups: Vec<u32>) {
+        self.groups.send_modify(|all| {
+            all.insert(node.clone(), groups);
+        });
+    }
+
+    /// Returns a guard to hold from before a spawn until [`set_groups`](Proxy::set_groups), so that a process that
+    /// connects at once does not count as a client.
+    pub(crate) fn starting(&self) -> Starting {
+        self.starting.send_modify(|count| *count += 1);
+        Starting(self.starting.clone())
+    }
+
+    /// Describes each connection that now leads from one node straight to another.
+    pub(crate) async fn bypasses(&self) -> Vec<String> {
+        let mut found = self.leaks.findings().await;
+        if Proxy::identifies_senders() {
+            found.extend(self.inspect(bypass::find).await);
+        }
+        found
+    }
+
+    /// Runs `look`, which reads `/proc`, on a thread where it delays no traffic.
+    async fn inspect<T: Send + 'static>(
+        &self,
+        look: impl FnOnce(&Groups) -> T + Send + 'static,
+    ) -> T {
+        let groups = self.groups.borrow().clone();
+        match tokio::task::spawn_blocking(move || look(&groups)).await {
+            Ok(found) => found,
+            Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+            // The runtime shuts down, and is about to drop this task.
+            Err(_) => std::future::pending().await,
+        }
+    }
+}
+
+#[must_use]
+pub(crate) struct Starting(watch::Sender<usize>);
+
+impl Drop for Starting {
+    fn drop(&mut self) {
+        self.0.send_modify(|count| *count -= 1);
+    }
+}

@@ -1,0 +1,80 @@
+//! Finds out who opened a connection.
+
+use std::cmp::Reverse;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use super::{Groups, Proxy, processes, socket_table};
+use crate::base::types::NodeId;
+
+/// How long an exiting process may take to close a socket that `/proc` no longer shows.
+const CLOSE_TIME: Duration = Duration::from_millis(50);
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Sender {
+    Node(NodeId),
+    Client,
+    /// May be any node or a client. Usually it has closed its socket before the lookup.
+    Unknown,
+}
+
+impl Proxy {
+    pub(super) async fn sender(&self, source: SocketAddr, front: SocketAddr) -> Sender {
+        if !Proxy::identifies_senders() {
+            return Sender::Client;
+        }
+        let search = |among: fn(&Groups, u64) -> Option<Sender>| {
+            self.inspect(move |groups| match socket_table::inode(source, front) {
+                Some(inode) => among(groups, inode),
+                None => Some(Sender::Unknown),
+            })
+        };
+        if let Some(sender) = search(among_likely_processes).await {
+            return sender;
+        }
+        let _ = self
+            .starting
+            .subscribe()
+            .wait_for(|count| *count == 0)
+            .await;
+        if let Some(sender) = search(among_all_processes).await {
+            return sender;
+        }
+        // Either the socket is closing, or it has passed to a new child, or another user holds it.
+        tokio::time::sleep(CLOSE_TIME).await;
+        if let Some(sender) = search(among_all_processes).await {
+            return sender;
+        }
+        let if_still_open = |_: &Groups, _| Some(Sender::Client);
+        search(if_still_open).await.unwrap_or(Sender::Unknown)
+    }
+}
+
+fn holds(pid: u32, inode: u64) -> bool {
+    processes::sockets(pid).any(|held| held == inode)
+}
+
+/// Looks at this process and at the programs of the nodes, which open nearly all connections.
+fn among_likely_processes(groups: &Groups, inode: u64) -> Option<Sender> {
+    // This process comes first, because a new child shares its sockets until the end of `exec`.
+    if holds(std::process::id(), inode) {
+        return Some(Sender::Client);
+    }
+    let mut nodes = groups.iter();
+    let (node, _) = nodes.find(|(_, ids)| ids.iter().any(|&pid| holds(pid, inode)))?;
+    Some(Sender::Node(node.clone()))
+}
+
+fn among_all_processes(groups: &Groups, inode: u64) -> Option<Sender> {
+    let Ok(mut all) = processes::list(groups) else {
+        return Some(Sender::Unknown);
+    };
+    all.sort_by_key(|process| (process.node.is_none(), Reverse(process.pid)));
+    if let Some(holder) = all.iter().find(|process| holds(process.pid, inode)) {
+        return Some(holder.node.clone().map_or(Sender::Client, Sender::Node));
+    }
+    let mut of_nodes = all.iter().filter(|process| process.node.is_some());
+    of_nodes
+        .any(|process| process.is_hidden())
+        .then_some(Sender::Unknown)
+}

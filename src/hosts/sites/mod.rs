@@ -1,0 +1,45 @@
+//! Runs a multi-leader cluster: each node is a [`Replica`](crate::replica::multi_leader::Replica) with a port and a disk.
+#![doc = include_str!("README.md")]
+
+mod description;
+mod directory;
+mod disk;
+mod host;
+mod http;
+mod link;
+mod losses;
+mod node;
+
+pub(crate) use description::store_info;
+pub(crate) use directory::stored_topology;
+pub(crate) use host::boot;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use crate::base::types::NodeId;
+use crate::hosts::cluster::BootError;
+use crate::replica::disk::DiskError;
+
+/// Why a multi-leader cluster did not start.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SitesError {
+    #[error(transparent)]
+    Boot(#[from] BootError),
+    /// The data directory belongs to another cluster, and was not changed.
+    #[error("{0}")]
+    ForeignDirectory(String),
+}
+
+impl From<DiskError> for SitesError {
+    fn from(error: DiskError) -> SitesError {
+        SitesError::Boot(error.into())
+    }
+}
+
+fn node_id(position: usize) -> NodeId {
+    NodeId::nth(position + 1)
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,294 @@
+//! A running node. Requests change its replica under a lock; one task stores the changes, and one sends messages.
+
+use std::collections::BTreeMap;
+use std::mem;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use tokio::sync::{Notify, oneshot};
+use tokio::time::{sleep, sleep_until};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::base::event::Event;
+use crate::base::server::Connections;
+use crate::base::types::{NodeId, Role};
+use crate::hosts::client::store::sites::capabilities;
+use crate::hosts::cluster::ClusterOptions;
+use crate::hosts::cluster::clock::Clock;
+use crate::hosts::cluster::core::ClusterCore;
+use crate::hosts::sites::disk::LogFile;
+use crate::hosts::sites::link::Link;
+use crate::hosts::sites::losses::Losses;
+use crate::hosts::sites::{lock, node_id};
+use crate::hosts::tasks::pause::NodePause;
+use crate::model::recording::{ProbedView, WriteCounters};
+use crate::model::wire::data::NodeStatus;
+use crate::replica::disk::DiskError;
+use crate::replica::disk::disk_faults::DiskFaults;
+use crate::replica::disk::io::failed;
+use crate::replica::multi_leader::{Registers, Replica, Save, Stamp, Topology};
+
+/// The shortest time between two rounds of messages. Under load, the writes of this time share a page.
+const PACE: Duration = Duration::from_millis(5);
+const DISK_RETRY: Duration = Duration::from_millis(100);
+
+/// What all nodes of a cluster share.
+pub(super) struct Shared {
+    /// Tells the messages, logs and contexts of this cluster from those of another.
+    pub(super) id: u64,
+    pub(super) topology: Topology,
+    pub(super) options: ClusterOptions,
+    pub(super) addresses: Vec<SocketAddr>,
+    pub(super) connections: Connections,
+    pub(super) losses: Mutex<Losses>,
+    /// No fault changes this clock.
+    pub(super) true_clock: Clock,
+    /// When the clocks started, in Unix microseconds.
+    pub(super) epoch: u64,
+}
+
+impl Shared {
+    /// Returns how many bytes the values of one key may have together.
+    pub(super) fn sibling_bytes(&self) -> usize {
+        self.options.max_value.saturating_mul(4)
+    }
+
+    pub(super) fn url(&self, node: usize) -> String {
+        format!("http://{}", self.addresses[node])
+    }
+}
+
+pub(super) struct State {
+    pub(super) replica: Replica,
+    /// The writes that wait for the next save. A dropped sender means that the disk has failed.
+    pub(super) waiting: Vec<oneshot::Sender<()>>,
+    pub(super) disk_error: Option<String>,
+}
+
+pub(super) struct Node {
+    pub(super) id: NodeId,
+    pub(super) position: usize,
+    pub(super) cluster: Arc<Shared>,
+    pub(super) core: Arc<ClusterCore>,
+    pub(super) clock: Clock,
+    pub(super) disk_faults: DiskFaults,
+    pub(super) state: Mutex<State>,
+    pub(super) pause: NodePause,
+    pub(super) writes: WriteCounters,
+    pub(super) wake_saver: Notify,
+    pub(super) wake_sender: Notify,
+    pub(super) stop: CancellationToken,
+    pub(super) tasks: TaskTracker,
+}
+
+impl Node {
+    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+        lock(&self.state)
+    }
+
+    /// Starts the tasks. Without a `log`, the saved state of the replica is the disk.
+    pub(super) fn start(self: &Arc<Self>, log: Option<LogFile>) {
+        self.tasks.spawn(self.clone().save_changes(log));
+        let node = self.clone();
+        self.spawn(async move { node.pause.task.run(node.send_messages()).await });
+    }
+
+    /// Runs `work` until the node is killed, and not while it is paused.
+    pub(super) fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
+        let (stop, gate) = (self.stop.clone(), self.pause.network.clone());
+        self.tasks.spawn(async move {
+            tokio::select! {
+                biased;
+                () = stop.cancelled() => {}
+                () = gate.run(work) => {}
+            }
+        });
+    }
+
+    /// Ends all tasks, and resets the connections.
+    pub(super) async fn kill(&self) {
+        self.stop.cancel();
+        self.disk_faults.skip_sync_delay(true);
+        self.tasks.close();
+        self.tasks.wait().await;
+        self.disk_faults.skip_sync_delay(false);
+    }
+
+    pub(super) fn stamp(&self) -> Stamp {
+        let read = |clock: &Clock| self.cluster.epoch + clock.now().elapsed().as_micros() as u64;
+        Stamp {
+            own_clock: read(&self.clock),
+            true_clock: read(&self.cluster.true_clock),
+        }
+    }
+
+    pub(super) fn status(&self) -> NodeStatus {
+        let replica = &self.state().replica;
+        NodeStatus {
+            node_id: self.id.clone(),
+            role: role(replica),
+            term: 0,
+            leader_id: replica.leader().map(node_id),
+            total_keys: replica.live_keys(),
+            keys: None,
+            detail: None,
+        }
+    }
+
+    pub(super) fn report(&self, event: Event) {
+        self.core.report(Some(self.id.clone()), event);
+    }
+
+    async fn send_messages(self: &Arc<Self>) {
+        let peers = (0..self.cluster.topology.nodes).filter(|peer| *peer != self.position);
+        let mut links: BTreeMap<usize, Link> =
+            peers.map(|peer| (peer, Link::open(self, peer))).collect();
+        let (mut leader, mut next_view) = (None, self.cluster.true_clock.now());
+        loop {
+            let (messages, next_tick) = {
+                let replica = &mut self.state().replica;
+                (replica.tick(self.clock.now()), replica.next_tick())
+            };
+            for message in &messages {
+                links
+                    .get_mut(&message.to)
+                    .expect("each peer has a link")
+                    .send(self, message);
+            }
+            let (status, now) = (self.status(), self.cluster.true_clock.now());
+            if status.leader_id != leader || now >= next_view {
+                self.show(leader, &status);
+                (leader, next_view) = (status.leader_id, now + self.cluster.options.heartbeat);
+            }
+            sleep(PACE).await;
+            tokio::select! {
+                () = self.wake_sender.notified() => {}
+                () = self.clock.changed() => {}
+                () = sleep_until(self.clock.instant(next_tick)) => {}
+            }
+        }
+    }
+
+    /// Records the state of the node, and reports if its leader is not the `former` one.
+    fn show(&self, former: Option<NodeId>, status: &NodeStatus) {
+        if let Some(recorder) = &self.core.recorder {
+            recorder.add_probed_view(&self.id, ProbedView::of(Some(status), &capabilities()));
+            if let Some(counts) = self.writes.take() {
+                recorder.add_writes(&self.id, counts);
+            }
+        }
+        let (leader, term) = (status.leader_id.clone(), 0);
+        if leader == former {
+            return;
+        }
+        if former.as_ref() == Some(&self.id) {
+            self.report(Event::SteppedDown {
+                term,
+                leader: leader.clone(),
+            });
+        }
+        match leader {
+            Some(leader) if leader == self.id => self.report(Event::Leader { term }),
+            Some(leader) => self.report(Event::Following { leader, term }),
+            None => {}
+        }
+    }
+
+    /// A kill ends this task only between two saves, so that the ledger knows all that reaches the disk.
+    async fn save_changes(self: Arc<Self>, log: Option<LogFile>) {
+        let log = log.map(|log| Arc::new(Mutex::new(log)));
+        while self.unless_killed(self.wake_saver.notified()).await {
+            let (save, mut waiting) = {
+                let mut state = self.state();
+                (state.replica.begin_save(), mem::take(&mut state.waiting))
+            };
+            let Some(save) = save else { continue };
+            while let Err(error) = self.store(&save, &log).await {
+                self.set_disk_error(Some(error.to_string()));
+                waiting.clear();
+                if !self.unless_killed(sleep(DISK_RETRY)).await {
+                    return;
+                }
+            }
+            // The ledger comes first: a reader of the new state must also find the losses that it has caused.
+            lock(&self.cluster.losses).add(&self.core.events, self.position, &save);
+            self.state().replica.finish_save();
+            self.set_disk_error(None);
+            for client in waiting {
+                // The client may have left.
+                let _ = client.send(());
+            }
+            self.wake_sender.notify_one();
+        }
+    }
+
+    async fn unless_killed(&self, wait: impl Future<Output = ()>) -> bool {
+        tokio::select! {
+            biased;
+            () = self.stop.cancelled() => false,
+            () = self.pause.task.run(wait) => true,
+        }
+    }
+
+    async fn store(
+        self: &Arc<Self>,
+        save: &Arc<Save>,
+        log: &Option<Arc<Mutex<LogFile>>>,
+    ) -> Result<(), DiskError> {
+        if save.registers.is_empty() {
+            return Ok(());
+        }
+        if log.is_none() && self.disk_faults.sync_delay().is_zero() {
+            return self.store_in_memory();
+        }
+        let (node, save, log) = (self.clone(), save.clone(), log.clone());
+        let stored = tokio::task::spawn_blocking(move || match log {
+            Some(log) => lock(&log).save(&save.registers, || node.saved()),
+            None => node.store_in_memory(),
+        });
+        let stored = stored.await.map_err(std::io::Error::other);
+        stored.map_err(failed("write", Path::new(self.id.as_str())))?
+    }
+
+    fn store_in_memory(&self) -> Result<(), DiskError> {
+        let stored = self
+            .disk_faults
+            .on_write()
+            .and_then(|()| self.disk_faults.on_sync());
+        stored.map_err(|error| failed("write", Path::new("the disk in memory"))(error))
+    }
+
+    pub(super) fn saved(&self) -> Registers {
+        self.state().replica.saved().clone()
+    }
+
+    fn set_disk_error(&self, error: Option<String>) {
+        let mut state = self.state();
+        if state.disk_error.is_some() == error.is_some() {
+            return;
+        }
+        state
+            .replica
+            .set_disk_failed(self.clock.now(), error.is_some());
+        state.disk_error.clone_from(&error);
+        drop(state);
+        self.report(match error {
+            Some(why) => Event::DiskFailed {
+                why,
+                cannot_start: false,
+            },
+            None => Event::DiskRecovered,
+        });
+    }
+}
+
+pub(super) fn role(replica: &Replica) -> Role {
+    if replica.leads() {
+        Role::Leader
+    } else {
+        Role::Follower
+    }
+}

@@ -1,0 +1,209 @@
+//! The HTTP server of a node, with the course chapter's API for clients and routes for other nodes.
+#![doc = include_str!("README.md")]
+
+pub(crate) mod body;
+pub(crate) mod client_faults;
+mod internal;
+pub(crate) mod listing;
+mod operation;
+pub mod preconditions;
+pub(crate) mod query;
+mod reads;
+pub(crate) mod response;
+pub(crate) mod triggers;
+mod writes;
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use axum::body::Body;
+use axum::extract::Request;
+use axum::response::Response;
+use http::Method;
+use tokio::net::TcpListener;
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::base::server::{ClientConnection, WRITE_TIMEOUT};
+use crate::base::types::{Config, Mode, NodeId};
+use crate::hosts::cluster::net::Network;
+use crate::hosts::tasks::crash::PanicGuard;
+use crate::hosts::tasks::http::operation::Operation;
+use crate::hosts::tasks::http::reads::ReadIndexBatcher;
+use crate::hosts::tasks::node_task::TaskInput;
+use crate::hosts::tasks::pause::PauseGate;
+use crate::hosts::tasks::setup::{NodeContext, PeerUrls};
+use crate::hosts::tasks::view::SharedView;
+use crate::model::recording::WriteCounters;
+use crate::model::wire::data::OBSERVER_HEADER;
+
+pub use crate::model::wire::key;
+pub(crate) use reads::query as parameter;
+pub(crate) use writes::invalid_key_response;
+
+/// What the request handlers share.
+#[derive(Clone)]
+pub struct Service {
+    id: NodeId,
+    mode: Mode,
+    context: NodeContext,
+    peers: PeerUrls,
+    view: SharedView,
+    inbox: mpsc::Sender<TaskInput>,
+    panic_guard: PanicGuard,
+    read_batcher: ReadIndexBatcher,
+    /// How this node answers writes, for the recording.
+    writes: Arc<WriteCounters>,
+    /// The number of messages received from peers.
+    received: Arc<AtomicU64>,
+}
+
+impl Service {
+    pub(super) fn new(
+        config: &Config,
+        context: &NodeContext,
+        peers: PeerUrls,
+        writes: Arc<WriteCounters>,
+        view: SharedView,
+        inbox: mpsc::Sender<TaskInput>,
+        panic_guard: PanicGuard,
+    ) -> Service {
+        let (id, mode) = (config.id.clone(), config.mode);
+        Service {
+            id,
+            mode,
+            context: context.clone(),
+            peers,
+            view,
+            inbox,
+            panic_guard,
+            read_batcher: ReadIndexBatcher::default(),
+            writes,
+            received: Arc::default(),
+        }
+    }
+
+    /// Sends an input to the node's task and waits for the reply. Returns `None` if the task has ended.
+    async fn try_ask<T>(
+        &self,
+        input: impl FnOnce(tokio::sync::oneshot::Sender<T>) -> TaskInput,
+    ) -> Option<T> {
+        let (reply_to, reply) = tokio::sync::oneshot::channel();
+        self.inbox.send(input(reply_to)).await.ok()?;
+        reply.await.ok()
+    }
+
+    /// Like `try_ask`, but never returns if the task has ended, because the connection is about to be reset.
+    async fn ask<T>(&self, input: impl FnOnce(tokio::sync::oneshot::Sender<T>) -> TaskInput) -> T {
+        match self.try_ask(input).await {
+            Some(reply) => reply,
+            None => std::future::pending().await,
+        }
+    }
+}
+
+/// Serves until `stop`, and then resets all connections.
+pub(super) async fn serve(
+    listener: TcpListener,
+    service: Service,
+    stop: CancellationToken,
+    tasks: TaskTracker,
+) {
+    let pause_gate = service.context.pause.network.clone();
+    let connections = service.context.connections.clone();
+    let service = Arc::new(service);
+    let accept = async {
+        loop {
+            let client = connections.accept(&listener, &stop).await;
+            let panic_guard = service.panic_guard.clone();
+            tasks.spawn(panic_guard.run(serve_connection(
+                client,
+                service.clone(),
+                pause_gate.clone(),
+            )));
+        }
+    };
+    tokio::select! {
+        biased;
+        () = stop.cancelled() => {}
+        () = pause_gate.run(accept) => {}
+    }
+}
+
+async fn serve_connection(client: ClientConnection, service: Arc<Service>, pause_gate: PauseGate) {
+    let connection = client.serve(Some(WRITE_TIMEOUT), None, |request, client| {
+        route(&service, request.map(Body::new), client)
+    });
+    tokio::select! {
+        biased;
+        () = client.closed() => {}
+        () = pause_gate.run(connection) => {}
+    }
+}
+
+/// Handles all requests. A router would normalize paths, and unknown routes need the chapter's 404.
+async fn route(service: &Service, request: Request, client: ClientConnection) -> Response {
+    let (net, warning) = (&service.context.net, query::warning(&request));
+    if net.is_fault_free() && !net.requests().is_active() && warning.is_none() {
+        note_client(net, &request);
+        return answer(service, request, &client).await;
+    }
+    // Boxed, so that the future of an ordinary request stays small.
+    let response = Box::pin(with_faults(service, request, &client)).await;
+    match warning {
+        Some(warning) => Box::pin(query::with_warning(response, &warning)).await,
+        None => response,
+    }
+}
+
+/// Counts a request that skips the triggers, so that chaos knows whether a command has used the cluster.
+pub(crate) fn note_client(net: &Network, request: &Request) {
+    if !request.uri().path().starts_with("/internal/")
+        && !request.headers().contains_key(OBSERVER_HEADER)
+    {
+        net.requests().note_client();
+    }
+}
+
+async fn with_faults(service: &Service, request: Request, client: &ClientConnection) -> Response {
+    let next = |request| with_triggers(service, request, client);
+    client_faults::around(&service.context.net, &service.id, request, next).await
+}
+
+async fn with_triggers(service: &Service, request: Request, client: &ClientConnection) -> Response {
+    let next = |request| answer(service, request, client);
+    if request.uri().path().starts_with("/internal/") {
+        return next(request).await;
+    }
+    triggers::around(&service.context.net, &service.id, request, client, next).await
+}
+
+async fn answer(service: &Service, request: Request, client: &ClientConnection) -> Response {
+    let path = request.uri().path();
+    if request.method() == Method::OPTIONS {
+        return response::preflight();
+    }
+    if path.starts_with("/internal/") {
+        return internal::respond(service, request, client).await;
+    }
+    match *request.method() {
+        Method::GET | Method::HEAD if path == "/status" => reads::status(service, &request),
+        Method::GET | Method::HEAD if path == "/openapi.json" => response::openapi(),
+        Method::GET | Method::HEAD if path == "/keys" => listing::keys(service, &request),
+        Method::GET | Method::HEAD | Method::PUT | Method::DELETE if path.starts_with("/key/") => {
+            let mut operation = Operation::begin(service, request.method());
+            let response = match *request.method() {
+                Method::PUT => writes::put(service, request, client, &mut operation).await,
+                Method::DELETE => writes::delete(service, request, client, &mut operation).await,
+                _ => reads::get(service, request, &mut operation).await,
+            };
+            operation.answer(&response);
+            response
+        }
+        _ => {
+            body::discard(request, service.context.max_value, client).await;
+            response::not_found()
+        }
+    }
+}

@@ -1,0 +1,216 @@
+//! Reads of clients: the status of the node, and keys with the requested consistency.
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use axum::extract::Request;
+use axum::response::Response;
+use http::StatusCode;
+use tokio::sync::oneshot;
+
+use crate::base::event::Event;
+use crate::base::task;
+use crate::base::types::{Members, NodeId, Role, index_of};
+use crate::base::value::Key;
+use crate::hosts::tasks::http::operation::Operation;
+use crate::hosts::tasks::http::writes::{invalid_key_response, reject_unless_leader};
+use crate::hosts::tasks::http::{Service, key, response};
+use crate::hosts::tasks::node_task::TaskInput;
+use crate::model::wire::data::{
+    Consistency, MAX_LISTED_MEMBERS, MemberState, NodeDetail, NodeStatus, ReadResponse,
+};
+use crate::replica::protocol::{Reply, Status};
+
+pub(crate) fn query<'a>(request: &'a Request, name: &str) -> Option<&'a str> {
+    let query = request.uri().query().unwrap_or_default();
+    let mut pairs = query.split('&').filter_map(|pair| pair.split_once('='));
+    pairs.find(|(key, _)| *key == name).map(|(_, value)| value)
+}
+
+pub(super) fn status(service: &Service, request: &Request) -> Response {
+    let with_keys = query(request, "keys") != Some("no");
+    let view = service.view.read(Clone::clone);
+    let since = service.context.clock.now() - view.at;
+    let status = view.status;
+    let leads = status.role == Role::Leader;
+    let heard_ago = status
+        .heard_ago
+        .map(|ago| if leads { ago } else { ago + since });
+    let keys = with_keys.then(|| view.store.keys().cloned().collect());
+    let blocked_for = status.blocked_for;
+    let members = members(&status);
+    let body = NodeStatus {
+        node_id: status.id,
+        role: status.role,
+        term: status.term,
+        leader_id: status.leader,
+        total_keys: status.keys as u64,
+        keys,
+        detail: Some(NodeDetail {
+            mode: status.mode.to_string(),
+            last_index: index_of(status.last.as_ref()),
+            last_entry: status.last,
+            commit_index: status.commit,
+            applied_index: status.applied,
+            compacted_index: status.compacted,
+            snapshot_index: status.snapshot,
+            voted_for: status.vote,
+            recovering: status.recovering,
+            cluster: status.cluster,
+            disk: view.disk_error,
+            syncs: view.syncs,
+            received: service.received.load(Ordering::Relaxed),
+            members,
+            heard_ago_ms: heard_ago.map(|ago| ago.as_millis() as u64),
+            blocked_ms: blocked_for.map(|blocked| (blocked + since).as_millis() as u64),
+            program: env!("CARGO_PKG_VERSION").to_owned(),
+        }),
+    };
+    response::json(StatusCode::OK, &body)
+}
+
+/// Returns the members that the node knows, with the leader's view of their progress.
+fn members(status: &Status) -> Vec<MemberState> {
+    let Members { voters, learners } = &*status.members;
+    let progress = |id: &NodeId| status.followers.iter().find(|f| f.id == *id);
+    let state = |(id, voter): (&NodeId, bool)| {
+        let progress = progress(id);
+        MemberState {
+            id: id.clone(),
+            voter,
+            match_index: progress.and_then(|progress| progress.match_index),
+            missing: progress.and_then(|progress| progress.missing),
+            snapshot: progress.is_some_and(|progress| progress.snapshot),
+            falls_behind: progress.is_some_and(|progress| progress.falls_behind),
+        }
+    };
+    let voters = voters.iter().map(|id| (id, true));
+    let all = voters.chain(learners.iter().map(|id| (id, false)));
+    all.take(MAX_LISTED_MEMBERS).map(state).collect()
+}
+
+pub(super) async fn get(
+    service: &Service,
+    request: Request,
+    operation: &mut Operation<'_>,
+) -> Response {
+    let key = match key::decode(request.uri().path()) {
+        Ok(key) => key,
+        Err(invalid) => return invalid_key_response(invalid),
+    };
+    operation.key = Some(key.clone());
+    let consistency = query(&request, "consistency").unwrap_or("local").parse();
+    let refusal = match consistency {
+        Ok(Consistency::Local) => None,
+        Ok(Consistency::Leader) => reject_unless_leader(service),
+        Ok(Consistency::Linearizable) => reject_unless_confirmed(service, &key).await,
+        Err(()) => Some(response::error(
+            StatusCode::BAD_REQUEST,
+            "Invalid consistency: it is local, leader or linearizable",
+        )),
+    };
+    refusal.unwrap_or_else(|| read_response(service, &key, operation))
+}
+
+/// Waits until the node may answer a linearizable read from its store. Returns a response if it must not.
+async fn reject_unless_confirmed(service: &Service, key: &Key) -> Option<Response> {
+    // The answer depends only on the mode, so the node's task is not asked.
+    if !service.mode.is_linearizable() {
+        let promise = format!("{} cannot promise linearizable reads", service.mode);
+        return Some(response::consistency_unsupported(key, &promise));
+    }
+    match service.confirm_read().await {
+        Reply::ReadReady => None,
+        Reply::Unavailable { reason } => Some(response::unavailable(key, &reason)),
+        _ => Some(response::unavailable(
+            key,
+            "this node does not take part in the cluster at the moment",
+        )),
+    }
+}
+
+fn read_response(service: &Service, key: &Key, operation: &mut Operation<'_>) -> Response {
+    let (found, node_role) = service.view.read(|view| {
+        let slot = view.store.find(key);
+        let found = slot.map(|slot| (slot.value.clone(), slot.version.clone()));
+        (found, view.status.role)
+    });
+    if service.context.log_requests {
+        let value = found.as_ref().map(|(value, _)| value.as_str().to_owned());
+        let key = key.clone();
+        service.report(Event::Get { key, value });
+    }
+    let Some((value, version)) = found else {
+        return response::no_such_key(key);
+    };
+    let body = ReadResponse {
+        key: key.clone(),
+        value,
+        node_role: node_role.to_string(),
+    };
+    let response = response::json(StatusCode::OK, &body);
+    operation.value = Some(body.value);
+    response::with_version(response, &version)
+}
+
+/// Batches linearizable reads, so that many clients cost the node's task one request each round. Reads that arrive
+/// while a request is in flight wait for the next one and share its reply.
+#[derive(Clone, Default)]
+pub(super) struct ReadIndexBatcher(Arc<Mutex<WaitingReads>>);
+
+#[derive(Default)]
+struct WaitingReads {
+    is_request_in_flight: bool,
+    waiting: Vec<oneshot::Sender<Reply>>,
+}
+
+impl ReadIndexBatcher {
+    /// Takes the reads for the next request. Returns `None`, and stops, if there are none.
+    fn take_waiting(&self) -> Option<Vec<oneshot::Sender<Reply>>> {
+        let mut queue = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let waiting = std::mem::take(&mut queue.waiting);
+        queue.is_request_in_flight = !waiting.is_empty();
+        queue.is_request_in_flight.then_some(waiting)
+    }
+
+    /// Adds a read. Returns where its reply arrives, and whether the caller has to start the requests.
+    fn join(&self) -> (oneshot::Receiver<Reply>, bool) {
+        let (reply_to, response) = oneshot::channel();
+        let mut queue = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        queue.waiting.push(reply_to);
+        (
+            response,
+            !std::mem::replace(&mut queue.is_request_in_flight, true),
+        )
+    }
+}
+
+impl Service {
+    /// Waits until this node has confirmed, after this call, that its state is recent enough for a linearizable read.
+    pub(super) async fn confirm_read(&self) -> Reply {
+        let (response, is_first) = self.read_batcher.join();
+        if is_first {
+            task::spawn(self.panic_guard.clone().run(confirm_batches(self.clone())));
+        }
+        match response.await {
+            Ok(reply) => reply,
+            // The node has stopped, and this connection is about to be reset.
+            Err(_) => std::future::pending().await,
+        }
+    }
+}
+
+async fn confirm_batches(service: Service) {
+    while let Some(waiting) = service.read_batcher.take_waiting() {
+        let Some(reply) = service
+            .try_ask(|reply_to| TaskInput::Read { reply_to })
+            .await
+        else {
+            return;
+        };
+        for reply_to in waiting {
+            // Sending fails only if the client has closed its connection.
+            let _ = reply_to.send(reply.clone());
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! Passes the request of a client through the moments at which a trigger can fire.
+
+use std::future::pending;
+use std::sync::Arc;
+
+use axum::extract::Request;
+use axum::response::Response;
+use http::{Method, StatusCode};
+
+use crate::base::server::ClientConnection;
+use crate::base::types::NodeId;
+use crate::hosts::cluster::net::Network;
+use crate::hosts::cluster::requests::{Interruption, WatchedRequest};
+use crate::model::wire::data::OBSERVER_HEADER;
+use crate::model::wire::triggers::ClientRequest;
+
+pub(crate) async fn around<F: Future<Output = Response>>(
+    net: &Network,
+    id: &NodeId,
+    mut request: Request,
+    client: &ClientConnection,
+    answer: impl FnOnce(Request) -> F,
+) -> Response {
+    let Some(watched) = watch(net, id, &request, client) else {
+        return answer(request).await;
+    };
+    // A write takes it along to the node's task, which knows when the write is logged.
+    request.extensions_mut().insert(watched.clone());
+    let answering = answer(request);
+    // Our 503 follows no effect, so its loss is the same as that of the request.
+    let read = |response: &Response| {
+        let status = response.status();
+        (status != StatusCode::SERVICE_UNAVAILABLE)
+            .then(|| watched.request.http_answer(status.as_u16()))
+    };
+    match watched.around(answering, read).await {
+        Ok(response) => return response,
+        Err(Interruption::Reset) => client.reset(),
+        Err(Interruption::Silence) => {}
+    }
+    pending().await
+}
+
+fn watch(
+    net: &Network,
+    id: &NodeId,
+    request: &Request,
+    client: &ClientConnection,
+) -> Option<Arc<WatchedRequest>> {
+    if request.method() == Method::OPTIONS || request.headers().contains_key(OBSERVER_HEADER) {
+        return None;
+    }
+    let describe = || ClientRequest::http(id, request.method().as_str(), request.uri().path());
+    net.requests().begin(client.number(), describe)
+}

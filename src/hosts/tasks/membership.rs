@@ -1,0 +1,395 @@
+//! Adding and removing members, and transferring leadership. The [`Cluster`] starts and stops nodes; the leader changes
+//! the members in its log.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use crate::base::event::Event;
+use crate::base::types::{NodeId, Role, Term};
+use crate::hosts::cluster::boot::reserve_node_port;
+use crate::hosts::cluster::clock::timestamp;
+use crate::hosts::tasks::cluster::Cluster;
+use crate::hosts::tasks::node_task::RunningNode;
+use crate::hosts::tasks::slot::{Slot, SlotState};
+use crate::model::engine::{Caller, Engine, EngineError};
+use crate::model::wire::control::NodeAddress;
+use crate::replica::disk::meta;
+use crate::replica::protocol::{MemberChange, Rejection, Reply};
+
+/// How long a change may take, including elections.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(90);
+
+/// A change fails if there is no leader for this many election timeouts.
+const MAX_LEADERLESS_TIMEOUTS: u32 = 10;
+
+const NO_LEADER: &str = "the cluster has no leader";
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Why a change of members failed, or why its outcome is unknown.
+struct ChangeError {
+    reason: String,
+    /// The change may have been made, or may still be made.
+    is_unknown: bool,
+}
+
+impl ChangeError {
+    fn refused(reason: &str) -> ChangeError {
+        ChangeError {
+            reason: reason.to_owned(),
+            is_unknown: false,
+        }
+    }
+
+    fn unknown(reason: &str) -> ChangeError {
+        ChangeError {
+            is_unknown: true,
+            ..ChangeError::refused(reason)
+        }
+    }
+
+    fn without_leader(mut self, cluster: &Cluster) -> ChangeError {
+        if self.reason != NO_LEADER {
+            self.reason = format!("{}; {NO_LEADER}", self.reason);
+        }
+        if !self.is_unknown {
+            self.reason += &format!(": see {}", cluster.command("status"));
+        }
+        self
+    }
+}
+
+impl From<ChangeError> for EngineError {
+    fn from(error: ChangeError) -> EngineError {
+        EngineError::Refused(error.reason)
+    }
+}
+
+fn creation_error(
+    id: &NodeId,
+    error: impl std::error::Error + Send + Sync + 'static,
+) -> EngineError {
+    EngineError::System {
+        node: id.clone(),
+        what: "cannot be created",
+        source: std::io::Error::other(error),
+    }
+}
+
+impl Cluster {
+    /// Returns the node that believes it leads. If there are several, returns the one with the highest term.
+    pub(super) async fn leader(&self) -> Option<(NodeId, Arc<Slot>)> {
+        let mut best: Option<(Term, NodeId, Arc<Slot>)> = None;
+        for (id, slot) in self.slots() {
+            // A paused node does not lead.
+            if self.core.is_paused(&id) {
+                continue;
+            }
+            let Some((role, term)) = role_and_term(&slot).await else {
+                continue;
+            };
+            if role == Role::Leader && best.as_ref().is_none_or(|(known, ..)| *known < term) {
+                best = Some((term, id, slot.clone()));
+            }
+        }
+        best.map(|(_, id, slot)| (id, slot))
+    }
+
+    fn check_members_can_change(&self) -> Result<(), EngineError> {
+        if self.mode().is_linearizable() {
+            Ok(())
+        } else {
+            Err(EngineError::Unsupported(format!(
+                "the members of a cluster in mode {} cannot change; cluster up --raft starts one whose members can",
+                self.mode()
+            )))
+        }
+    }
+
+    /// Sends `change` to the leader, and again to its successors until one of them completes it. The reply of an
+    /// earlier leader may have been lost, so a leader may reject the change as already done. That counts as success if
+    /// a majority confirms that this node still leads.
+    async fn change_members(
+        &self,
+        caller: &Caller,
+        change: MemberChange,
+    ) -> Result<(), ChangeError> {
+        let deadline = Instant::now() + CHANGE_TIMEOUT;
+        let mut last = ChangeError::refused(NO_LEADER);
+        let mut leaderless = Instant::now();
+        let leader_timeout = MAX_LEADERLESS_TIMEOUTS * self.options().election_timeout;
+        while Instant::now() < deadline {
+            // If the outcome of an earlier attempt is unknown, the change may have begun. The next attempt finds that
+            // out, even for a caller that has left.
+            if caller.has_left() && !last.is_unknown {
+                return Err(ChangeError::refused(&EngineError::Abandoned.to_string()));
+            }
+            if let Some((id, slot)) = self.leader().await {
+                let since = role_and_term(&slot).await;
+                let asker = match last.is_unknown {
+                    true => Caller::default(),
+                    false => caller.clone(),
+                };
+                let send = |node: &RunningNode| node.change_members(asker, change.clone());
+                let Some(response) = slot.with_node(send).await else {
+                    continue;
+                };
+                // A leader that is paused or isolated may never answer.
+                let Ok(reply) = timeout_at(deadline, response).await else {
+                    return Err(ChangeError::unknown(&format!(
+                        "{id} did not answer in time"
+                    )));
+                };
+                leaderless = Instant::now();
+                match reply {
+                    Reply::Completed => return Ok(()),
+                    Reply::Rejected {
+                        rejection: Rejection::AlreadyDone,
+                        reason,
+                    } => match self.is_still_leader(&slot, since, deadline).await {
+                        Some(true) => return Ok(()),
+                        Some(false) => {}
+                        None => {
+                            last.reason = format!(
+                                "{id} replied: {reason}; but no majority confirms that it leads: see {}",
+                                self.command("status")
+                            );
+                            return Err(last);
+                        }
+                    },
+                    Reply::Rejected {
+                        rejection: Rejection::Denied,
+                        reason,
+                    } => {
+                        // An earlier attempt may have succeeded.
+                        let is_unknown = last.is_unknown;
+                        return Err(ChangeError { reason, is_unknown });
+                    }
+                    Reply::Rejected { reason, .. } | Reply::Unavailable { reason } => {
+                        last.reason = reason;
+                    }
+                    Reply::TimedOut { reason } => return Err(ChangeError::unknown(&reason)),
+                    Reply::Unknown { reason } => last = ChangeError::unknown(&reason),
+                    _ => {}
+                }
+            }
+            if leaderless.elapsed() > leader_timeout {
+                return Err(last.without_leader(self));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Err(last)
+    }
+
+    /// Checks that the node has led since `since`, because a deposed leader may know only old members. Returns `None`
+    /// if no majority confirms it.
+    async fn is_still_leader(
+        &self,
+        slot: &Slot,
+        since: Option<(Role, Term)>,
+        end: Instant,
+    ) -> Option<bool> {
+        let Some(response) = slot.with_node(RunningNode::confirm_leadership).await else {
+            return Some(false);
+        };
+        let end =
+            end.min(Instant::now() + MAX_LEADERLESS_TIMEOUTS * self.options().election_timeout);
+        let reply = timeout_at(end, response).await.ok();
+        let now = role_and_term(slot).await;
+        let leads = now == since && now.is_some_and(|(role, _)| role == Role::Leader);
+        match (leads, reply) {
+            (true, Some(Reply::ReadReady)) => Some(true),
+            (true, _) => None,
+            (false, _) => Some(false),
+        }
+    }
+
+    /// Starts a new node and makes it a member. Returns once it votes. If the outcome is unknown, the node stays up,
+    /// because a member that is missing still counts for every majority.
+    pub(super) async fn add_node(&self, caller: &Caller) -> Result<NodeAddress, EngineError> {
+        self.check_members_can_change()?;
+        let _membership_lock = caller.wait_for(self.membership_lock.lock()).await?;
+        let id = self.next_id();
+        let slot = self.create_slot(&id).await?;
+        if let Err(error) = self.start_node(&id, &slot).await {
+            self.retire(&id).await;
+            return Err(error);
+        }
+        let url = slot.url.clone();
+        let change = MemberChange::Add(id.clone());
+        match self.change_members(caller, change).await {
+            Ok(()) => Ok(NodeAddress { id, url }),
+            Err(error) if error.is_unknown => Err(EngineError::OutcomeUnknown(format!(
+                "{}; {id} stays up at {url} and may still become a member: \
+                see {}, or type {} to undo this",
+                error.reason,
+                self.command("status"),
+                self.command("remove").operand(&id)
+            ))),
+            Err(error) => {
+                self.retire(&id).await;
+                Err(error.into())
+            }
+        }
+    }
+
+    async fn create_slot(&self, id: &NodeId) -> Result<Arc<Slot>, EngineError> {
+        let reserved = reserve_node_port(self.options(), id, self.slots().len());
+        let (reserved, address) = reserved.map_err(|error| creation_error(id, error))?;
+        let disk = self.new_disk(id, false);
+        let disk = disk.map_err(|error| creation_error(id, error))?;
+        let clock = self.context.clock.accurate_copy();
+        let slot = Arc::new(Slot::new(disk, reserved, address, clock));
+        // Active partitions must include the node before it sends its first message.
+        let _fault_lock = self.core.fault_registry.change_lock.lock().await;
+        self.insert_slot(id, slot.clone());
+        self.core.update_partitions();
+        Ok(slot)
+    }
+
+    async fn start_node(&self, id: &NodeId, slot: &Slot) -> Result<(), EngineError> {
+        let node_list = self.write_node_list();
+        node_list.map_err(|error| creation_error(id, error))?;
+        let mut state = slot.state.lock().await;
+        let started = self.start(id, slot, &mut state).await;
+        started.map_err(|error| creation_error(id, error))?;
+        self.report_listening(id, slot);
+        if let SlotState::Running(node) = &*state {
+            node.start(false).await;
+        }
+        Ok(())
+    }
+
+    /// Removes a node from the members and ends it.
+    pub(super) async fn remove_node(
+        &self,
+        caller: &Caller,
+        id: &NodeId,
+    ) -> Result<(), EngineError> {
+        self.check_members_can_change()?;
+        let _membership_lock = caller.wait_for(self.membership_lock.lock()).await?;
+        self.slot(id)?;
+        let change = MemberChange::Remove(id.clone());
+        let removed = self.change_members(caller, change).await;
+        removed.map_err(|error| {
+            if error.is_unknown {
+                EngineError::OutcomeUnknown(format!(
+                    "{}; {id} may have been removed: see {}, or type {} to try again",
+                    error.reason,
+                    self.command("status"),
+                    self.command("remove").operand(id)
+                ))
+            } else {
+                error.into()
+            }
+        })?;
+        self.retire(id).await;
+        self.report(Some(id.clone()), Event::Removed);
+        Ok(())
+    }
+
+    /// Ends a node permanently: frees its port and moves its data aside.
+    async fn retire(&self, id: &NodeId) {
+        let Some(slot) = self.remove_slot(id) else {
+            return;
+        };
+        let _fast_disk = self.suspend_slow_disk(id);
+        let state = std::mem::replace(&mut *slot.state.lock().await, SlotState::Gone);
+        let disk = match state {
+            SlotState::Running(node) => node.kill().await,
+            SlotState::Killed(disk, _) => Some(disk),
+            SlotState::Gone => None,
+        };
+        drop(disk);
+        self.report_lost_disk(id, None);
+        // If this fails, the node starts again with the cluster, but is not a member.
+        let _ = self.write_node_list();
+        self.move_data_aside(id);
+        let _fault_lock = self.core.fault_registry.change_lock.lock().await;
+        self.core.remove_faults_of(id);
+        self.core.update_partitions();
+    }
+
+    /// Renames the directory of a removed node, so that the node does not start with the cluster again.
+    fn move_data_aside(&self, id: &NodeId) {
+        if let Some(directory) = &self.options().data_dir {
+            // If this fails, the node starts again with the cluster, and a message names its directory.
+            let _ = meta::set_aside(directory, id, &timestamp().replace(':', ""));
+        }
+    }
+
+    /// Transfers leadership to `to`, or to the node that has most data. Returns the new leader.
+    pub(super) async fn transfer_to(
+        &self,
+        caller: &Caller,
+        to: Option<NodeId>,
+    ) -> Result<NodeId, EngineError> {
+        if let Some(id) = &to {
+            self.slot(id)?;
+        }
+        let Some((old, slot)) = self.leader().await else {
+            return Err(EngineError::Refused(NO_LEADER.to_owned()));
+        };
+        let send = |node: &RunningNode| node.transfer(caller.clone(), to.clone());
+        let Some(response) = slot.with_node(send).await else {
+            return Err(EngineError::Refused(format!(
+                "{old} does not lead any more"
+            )));
+        };
+        let leader_timeout =
+            (MAX_LEADERLESS_TIMEOUTS * self.options().election_timeout).min(CHANGE_TIMEOUT);
+        let Ok(reply) = timeout(leader_timeout, response).await else {
+            return Err(EngineError::OutcomeUnknown(format!(
+                "the leader {old} did not answer within {}, and may still hand over; \
+                see {} and {}, or type {} to force an election",
+                humantime::format_duration(leader_timeout),
+                self.command("status"),
+                self.command("faults"),
+                self.command("kill").operand(&old)
+            )));
+        };
+        match reply {
+            Reply::Completed => {}
+            Reply::Unsupported => {
+                return Err(EngineError::Unsupported(format!(
+                    "in mode {}, the node ids decide who leads",
+                    self.mode()
+                )));
+            }
+            Reply::Rejected { reason, .. }
+            | Reply::Unknown { reason }
+            | Reply::Unavailable { reason } => {
+                return Err(EngineError::Refused(reason));
+            }
+            _ => {
+                return Err(EngineError::Refused(format!(
+                    "{old} does not lead any more"
+                )));
+            }
+        }
+        let deadline = Instant::now() + 4 * self.options().election_timeout;
+        loop {
+            match self.leader().await {
+                Some((now, _)) if to.as_ref().map_or(now != old, |to| now == *to) => {
+                    return Ok(now);
+                }
+                _ if Instant::now() > deadline => {
+                    let reason = format!("no other node leads yet: see {}", self.command("status"));
+                    return Err(EngineError::Refused(reason));
+                }
+                _ => sleep(POLL_INTERVAL).await,
+            }
+        }
+    }
+}
+
+/// Returns the role and the term of a running node.
+async fn role_and_term(slot: &Slot) -> Option<(Role, Term)> {
+    let role_and_term = |node: &RunningNode| {
+        let view = node.view();
+        view.read(|view| (view.status.role, view.status.term))
+    };
+    slot.with_node(role_and_term).await
+}

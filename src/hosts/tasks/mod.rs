@@ -1,0 +1,32 @@
+//! Runs the built-in nodes as Tokio tasks of this process, each on its own port.
+//!
+//! A [`cluster`] holds many nodes, and keeps the port and the disk of a node while it is dead. Each node consists of an
+//! HTTP server ([`http`]), a task that owns the protocol's [`Node`](crate::replica::protocol::Node) and the disk
+//! ([`node_task`]), and the connections to its peers ([`transport`]).
+//!
+//! `lib.rs` follows a PUT and a kill through these files.
+#![doc = include_str!("README.md")]
+
+pub mod cluster;
+mod crash;
+mod directory;
+mod disk_writer;
+mod disks;
+mod group_commit;
+pub mod http;
+pub mod layout;
+mod lifecycle;
+mod membership;
+pub mod node_task;
+pub mod pause;
+pub(crate) mod peer_connection;
+mod peer_sender;
+pub mod setup;
+mod slot;
+pub(crate) mod task_host;
+pub mod transport;
+pub mod view;
+
+pub use cluster::Cluster;
+pub use node_task::RunningNode;
+pub use setup::{NodeContext, NodeSetup};

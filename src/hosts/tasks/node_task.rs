@@ -1,0 +1,895 @@
+//! The task of a node. Its loop waits for inputs, steps the [`Node`] with a limited number of them, persists the
+//! records of all these steps in one write, and only then sends messages and replies. [`driver`] has the exception.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::Future;
+use std::path::{Path, PathBuf};
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinHandle;
+use tokio::time::sleep_until;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::base::event::{EntryRange, Event, Loss};
+use crate::base::rng::Rng;
+use crate::base::task;
+use crate::base::types::{ClusterId, DiskId, Election, Index, Members, NodeId, Role, Time, sooner};
+use crate::base::value::Key;
+use crate::hosts::cluster::acknowledged::LogChange;
+use crate::hosts::cluster::loss_causes::AcknowledgedWrite;
+use crate::hosts::cluster::requests::WatchedRequest;
+use crate::hosts::tasks::crash::PanicGuard;
+use crate::hosts::tasks::disk_writer::{DiskRetry, DiskWriter};
+use crate::hosts::tasks::group_commit::WriteGroup;
+use crate::hosts::tasks::http;
+use crate::hosts::tasks::pause::NodePause;
+use crate::hosts::tasks::setup::{NodeContext, NodeSetup};
+use crate::hosts::tasks::transport::Transport;
+use crate::hosts::tasks::view::{ReadView, SharedView};
+use crate::model::engine::{Caller, EngineError};
+use crate::model::recording::{NodeRecorder, WriteCounters};
+use crate::model::wire::triggers::Moment;
+use crate::replica::disk::{Disk, DiskError};
+use crate::replica::driver::{self, Host};
+use crate::replica::kv::Preconditions;
+use crate::replica::protocol::{
+    DurableState, Input, MemberChange, Message, MessageKind, Node, Output, Reply, RequestId,
+    Snapshot, WalOp, WriteOp, find_lost_writes,
+};
+
+/// The most inputs that the task takes at once, so that a flood of requests does not delay heartbeats.
+const MAX_BATCH: usize = 256;
+
+/// While a leader waits for its disk, it repeats its heartbeats for this many election timeouts. After that, another
+/// node may take over.
+const MAX_DISK_WAIT: u32 = 4;
+
+/// The most inputs that wait for the task.
+const INBOX_CAPACITY: usize = 4096;
+
+/// Replicated entries are counted and reported as one event in this interval.
+const REPLICATED_EVENT_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Starts the task and the HTTP server of a node whose disk holds `recovered`. The node answers at once, but takes part
+/// in the cluster only after [`RunningNode::start`]. `seed` determines its random choices.
+pub fn start(setup: NodeSetup, recovered: DurableState, seed: u64) -> RunningNode {
+    let (inbox, inputs) = mpsc::channel(INBOX_CAPACITY);
+    let stop = CancellationToken::new();
+    let tasks = TaskTracker::new();
+    let disk_id = recovered.disk_id;
+    let node = Node::new(setup.config, recovered, seed);
+    let pause = setup.context.pause.clone();
+    let view = SharedView::new(ReadView::of(&node, setup.context.clock.now()));
+    let (panic_guard, panic_message) = PanicGuard::new(stop.clone());
+    let writes = Arc::new(WriteCounters::default());
+    let service = http::Service::new(
+        node.config(),
+        &setup.context,
+        setup.peers.clone(),
+        writes.clone(),
+        view.clone(),
+        inbox.clone(),
+        panic_guard.clone(),
+    );
+    let server = http::serve(setup.listener, service, stop.clone(), tasks.clone());
+    tasks.spawn(panic_guard.clone().run(server));
+    let transport = Transport::new(
+        node.config(),
+        setup.peers,
+        &setup.context,
+        inbox.clone(),
+        stop.child_token(),
+    );
+    let recorder = setup.context.recorder.clone();
+    let recorder = recorder.map(|recorder| NodeRecorder::new(recorder, writes, &node));
+    let mut task = NodeTask {
+        node,
+        disk_id,
+        seeds: Rng::new(seed),
+        directory: setup.disk.directory().map(Path::to_owned),
+        disk: DiskWriter::new(setup.disk),
+        has_failed: false,
+        retry: DiskRetry::default(),
+        context: setup.context,
+        view: view.clone(),
+        transport,
+        pending: PendingRequests::default(),
+        next_replicated_event: Time::ZERO,
+        replicated: None,
+        rejected_peers: BTreeSet::new(),
+        acknowledged: Vec::new(),
+        lost: Vec::new(),
+        spare_output: Output::default(),
+        recorder,
+    };
+    // The disk may have been replaced while the node was dead.
+    task.report_log_change(task.record_log());
+    let pause_gate = pause.task.clone();
+    let stop_task = stop.clone();
+    let task = task::spawn(async move {
+        panic_guard
+            .run(pause_gate.run(task.run(inputs, stop_task)))
+            .await;
+        task.disk.into_disk()
+    });
+    RunningNode {
+        pause_control: pause,
+        inbox,
+        view,
+        stop,
+        tasks,
+        task,
+        panic_message: Some(panic_message),
+    }
+}
+
+/// A running node, as the [`Cluster`](crate::hosts::tasks::Cluster) holds it.
+pub struct RunningNode {
+    pub(super) inbox: mpsc::Sender<TaskInput>,
+    pub(super) view: SharedView,
+    pub(super) pause_control: NodePause,
+    pub(super) stop: CancellationToken,
+    pub(super) tasks: TaskTracker,
+    pub(super) task: JoinHandle<Option<Box<dyn Disk>>>,
+    /// Receives the message of the first panic in one of the node's tasks.
+    pub(super) panic_message: Option<oneshot::Receiver<String>>,
+}
+
+impl RunningNode {
+    /// Lets the node take part in the cluster. `new_cluster`: as in [`Input::Start`].
+    pub async fn start(&self, new_cluster: bool) {
+        // Sending fails only if the node has stopped.
+        let _ = self.inbox.send(TaskInput::Start { new_cluster }).await;
+    }
+
+    pub fn view(&self) -> &SharedView {
+        &self.view
+    }
+
+    /// Waits for the end of the node. Returns the reason if it crashed. Only the first call gets an answer.
+    pub fn crash(&mut self) -> impl Future<Output = Option<String>> + Send + use<> {
+        let panic_message = self.panic_message.take();
+        async move { panic_message?.await.ok() }
+    }
+
+    pub(super) fn has_crashed(&self) -> bool {
+        self.stop.is_cancelled()
+    }
+
+    pub fn pause(&self) {
+        self.pause_control.begin();
+    }
+
+    /// Resumes the node. It receives the messages that waited before its timers expire.
+    pub async fn resume(&self) {
+        self.pause_control.end().await;
+    }
+
+    /// Makes a node vote whose disk was lost. Completes once the node's view shows this, and returns whether its disk
+    /// has stored it. `members` are the latest that any node knows.
+    pub fn force_voter(&self, members: Arc<Members>) -> impl Future<Output = bool> + use<> {
+        self.force(Input::ForceVoter { members })
+    }
+
+    /// Replaces the members without a majority. Completes like [`RunningNode::force_voter`].
+    pub fn force_members(&self, members: Members) -> impl Future<Output = bool> + use<> {
+        self.force(Input::ForceMembers { members })
+    }
+
+    fn force(&self, input: Input) -> impl Future<Output = bool> + use<> {
+        let inbox = self.inbox();
+        async move {
+            let (reply_to, done) = oneshot::channel();
+            // Sending fails only if the node has stopped.
+            let _ = inbox.send(TaskInput::Force { input, reply_to }).await;
+            matches!(done.await, Ok(PeerReply::Success(_)))
+        }
+    }
+
+    pub fn change_members(
+        &self,
+        caller: Caller,
+        change: MemberChange,
+    ) -> impl Future<Output = Reply> + use<> {
+        ask(self.inbox(), |reply_to| TaskInput::ChangeMembership {
+            caller,
+            change,
+            reply_to,
+        })
+    }
+
+    /// Confirms that this node leads: a majority has to answer it first (§6.4 of the Raft dissertation).
+    pub fn confirm_leadership(&self) -> impl Future<Output = Reply> + use<> {
+        ask(self.inbox(), |reply_to| TaskInput::Read { reply_to })
+    }
+
+    /// Asks the leader to transfer its leadership.
+    pub fn transfer(
+        &self,
+        caller: Caller,
+        to: Option<NodeId>,
+    ) -> impl Future<Output = Reply> + use<> {
+        ask(self.inbox(), |reply_to| TaskInput::Transfer {
+            caller,
+            to,
+            reply_to,
+        })
+    }
+
+    fn inbox(&self) -> mpsc::Sender<TaskInput> {
+        self.inbox.clone()
+    }
+
+    /// Ends the node's tasks, closes its port and resets its connections. Returns its disk, or `None` if its task
+    /// panicked.
+    pub async fn kill(self) -> Option<Box<dyn Disk>> {
+        self.stop.cancel();
+        self.pause_control.end_immediately();
+        self.tasks.close();
+        let disk = self.task.await.ok().flatten();
+        self.tasks.wait().await;
+        disk
+    }
+}
+
+/// Sends a request to the node's task. The future does not borrow the node, which may be killed while it waits.
+async fn ask(
+    inbox: mpsc::Sender<TaskInput>,
+    call: impl FnOnce(oneshot::Sender<Reply>) -> TaskInput,
+) -> Reply {
+    let (reply_to, response) = oneshot::channel();
+    let sent = inbox.send(call(reply_to)).await;
+    match (sent, response.await) {
+        (Ok(()), Ok(reply)) => reply,
+        _ => Reply::Unknown {
+            reason: "the node stopped before it answered".to_owned(),
+        },
+    }
+}
+
+pub(super) enum TaskInput {
+    Start {
+        new_cluster: bool,
+    },
+    Write {
+        key: Key,
+        change: WriteOp,
+        preconditions: Option<Arc<Preconditions>>,
+        watched: Option<Arc<WatchedRequest>>,
+        reply_to: oneshot::Sender<Reply>,
+    },
+    /// A client's linearizable read.
+    Read {
+        reply_to: oneshot::Sender<Reply>,
+    },
+    ChangeMembership {
+        caller: Caller,
+        change: MemberChange,
+        reply_to: oneshot::Sender<Reply>,
+    },
+    Transfer {
+        caller: Caller,
+        to: Option<NodeId>,
+        reply_to: oneshot::Sender<Reply>,
+    },
+    /// An operator's decision after the loss of disks. The reply says that it is stored.
+    Force {
+        input: Input,
+        reply_to: oneshot::Sender<PeerReply>,
+    },
+    /// A message that a peer posted.
+    PeerRequest {
+        from: NodeId,
+        message: Message,
+        reply_to: oneshot::Sender<PeerReply>,
+    },
+    /// A peer's response to a message of this node.
+    PeerResponse {
+        from: NodeId,
+        message: Message,
+    },
+    /// The port of a peer refused the connection for this message.
+    ConnectionRefused {
+        peer: NodeId,
+        message: MessageKind,
+    },
+    /// A peer that was configured by URL has reported its id.
+    PeerIdLearned {
+        address: NodeId,
+        id: NodeId,
+    },
+    /// A node that runs in another mode sent a message.
+    ModeMismatch {
+        peer: NodeId,
+        mode: String,
+    },
+}
+
+/// The response to a peer's message.
+pub(super) enum PeerReply {
+    /// The message was processed. Some messages are answered by another one.
+    Success(Option<Message>),
+    /// The message contradicts the protocol.
+    Invalid,
+    /// The sender has the data of another cluster.
+    OtherCluster,
+    /// The disk of this node failed.
+    DiskFailed,
+}
+
+/// Answers a request to a node whose disk failed.
+fn reject(input: TaskInput) {
+    match input {
+        TaskInput::Write { reply_to, .. } => drop(reply_to.send(Reply::NotLeader {
+            role: Role::Follower,
+            leader: None,
+        })),
+        TaskInput::Read { reply_to }
+        | TaskInput::ChangeMembership { reply_to, .. }
+        | TaskInput::Transfer { reply_to, .. } => {
+            let reason = "the disk of this node failed".to_owned();
+            drop(reply_to.send(Reply::Unavailable { reason }));
+        }
+        TaskInput::PeerRequest { reply_to, .. } | TaskInput::Force { reply_to, .. } => {
+            drop(reply_to.send(PeerReply::DiskFailed))
+        }
+        TaskInput::Start { .. }
+        | TaskInput::PeerResponse { .. }
+        | TaskInput::ConnectionRefused { .. }
+        | TaskInput::PeerIdLearned { .. }
+        | TaskInput::ModeMismatch { .. } => {}
+    }
+}
+
+/// The key of a write, and the beginning of its value unless it deletes the key.
+type WritePreview = (Key, Option<Box<str>>);
+
+/// Clients that wait for the reply to a request.
+#[derive(Default)]
+struct PendingRequests {
+    /// With a preview if the request is a write.
+    clients: BTreeMap<RequestId, (oneshot::Sender<Reply>, Option<WritePreview>)>,
+    next_request: u64,
+}
+
+impl PendingRequests {
+    fn register(
+        &mut self,
+        reply_to: oneshot::Sender<Reply>,
+        write: Option<WritePreview>,
+    ) -> RequestId {
+        self.next_request += 1;
+        let request = RequestId(self.next_request);
+        self.clients.insert(request, (reply_to, write));
+        request
+    }
+}
+
+struct NodeTask {
+    node: Node,
+    disk_id: DiskId,
+    /// Seeds for the node after a restart.
+    seeds: Rng,
+    disk: DiskWriter,
+    /// Whether the disk failed. The node then takes no part until the disk works again.
+    has_failed: bool,
+    retry: DiskRetry,
+    context: NodeContext,
+    view: SharedView,
+    transport: Transport,
+    pending: PendingRequests,
+    /// Replicated entries are reported at this time at the earliest.
+    next_replicated_event: Time,
+    /// The leader and the number of replicated entries that are not reported yet.
+    replicated: Option<(NodeId, u64)>,
+    /// Where the disk of this node is, if it has files.
+    directory: Option<PathBuf>,
+    rejected_peers: BTreeSet<NodeId>,
+    /// The writes of this batch that were acknowledged to clients.
+    acknowledged: Vec<AcknowledgedWrite>,
+    /// Reports of lost writes. They wait until the disk has discarded the writes and this batch is acknowledged: the
+    /// cluster then knows what was acknowledged, and whether another node holds it. If the node crashes in between, the
+    /// cluster still notices the loss, because it compares the logs before and after.
+    lost: Vec<Event>,
+    /// The emptied output of the last batch, whose lists the next one uses again.
+    spare_output: Output,
+    recorder: Option<NodeRecorder>,
+}
+
+/// Returns all writes that `node` held up to `last`, to report them after its disk was lost.
+fn all_writes(node: &Node, last: Index) -> Loss {
+    let nothing = (&Snapshot::default(), None);
+    find_lost_writes(node.log(), (node.store(), last), nothing, None)
+}
+
+/// The output of all steps of one batch.
+#[derive(Default)]
+struct Batch {
+    output: Output,
+    /// Responses to peers. They leave together with the messages of `output`.
+    responses: Vec<(oneshot::Sender<PeerReply>, PeerReply)>,
+    /// The watched writes that this batch adds to the log.
+    logged: Vec<Arc<WatchedRequest>>,
+}
+
+impl NodeTask {
+    async fn run(&mut self, mut inputs: mpsc::Receiver<TaskInput>, stop: CancellationToken) {
+        let clock = self.context.clock.clone();
+        let mut batch = Vec::new();
+        let mut group = WriteGroup::new(self.node.config().append_pause, MAX_BATCH);
+        // These outlive a batch, because each new one takes a lock twice.
+        let mut stopped = pin!(stop.cancelled());
+        let mut timer = pin!(sleep_until(clock.instant(Time::ZERO)));
+        let mut clock_changed = pin!(clock.changed());
+        loop {
+            let deadline = self.next_deadline();
+            let due = sooner(deadline, group.due()).map(|due| clock.instant(due));
+            // A timer that is only moved to a later time still wakes the process at the earlier one.
+            if let Some(due) = due.filter(|due| *due != timer.deadline()) {
+                timer.set(sleep_until(due));
+            }
+            // Inputs come before timers: after a pause, the node processes waiting heartbeats before it starts an
+            // election.
+            tokio::select! {
+                biased;
+                () = &mut stopped => break,
+                _ = inputs.recv_many(&mut batch, MAX_BATCH) => {}
+                () = &mut timer, if due.is_some() => {}
+                () = &mut clock_changed => clock_changed.set(clock.changed()),
+            }
+            let now = clock.now();
+            if self.has_failed {
+                group.release(now, false, &mut batch);
+                if !self.try_restart(&mut batch, &mut inputs, &stop).await {
+                    continue;
+                }
+            }
+            if self.directory.is_some() && self.node.config().mode.waits_for_commit() {
+                let is_write = |input: &mut TaskInput| matches!(input, TaskInput::Write { .. });
+                group.add(now, batch.extract_if(.., is_write));
+            }
+            // Responses of followers come before the group, so that the replies to the writes that they commit do not
+            // wait for its sync.
+            let is_due = deadline.is_some_and(|deadline| deadline <= now);
+            if !batch.is_empty() || is_due || group.due().is_none() {
+                self.process_batch(&mut batch, &stop).await;
+            }
+            if group.due().is_some() && !self.has_failed && !stop.is_cancelled() {
+                group.release(now, self.awaits_commit(), &mut batch);
+            }
+            if !batch.is_empty() {
+                self.process_batch(&mut batch, &stop).await;
+            }
+        }
+    }
+
+    fn awaits_commit(&self) -> bool {
+        self.node.is_leader() && self.node.commit_index() < self.node.log().last_index()
+    }
+
+    fn next_deadline(&self) -> Option<Time> {
+        if self.has_failed {
+            return Some(self.retry.due());
+        }
+        let replicated_event = self.replicated.as_ref().map(|_| self.next_replicated_event);
+        let record = self.recorder.as_ref().and_then(NodeRecorder::due);
+        self.node
+            .next_deadline()
+            .into_iter()
+            .chain(replicated_event)
+            .chain(record)
+            .min()
+    }
+
+    /// Steps the node with each input, persists the records of all steps, and then sends what the steps produced. No
+    /// state changes while the disk writes. Inputs that arrive meanwhile form the next batch, so a slow disk gets few
+    /// large writes.
+    async fn process_batch(&mut self, inputs: &mut Vec<TaskInput>, stop: &CancellationToken) {
+        let mut batch = Batch {
+            output: std::mem::take(&mut self.spare_output),
+            ..Batch::default()
+        };
+        let now = self.context.clock.now();
+        for input in inputs.drain(..) {
+            self.handle_input(now, input, &mut batch);
+        }
+        for input in self.node.due(now) {
+            self.step(now, input, None, &mut batch);
+        }
+        if let Some(recorder) = &mut self.recorder {
+            let deadline = self.node.timeout();
+            let deadline = deadline.map(|time| self.context.clock.instant(time).into_std());
+            recorder.end_batch(&self.node, deadline);
+        }
+        let (records, mut effects) = driver::begin(batch.output, self);
+        // A trigger may kill the node when a write is in its log and in no other.
+        if batch.logged.is_empty() {
+            for (to, append) in effects.take_appends(self.node.config().mode, &records) {
+                self.send(to, append);
+            }
+        }
+        let is_commit = |record: &WalOp| matches!(record, WalOp::Commit { .. });
+        let keeps_log = records.iter().all(is_commit);
+        if let Err(error) = self.persist(records).await {
+            return self.handle_disk_failure(&error, batch.responses);
+        }
+        for write in batch.logged {
+            // The handler of the request deals with an interruption. After a kill, nothing of this batch may leave.
+            stop.run_until_cancelled(write.reach(Moment::Logged)).await;
+            if stop.is_cancelled() {
+                return;
+            }
+        }
+        self.view.publish(&self.node, now, self.disk.syncs());
+        if let Some(recorder) = &mut self.recorder {
+            recorder.observe(&self.node, now);
+        }
+        let log_change = match keeps_log {
+            true => LogChange::default(),
+            false => self.record_log(),
+        };
+        for (peer, response) in batch.responses {
+            // Sending fails only if the peer has closed its connection.
+            let _ = peer.send(response);
+        }
+        self.spare_output = effects.release(self);
+        self.flush_acknowledged();
+        for event in std::mem::take(&mut self.lost) {
+            self.emit(event);
+        }
+        self.report_log_change(log_change);
+        if self.next_replicated_event <= now {
+            self.flush_replicated();
+        }
+    }
+
+    fn handle_input(&mut self, now: Time, input: TaskInput, batch: &mut Batch) {
+        match input {
+            TaskInput::Start { new_cluster } => {
+                self.step(now, Input::Start { new_cluster }, None, batch);
+            }
+            // The client closed its connection while this node was paused or waited for its disk.
+            TaskInput::Write { reply_to, .. }
+            | TaskInput::ChangeMembership { reply_to, .. }
+            | TaskInput::Transfer { reply_to, .. }
+                if reply_to.is_closed() => {}
+            TaskInput::ChangeMembership {
+                caller, reply_to, ..
+            }
+            | TaskInput::Transfer {
+                caller, reply_to, ..
+            } if caller.has_left() => {
+                let reason = EngineError::Abandoned.to_string();
+                // The cluster sent this request for its client and still waits for a reply.
+                let _ = reply_to.send(Reply::Unavailable { reason });
+            }
+            TaskInput::Write {
+                key,
+                change,
+                preconditions,
+                watched,
+                reply_to,
+            } => {
+                let value = match &change {
+                    WriteOp::Put(value) => Some(AcknowledgedWrite::preview(value)),
+                    WriteOp::Delete | WriteOp::Invalid => None,
+                };
+                let request = self.pending.register(reply_to, Some((key.clone(), value)));
+                let input = Input::Write {
+                    request,
+                    key,
+                    change,
+                    preconditions,
+                };
+                let last = self.node.log().last_index();
+                self.step(now, input, None, batch);
+                batch
+                    .logged
+                    .extend(watched.filter(|_| self.node.log().last_index() > last));
+            }
+            TaskInput::Read { reply_to } => {
+                let request = self.pending.register(reply_to, None);
+                self.step(now, Input::Read { request }, None, batch);
+            }
+            TaskInput::ChangeMembership {
+                change, reply_to, ..
+            } => {
+                let request = self.pending.register(reply_to, None);
+                let input = Input::ChangeMembership { request, change };
+                self.step(now, input, None, batch);
+            }
+            TaskInput::Transfer { to, reply_to, .. } => {
+                let request = self.pending.register(reply_to, None);
+                let input = Input::TransferLeadership { request, to };
+                self.step(now, input, None, batch);
+            }
+            TaskInput::Force { input, reply_to } => {
+                self.step(now, input, Some(reply_to), batch);
+            }
+            TaskInput::PeerRequest {
+                from,
+                message,
+                reply_to,
+            } if self.node.foreign_cluster(&message).is_some() => {
+                batch.responses.push((reply_to, PeerReply::OtherCluster));
+                let why = self.explain_other_cluster(message.header.cluster);
+                self.reject_peer(from, why, batch);
+            }
+            TaskInput::PeerRequest {
+                from,
+                message,
+                reply_to,
+            } if !self.node.believes(&message) => {
+                batch.responses.push((reply_to, PeerReply::Invalid));
+                let input = Input::Message { from, message };
+                self.step(now, input, None, batch);
+            }
+            TaskInput::PeerRequest {
+                from,
+                message,
+                reply_to,
+            } => {
+                self.transport.identify(&from);
+                self.step(now, Input::Message { from, message }, Some(reply_to), batch);
+            }
+            TaskInput::PeerResponse { from, message } => {
+                self.step(now, Input::Message { from, message }, None, batch);
+            }
+            TaskInput::ConnectionRefused { peer, message } => {
+                self.step(now, Input::ConnectionRefused { peer, message }, None, batch);
+            }
+            TaskInput::PeerIdLearned { address, id } => {
+                self.transport.set_peer_id(&address, &id);
+                self.step(now, Input::PeerIdLearned { address, id }, None, batch);
+            }
+            TaskInput::ModeMismatch { peer, mode } => {
+                let own = self.node.config().mode;
+                let why = format!("it runs in mode {mode}; this cluster runs in {own}");
+                self.reject_peer(peer, why, batch);
+            }
+        }
+    }
+
+    /// Reports that this node rejects the messages of `peer`, once for each peer.
+    fn reject_peer(&mut self, peer: NodeId, why: String, batch: &mut Batch) {
+        if self.rejected_peers.len() < MAX_BATCH && self.rejected_peers.insert(peer.clone()) {
+            batch.output.events.push(Event::PeerRejected { peer, why });
+        }
+    }
+
+    fn explain_other_cluster(&self, theirs: Option<ClusterId>) -> String {
+        let id = |cluster: Option<ClusterId>| cluster.unwrap_or_default();
+        let place = self.directory.as_ref();
+        let place = place.map_or_else(String::new, |path| format!(", in {}", path.display()));
+        let flag = match self.node.config().mode.election {
+            Election::Raft => " with --lost-disk",
+            Election::LowestId | Election::Bully => "",
+        };
+        format!(
+            "it has the data of another cluster ({}; this node: {}{place}); start each \
+            node with the directory that it had; or move the directory of the wrong \
+            node away and start it{flag}, so that it copies the data of the others",
+            id(theirs),
+            id(self.node.cluster()),
+        )
+    }
+
+    /// Steps the node. If a peer sent the input, `reply_to` carries the node's response back on the peer's connection.
+    fn step(
+        &mut self,
+        now: Time,
+        input: Input,
+        reply_to: Option<oneshot::Sender<PeerReply>>,
+        batch: &mut Batch,
+    ) {
+        let first_new = batch.output.messages.len();
+        if let Some(recorder) = &mut self.recorder {
+            recorder.add_input(now, &input);
+        }
+        match &self.context.observer {
+            None => self.node.step_into(now, input, &mut batch.output),
+            Some(observer) => batch
+                .output
+                .append(&mut observer.step(&mut self.node, now, input)),
+        }
+        if let Some(reply_to) = reply_to {
+            let mut sent = batch.output.messages[first_new..].iter();
+            let response = sent
+                .position(|(_, message)| message.is_answer())
+                .map(|index| batch.output.messages.remove(first_new + index).1);
+            batch
+                .responses
+                .push((reply_to, PeerReply::Success(response)));
+        }
+    }
+
+    /// Writes `records`. Meanwhile a leader repeats its last heartbeats: they rely only on its term, which is on the
+    /// disk unless `records` change it. When it stops repeating them, others may elect another leader, so its view must
+    /// no longer say that it leads.
+    async fn persist(&mut self, records: Vec<WalOp>) -> Result<(), DiskError> {
+        if records.is_empty() {
+            return Ok(());
+        }
+        let is_term = |record: &WalOp| matches!(record, WalOp::HardState(_));
+        let leads = self.node.is_leader() && !records.iter().any(is_term);
+        let (term, config) = (self.node.term(), self.node.config());
+        let (pause, limit) = (config.heartbeat, config.election_timeout * MAX_DISK_WAIT);
+        let began = self.context.clock.now();
+        let mut next = began + pause;
+        let mut write = pin!(self.disk.write(records));
+        while leads && next < began + limit {
+            tokio::select! {
+                biased;
+                written = &mut write => return written,
+                () = sleep_until(self.context.clock.instant(next)) => {}
+            }
+            self.transport.repeat_heartbeats(term);
+            next = next + pause;
+        }
+        self.view.stop_leading();
+        write.await
+    }
+
+    /// Records which entries the disk holds now.
+    fn record_log(&self) -> LogChange {
+        let (log, id) = (self.node.log(), &self.node.config().id);
+        let acknowledged = &self.context.acknowledged;
+        acknowledged.record_log(id, log.history(), log.last_index())
+    }
+
+    fn flush_acknowledged(&mut self) {
+        if !self.acknowledged.is_empty() {
+            self.context.acknowledged.add(self.acknowledged.drain(..));
+        }
+    }
+
+    /// Reports discarded entries as lost, unless the protocol has already reported them with their keys. Reports
+    /// entries as found that counted as lost.
+    fn report_log_change(&self, change: LogChange) {
+        let LogChange { discarded, found } = change;
+        if !found.is_empty() {
+            self.emit(Event::Found {
+                count: found.iter().map(EntryRange::count).sum(),
+                // The event log knows their keys.
+                writes: Vec::new(),
+                entries: found,
+            });
+        }
+        if !discarded.is_empty() {
+            self.emit(Event::Lost(Loss::unnamed(discarded)));
+        }
+    }
+
+    fn flush_replicated(&mut self) {
+        if let Some((from, entries)) = self.replicated.take() {
+            self.next_replicated_event = self.context.clock.now() + REPLICATED_EVENT_INTERVAL;
+            self.emit(Event::Replicated { entries, from });
+        }
+    }
+
+    fn emit(&self, event: Event) {
+        (self.context.events)(&self.node.config().id, event);
+    }
+
+    /// Drops all messages and replies of the batch, because they rely on records that are not on the disk. The node
+    /// takes no part until the disk works again.
+    fn handle_disk_failure(
+        &mut self,
+        error: &DiskError,
+        responses: Vec<(oneshot::Sender<PeerReply>, PeerReply)>,
+    ) {
+        let why = error.to_string();
+        let reason = format!("the disk of this node failed: {why}");
+        let unknown = Reply::Unknown { reason };
+        for (peer, _) in responses {
+            let _ = peer.send(PeerReply::DiskFailed);
+        }
+        for (client, _) in std::mem::take(&mut self.pending.clients).into_values() {
+            // Sending fails only if the client has closed its connection.
+            let _ = client.send(unknown.clone());
+        }
+        self.lost.clear();
+        self.view.set_disk_error(why.clone());
+        let cannot_start = false;
+        self.emit(Event::DiskFailed { why, cannot_start });
+        self.transport.abort();
+        self.has_failed = true;
+        self.retry.record_failure(self.context.clock.now());
+    }
+
+    /// Rejects the requests to a node whose disk failed, and tries the disk again when that is due. If the disk works,
+    /// the node restarts from its content, as after a crash. Returns whether it has restarted.
+    async fn try_restart(
+        &mut self,
+        batch: &mut Vec<TaskInput>,
+        inputs: &mut mpsc::Receiver<TaskInput>,
+        stop: &CancellationToken,
+    ) -> bool {
+        batch.drain(..).for_each(reject);
+        if self.context.clock.now() < self.retry.due() {
+            return false;
+        }
+        if !self.transport.has_ended() {
+            self.retry.postpone(self.context.clock.now());
+            return false;
+        }
+        let recovered = match self.disk.recover().await {
+            Ok(recovered) => recovered,
+            Err(error) => {
+                self.retry.record_failure(self.context.clock.now());
+                self.view.set_disk_error(error.to_string());
+                return false;
+            }
+        };
+        // Responses to messages that were sent before the disk failed do not concern the restarted node.
+        while let Ok(input) = inputs.try_recv() {
+            reject(input);
+        }
+        let (config, seed) = (self.node.config().clone(), self.seeds.draw());
+        let last = self
+            .context
+            .acknowledged
+            .last_maybe_acknowledged(&self.node);
+        let lost = (recovered.disk_id != self.disk_id).then(|| all_writes(&self.node, last));
+        self.disk_id = recovered.disk_id;
+        self.node = Node::new(config, recovered, seed);
+        if let Some(recorder) = &self.recorder {
+            recorder.restart(&self.node);
+        }
+        let log_change = self.record_log();
+        self.transport.restart(stop.child_token());
+        self.has_failed = false;
+        let view = ReadView::of(&self.node, self.context.clock.now());
+        self.view.replace(view);
+        self.emit(Event::DiskRecovered);
+        lost.into_iter()
+            .for_each(|lost| self.emit(Event::Lost(lost)));
+        self.report_log_change(log_change);
+        batch.push(TaskInput::Start { new_cluster: false });
+        true
+    }
+}
+
+impl Host for NodeTask {
+    fn send(&mut self, to: NodeId, message: Message) {
+        self.transport.send(&to, message);
+    }
+
+    fn reply(&mut self, request: RequestId, reply: Reply) {
+        let Some((client, write)) = self.pending.clients.remove(&request) else {
+            return;
+        };
+        let done = match &reply {
+            Reply::Applied { version, .. } => write.map(|(key, value)| AcknowledgedWrite {
+                entry: version.clone(),
+                key,
+                value,
+            }),
+            _ => None,
+        };
+        if client.send(reply).is_ok() {
+            self.acknowledged.extend(done);
+        }
+    }
+
+    fn report(&mut self, event: Event) {
+        match (event, &mut self.replicated) {
+            (Event::Replicated { entries, from }, Some((leader, count))) if *leader == from => {
+                *count += entries;
+            }
+            (Event::Replicated { entries, from }, _) => {
+                self.flush_replicated();
+                self.replicated = Some((from, entries));
+            }
+            (event @ (Event::Lost(_) | Event::TailTruncated { .. }), _) => self.lost.push(event),
+            (event, _) => {
+                self.flush_replicated();
+                self.emit(event);
+            }
+        }
+    }
+}

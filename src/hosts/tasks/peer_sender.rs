@@ -1,0 +1,483 @@
+//! Sends messages to one peer: posts them one after another and passes the responses to the node's task.
+//!
+//! Faults decide the delivery of a message when it is sent. The requester applies the faults of the response too, when
+//! it has received it. A delayed message waits in a separate queue, so that it does not delay later ones. Only a
+//! limited bandwidth makes them wait, as on a real link.
+
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::StatusCode;
+use tokio::sync::{Notify, mpsc};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio_util::sync::CancellationToken;
+
+use crate::base::task;
+use crate::base::types::{Mode, NodeId, Role};
+use crate::hosts::cluster::clock::Clock;
+use crate::hosts::cluster::net::{Network, Transmission};
+use crate::hosts::tasks::node_task::TaskInput;
+use crate::hosts::tasks::pause::PauseGate;
+use crate::hosts::tasks::peer_connection::{NoResponse, PeerConnection};
+use crate::model::faults::Delivery;
+use crate::model::recording::{MessageInFlight, Recorder};
+use crate::model::wire::data::NodeStatus;
+use crate::model::wire::messages::DeliveryStatus;
+use crate::model::wire::peer;
+use crate::replica::protocol::{Body, Header, Message, MessageKind};
+
+/// How long an idle connection stays open. After an election, most connections are not needed any more.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The resolution of Tokio's timer.
+const TICK: Duration = Duration::from_millis(1);
+
+/// How often a message that waits for bandwidth checks whether the fault still exists.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// What all senders of a node share.
+#[derive(Clone)]
+pub(super) struct SenderContext {
+    pub(super) from: NodeId,
+    pub(super) mode: Mode,
+    pub(super) net: Network,
+    pub(super) pause_gate: PauseGate,
+    pub(super) inbox: mpsc::Sender<TaskInput>,
+    pub(super) stop: CancellationToken,
+    pub(super) recorder: Option<Recorder>,
+}
+
+impl SenderContext {
+    /// Counts a message that is sent now, and hands it over to the recording.
+    fn record(
+        &self,
+        [from, to]: [&NodeId; 2],
+        message: &Message,
+        delivery: Delivery,
+    ) -> Option<MessageInFlight> {
+        self.net.count_message(message.kind());
+        let is_lost = delivery == Delivery::Drop;
+        let recorder = self.recorder.as_ref()?;
+        recorder.begin_message(from, to, message, is_lost)
+    }
+}
+
+/// Sends messages to one peer. The task that delivers delayed messages uses a copy with its own connection.
+pub(super) struct PeerSender {
+    context: Arc<SenderContext>,
+    to: NodeId,
+    pub(super) connection: PeerConnection,
+    delayed_requests: Arc<DelayQueue>,
+    /// Limits the number of delayed responses.
+    delayed_responses: Arc<DelayQueue>,
+    /// Whether a peer that is known only by URL was asked for its id.
+    has_asked_id: bool,
+}
+
+/// A message in the format in which it is posted.
+#[derive(Clone)]
+pub(super) struct EncodedMessage {
+    kind: MessageKind,
+    body: Bytes,
+    record: Option<MessageInFlight>,
+}
+
+impl PeerSender {
+    /// Starts a task that sends to `to`, and returns its queue for up to `queue` messages. The task ends when it is
+    /// idle for a while.
+    pub(super) fn spawn(
+        context: Arc<SenderContext>,
+        to: &NodeId,
+        authority: &str,
+        timeouts: [Duration; 2],
+        queue: usize,
+    ) -> mpsc::Sender<Message> {
+        let (sender, messages) = mpsc::channel(queue);
+        let (stop, pause_gate) = (context.stop.clone(), context.pause_gate.clone());
+        let peer_sender = PeerSender {
+            context,
+            to: to.clone(),
+            connection: PeerConnection::new(authority.into(), timeouts),
+            delayed_requests: Arc::default(),
+            delayed_responses: Arc::default(),
+            has_asked_id: false,
+        };
+        task::spawn(async move {
+            let sending = pin!(peer_sender.run(messages));
+            tokio::select! {
+                biased;
+                () = stop.cancelled() => {}
+                () = pause_gate.run(task::repolling(sending)) => {}
+            }
+        });
+        sender
+    }
+
+    /// Returns a copy with a connection of its own.
+    pub(super) fn with_new_connection(&self) -> PeerSender {
+        PeerSender {
+            context: self.context.clone(),
+            to: self.to.clone(),
+            connection: self.connection.unconnected_copy(),
+            delayed_requests: self.delayed_requests.clone(),
+            delayed_responses: self.delayed_responses.clone(),
+            has_asked_id: self.has_asked_id,
+        }
+    }
+
+    /// Returns this sender without its node, which has ended. It ignores all responses.
+    fn without_node(self) -> PeerSender {
+        let (inbox, _) = mpsc::channel(1);
+        let context = SenderContext {
+            inbox,
+            stop: CancellationToken::new(),
+            ..SenderContext::clone(&self.context)
+        };
+        PeerSender {
+            context: Arc::new(context),
+            ..self
+        }
+    }
+
+    async fn run(mut self, mut messages: mpsc::Receiver<Message>) {
+        while let Ok(Some(message)) = timeout(IDLE_TIMEOUT, messages.recv()).await {
+            self.send(message).await;
+        }
+        // Sends the messages that arrived at the last moment.
+        messages.close();
+        while let Some(message) = messages.recv().await {
+            self.send(message).await;
+        }
+    }
+
+    async fn send(&mut self, message: Message) {
+        let kind = message.kind();
+        let (from, mode) = (&self.context.from, self.context.mode);
+        let body = peer::encode(from, mode, &message, Clock::unix_millis());
+        let net = &self.context.net;
+        let transmission = net.transmission(from, &self.to, kind, body.len());
+        let ends = [from, &self.to];
+        let encoded = EncodedMessage {
+            kind,
+            body,
+            record: self.context.record(ends, &message, transmission.delivery),
+        };
+        let Delivery::Deliver {
+            delay,
+            duplicate_after,
+        } = transmission.delivery
+        else {
+            return self.record_loss(&encoded);
+        };
+        self.wait_for_bandwidth(transmission.queue_time).await;
+        if let Some(later) = duplicate_after {
+            let duplicate = EncodedMessage {
+                record: encoded.record.as_ref().map(MessageInFlight::duplicate),
+                ..encoded.clone()
+            };
+            self.delayed_requests.send(self, delay + later, duplicate);
+        }
+        if delay.is_zero() {
+            self.deliver(encoded).await
+        } else {
+            self.delayed_requests.send(self, delay, encoded)
+        }
+    }
+
+    /// Waits until the messages before this one have left the narrow link, or until the fault is healed.
+    async fn wait_for_bandwidth(&self, queue_time: Duration) {
+        if queue_time.is_zero() {
+            return;
+        }
+        let end = Instant::now() + queue_time;
+        loop {
+            let left = end.saturating_duration_since(Instant::now());
+            if left < TICK || !self.context.net.is_narrow(&self.context.from, &self.to) {
+                return;
+            }
+            sleep(left.min(POLL_INTERVAL)).await;
+        }
+    }
+
+    /// Records that the network drops a message.
+    pub(super) fn record_loss(&self, message: &EncodedMessage) {
+        if let Some(record) = &message.record {
+            record.end(Instant::now().into_std(), DeliveryStatus::Dropped);
+        }
+    }
+
+    /// Posts the message and handles the response.
+    pub(super) async fn deliver(&mut self, message: EncodedMessage) {
+        let EncodedMessage { kind, body, record } = message;
+        let arrives = Instant::now().into_std();
+        let posted = self.connection.post(kind, body).await;
+        if let Some(record) = record {
+            let status = match posted {
+                Ok(_) => DeliveryStatus::Delivered,
+                Err(NoResponse::Refused) => DeliveryStatus::Unreachable,
+                Err(NoResponse::Broken | NoResponse::Other) => DeliveryStatus::Unanswered,
+            };
+            record.end(arrives, status);
+        }
+        match posted {
+            Ok((StatusCode::OK, body)) => self.handle_response(kind, &body).await,
+            Ok((StatusCode::NOT_FOUND, _)) if kind == MessageKind::Ping => {
+                self.query_chapter_program().await;
+            }
+            // The refusal is a response, too, so a partition in that direction hides it.
+            Err(NoResponse::Refused) if !self.context.net.is_cut(&self.to, &self.context.from) => {
+                self.notify_task(TaskInput::ConnectionRefused {
+                    peer: self.to.clone(),
+                    message: kind,
+                })
+                .await;
+            }
+            Ok(_) | Err(NoResponse::Refused | NoResponse::Broken | NoResponse::Other) => {}
+        }
+    }
+
+    async fn handle_response(&mut self, kind: MessageKind, body: &[u8]) {
+        let Some((from, message)) = peer::decode_response(kind, body) else {
+            return;
+        };
+        let transmission = self.response_transmission(kind, body.len());
+        let ends = [&self.to, &self.context.from];
+        let record = self.context.record(ends, &message, transmission.delivery);
+        let Delivery::Deliver {
+            delay,
+            duplicate_after,
+        } = transmission.delivery
+        else {
+            if let Some(record) = record {
+                record.end(Instant::now().into_std(), DeliveryStatus::Dropped);
+            }
+            return;
+        };
+        let from = match from {
+            Some(from) => self.report_peer_id(from).await,
+            None if self.to.is_address() && !self.has_asked_id => {
+                self.has_asked_id = true;
+                match self.connection.status().await {
+                    Some(status) => self.report_peer_id(status.node_id).await,
+                    None => self.to.clone(),
+                }
+            }
+            None => self.to.clone(),
+        };
+        let delay = delay + transmission.queue_time;
+        let arrives = Instant::now().into_std() + delay;
+        if let Some(record) = &record {
+            record.end(arrives, DeliveryStatus::Delivered);
+        }
+        if let Some(later) = duplicate_after {
+            if let Some(record) = &record {
+                let duplicate = record.duplicate();
+                duplicate.end(arrives + later, DeliveryStatus::Delivered);
+            }
+            self.deliver_response_after(delay + later, from.clone(), message.clone());
+        }
+        if delay.is_zero() {
+            self.notify_task(TaskInput::PeerResponse { from, message })
+                .await
+        } else {
+            self.deliver_response_after(delay, from, message)
+        }
+    }
+
+    /// Decides what happens to the response to a message of this kind.
+    fn response_transmission(&self, kind: MessageKind, bytes: usize) -> Transmission {
+        let net = &self.context.net;
+        net.transmission(&self.to, &self.context.from, kind, bytes)
+    }
+
+    /// Passes a response to the node's task after a delay. Drops it if too many are delayed.
+    fn deliver_response_after(&self, delay: Duration, from: NodeId, message: Message) {
+        let (context, delayed_responses) = (self.context.clone(), self.delayed_responses.clone());
+        let Some(fault_version) = delayed_responses.reserve(self.fault_version()) else {
+            return;
+        };
+        task::spawn(async move {
+            tokio::select! {
+                () = context.stop.cancelled() => {}
+                () = sleep(delay) => {
+                    let _ = context.inbox.send(TaskInput::PeerResponse { from, message }).await;
+                }
+            }
+            delayed_responses.release(fault_version);
+        });
+    }
+
+    /// Counts the changes of faults.
+    pub(super) fn fault_version(&self) -> u64 {
+        self.context.net.fault_version()
+    }
+
+    /// Replaces the ping for a program from the course chapter, which does not support it. Its status shows whether it
+    /// runs and which leader it follows. It does not take over the leadership as our nodes do, so they only wait for it
+    /// while it leads.
+    async fn query_chapter_program(&mut self) {
+        let Some(status) = self.connection.status().await else {
+            return;
+        };
+        let NodeStatus {
+            node_id,
+            term,
+            role,
+            leader_id: leader,
+            ..
+        } = status;
+        let from = self.report_peer_id(node_id).await;
+        let heard_ago = (role == Role::Leader).then_some(Duration::ZERO);
+        let message = Message {
+            header: Header {
+                term,
+                leader,
+                ..Header::default()
+            },
+            body: Body::Pong {
+                heard_ago,
+                can_lead: false,
+            },
+        };
+        self.notify_task(TaskInput::PeerResponse { from, message })
+            .await;
+    }
+
+    /// Tells the node's task the id of a peer that was known only by URL.
+    async fn report_peer_id(&self, id: NodeId) -> NodeId {
+        if self.to.is_address() && !id.is_address() {
+            let (address, id) = (self.to.clone(), id.clone());
+            self.notify_task(TaskInput::PeerIdLearned { address, id })
+                .await;
+        }
+        id
+    }
+
+    async fn notify_task(&self, input: TaskInput) {
+        // Sending fails only if the node has stopped.
+        let _ = self.context.inbox.send(input).await;
+    }
+}
+
+/// The most delayed messages on one link. Further messages are dropped.
+const MAX_IN_FLIGHT: usize = 2048;
+
+/// Holds the messages to one peer that a fault delays, so that they do not delay other messages. Messages arrive in the
+/// order of their arrival times. A message that has left its sender arrives even if the sender is killed meanwhile.
+#[derive(Default)]
+pub(super) struct DelayQueue {
+    state: Mutex<QueueState>,
+    /// Notified when a message is added, because it may arrive before all others.
+    added: Notify,
+}
+
+#[derive(Default)]
+struct QueueState {
+    /// The version of the faults for which `in_flight` counts.
+    fault_version: u64,
+    in_flight: usize,
+    /// Messages by arrival time and number, with the version of the faults when they were sent.
+    messages: BTreeMap<(Instant, u64), (EncodedMessage, u64)>,
+    /// The number of the next message.
+    next: u64,
+    is_delivering: bool,
+    /// Kept for the next delayed messages.
+    connection: Option<PeerConnection>,
+}
+
+impl DelayQueue {
+    /// Delivers `message` through `sender` after `delay`.
+    pub(super) fn send(
+        self: &Arc<DelayQueue>,
+        sender: &PeerSender,
+        delay: Duration,
+        message: EncodedMessage,
+    ) {
+        let Some(fault_version) = self.reserve(sender.fault_version()) else {
+            return sender.record_loss(&message);
+        };
+        let mut state = self.lock();
+        let arrival = (Instant::now() + delay, state.next);
+        state.next += 1;
+        state.messages.insert(arrival, (message, fault_version));
+        if std::mem::replace(&mut state.is_delivering, true) {
+            drop(state);
+            return self.added.notify_one();
+        }
+        let mut sender = sender.with_new_connection();
+        if let Some(connection) = state.connection.take() {
+            sender.connection = connection;
+        }
+        drop(state);
+        task::spawn(self.clone().deliver(sender));
+    }
+
+    /// Delivers all messages. If the node ends meanwhile, its messages still arrive, but it gets no responses to them.
+    /// So a node whose disk failed can restart before they have arrived.
+    async fn deliver(self: Arc<DelayQueue>, mut sender: PeerSender) {
+        let stop = sender.context.stop.clone();
+        tokio::select! {
+            biased;
+            () = stop.cancelled() => {}
+            () = self.deliver_all(&mut sender) => return,
+        }
+        self.deliver_all(&mut sender.without_node()).await;
+    }
+
+    /// Delivers each message at its time, until the queue is empty.
+    async fn deliver_all(&self, sender: &mut PeerSender) {
+        loop {
+            let first = {
+                let mut state = self.lock();
+                let first = state.messages.first_key_value();
+                let Some((at, message)) = first.map(|(at, message)| (*at, message.clone())) else {
+                    let unconnected = sender.connection.unconnected_copy();
+                    let connection = std::mem::replace(&mut sender.connection, unconnected);
+                    (state.connection, state.is_delivering) = (Some(connection), false);
+                    return;
+                };
+                (at, message)
+            };
+            let (at, (message, fault_version)) = first;
+            if at.0 > Instant::now() {
+                tokio::select! {
+                    () = sleep_until(at.0) => {}
+                    () = self.added.notified() => {}
+                }
+                continue;
+            }
+            sender.deliver(message).await;
+            // Removed only now: if the node ends during the delivery, the message is posted again.
+            self.lock().messages.remove(&at);
+            self.release(fault_version);
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, QueueState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Reserves room for a message and returns the version of the faults for which it counts. After a change of faults,
+    /// messages that are still delayed do not count.
+    pub(super) fn reserve(&self, fault_version: u64) -> Option<u64> {
+        let mut state = self.lock();
+        // A caller may have read an older version than another one before it.
+        if state.fault_version < fault_version {
+            (state.fault_version, state.in_flight) = (fault_version, 0);
+        }
+        let fits = state.in_flight < MAX_IN_FLIGHT;
+        state.in_flight += usize::from(fits);
+        fits.then_some(state.fault_version)
+    }
+
+    /// Frees the room of a message that has arrived.
+    pub(super) fn release(&self, fault_version: u64) {
+        let mut state = self.lock();
+        if state.fault_version == fault_version {
+            state.in_flight -= 1;
+        }
+    }
+}

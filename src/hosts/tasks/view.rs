@@ -1,0 +1,100 @@
+//! The published state of a node, for reads that do not wait for its task. The task publishes it after each batch,
+//! before the replies of that batch leave. So a client that got a reply reads a state that includes its write.
+
+use std::sync::{Arc, PoisonError, RwLock};
+
+use crate::base::types::{Role, Time};
+use crate::replica::kv::Store;
+use crate::replica::protocol::{LeaderEpoch, Node, Status};
+
+/// The state of a node after its last batch.
+#[derive(Debug, Clone)]
+pub struct ReadView {
+    pub status: Status,
+    /// The time of `status`; `status.heard_ago` counts from here.
+    pub at: Time,
+    pub store: Store,
+    pub disk_error: Option<String>,
+    /// The number of completed syncs of the disk.
+    pub syncs: u64,
+    /// The leader terms in the log.
+    pub leader_epochs: Arc<Vec<LeaderEpoch>>,
+    /// Counts how often the whole store was replaced.
+    store_epoch: u64,
+}
+
+impl ReadView {
+    pub fn of(node: &Node, now: Time) -> ReadView {
+        ReadView {
+            status: node.status(now),
+            at: now,
+            store: node.store().clone(),
+            disk_error: None,
+            syncs: 0,
+            leader_epochs: node.log().history().clone(),
+            store_epoch: node.store_epoch(),
+        }
+    }
+
+    fn clear_leader(&mut self) {
+        self.status.role = Role::Follower;
+        self.status.leader = None;
+        self.status.heard_ago = None;
+        self.status.blocked_for = None;
+    }
+}
+
+#[derive(Debug, Clone)]
+pub struct SharedView(Arc<RwLock<ReadView>>);
+
+impl SharedView {
+    pub fn new(view: ReadView) -> SharedView {
+        SharedView(Arc::new(RwLock::new(view)))
+    }
+
+    /// Publishes the state of `node`.
+    ///
+    /// The view has its own store, to which the same entries are applied. If it shared the node's store, each write
+    /// would copy the part of the tree that it changes. At 100,000 keys this costs a third of the throughput.
+    pub fn publish(&self, node: &Node, now: Time, syncs: u64) {
+        let mut view = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let (epoch, applied) = (view.store_epoch, view.status.applied);
+        let store = &mut view.store;
+        match node.applied_since(epoch, applied) {
+            Some(entries) => {
+                for entry in entries {
+                    store.apply(&entry.id, &entry.command);
+                }
+            }
+            None => *store = node.store().clone(),
+        }
+        (view.status, view.at, view.store_epoch) = (node.status(now), now, node.store_epoch());
+        (view.syncs, view.leader_epochs) = (syncs, node.log().history().clone());
+    }
+
+    /// Publishes the state of a restarted node.
+    pub(super) fn replace(&self, view: ReadView) {
+        *self.0.write().unwrap_or_else(PoisonError::into_inner) = view;
+    }
+
+    /// Publishes that the disk of the node failed. The node then neither leads nor follows.
+    pub fn set_disk_error(&self, why: String) {
+        let mut view = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        view.clear_leader();
+        view.disk_error = Some(why);
+    }
+
+    /// Publishes that the node does not lead, if the view says that it does. The next [`SharedView::publish`] shows its
+    /// real state again.
+    pub fn stop_leading(&self) {
+        if self.read(|view| view.status.role == Role::Leader) {
+            let mut view = self.0.write().unwrap_or_else(PoisonError::into_inner);
+            view.clear_leader();
+        }
+    }
+
+    /// Calls `look` with the view, which stays locked meanwhile.
+    pub fn read<T>(&self, look: impl FnOnce(&ReadView) -> T) -> T {
+        look(&self.0.read().unwrap_or_else(PoisonError::into_inner))
+    }
+}

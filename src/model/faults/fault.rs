@@ -1,0 +1,544 @@
+//! Every fault that a user, a scenario or a nemesis can inject, and which links it affects.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::types::NodeId;
+use crate::model::faults::partitions::{self, BlockedLinks};
+use crate::model::faults::target::Target;
+use crate::model::faults::{DiskDamage, LinkFault, MessageClass, json};
+
+/// A fault. In JSON an object with `"kind"` beside its fields.
+///
+/// # To add a fault of messages
+///
+/// Such a fault, like `duplicate`, is a field of [`LinkFault`], which [`Fault::Links`] applies to messages. Change:
+///
+/// - **its effect**: `src/model/faults/delivery.rs` has the field, and `Rule::apply` decides the
+///   [`Delivery`](crate::model::faults::Delivery) of each message. If that needs more than a delay, a loss or a duplicate,
+///   extend `Delivery`. Live nodes carry it out in `src/hosts/tasks/peer_sender.rs`: `send` for messages, `handle_response`
+///   for responses. Simulated nodes do so in `src/sim/network.rs`. For example, a fault that corrupts messages changes
+///   the encoded bytes of a live message; the simulator does not encode messages, so there it changes a
+///   [`Message`](crate::replica::protocol::Message);
+/// - **its JSON**: `src/model/faults/json.rs`, and both lists of allowed fields in `src/model/wire/faults.rs` (`links`, `client`);
+/// - **its words**: `src/model/faults/fault_text.rs` has its name, description and expected effect;
+/// - **faults of clients**: `check_client` in `src/hosts/cluster/faults/nodes.rs`, if it does not work between clients and
+///   nodes;
+/// - **how users inject it**: `src/cli/faults.rs` for `cluster link`, and for scenarios `src/trials/scenario/format.rs`,
+///   `src/trials/scenario/script.rs` and `scripts/scenarios/scenario.schema.json`;
+/// - **random faults**, if `sim` and `chaos` should inject it: a `FaultKind` in `src/model/plan/mod.rs`, which
+///   `src/sim/generate.rs` and `src/trials/chaos/plan_generator.rs` turn into faults;
+/// - the READMEs of `control`, `faults` and `scenario`.
+///
+/// # To add a fault of nodes
+///
+/// Such a fault, like `SlowDisk`, is a variant of this type. The compiler then names most places to change, but not
+/// these: `inject_on_node` and `heal_on_node` in `src/hosts/tasks/task_host.rs`, the same in `src/sim/nemesis.rs`,
+/// `allowed_fields` in `src/model/wire/faults.rs`, and the last three items above.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(
+    tag = "kind",
+    rename_all = "kebab-case",
+    rename_all_fields = "camelCase"
+)]
+pub enum Fault {
+    /// Messages are cut, delayed, lost, duplicated, reordered or throttled.
+    Links {
+        from: Vec<Target>,
+        to: Vec<Target>,
+        #[serde(flatten, with = "json::LinkFaultJson")]
+        fault: LinkFault,
+        /// The affected classes of messages; empty: all.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        only: Vec<MessageClass>,
+        /// Whether messages from `to` to `from` are unaffected.
+        #[serde(default)]
+        one_way: bool,
+    },
+    /// Nodes of different groups do not hear each other. All nodes that no group names form one more group.
+    Partition {
+        groups: Vec<Vec<Target>>,
+        /// Whether only messages from a group to later groups are lost.
+        #[serde(default)]
+        one_way: bool,
+    },
+    /// A partition into two random halves; the larger one is a majority.
+    Split {
+        /// Whether only messages from the smaller half are lost.
+        #[serde(default)]
+        one_way: bool,
+    },
+    /// Two halves that are connected through one node.
+    Bridge {
+        /// The node that hears both halves; random if absent.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        node: Option<Target>,
+    },
+    /// Each node hears a majority, itself included; no two nodes hear the same majority.
+    Ring,
+    /// Each of these nodes hears no other node.
+    Isolate {
+        nodes: Vec<Target>,
+        #[serde(default)]
+        #[serde(rename = "way")]
+        direction: Direction,
+    },
+    /// Affects requests of clients to these nodes and the responses, but no messages between nodes.
+    Client {
+        nodes: Vec<Target>,
+        /// Only `cut`, `delay`, `jitter`, `loss` and `burst` have an effect.
+        #[serde(flatten, with = "json::LinkFaultJson")]
+        fault: LinkFault,
+    },
+    /// The nodes freeze, as under SIGSTOP: their ports accept connections and answer nothing.
+    Pause { nodes: Vec<Target> },
+    /// The nodes' clocks run fast or slow.
+    #[serde(rename = "skew")]
+    ClockSkew {
+        nodes: Vec<Target>,
+        /// The speed in millionths: 2,000,000 is twice as fast.
+        rate_ppm: u32,
+    },
+    /// The nodes' clocks jump ahead, once. This cannot be healed, because the clocks are monotonic.
+    #[serde(rename = "jump")]
+    ClockJump {
+        nodes: Vec<Target>,
+        #[serde(rename = "byMs", with = "json::millis")]
+        #[cfg_attr(test, schemars(with = "f64"))]
+        by: Duration,
+    },
+    /// Every synced write takes longer.
+    SlowDisk {
+        nodes: Vec<Target>,
+        /// The added time for each write.
+        #[serde(rename = "byMs", with = "json::millis")]
+        #[cfg_attr(test, schemars(with = "f64"))]
+        by: Duration,
+    },
+    /// The next write fails, and the node takes no part until the fault is healed, which restarts it.
+    FullDisk { nodes: Vec<Target> },
+    /// The next sync fails, once.
+    FailSync { nodes: Vec<Target> },
+    /// The nodes are killed.
+    Kill {
+        nodes: Vec<Target>,
+        #[serde(default)]
+        disk: DiskDamage,
+    },
+    /// The nodes are killed during a write, which tears the end of their logs.
+    CorruptTail { nodes: Vec<Target> },
+}
+
+/// The directions in which an isolated node is cut off.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum Direction {
+    #[default]
+    Both,
+    /// The node hears others, but no other node hears it.
+    Out,
+    /// Others hear the node, but it hears no other node.
+    In,
+}
+
+/// A link between two nodes, in one direction.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct Link {
+    pub from: NodeId,
+    pub to: NodeId,
+}
+
+/// Returns the nodes of resolved targets.
+fn ids(targets: &[Target]) -> Vec<NodeId> {
+    targets.iter().filter_map(Target::node).cloned().collect()
+}
+
+fn existing(targets: &[Target], all: &[NodeId]) -> Vec<Target> {
+    let exists = |target: &&Target| target.node().is_some_and(|id| all.contains(id));
+    targets.iter().filter(exists).cloned().collect()
+}
+
+/// Returns the groups of a partition without missing nodes, and one more group of all nodes that no group names.
+fn all_groups(named: &[Vec<Target>], all: &[NodeId]) -> Vec<Vec<Target>> {
+    let is_unnamed = |id: &&NodeId| !named.iter().flatten().any(|name| name.node() == Some(*id));
+    let rest = all.iter().filter(is_unnamed).cloned().map(Target::Node);
+    let groups = named.iter().map(|group| existing(group, all));
+    let groups = groups.chain([rest.collect()]);
+    groups.filter(|group| !group.is_empty()).collect()
+}
+
+/// Puts a new node into the smaller half of a bridge. A node of that half has the most blocked links, and the new node
+/// gets the same ones.
+fn join_bridge_half(links: &mut BTreeSet<Link>, node: &NodeId, all: &[NodeId]) {
+    let cut_links = |other: &&NodeId| links.iter().filter(|link| link.from == **other).count();
+    let Some(model) = all
+        .iter()
+        .filter(|other| *other != node)
+        .max_by_key(cut_links)
+    else {
+        return;
+    };
+    let mut added = Vec::new();
+    for link in links.iter() {
+        let (from, to) = (link.from.clone(), link.to.clone());
+        match (from == *model, to == *model) {
+            (true, _) => added.push(Link {
+                from: node.clone(),
+                to,
+            }),
+            (_, true) => added.push(Link {
+                from,
+                to: node.clone(),
+            }),
+            (false, false) => {}
+        }
+    }
+    links.extend(added);
+}
+
+/// The blocked links, what happens to their messages, and which classes of messages are affected (empty: all).
+pub type AffectedLinks = (Vec<BlockedLinks<NodeId>>, LinkFault, Vec<MessageClass>);
+
+/// Returns the nodes at the ends of `links`, in order.
+pub fn endpoints(links: &[Link]) -> Vec<NodeId> {
+    let ends = links.iter().flat_map(|link| [&link.from, &link.to]);
+    let ends: BTreeSet<NodeId> = ends.cloned().collect();
+    ends.into_iter().collect()
+}
+
+/// Lists the links of `blocks`, each once, without links from a node to itself.
+pub fn list_links(blocks: &[BlockedLinks<NodeId>]) -> BTreeSet<Link> {
+    let mut links = BTreeSet::new();
+    for (from, to) in blocks {
+        for from in from {
+            let to = to.iter().filter(|to| *to != from).cloned();
+            links.extend(to.map(|to| Link {
+                from: from.clone(),
+                to,
+            }));
+        }
+    }
+    links
+}
+
+/// Borrows the target nodes of a fault; `None` if it affects links between nodes.
+macro_rules! nodes_of {
+    ($fault:expr) => {
+        match $fault {
+            Fault::Links { .. }
+            | Fault::Partition { .. }
+            | Fault::Split { .. }
+            | Fault::Bridge { .. }
+            | Fault::Ring => None,
+            Fault::Isolate { nodes, .. }
+            | Fault::Client { nodes, .. }
+            | Fault::Pause { nodes }
+            | Fault::ClockSkew { nodes, .. }
+            | Fault::ClockJump { nodes, .. }
+            | Fault::SlowDisk { nodes, .. }
+            | Fault::FullDisk { nodes }
+            | Fault::FailSync { nodes }
+            | Fault::Kill { nodes, .. }
+            | Fault::CorruptTail { nodes } => Some(nodes),
+        }
+    };
+}
+
+impl Fault {
+    /// Returns the target nodes; `None` if the fault affects links between nodes.
+    pub fn nodes(&self) -> Option<&[Target]> {
+        nodes_of!(self).map(Vec::as_slice)
+    }
+
+    /// Returns the ids of the target nodes of a resolved fault; none if it affects links between nodes.
+    pub fn node_ids(&self) -> Vec<NodeId> {
+        self.nodes().map(ids).unwrap_or_default()
+    }
+
+    pub fn nodes_mut(&mut self) -> Option<&mut Vec<Target>> {
+        nodes_of!(self)
+    }
+
+    pub fn targets_mut(&mut self) -> Vec<&mut Target> {
+        match self {
+            Fault::Links { from, to, .. } => from.iter_mut().chain(to).collect(),
+            Fault::Partition { groups, .. } => groups.iter_mut().flatten().collect(),
+            Fault::Bridge { node } => node.iter_mut().collect(),
+            other => other.nodes_mut().into_iter().flatten().collect(),
+        }
+    }
+
+    /// Returns each node of a resolved fault, with the fault for this node only.
+    pub fn split_by_node(mut self) -> Vec<(NodeId, Fault)> {
+        let nodes = self.nodes_mut().map(std::mem::take).unwrap_or_default();
+        let alone = |node: NodeId| {
+            let mut fault = self.clone();
+            if let Some(nodes) = fault.nodes_mut() {
+                nodes.push(node.clone().into());
+            }
+            (node, fault)
+        };
+        ids(&nodes).into_iter().map(alone).collect()
+    }
+
+    /// Whether the nodes die. Reviving them ends the fault.
+    pub fn kills(&self) -> bool {
+        matches!(self, Fault::Kill { .. } | Fault::CorruptTail { .. })
+    }
+
+    /// Whether the fault stays active until it is healed. A clock jumps once, and a killed node is dead but not faulty.
+    pub fn lasts(&self) -> bool {
+        !self.kills() && !matches!(self, Fault::ClockJump { .. })
+    }
+
+    /// Whether the fault affects links between nodes, and not single nodes or their links to clients.
+    pub fn affects_links(&self) -> bool {
+        self.nodes().is_none() || matches!(self, Fault::Isolate { .. })
+    }
+
+    /// Whether the fault also affects nodes that join later.
+    pub fn applies_to_new_nodes(&self) -> bool {
+        match self {
+            Fault::Links { .. } => false,
+            _ => self.affects_links(),
+        }
+    }
+
+    /// Names every node of the cluster `all` in a group, and removes nodes that no longer exist.
+    pub fn with_all_groups(&self, all: &[NodeId]) -> Fault {
+        match self {
+            Fault::Partition { groups, one_way } => Fault::Partition {
+                groups: all_groups(groups, all),
+                one_way: *one_way,
+            },
+            Fault::Isolate { nodes, direction } => Fault::Isolate {
+                nodes: existing(nodes, all),
+                direction: *direction,
+            },
+            other => other.clone(),
+        }
+    }
+
+    /// Updates the affected `links` after the nodes changed from `before` to `now`. New nodes are affected as the shape
+    /// of the fault says, links of removed nodes disappear, and exempted links stay exempt.
+    pub fn links_after_change(
+        &self,
+        links: &[Link],
+        before: &[NodeId],
+        now: &[NodeId],
+    ) -> Vec<Link> {
+        let exists = |link: &&Link| now.contains(&link.from) && now.contains(&link.to);
+        let mut affected: BTreeSet<Link> = links.iter().filter(exists).cloned().collect();
+        match self {
+            Fault::Partition { .. } | Fault::Isolate { .. } | Fault::Ring => {
+                // With too few nodes left there is no ring, and the affected links stay as they are.
+                if let (Ok((old, ..)), Ok((new, ..))) = (self.blocks(before), self.blocks(now)) {
+                    let (old, new) = (list_links(&old), list_links(&new));
+                    affected.retain(|link| !old.contains(link) || new.contains(link));
+                    // Existing nodes keep the links they have. In a ring each node hears just a majority, so a node
+                    // that lost one more link could not accept the new member.
+                    let is_new = |id: &NodeId| !before.contains(id);
+                    let added = new
+                        .into_iter()
+                        .filter(|link| is_new(&link.from) || is_new(&link.to));
+                    affected.extend(added.filter(|link| exists(&link)));
+                }
+            }
+            Fault::Bridge { .. } => {
+                for node in now.iter().filter(|node| !before.contains(node)) {
+                    join_bridge_half(&mut affected, node, now);
+                }
+            }
+            _ => {}
+        }
+        affected.into_iter().collect()
+    }
+
+    /// Returns a fault of links that affects all messages.
+    pub fn links(from: Vec<Target>, to: Vec<Target>, fault: LinkFault, one_way: bool) -> Fault {
+        Fault::Links {
+            from,
+            to,
+            fault,
+            only: Vec::new(),
+            one_way,
+        }
+    }
+
+    /// Returns the affected links in a cluster of `all` nodes. An error says why the fault is impossible there.
+    pub fn blocks(&self, all: &[NodeId]) -> Result<AffectedLinks, String> {
+        let cut = |blocks| Ok((blocks, LinkFault::CUT, Vec::new()));
+        match self {
+            Fault::Links {
+                from,
+                to,
+                fault,
+                only,
+                one_way,
+            } => {
+                let (from, to) = (ids(from), ids(to));
+                let mut blocks = vec![(from.clone(), to.clone())];
+                // If both ends are the same nodes, the block contains both directions already.
+                if !one_way && from != to {
+                    blocks.push((to, from));
+                }
+                Ok((blocks, *fault, only.clone()))
+            }
+            Fault::Partition { groups, one_way } => {
+                let groups: Vec<Vec<NodeId>> =
+                    all_groups(groups, all).iter().map(|g| ids(g)).collect();
+                cut(partitions::partition_groups(&groups, *one_way))
+            }
+            Fault::Bridge { node } => {
+                let bridge = ids(node.as_slice());
+                cut(bridge.first().map_or_else(Vec::new, |bridge| {
+                    partitions::partition_with_bridge(all, bridge)
+                }))
+            }
+            Fault::Ring => match partitions::ring(all) {
+                Some(blocks) => cut(blocks),
+                None => Err(format!(
+                    "a ring needs at least 4 nodes: each of {} hears all others anyway",
+                    all.len()
+                )),
+            },
+            Fault::Isolate { nodes, direction } => {
+                let isolate = |node: &NodeId| {
+                    let others = all.iter().filter(|other| *other != node);
+                    let (node, others) = (vec![node.clone()], others.cloned().collect::<Vec<_>>());
+                    match direction {
+                        Direction::Both => vec![(node.clone(), others.clone()), (others, node)],
+                        Direction::Out => vec![(node, others)],
+                        Direction::In => vec![(others, node)],
+                    }
+                };
+                cut(ids(nodes).iter().flat_map(isolate).collect())
+            }
+            // A split has been resolved to a partition; the other faults affect no links.
+            _ => cut(Vec::new()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::faults::target::targets;
+
+    fn nodes(numbers: &[usize]) -> Vec<NodeId> {
+        numbers.iter().copied().map(NodeId::nth).collect()
+    }
+
+    fn names(numbers: &[usize]) -> Vec<Target> {
+        targets(&nodes(numbers))
+    }
+
+    fn affected(fault: &Fault, all: &[usize]) -> Vec<Link> {
+        let (blocks, ..) = fault.blocks(&nodes(all)).expect("a shape");
+        list_links(&blocks).into_iter().collect()
+    }
+
+    fn is_cut(links: &[Link], from: usize, to: usize) -> bool {
+        let (from, to) = (NodeId::nth(from), NodeId::nth(to));
+        links.contains(&Link { from, to })
+    }
+
+    #[test]
+    fn node_that_joins_a_partition_is_in_the_group_of_unnamed_nodes() {
+        let (groups, one_way) = (vec![names(&[1]), names(&[2])], false);
+        let fault = Fault::Partition { groups, one_way };
+        let links = fault.links_after_change(
+            &affected(&fault, &[1, 2, 3]),
+            &nodes(&[1, 2, 3]),
+            &nodes(&[1, 2, 3, 4]),
+        );
+        assert_eq!(links, affected(&fault, &[1, 2, 3, 4]));
+        assert!(is_cut(&links, 4, 1) && is_cut(&links, 2, 4) && !is_cut(&links, 3, 4));
+        // If every node is named, the new node is alone.
+        let links = fault.links_after_change(
+            &affected(&fault, &[1, 2]),
+            &nodes(&[1, 2]),
+            &nodes(&[1, 2, 3]),
+        );
+        assert!(is_cut(&links, 3, 1) && is_cut(&links, 3, 2));
+    }
+
+    #[test]
+    fn exempted_link_stays_exempt_when_a_node_joins() {
+        let (groups, one_way) = (vec![names(&[1])], false);
+        let fault = Fault::Partition { groups, one_way };
+        let mut links = affected(&fault, &[1, 2, 3]);
+        links.retain(|link| {
+            *link
+                != Link {
+                    from: NodeId::nth(1),
+                    to: NodeId::nth(2),
+                }
+        });
+        let links = fault.links_after_change(&links, &nodes(&[1, 2, 3]), &nodes(&[1, 2, 3, 4]));
+        assert!(!is_cut(&links, 1, 2) && is_cut(&links, 2, 1) && is_cut(&links, 1, 4));
+        let links = fault.links_after_change(&links, &nodes(&[1, 2, 3, 4]), &nodes(&[2, 3, 4]));
+        assert!(links.is_empty());
+    }
+
+    #[test]
+    fn nodes_that_join_a_bridge_enter_its_smaller_half() {
+        let fault = Fault::Bridge {
+            node: Some(NodeId::nth(3).into()),
+        };
+        let five = affected(&fault, &[1, 2, 3, 4, 5]);
+        let six =
+            fault.links_after_change(&five, &nodes(&[1, 2, 3, 4, 5]), &nodes(&[1, 2, 3, 4, 5, 6]));
+        let seven = fault.links_after_change(
+            &six,
+            &nodes(&[1, 2, 3, 4, 5, 6]),
+            &nodes(&[1, 2, 3, 4, 5, 6, 7]),
+        );
+        for (one, other) in [(1, 6), (6, 2), (7, 4), (6, 7), (1, 4)] {
+            assert!(
+                is_cut(&seven, one, other) && is_cut(&seven, other, one),
+                "{one} {other}"
+            );
+        }
+        for (one, other) in [(6, 4), (7, 1), (3, 6), (3, 7), (4, 5)] {
+            assert!(
+                !is_cut(&seven, one, other) && !is_cut(&seven, other, one),
+                "{one} {other}"
+            );
+        }
+    }
+
+    #[test]
+    fn nodes_that_join_a_ring_stand_between_last_and_first_and_hear_a_majority() {
+        let mut links = affected(&Fault::Ring, &[1, 2, 3, 4]);
+        for n in 5..=9 {
+            let all: Vec<usize> = (1..=n).collect();
+            links = Fault::Ring.links_after_change(&links, &nodes(&all[..n - 1]), &nodes(&all));
+            assert!(!is_cut(&links, n, n - 1) && !is_cut(&links, 1, n) && is_cut(&links, n, 3));
+            for by in &all {
+                let heard = all.iter().filter(|from| !is_cut(&links, **from, *by));
+                assert!(2 * heard.count() > n, "{by} of {n}");
+            }
+        }
+    }
+
+    #[test]
+    fn node_that_joins_is_not_heard_by_isolated_nodes() {
+        let isolate = Fault::Isolate {
+            nodes: names(&[1]),
+            direction: Direction::Both,
+        };
+        let links = isolate.links_after_change(
+            &affected(&isolate, &[1, 2]),
+            &nodes(&[1, 2]),
+            &nodes(&[1, 2, 3]),
+        );
+        assert_eq!(links, affected(&isolate, &[1, 2, 3]));
+    }
+}

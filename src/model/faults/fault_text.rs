@@ -1,0 +1,398 @@
+//! Faults in words: their names, their effects, and how to heal them. Also parses the one value that users write as
+//! text in several places, a bandwidth.
+
+use std::time::Duration;
+
+use crate::base::shell::CommandLine;
+use crate::base::types::NodeId;
+use crate::model::faults::target::{Target, join};
+use crate::model::faults::{Direction, DiskDamage, Fault, LinkFault, MessageClass, Permille};
+
+/// Returns the first part of a fault's name, such as `cut` in `cut-1`.
+pub fn name_prefix(fault: &Fault) -> &'static str {
+    match fault {
+        Fault::Links { fault, .. } => link_name_prefix(fault),
+        Fault::Partition { .. } | Fault::Split { .. } => "partition",
+        Fault::Bridge { .. } => "bridge",
+        Fault::Ring => "ring",
+        Fault::Isolate { .. } => "isolate",
+        Fault::Client { .. } => "client",
+        Fault::Pause { .. } => "pause",
+        Fault::ClockSkew { .. } => "skew",
+        Fault::ClockJump { .. } => "jump",
+        Fault::SlowDisk { .. }
+        | Fault::FullDisk { .. }
+        | Fault::FailSync { .. }
+        | Fault::CorruptTail { .. } => "disk",
+        Fault::Kill { .. } => "kill",
+    }
+}
+
+// A link may have several faults; the most severe one gives the name.
+fn link_name_prefix(fault: &LinkFault) -> &'static str {
+    let words = [
+        (fault.cut, "cut"),
+        (fault.loss > 0, "loss"),
+        (!(fault.delay + fault.jitter).is_zero(), "delay"),
+        (fault.bandwidth > 0, "bandwidth"),
+        (fault.duplicate > 0, "duplicate"),
+        (fault.reorder > 0, "reorder"),
+    ];
+    let first = words.iter().find(|(is_set, _)| *is_set);
+    first.map_or("link", |(_, word)| word)
+}
+
+/// Describes the effect of a fault whose targets are resolved. `total` is the number of nodes in the cluster.
+pub fn describe(fault: &Fault, total: usize) -> String {
+    let list = |nodes: &[Target]| match nodes.len() {
+        all if all == total && total > 2 => "all".to_owned(),
+        _ => join(nodes, ", "),
+    };
+    let nodes = fault.nodes().map(list).unwrap_or_default();
+    match fault {
+        Fault::Links {
+            from,
+            to,
+            fault,
+            only,
+            one_way,
+        } => {
+            let arrow = if *one_way || from == to { "→" } else { "↔" };
+            let only: Vec<&str> = only.iter().map(|class| class.as_str()).collect();
+            let only = match only.as_slice() {
+                [] => String::new(),
+                only => format!(", only {}", only.join(" and ")),
+            };
+            let (from, to) = (list(from), list(to));
+            format!("{from} {arrow} {to}: {}{only}", describe_link_fault(fault))
+        }
+        Fault::Partition { groups, one_way } => {
+            let groups: Vec<String> = groups.iter().map(|group| list(group)).collect();
+            let hear = match one_way {
+                true => "messages from earlier groups do not reach later ones",
+                false => "they do not hear each other",
+            };
+            format!("{}: {hear}", groups.join(" / "))
+        }
+        Fault::Split { .. } => "two halves that do not hear each other".to_owned(),
+        Fault::Bridge { node } => format!(
+            "two halves that meet only in {}",
+            node.as_ref().map_or("one node", Target::as_str)
+        ),
+        Fault::Ring => {
+            "a ring: each node hears only its neighbours, which are a majority with it".to_owned()
+        }
+        Fault::Client { fault, .. } => format!("clients ↔ {nodes}: {}", describe_link_fault(fault)),
+        fault => format!("{nodes}: {}", describe_node_fault(fault)),
+    }
+}
+
+/// Returns the end of the description of a fault that also selects `paths`.
+pub(crate) fn describe_paths(fault: &Fault, paths: &[String]) -> String {
+    match fault {
+        _ if paths.is_empty() => String::new(),
+        Fault::Links { only, .. } if !only.is_empty() => format!(" and {}", paths.join(" and ")),
+        _ => format!(", only {}", paths.join(" and ")),
+    }
+}
+
+fn describe_node_fault(fault: &Fault) -> String {
+    let words = match fault {
+        Fault::Isolate {
+            direction: Direction::Both,
+            ..
+        } => "cut off from all others",
+        Fault::Isolate {
+            direction: Direction::Out,
+            ..
+        } => "mute: hears all others, but no other node hears it",
+        Fault::Isolate {
+            direction: Direction::In,
+            ..
+        } => "deaf: all others hear it, but it hears no other node",
+        Fault::Pause { .. } => "paused; its port accepts connections and answers nothing",
+        Fault::ClockSkew { rate_ppm, .. } => {
+            let rate = f64::from(*rate_ppm) / 1e6;
+            return format!("its clock runs {rate} times as fast");
+        }
+        Fault::ClockJump { by, .. } => return format!("its clock jumped ahead by {}", time(*by)),
+        Fault::SlowDisk { by, .. } => {
+            return format!("each synced write takes {} longer", time(*by));
+        }
+        Fault::FullDisk { .. } => "no space left on its disk",
+        Fault::FailSync { .. } => "its next sync fails",
+        Fault::Kill { disk, .. } => match disk {
+            DiskDamage::None => "killed",
+            DiskDamage::LoseUnsynced => "loses power, and all data that was not synced",
+            DiskDamage::Wipe => "killed, and its disk is destroyed",
+            DiskDamage::TearTail => "killed, and the end of its log is torn",
+        },
+        Fault::CorruptTail { .. } => "killed during a write; the end of its log is torn",
+        Fault::Links { .. }
+        | Fault::Partition { .. }
+        | Fault::Split { .. }
+        | Fault::Bridge { .. }
+        | Fault::Ring
+        | Fault::Client { .. } => "its links are faulty",
+    };
+    words.to_owned()
+}
+
+/// Adds to `description` that the link between `a` and `b` is exempt.
+pub fn describe_without_link(description: &str, a: &NodeId, b: &NodeId) -> String {
+    format!("{description}, but not between {a} and {b}")
+}
+
+pub fn describe_link_fault(fault: &LinkFault) -> String {
+    if fault.cut {
+        return "cut".to_owned();
+    }
+    let mut parts = Vec::new();
+    if !fault.delay.is_zero() {
+        parts.push(format!("{} late", time(fault.delay)));
+    }
+    if !fault.jitter.is_zero() {
+        parts.push(format!("up to {} more", time(fault.jitter)));
+    }
+    if fault.loss > 0 {
+        parts.push(format!("{} lost", percent(fault.loss)));
+    }
+    if fault.burst > 0 {
+        parts.push(format!(
+            "{} of those after a lost one too",
+            percent(fault.burst)
+        ));
+    }
+    if fault.duplicate > 0 {
+        parts.push(format!("{} twice", percent(fault.duplicate)));
+    }
+    if fault.reorder > 0 {
+        parts.push(format!("{} overtaken", percent(fault.reorder)));
+    }
+    if fault.bandwidth > 0 {
+        parts.push(format!("at most {}/s", bytes(fault.bandwidth)));
+    }
+    parts.join(", ")
+}
+
+/// Whether `classes` restricts a fault to a part of `allowed`.
+fn is_only(classes: &[MessageClass], allowed: &[MessageClass]) -> bool {
+    !classes.is_empty() && classes.iter().all(|class| allowed.contains(class))
+}
+
+/// Describes what a user will probably observe.
+pub fn expected_effect(fault: &Fault) -> &'static str {
+    match fault {
+        Fault::Links { only, .. } if is_only(only, &[MessageClass::Votes]) => {
+            "nothing while there is a leader; without one, elections take longer or fail"
+        }
+        Fault::Links { only, .. } if is_only(only, &[MessageClass::Reads]) => {
+            "only linearizable reads are affected: they take longer or are refused"
+        }
+        Fault::Links { only, .. } if is_only(only, &[MessageClass::Heartbeats]) => {
+            "heartbeats are late or lost: followers may start an election although the leader runs"
+        }
+        Fault::Links { fault, .. } if fault.cut => {
+            "a follower that does not hear the leader starts an election; \
+            with raft and bully it needs the votes of a majority"
+        }
+        Fault::Links { fault, only, .. }
+            if fault.loss == 1000 && is_only(only, &[MessageClass::Replicate]) =>
+        {
+            "followers behind these links still hear their leader, but get none of its new writes"
+        }
+        Fault::Links { fault, .. } if fault.loss > 0 => {
+            "lost messages are sent again: followers lag, and elections may start without need"
+        }
+        Fault::Links { fault, .. } if fault.bandwidth > 0 => {
+            "large values and snapshots take longer, and so do the messages behind them"
+        }
+        Fault::Links { fault, .. } if fault.delay.is_zero() && fault.jitter.is_zero() => {
+            "clients notice nothing: a message that arrives twice or late is applied once"
+        }
+        Fault::Links { .. } => {
+            "on links of the leader, followers lag by that time: reads from them are stale, \
+            and writes that wait for followers take longer"
+        }
+        Fault::Partition { .. } | Fault::Split { .. } => {
+            "with raft and bully only a majority has a leader; with lowest-id \
+            each side has one, and all but one lose their writes when it heals"
+        }
+        Fault::Bridge { .. } | Fault::Ring => {
+            "nodes disagree about which nodes are alive: with raft one leader \
+            leads the nodes it hears; with lowest-id several nodes lead"
+        }
+        Fault::Isolate { nodes, .. } if nodes.contains(&Target::All) => {
+            "every node is alone: with raft and bully no node leads for long, with lowest-id every node leads"
+        }
+        Fault::Isolate {
+            direction: Direction::In,
+            ..
+        } => {
+            "if it leads, the others soon elect another leader: with raft it steps down; with \
+            lowest-id and bully it leads on, and loses what it writes meanwhile when it is healed"
+        }
+        Fault::Isolate { .. } => {
+            "the others continue without it if they are a majority, or \
+            with lowest-id in any case; compare what it reports meanwhile"
+        }
+        Fault::Client { .. } => {
+            "only clients notice: the nodes hear each other as before, \
+            and a leader that no client reaches continues to lead"
+        }
+        Fault::Pause { .. } => {
+            "the others consider it dead; when it resumes it acts \
+            on what it knew before, until it hears from the others"
+        }
+        Fault::ClockSkew { rate_ppm, .. } if *rate_ppm > 1_000_000 => {
+            "its election timeout ends too early: it starts elections that no other node sees a reason for"
+        }
+        Fault::ClockSkew { .. } => {
+            "as a leader it sends heartbeats too seldom, as a follower \
+            it waits too long: other nodes start elections first"
+        }
+        Fault::ClockJump { .. } => {
+            "all its timeouts expire at once: it treats that as a pause, \
+            and waits for the leader again before it starts an election"
+        }
+        Fault::SlowDisk { .. } => {
+            "it acknowledges nothing before its disk has synced: a slow leader delays \
+            every write, and another node takes over when a write takes more than \
+            four election timeouts; a slow follower delays only writes that need it"
+        }
+        Fault::FullDisk { .. } => {
+            "its next write fails: it reports a failed disk, does not \
+            acknowledge the write, and takes no part until it is healed"
+        }
+        Fault::FailSync { .. } => {
+            "its next write fails: it reports a failed disk, does not \
+            acknowledge the write, and restarts from its disk a second later"
+        }
+        Fault::Kill { .. } => {
+            "the others continue if they are a majority, or with lowest-id \
+            in any case; when it is revived it copies what it missed"
+        }
+        Fault::CorruptTail { .. } => {
+            "when it is revived it truncates the torn end of its log, and has every write that it acknowledged"
+        }
+    }
+}
+
+/// The same for a cluster with several leaders, which either `keeps_siblings` or compares timestamps.
+pub(crate) fn expected_site_effect(fault: &Fault, keeps_siblings: bool) -> &'static str {
+    match fault {
+        Fault::Client { .. } => "only clients notice: the nodes hear each other as before",
+        Fault::Pause { .. } | Fault::Kill { .. } | Fault::CorruptTail { .. } => {
+            "the lowest id that still answers leads its site; the node catches up when it returns"
+        }
+        Fault::ClockSkew { .. } | Fault::ClockJump { .. } if keeps_siblings => {
+            "its timeouts and the order of siblings change, but no clock decides which write stays"
+        }
+        Fault::ClockSkew { .. } | Fault::ClockJump { .. } => {
+            "its timestamps are wrong from now on, so a newer write can lose to an older one"
+        }
+        Fault::SlowDisk { .. } => "the node acknowledges and shows each write later",
+        Fault::FullDisk { .. } | Fault::FailSync { .. } => {
+            "at its next write the node stops leading, and tries again until the disk works"
+        }
+        _ if keeps_siblings => {
+            "every leader goes on accepting writes; concurrent writes to a key become siblings"
+        }
+        _ => {
+            "every leader goes on accepting writes; of concurrent writes to a key, all but one will be lost"
+        }
+    }
+}
+
+/// The same for an engine, of which only the promise is known: whether it `keeps_writes` that it acknowledged.
+pub(crate) fn expected_engine_effect(
+    fault: &Fault,
+    carries_messages: bool,
+    keeps_writes: bool,
+) -> String {
+    let effect = match fault {
+        Fault::Client { .. } => {
+            return "only clients notice: the nodes hear each other as before".to_owned();
+        }
+        Fault::Links { fault, .. } if carries_messages && !fault.cut && fault.loss == 0 => {
+            "requests and responses can arrive late, twice or out of order, so nodes may lag or see old messages"
+        }
+        _ if carries_messages && fault.affects_links() => {
+            "a node whose request or response is lost hears nothing, until it times out or the link heals"
+        }
+        Fault::Links { fault, .. } if !fault.cut => {
+            "the bytes on these links arrive late, so nodes may lag or time out"
+        }
+        Fault::Pause { .. } => "its processes stop, and its connections stay open without answers",
+        Fault::Kill { .. } => "its processes end, and its ports refuse connections",
+        _ => "connections stay open, but the cut links hold their bytes until they heal",
+    };
+    let promise = if keeps_writes {
+        "promises"
+    } else {
+        "does not promise"
+    };
+    format!("{effect}; this store {promise} to keep acknowledged writes")
+}
+
+/// Returns the command that heals the fault; empty if it cannot be healed.
+pub fn heal_command(fault: &Fault, name: &str) -> String {
+    heal_command_in(None, fault, name)
+}
+
+pub(crate) fn heal_command_in(cluster: Option<&str>, fault: &Fault, name: &str) -> String {
+    let command = match fault {
+        Fault::Kill { nodes, .. } | Fault::CorruptTail { nodes } => {
+            CommandLine::new("revive").operands(nodes)
+        }
+        Fault::ClockJump { .. } => return String::new(),
+        _ => CommandLine::new("heal").operand(name),
+    };
+    command.in_cluster(cluster).to_string()
+}
+
+fn time(time: Duration) -> String {
+    humantime::format_duration(time).to_string()
+}
+
+fn percent(chance: Permille) -> String {
+    format!("{} %", f64::from(chance) / 10.0)
+}
+
+fn bytes(bytes: u64) -> String {
+    match bytes {
+        whole if whole % (1 << 20) == 0 => format!("{} MiB", whole >> 20),
+        whole if whole % (1 << 10) == 0 => format!("{} KiB", whole >> 10),
+        bytes => format!("{bytes} bytes"),
+    }
+}
+
+/// Parses a bandwidth such as `64KiB/s` into bytes per second. An error says how to write one.
+pub fn parse_bandwidth(text: &str) -> Result<u64, String> {
+    const LIMIT: u64 = 1 << 40;
+    let size = text.strip_suffix("/s").unwrap_or(text).trim();
+    let units = [("MiB", 1 << 20), ("KiB", 1 << 10), ("B", 1), ("", 1)];
+    let parsed = units.iter().find_map(|(unit, factor)| {
+        let number: u64 = size.strip_suffix(unit)?.trim().parse().ok()?;
+        number.checked_mul(*factor)
+    });
+    match parsed {
+        Some(rate) if (1..=LIMIT).contains(&rate) => Ok(rate),
+        Some(_) => Err("it must be above zero, and below 1TiB/s".to_owned()),
+        None => Err("write it as 1MiB/s, 64KiB/s or 500B/s".to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bandwidths_are_parsed_and_invalid_ones_rejected() {
+        assert_eq!(parse_bandwidth("1MiB/s"), Ok(1 << 20));
+        assert_eq!(parse_bandwidth("500B/s"), Ok(500));
+        for wrong in ["0/s", "fast", "1MB/s", "-1"] {
+            assert!(parse_bandwidth(wrong).is_err(), "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,23 @@
+//! Every [`Fault`] that can be injected into a cluster, its name and effect in words ([`fault_text`]), and the nodes
+//! that it targets ([`target`]).
+//!
+//! Live clusters (`hosts::cluster::faults`) and the simulator (`sim::nemesis`) turn faults of links into [`DeliveryRules`],
+//! which decide what happens to each message.
+#![doc = include_str!("README.md")]
+
+pub mod clock;
+mod delivery;
+mod fault;
+pub mod fault_text;
+mod json;
+pub mod partitions;
+mod selector;
+pub mod target;
+
+pub(crate) use delivery::Subject;
+pub use delivery::{
+    Delivery, DeliveryRules, DiskDamage, LinkFault, MessageClass, MessageMeta, Permille,
+    UNBREAKABLE,
+};
+pub use fault::{AffectedLinks, Direction, Fault, Link, endpoints, list_links};
+pub(crate) use selector::MessageSelector;

@@ -1,0 +1,127 @@
+//! Selects the messages of a fault: by class, or by the path of an HTTP request.
+
+use std::str::FromStr;
+
+use serde::Deserialize;
+
+use crate::model::faults::MessageClass;
+
+const MAX_PATH_BYTES: usize = 256;
+
+/// One item of `--only`.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "String")]
+pub(crate) enum MessageSelector {
+    Class(MessageClass),
+    Path(String),
+}
+
+impl MessageSelector {
+    /// Returns the classes and the paths.
+    pub(crate) fn split(selectors: &[MessageSelector]) -> (Vec<MessageClass>, Vec<String>) {
+        let (mut classes, mut paths) = (Vec::new(), Vec::new());
+        for selector in selectors {
+            match selector {
+                MessageSelector::Class(class) => classes.push(*class),
+                MessageSelector::Path(path) => paths.push(path.clone()),
+            }
+        }
+        (classes, paths)
+    }
+}
+
+impl FromStr for MessageSelector {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<MessageSelector, String> {
+        if let Some(class) = MessageClass::ALL
+            .iter()
+            .find(|class| class.as_str() == text)
+        {
+            return Ok(MessageSelector::Class(*class));
+        }
+        if !text.starts_with('/') {
+            let classes = MessageClass::ALL.map(MessageClass::as_str).join(", ");
+            return Err(format!(
+                "unknown kind of message {text:?}: use {classes}, or a path such as /internal/replicate"
+            ));
+        }
+        let is_plain = |byte: u8| byte.is_ascii_graphic() && !b"?#*".contains(&byte);
+        if text.len() > MAX_PATH_BYTES || !text.bytes().all(is_plain) {
+            return Err(format!(
+                "a path has at most {MAX_PATH_BYTES} bytes of ASCII, and no space, query or wildcard: /internal selects all paths below it"
+            ));
+        }
+        Ok(MessageSelector::Path(text.to_owned()))
+    }
+}
+
+impl TryFrom<String> for MessageSelector {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<MessageSelector, String> {
+        text.parse()
+    }
+}
+
+/// Whether `path` is `selected` or lies below it.
+pub(super) fn is_within(path: &str, selected: &str) -> bool {
+    let rest = path.strip_prefix(selected.trim_end_matches('/'));
+    !path.is_empty() && rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+const CLASS_WORDS: [(&str, MessageClass); 8] = [
+    ("replicat", MessageClass::Replicate),
+    ("append", MessageClass::Replicate),
+    ("heartbeat", MessageClass::Heartbeats),
+    ("vote", MessageClass::Votes),
+    ("election", MessageClass::Votes),
+    ("probe", MessageClass::Votes),
+    ("snapshot", MessageClass::Snapshots),
+    ("read", MessageClass::Reads),
+];
+
+impl MessageClass {
+    /// Returns the class that a word in `path` names. The last word is the most specific: `/replication/heartbeat`.
+    pub(crate) fn of_path(path: &str) -> Option<MessageClass> {
+        let path = path.to_ascii_lowercase();
+        // The name of a key says nothing about the message.
+        let route = path.split("/key/").next()?;
+        let found = CLASS_WORDS
+            .iter()
+            .filter_map(|(word, class)| Some((route.rfind(word)?, *class)));
+        Some(found.max()?.1)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn last_word_of_a_route_names_its_class() {
+        for (path, class) in [
+            ("/internal/replicate", Some(MessageClass::Replicate)),
+            ("/raft/AppendEntries", Some(MessageClass::Replicate)),
+            ("/replication/heartbeat", Some(MessageClass::Heartbeats)),
+            ("/request_vote", Some(MessageClass::Votes)),
+            ("/key/votes", None),
+            ("/status", None),
+        ] {
+            assert_eq!(MessageClass::of_path(path), class, "{path}");
+        }
+    }
+
+    #[test]
+    fn path_selects_whole_segments() {
+        assert!(is_within("/a", "/a") && is_within("/a/b", "/a/") && is_within("/a", "/"));
+        assert!(!is_within("/ab", "/a") && !is_within("", "/"));
+    }
+
+    #[test]
+    fn selector_that_could_never_match_is_refused() {
+        for text in ["", "internal/vote", "/a?b=1", "/a/*", "/a b", "/é"] {
+            assert!(text.parse::<MessageSelector>().is_err(), "{text}");
+        }
+    }
+}

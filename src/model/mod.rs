@@ -1,0 +1,17 @@
+//! What live and simulated clusters share. A `plan` says which operations and `faults` a run has, a `recording` says
+//! what the nodes did, and `wire` is the JSON in which both travel. These are descriptions; `hosts` and `sim` carry
+//! them out. This folder imports `replica`, `check` and `base`, and each module imports only those below it.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `engine` | the trait through which the control server uses a cluster |
+//! | `recording` | what happened to the nodes, as people look at it: its format, and the web page that shows it |
+//! | `plan` | the operations and faults of a run; when its clients retry; what its history must satisfy |
+//! | `wire` | the JSON of the data API, the control API, and the messages between nodes |
+//! | `faults` | every `Fault` and its description; resolves targets such as `leader`; decides the fate of each message |
+
+pub mod engine;
+pub mod faults;
+pub mod plan;
+pub mod recording;
+pub mod wire;

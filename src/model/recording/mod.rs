@@ -1,0 +1,664 @@
+//! What happened to the nodes of a cluster, as people look at it. What a verdict needs (operations, faults and events)
+//! is in `trials/harness/recorded_run.rs`.
+//!
+//! # How a recording comes about
+//!
+//! - A live node's task passes each input to a [`NodeRecorder`], and after each batch its state. The [`NodeRecorder`]
+//!   decides whether to record a [`NodeView`]. The control server records the [`ClusterView`] and the events.
+//! - Both write to the [`Recorder`] of the cluster. It holds a [`Recording`], which writes only what has changed, as
+//!   lines of JSON on a `Tape` of limited size. The simulator fills a [`Recording`] itself. At the end of a run,
+//!   [`append`] adds what the clients saw and the verdict (`run.rs`).
+//! - The senders of messages and the ports of nodes hand over each message and operation (`traffic.rs`).
+//! - `page` shows a recording in a browser. In Rust, [`Record`] reads a line and [`State`] adds the lines up.
+#![doc = include_str!("README.md")]
+
+mod cluster_view;
+pub(crate) mod http_messages;
+mod inputs;
+pub(crate) mod message_list;
+mod node_recorder;
+mod node_view;
+pub mod page;
+mod probed_view;
+mod reader;
+mod run;
+mod tape;
+mod traffic;
+mod writes;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
+
+use http::StatusCode;
+use serde::{Deserialize, Serialize};
+
+use crate::base::event::Event;
+use crate::base::types::{NodeId, Time};
+use crate::model::wire::control::{ClusterInfo, EventRecord, RecordingReach};
+use crate::model::wire::lost::ExplainedLoss;
+use crate::model::wire::messages::DeliveryStatus;
+use crate::model::wire::store::StoreInfo;
+use crate::model::wire::visible::WithStore;
+use crate::replica::protocol::{Message, Node};
+
+pub use cluster_view::{ClusterView, NodeEntry};
+pub use inputs::{Batch, Replay, Segment, Step};
+pub use node_recorder::NodeRecorder;
+pub(crate) use node_view::shorten;
+pub use node_view::{EntryView, LogTail, NodeView, Operation};
+pub(crate) use probed_view::ProbedView;
+pub use reader::{Content, Record, State, ViewChanges};
+pub use run::{
+    FaultView, MarkView, MessageView, OperationView, RunRecord, SentenceView, Topic, VerdictView,
+    append, started_at,
+};
+pub use traffic::{COLLECTION_INTERVAL, EndedOperation, RecordedMessage, SentMessage};
+pub use writes::{WriteCounters, WriteCounts};
+
+use inputs::Inputs;
+use node_view::{Changes, micros};
+use tape::{Excerpt, Tape};
+use traffic::{AnyMessage, Batches, Inbox, Layer, PortOperation, TrafficRecord};
+
+/// The version of the format. Fields may be added under the same version.
+const FORMAT: u32 = 1;
+
+/// A recording in a bounded number of bytes. Times are arguments, so simulated nodes can be recorded as well.
+#[derive(Debug)]
+pub struct Recording {
+    /// The most bytes of all layers together.
+    limit: usize,
+    tape: Tape,
+    messages: Layer<AnyMessage>,
+    left_out_messages: u64,
+    operations: Layer<PortOperation>,
+    /// They take what the others leave, and are dropped first.
+    inputs: Inputs,
+    /// The last recorded view of each node.
+    nodes: BTreeMap<NodeId, NodeView>,
+    /// The same for the nodes of an engine.
+    probed: BTreeMap<NodeId, ProbedView>,
+    cluster: ClusterView,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum NewView<'a> {
+    BuiltIn(Changes<'a>),
+    Probed(&'a ProbedView),
+}
+
+/// The fields of a record other than its time, which tell its kind. [`Record`] reads it.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+enum NewContent<'a> {
+    /// The full state: the cluster, and a view of each node.
+    State {
+        cluster: &'a ClusterView,
+        nodes: BTreeMap<&'a NodeId, NewView<'a>>,
+    },
+    /// The cluster's state has changed.
+    Cluster(&'a ClusterView),
+    /// The view of a node has changed.
+    View {
+        node: &'a NodeId,
+        changes: NewView<'a>,
+    },
+    /// How a node answered the writes of clients since its last such record.
+    Writes {
+        node: &'a NodeId,
+        #[serde(flatten)]
+        counts: WriteCounts,
+    },
+    /// An event, with its sentence.
+    Event {
+        #[serde(flatten)]
+        record: &'a EventRecord,
+        #[serde(skip_serializing_if = "<[_]>::is_empty")]
+        explained: &'a [ExplainedLoss],
+        text: String,
+    },
+    /// How much there was besides what is recorded, since the last such record.
+    LeftOut { messages: u64, operations: u64 },
+    /// A message or an operation.
+    #[serde(untagged)]
+    Traffic(&'a TrafficRecord),
+}
+
+impl Recording {
+    /// Returns an empty recording that drops its oldest parts when it takes more than `limit` bytes. What people look at
+    /// takes up to half of them, and messages, operations and inputs take the rest.
+    pub fn new(limit: usize) -> Recording {
+        Recording {
+            limit,
+            tape: Tape::new(limit / 2),
+            messages: Layer::default(),
+            left_out_messages: 0,
+            operations: Layer::default(),
+            inputs: Inputs::default(),
+            nodes: BTreeMap::new(),
+            probed: BTreeMap::new(),
+            cluster: ClusterView::default(),
+        }
+    }
+
+    pub fn add_view(&mut self, at: Time, node: &NodeId, view: NodeView) {
+        let before = self.nodes.get(node);
+        let changes = view.changes(before);
+        if !changes.is_empty() {
+            let changes = NewView::BuiltIn(changes);
+            let at = self.tape.time(micros(at));
+            push(&mut self.tape, at, &NewContent::View { node, changes });
+            self.nodes.insert(node.clone(), view);
+            self.add_state_if_due(at);
+        }
+    }
+
+    fn add_probed_view(&mut self, at: Time, node: &NodeId, view: ProbedView) {
+        if self.probed.get(node) != Some(&view) {
+            let (at, changes) = (self.tape.time(micros(at)), NewView::Probed(&view));
+            push(&mut self.tape, at, &NewContent::View { node, changes });
+            self.probed.insert(node.clone(), view);
+            self.add_state_if_due(at);
+        }
+    }
+
+    pub fn set_cluster(&mut self, at: Time, cluster: ClusterView) {
+        if self.cluster != cluster {
+            let at = self.tape.time(micros(at));
+            push(&mut self.tape, at, &NewContent::Cluster(&cluster));
+            self.nodes.retain(|id, _| cluster.contains(id));
+            self.cluster = cluster;
+            self.add_state_if_due(at);
+        }
+    }
+
+    pub fn add_event(&mut self, at: Time, record: &EventRecord, text: String) {
+        self.add_explained_event(at, record, text, &[]);
+    }
+
+    fn add_explained_event(
+        &mut self,
+        at: Time,
+        record: &EventRecord,
+        text: String,
+        explained: &[ExplainedLoss],
+    ) {
+        let at = self.tape.time(micros(at));
+        push(
+            &mut self.tape,
+            at,
+            &NewContent::Event {
+                record,
+                explained,
+                text,
+            },
+        );
+        self.add_state_if_due(at);
+    }
+
+    pub fn add_writes(&mut self, at: Time, node: &NodeId, counts: WriteCounts) {
+        let at = self.tape.time(micros(at));
+        push(&mut self.tape, at, &NewContent::Writes { node, counts });
+        self.add_state_if_due(at);
+    }
+
+    /// Returns the header and all records. `started_at` is in milliseconds since 1970, or 0 if the time is virtual.
+    pub fn text(&self, cluster: &ClusterInfo, started_at: u64, now: Time) -> String {
+        let mut text = self.header(cluster, None, started_at, now);
+        text.extend(self.from(0).into_lines());
+        String::from_utf8(text).expect("JSON is UTF-8")
+    }
+
+    /// Returns the first line of the recording.
+    fn header(
+        &self,
+        cluster: &ClusterInfo,
+        store: Option<&StoreInfo>,
+        started_at: u64,
+        now: Time,
+    ) -> Vec<u8> {
+        let header = Header {
+            format: FORMAT,
+            cluster: cluster.clone(),
+            started_at,
+            first: self.reach().0,
+            messages_from: self.messages.first(),
+            operations_from: self.operations.first(),
+            inputs_from: self.inputs_from(),
+            now: micros(now),
+        };
+        let header = WithStore {
+            object: &header,
+            store,
+        };
+        let mut line = serde_json::to_vec(&header).expect("headers are always JSON");
+        line.push(b'\n');
+        line
+    }
+
+    /// Records steps of a node after they happened. `deadline` is the one in the node's view, in the recording's time.
+    /// Returns segments that no longer fit, so that the caller can free them later.
+    pub fn add_steps(
+        &mut self,
+        at: Time,
+        node: &NodeId,
+        steps: Vec<Step>,
+        deadline: Option<Time>,
+    ) -> Vec<Segment> {
+        let at = self.tape.time(micros(at));
+        self.inputs.add(
+            node,
+            Batch {
+                at,
+                steps,
+                deadline,
+            },
+        );
+        self.inputs.shrink_to(self.room_for_inputs())
+    }
+
+    /// Returns whether [`add_node`](Recording::add_node) is due for a running node.
+    pub fn needs_copy(&self, node: &Node) -> bool {
+        self.inputs.needs_copy(node, self.room_for_inputs())
+    }
+
+    /// Records a copy of a node, from which it can be replayed. `is_start`: the node has taken no step yet.
+    pub fn add_node(&mut self, at: Time, node: Node, deadline: Option<Time>, is_start: bool) {
+        if !self.inputs.fits(&node, self.room_for_inputs()) {
+            return self.inputs.clear(&node.config().id);
+        }
+        let at = self.tape.time(micros(at));
+        self.inputs.push(Segment::new(at, node, deadline, is_start));
+        self.inputs.shrink_to(self.room_for_inputs());
+    }
+
+    /// Adds a message of a simulated run, which is read only at its end.
+    pub fn add_message(&mut self, message: RecordedMessage) {
+        let at = self.tape.last();
+        self.messages
+            .add(at, vec![AnyMessage::BuiltIn(message)], self.limit / 4);
+    }
+
+    /// Adds what was collected from the inboxes, and how many messages and operations were left out.
+    fn add_traffic(
+        &mut self,
+        at: Time,
+        (messages, omitted_messages): (Vec<AnyMessage>, u64),
+        (operations, omitted_operations): (Vec<PortOperation>, u64),
+    ) {
+        self.left_out_messages += omitted_messages;
+        if omitted_messages + omitted_operations > 0 {
+            let left_out = NewContent::LeftOut {
+                messages: omitted_messages,
+                operations: omitted_operations,
+            };
+            let at = self.tape.time(micros(at));
+            push(&mut self.tape, at, &left_out);
+        }
+        if messages.len() + operations.len() > 0 {
+            let at = self.tape.advance(micros(at));
+            self.messages.add(at, messages, self.limit / 4);
+            self.operations.add(at, operations, self.limit / 8);
+        }
+        self.inputs.shrink_to(self.room_for_inputs());
+    }
+
+    fn room_for_inputs(&self) -> usize {
+        let others = self.tape.size() + self.messages.size() + self.operations.size();
+        self.limit.saturating_sub(others)
+    }
+
+    /// Returns the recorded steps of a node, in order.
+    pub fn segments<'a>(
+        &'a self,
+        node: &NodeId,
+    ) -> impl DoubleEndedIterator<Item = &'a Segment> + use<'a> {
+        self.inputs.segments(node)
+    }
+
+    /// Returns a node as it was after the record at `at`; `None` if it did not run yet, or if its inputs are dropped.
+    pub fn restore(&self, node: &NodeId, at: u64) -> Option<Replay> {
+        let segment = self.segments(node).rfind(|segment| segment.at <= at)?;
+        let mut replay = segment.clone().replay();
+        while replay.step(at).is_some() {}
+        Some(replay)
+    }
+
+    /// Returns the time from which the nodes can be replayed exactly; `None` if they cannot.
+    pub fn inputs_from(&self) -> Option<u64> {
+        self.inputs.first()
+    }
+
+    fn add_state_if_due(&mut self, at: u64) {
+        self.inputs.shrink_to(self.room_for_inputs());
+        if !self.tape.needs_full_state(at) {
+            return;
+        }
+        let (nodes, probed) = (self.nodes.iter(), self.probed.iter());
+        let nodes = nodes.map(|(id, view)| (id, NewView::BuiltIn(view.changes(None))));
+        let probed = probed.map(|(id, view)| (id, NewView::Probed(view)));
+        let state = NewContent::State {
+            cluster: &self.cluster,
+            nodes: nodes.chain(probed).collect(),
+        };
+        let at = self.tape.time(at);
+        let line = line(at, &state);
+        self.tape.push_full_state(at, &line);
+        self.inputs.shrink_to(self.room_for_inputs());
+    }
+
+    /// Returns the records from the last full state before `at` on.
+    pub fn from(&self, at: u64) -> Records {
+        self.with_traffic(self.tape.from(at), at)
+    }
+
+    /// Returns the records after the one at `at`. If some of them were dropped, the first one is a full state.
+    pub fn after(&self, at: u64) -> Records {
+        self.with_traffic(self.tape.after(at), at)
+    }
+
+    fn with_traffic(&self, lines: Excerpt, at: u64) -> Records {
+        Records {
+            lines,
+            messages: self.messages.after(at),
+            operations: self.operations.after(at),
+        }
+    }
+
+    /// Returns the times of the oldest and the latest record.
+    pub fn reach(&self) -> (u64, u64) {
+        (self.tape.first(), self.tape.last())
+    }
+
+    pub fn size(&self) -> usize {
+        self.limit - self.room_for_inputs() + self.inputs.size()
+    }
+}
+
+/// Records that were read. It takes time to put messages into words, so this happens when the recording is not locked any
+/// more.
+#[derive(Debug)]
+pub struct Records {
+    lines: Excerpt,
+    messages: Batches<AnyMessage>,
+    operations: Batches<PortOperation>,
+}
+
+impl Records {
+    /// Returns the records as lines of JSON.
+    pub fn into_lines(self) -> Vec<u8> {
+        let mut lines = self.lines.to_vec();
+        let operations = self.operations.iter().flat_map(|batch| batch.records());
+        let messages = self.messages.iter().flat_map(|batch| batch.records());
+        for (at, record) in operations.chain(messages) {
+            lines.extend(line(at, &NewContent::Traffic(&record)));
+            lines.push(b'\n');
+        }
+        lines
+    }
+}
+
+fn push(tape: &mut Tape, at: u64, content: &NewContent) {
+    tape.push(at, &line(at, content));
+}
+
+/// Returns a record with the time `t`, in microseconds since the start of the recording.
+fn line(t: u64, content: &NewContent) -> Vec<u8> {
+    // `#[serde(flatten)]` would build a tree of the whole content first.
+    let mut line = format!("{{\"t\":{t}").into_bytes();
+    let brace = line.len();
+    line.reserve(256);
+    serde_json::to_writer(&mut line, content).expect("records are always JSON");
+    line[brace] = b',';
+    line
+}
+
+/// Puts an event into words.
+type Words = dyn Fn(&Event) -> String + Send + Sync;
+
+/// The recording of a running cluster. Clones record into the same one.
+#[derive(Clone)]
+pub struct Recorder(Arc<Shared>);
+
+struct Shared {
+    start: Instant,
+    /// In milliseconds since 1970.
+    started_at: u64,
+    words: Box<Words>,
+    keeps_inputs: bool,
+    /// Messages and operations that are not in `recording` yet.
+    messages: Inbox<AnyMessage>,
+    operations: Inbox<PortOperation>,
+    recording: Mutex<Recording>,
+}
+
+/// The first line of a recording.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Header {
+    pub format: u32,
+    pub cluster: ClusterInfo,
+    /// The time 0 of the recording, in milliseconds since 1970. 0: the time is virtual.
+    pub started_at: u64,
+    /// The time of the oldest record.
+    pub first: u64,
+    /// The times from which the recording has messages and operations.
+    #[serde(default)]
+    pub messages_from: u64,
+    #[serde(default)]
+    pub operations_from: u64,
+    /// The time from which the cluster can replay its nodes exactly.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inputs_from: Option<u64>,
+    /// The time when this line was written.
+    pub now: u64,
+}
+
+impl Recorder {
+    /// Starts a recording of at most `limit` bytes. `words` puts events into words.
+    pub fn new(limit: usize, words: impl Fn(&Event) -> String + Send + Sync + 'static) -> Recorder {
+        Recorder::start(limit, false, words)
+    }
+
+    /// The same, but also records the inputs of all nodes.
+    pub fn with_inputs(
+        limit: usize,
+        words: impl Fn(&Event) -> String + Send + Sync + 'static,
+    ) -> Recorder {
+        Recorder::start(limit, true, words)
+    }
+
+    fn start(
+        limit: usize,
+        keeps_inputs: bool,
+        words: impl Fn(&Event) -> String + Send + Sync + 'static,
+    ) -> Recorder {
+        let since = SystemTime::now().duration_since(UNIX_EPOCH);
+        Recorder(Arc::new(Shared {
+            start: Instant::now(),
+            started_at: since.map_or(0, |since| since.as_millis() as u64),
+            words: Box::new(words),
+            keeps_inputs,
+            messages: Inbox::default(),
+            operations: Inbox::default(),
+            recording: Mutex::new(Recording::new(limit)),
+        }))
+    }
+
+    pub fn now(&self) -> Time {
+        Time::after(self.0.start.elapsed())
+    }
+
+    /// Returns an instant on the clock of the recording.
+    pub(crate) fn time(&self, instant: Instant) -> Time {
+        Time::after(instant.saturating_duration_since(self.0.start))
+    }
+
+    fn keeps_inputs(&self) -> bool {
+        self.0.keeps_inputs
+    }
+
+    fn add_started_node(&self, node: &Node) {
+        if self.keeps_inputs() {
+            self.add_node(node, None, true);
+        }
+    }
+
+    /// Records steps of `node` after they happened, and a copy of it if that is due.
+    fn add_steps(&self, node: &Node, steps: Vec<Step>, deadline: Option<Time>) {
+        let mut recording = self.lock();
+        let id = &node.config().id;
+        let dropped = recording.add_steps(self.now(), id, steps, deadline);
+        let needs_copy = recording.needs_copy(node);
+        drop(recording);
+        // Other nodes need not wait while old segments are freed and this node is copied.
+        drop(dropped);
+        if needs_copy {
+            self.add_node(node, deadline, false);
+        }
+    }
+
+    fn add_node(&self, node: &Node, deadline: Option<Time>, is_start: bool) {
+        let copy = node.clone();
+        self.lock().add_node(self.now(), copy, deadline, is_start);
+    }
+
+    pub fn add_view(&self, node: &NodeId, view: NodeView) {
+        self.lock().add_view(self.now(), node, view);
+    }
+
+    pub(crate) fn add_probed_view(&self, node: &NodeId, view: ProbedView) {
+        self.lock().add_probed_view(self.now(), node, view);
+    }
+
+    pub fn add_writes(&self, node: &NodeId, counts: WriteCounts) {
+        self.lock().add_writes(self.now(), node, counts);
+    }
+
+    /// Takes a message that a node sends now, unless there are too many. `is_lost`: it will not arrive.
+    pub fn begin_message(
+        &self,
+        from: &NodeId,
+        to: &NodeId,
+        message: &Message,
+        is_lost: bool,
+    ) -> Option<MessageInFlight> {
+        let is_routine = matches!(
+            Topic::of(message.kind()),
+            Topic::Heartbeats | Topic::Entries
+        );
+        let has_room = self.0.messages.has_room(is_routine && !is_lost);
+        has_room.then(|| MessageInFlight {
+            recorder: self.clone(),
+            sent: Arc::new(SentMessage::new([from, to], message, self.now())),
+            is_copy: false,
+        })
+    }
+
+    /// Records an operation that ends now, unless there are too many.
+    pub fn add_operation(&self, began: Instant, ended: &EndedOperation) {
+        let status = ended.answer.map(|(status, _)| status);
+        let is_routine = status == Some(StatusCode::OK);
+        if self.0.operations.has_room(is_routine) {
+            let times = [self.time(began), self.now()].map(micros);
+            let operation = PortOperation::new(ended, times);
+            self.0.operations.push(operation);
+        }
+    }
+
+    /// Adds the messages and operations to the recording that ended since the last call.
+    pub fn collect(&self) {
+        let (messages, operations) = (self.0.messages.take(), self.0.operations.take());
+        self.lock().add_traffic(self.now(), messages, operations);
+    }
+
+    pub fn set_cluster(&self, cluster: ClusterView) {
+        self.lock().set_cluster(self.now(), cluster);
+    }
+
+    pub fn add_event(&self, record: &EventRecord) {
+        self.add_explained_event(record, &[]);
+    }
+
+    /// Adds an event with the stories of the lost writes that it names.
+    pub(crate) fn add_explained_event(&self, record: &EventRecord, explained: &[ExplainedLoss]) {
+        let text = (self.0.words)(&record.event);
+        self.lock()
+            .add_explained_event(self.now(), record, text, explained);
+    }
+
+    /// Returns how far back the recording reaches.
+    pub fn reach(&self) -> RecordingReach {
+        let now = micros(self.now());
+        let millis = |from: u64| now.saturating_sub(from) / 1000;
+        self.read(|recording| RecordingReach {
+            views_ms: millis(recording.reach().0),
+            operations_ms: millis(recording.operations.first()),
+            messages_ms: millis(recording.messages.first()),
+            inputs_ms: recording.inputs_from().map(millis),
+        })
+    }
+
+    /// Calls `read` with the recording, which is locked meanwhile.
+    pub fn read<T>(&self, read: impl FnOnce(&Recording) -> T) -> T {
+        read(&self.lock())
+    }
+
+    /// Returns the first line of the recording.
+    pub fn header(&self, cluster: &ClusterInfo) -> Vec<u8> {
+        self.header_with(cluster, None)
+    }
+
+    pub(crate) fn header_with(&self, cluster: &ClusterInfo, store: Option<&StoreInfo>) -> Vec<u8> {
+        let now = self.now();
+        self.read(|recording| recording.header(cluster, store, self.0.started_at, now))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Recording> {
+        self.0
+            .recording
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A message that was sent and will be recorded once it is known what became of it.
+#[derive(Debug, Clone)]
+pub struct MessageInFlight {
+    recorder: Recorder,
+    sent: Arc<SentMessage>,
+    is_copy: bool,
+}
+
+impl MessageInFlight {
+    /// Returns a duplicate that the network makes.
+    pub fn duplicate(&self) -> MessageInFlight {
+        MessageInFlight {
+            is_copy: true,
+            ..self.clone()
+        }
+    }
+
+    /// Records what became of the message, and when it arrived or would have.
+    pub fn end(&self, arrives: Instant, status: DeliveryStatus) {
+        let message = RecordedMessage {
+            sent: self.sent.clone(),
+            is_copy: self.is_copy,
+            arrives: self.recorder.time(arrives),
+            status,
+        };
+        self.recorder.0.messages.push(AnyMessage::BuiltIn(message));
+    }
+}
+
+impl fmt::Debug for Recorder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Recorder")
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests;

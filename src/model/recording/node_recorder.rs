@@ -1,0 +1,124 @@
+//! Records one node: its view from time to time, and on request all of its inputs.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crate::base::types::{EntryId, NodeId, Role, Term, Time};
+use crate::model::recording::{NodeView, Recorder, Step, WriteCounters};
+use crate::replica::protocol::{Input, Node};
+
+/// The interval between two views, unless something important changes.
+const INTERVAL: Duration = Duration::from_millis(20);
+
+/// Records the inputs and the views of one node. A view is recorded at once if the node's role, term or leader changes,
+/// a vote arrives or it truncates its log, and otherwise at most once in an interval.
+pub struct NodeRecorder {
+    recorder: Recorder,
+    writes: Arc<WriteCounters>,
+    /// The steps of the present batch.
+    steps: Vec<Step>,
+    last: Option<Landmarks>,
+    last_entry: Option<EntryId>,
+    /// The node's clock at which the next view may be recorded.
+    next: Time,
+    recorded: Option<NodeView>,
+    /// Whether the node has changed since the last view.
+    is_behind: bool,
+    /// The deadline after the last batch, on the recorder's clock.
+    deadline: Option<Time>,
+}
+
+/// What people must see exactly.
+#[derive(PartialEq)]
+struct Landmarks {
+    role: Role,
+    term: Term,
+    leader: Option<NodeId>,
+    votes: usize,
+    unanswered_pings: usize,
+}
+
+impl NodeRecorder {
+    /// Returns a recorder for a node that starts now. It also records `writes`, which the node's port counts.
+    pub fn new(recorder: Recorder, writes: Arc<WriteCounters>, node: &Node) -> NodeRecorder {
+        recorder.add_started_node(node);
+        NodeRecorder {
+            recorder,
+            writes,
+            steps: Vec::new(),
+            last: None,
+            last_entry: None,
+            next: Time::ZERO,
+            recorded: None,
+            is_behind: false,
+            deadline: None,
+        }
+    }
+
+    /// Records that `node` starts again, from what its disk holds.
+    pub fn restart(&self, node: &Node) {
+        self.recorder.add_started_node(node);
+    }
+
+    /// Adds an input that the node gets now to the present batch. `now` is the time on the node's clock.
+    pub fn add_input(&mut self, now: Time, input: &Input) {
+        if self.recorder.keeps_inputs() {
+            let input = input.clone();
+            self.steps.push(Step { now, input });
+        }
+    }
+
+    /// Records the present batch, before anything that it caused leaves the node. `deadline` is when the timeout of
+    /// `node` ends.
+    pub fn end_batch(&mut self, node: &Node, deadline: Option<Instant>) {
+        let before = self.deadline;
+        self.deadline = deadline.map(|deadline| self.recorder.time(deadline));
+        // A fault of the node's clock moves the deadline without a step.
+        let has_changed = !self.steps.is_empty() || self.deadline != before;
+        if has_changed && self.recorder.keeps_inputs() {
+            let steps = self.steps.drain(..).collect();
+            self.recorder.add_steps(node, steps, self.deadline);
+        }
+    }
+
+    /// Returns when [`observe`](NodeRecorder::observe) must be called again even if the node does nothing.
+    pub fn due(&self) -> Option<Time> {
+        self.is_behind.then_some(self.next)
+    }
+
+    /// Records the view of `node` if that is due. `now` is the time on the node's clock.
+    pub fn observe(&mut self, node: &Node, now: Time) {
+        let landmarks = Some(Landmarks {
+            role: node.role(),
+            term: node.term(),
+            leader: node.leader().cloned(),
+            votes: node.votes().len(),
+            unanswered_pings: node.unanswered_pings().len(),
+        });
+        let has_truncated = !node.log().contains(self.last_entry.as_ref());
+        self.last_entry = node.log().last();
+        let is_early = landmarks == self.last && !has_truncated && now < self.next;
+        if is_early && self.is_behind {
+            return;
+        }
+        let view = NodeView {
+            deadline: self.deadline,
+            ..NodeView::of(node)
+        };
+        // Heartbeats and their responses change nothing at a leader, so they must not make it wake up again.
+        let has_changed = self.recorded.as_ref() != Some(&view);
+        self.is_behind = is_early && has_changed;
+        if is_early {
+            return;
+        }
+        (self.last, self.next) = (landmarks, now + INTERVAL);
+        let id = &node.config().id;
+        if has_changed {
+            self.recorded = Some(view.clone());
+        }
+        self.recorder.add_view(id, view);
+        if let Some(counts) = self.writes.take() {
+            self.recorder.add_writes(id, counts);
+        }
+    }
+}

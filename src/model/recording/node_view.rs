@@ -1,0 +1,234 @@
+//! What people look at in a node, and its difference to an earlier view.
+
+use std::collections::BTreeMap;
+
+use serde::ser::{SerializeMap, Serializer};
+use serde::{Deserialize, Serialize};
+
+use crate::base::types::{Incarnation, Index, NodeId, Role, Term, Time, index_of};
+use crate::replica::kv::Command;
+use crate::replica::protocol::{Entry, Node};
+
+/// How many of the latest log entries a view contains.
+pub const TAIL: u64 = 20;
+
+/// The longest recorded part of a key or value, in characters.
+const MAX_TEXT: usize = 40;
+
+/// The state of a node as people look at it. A view of a running node has its log entries; one that was read from a
+/// recording has an [`EntryView`] of each.
+#[derive(Debug, Clone, PartialEq)]
+pub struct NodeView<E = Entry> {
+    pub role: Role,
+    pub term: Term,
+    /// The candidate that the node voted for in `term`.
+    pub vote: Option<NodeId>,
+    /// The leader that the node follows, or the node itself.
+    pub leader: Option<NodeId>,
+    /// The voters that granted this candidate their vote, itself included.
+    pub votes: Vec<NodeId>,
+    /// `lowest-id`: the nodes that this candidate has asked whether they are alive, and that have not responded.
+    pub asked: Vec<NodeId>,
+    /// When the follower becomes a candidate, or the candidate stops waiting for responses.
+    pub deadline: Option<Time>,
+    /// The node lost its disk and has not caught up since.
+    pub recovering: bool,
+    pub commit: Index,
+    pub applied: Index,
+    /// The last entry that each follower certainly has on disk, if the node leads.
+    pub matched: BTreeMap<NodeId, Index>,
+    pub log: LogTail<E>,
+}
+
+/// The latest entries of a log.
+#[derive(Debug, Clone, PartialEq)]
+pub struct LogTail<E = Entry> {
+    /// The index of the first entry of the tail. If there is none, the index of the next entry.
+    pub first: Index,
+    pub entries: Vec<E>,
+}
+
+impl<E> LogTail<E> {
+    /// Returns the index of the last entry of the log; 0 if there is none.
+    pub fn last_index(&self) -> Index {
+        self.first + self.entries.len() as u64 - 1
+    }
+}
+
+impl NodeView {
+    pub fn of(node: &Node) -> NodeView {
+        let followers = node.followers().into_iter();
+        NodeView {
+            role: node.role(),
+            term: node.term(),
+            vote: node.vote().cloned(),
+            leader: node.leader().cloned(),
+            votes: node.votes().cloned().collect(),
+            asked: node.unanswered_pings().cloned().collect(),
+            deadline: node.timeout(),
+            recovering: node.is_recovering(),
+            commit: node.commit_index(),
+            applied: node.applied_index(),
+            matched: followers
+                .filter_map(|follower| Some((follower.id, follower.match_index?)))
+                .collect(),
+            log: LogTail::of(node),
+        }
+    }
+
+    /// Returns what has changed since `before`, or everything without it. Serialized, it is an object with the changed
+    /// fields.
+    pub fn changes<'a>(&'a self, before: Option<&'a NodeView>) -> Changes<'a> {
+        Changes { before, now: self }
+    }
+}
+
+impl LogTail {
+    fn of(node: &Node) -> LogTail {
+        let log = node.log();
+        let first = (log.last_index().saturating_sub(TAIL)).max(log.compacted_index()) + 1;
+        let entries = (first..=log.last_index()).filter_map(|index| log.entry(index).cloned());
+        LogTail {
+            first,
+            entries: entries.collect(),
+        }
+    }
+
+    fn entry(&self, index: Index) -> Option<&Entry> {
+        self.entries.get(index.checked_sub(self.first)? as usize)
+    }
+
+    /// Returns the last index up to which both tails have the same entries; otherwise the index before this tail.
+    fn last_shared(&self, before: &LogTail) -> Index {
+        if self.first < before.first {
+            // The log was truncated, so its tail begins with entries that the earlier tail does not have.
+            return self.first - 1;
+        }
+        let is_shared = |entry: &&Entry| {
+            let known = before.entry(entry.id.index);
+            known.is_some_and(|known| known.id == entry.id)
+        };
+        // Two logs with one equal entry are equal before it, too.
+        let shared = self.entries.iter().rev().find(is_shared);
+        index_of(shared.map(|entry| &entry.id)).max(self.first - 1)
+    }
+}
+
+/// The difference between two views of a node.
+pub struct Changes<'a> {
+    before: Option<&'a NodeView>,
+    now: &'a NodeView,
+}
+
+impl Changes<'_> {
+    pub fn is_empty(&self) -> bool {
+        self.before == Some(self.now)
+    }
+}
+
+impl Serialize for Changes<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let (before, now) = (self.before, self.now);
+        let mut map = serializer.serialize_map(None)?;
+        macro_rules! changed {
+            ($($field:ident),*) => {$(
+                if before.is_none_or(|before| before.$field != now.$field) {
+                    map.serialize_entry(stringify!($field), &now.$field)?;
+                }
+            )*};
+        }
+        changed!(
+            role, term, vote, leader, votes, asked, recovering, commit, applied, matched
+        );
+        if before.is_none_or(|before| before.deadline != now.deadline) {
+            map.serialize_entry("deadline", &now.deadline.map(micros))?;
+        }
+        if before.is_none_or(|before| before.log != now.log) {
+            let after = before.map_or(now.log.first - 1, |before| now.log.last_shared(&before.log));
+            map.serialize_entry("log", &LogChange::new(&now.log, after))?;
+        }
+        map.end()
+    }
+}
+
+/// Returns `time` in microseconds, the unit of recordings.
+pub(super) fn micros(time: Time) -> u64 {
+    time.elapsed_nanos() / 1000
+}
+
+/// How to turn the earlier tail into the present one: keep the entries from `first` to `after`, and append `entries`.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct LogChange {
+    pub(super) first: Index,
+    pub(super) after: Index,
+    pub(super) entries: Vec<EntryView>,
+}
+
+impl LogChange {
+    fn new(log: &LogTail, after: Index) -> LogChange {
+        let new = log.entries.iter().filter(|entry| entry.id.index > after);
+        LogChange {
+            first: log.first,
+            after,
+            entries: new.map(EntryView::of).collect(),
+        }
+    }
+}
+
+/// An entry with the beginning of its key and value. `term`, `leader` and `boot` tell entries at one index apart.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct EntryView {
+    pub term: Term,
+    pub leader: NodeId,
+    #[serde(rename = "boot")]
+    pub incarnation: Incarnation,
+    #[serde(rename = "op")]
+    pub operation: Operation,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+    /// The number of members, if the operation changes them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value: Option<String>,
+}
+
+/// What an entry does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Operation {
+    Put,
+    Delete,
+    Noop,
+    Members,
+}
+
+impl EntryView {
+    fn of(entry: &Entry) -> EntryView {
+        let (operation, key, value) = match &entry.command {
+            Command::Put { key, value, .. } => {
+                (Operation::Put, Some(key), Some(shorten(value.as_str())))
+            }
+            Command::Delete { key, .. } => (Operation::Delete, Some(key), None),
+            Command::Noop => (Operation::Noop, None, None),
+            Command::Members(members) => {
+                let count = members.voters.len() + members.learners.len();
+                (Operation::Members, None, Some(count.to_string()))
+            }
+        };
+        EntryView {
+            term: entry.id.term,
+            leader: entry.id.leader.clone(),
+            incarnation: entry.id.incarnation,
+            operation,
+            key: key.map(|key| shorten(key.as_str())),
+            value,
+        }
+    }
+}
+
+/// Returns the beginning of a long text, with an ellipsis.
+pub(crate) fn shorten(text: &str) -> String {
+    match text.char_indices().nth(MAX_TEXT) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
+    }
+}

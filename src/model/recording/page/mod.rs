@@ -1,0 +1,169 @@
+//! The web page that shows a recording. It is one file that loads nothing. Its script is the same for a running cluster
+//! and for a saved recording, which is inside the page.
+
+use std::collections::BTreeSet;
+use std::sync::LazyLock;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use http::StatusCode;
+
+use crate::model::wire::control::NodeAddress;
+use crate::model::wire::outcome::Outcome;
+
+const BODY: &str = include_str!("body.html");
+
+const STYLE: &str = include_str!("page.css");
+
+/// The parts share one scope. Each uses only those before it while it is loaded.
+const SCRIPT: &str = concat!(
+    "\"use strict\";\n",
+    include_str!("dom.js"),
+    include_str!("store.js"),
+    include_str!("recording.js"),
+    include_str!("access.js"),
+    include_str!("address.js"),
+    include_str!("places.js"),
+    include_str!("flights.js"),
+    include_str!("ring.js"),
+    include_str!("election_steps.js"),
+    include_str!("write_steps.js"),
+    include_str!("replay.js"),
+    include_str!("losses.js"),
+    include_str!("signs.js"),
+    include_str!("logs.js"),
+    include_str!("timeline.js"),
+    include_str!("diagram.js"),
+    include_str!("guide.js"),
+    include_str!("controls.js"),
+    include_str!("summary.js"),
+    include_str!("main.js"),
+);
+
+pub static HTML: LazyLock<String> = LazyLock::new(|| html(&outcomes(), ""));
+
+/// Tells the live page what each status proves, so that its script needs no rules of its own.
+fn outcomes() -> String {
+    let [done, not_done] = [Outcome::Done, Outcome::NotDone].map(|outcome| {
+        let statuses = (100..600).filter_map(|code| StatusCode::from_u16(code).ok());
+        let statuses = statuses.filter(|status| Outcome::of_status(*status) == outcome);
+        statuses.map(|status| status.as_u16()).collect::<Vec<_>>()
+    });
+    let statuses = serde_json::json!({ "done": done, "notDone": not_done });
+    format!("<meta id=outcomes name=outcomes content='{statuses}'>\n")
+}
+
+/// Returns the page with a recording inside it. It works from disk, and may request nothing.
+pub fn saved(recording: &str) -> String {
+    let policy = format!(
+        "<meta http-equiv=Content-Security-Policy content=\"{}\">\n",
+        own_parts()
+    );
+    // HTML would take `</script>` and `<!--` in a key or value as markup. In JSON, `<` occurs only in strings.
+    let recording = recording.replace('<', "\\u003c");
+    let recording =
+        format!("<script type=application/x-ndjson id=recording>\n{recording}</script>\n");
+    html(&policy, &recording)
+}
+
+fn html(meta: &str, recording: &str) -> String {
+    format!(
+        "<!doctype html>\n<html lang=en>\n<meta charset=utf-8>\n{meta}<title>cluster</title>\n\
+         <meta name=viewport content=\"width=device-width,initial-scale=1\">\n\
+         <link rel=icon href=\"data:image/svg+xml,%3Csvg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 16 16'%3E%3Ccircle cx='8' cy='8' r='6' fill='%23d97706'/%3E%3C/svg%3E\">\n\
+         <style>{STYLE}</style>\n{BODY}{recording}<script>{SCRIPT}</script>\n</html>\n"
+    )
+}
+
+/// Returns the Content-Security-Policy of the live page: only its own script and style, and requests only to the
+/// control server and the nodes.
+pub fn policy(nodes: &[NodeAddress]) -> String {
+    // A host and not its ports, because nodes can be added while the page is open.
+    let host = |node: &NodeAddress| Some(node.url.rsplit_once(':')?.0.to_owned());
+    let mut hosts: BTreeSet<String> = nodes.iter().filter_map(host).collect();
+    if hosts.remove("http://0.0.0.0") {
+        // The page reaches such nodes where it was opened itself.
+        hosts.extend(["http://127.0.0.1", "http://localhost"].map(str::to_owned));
+    }
+    let nodes: String = hosts.iter().map(|host| format!(" {host}:*")).collect();
+    format!(
+        "{}; connect-src 'self'{nodes}; frame-ancestors 'none'",
+        own_parts()
+    )
+}
+
+/// Returns the part of the policy that allows only the page's own script and style.
+fn own_parts() -> String {
+    format!(
+        "default-src 'none'; script-src '{}'; style-src '{}'; img-src data:; \
+         base-uri 'none'; form-action 'none'",
+        hash(SCRIPT),
+        hash(STYLE)
+    )
+}
+
+fn hash(text: &str) -> String {
+    let digest = hmac_sha256::Hash::hash(text.as_bytes());
+    format!("sha256-{}", STANDARD.encode(digest))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn page_is_one_file_whose_script_nothing_ends_early() {
+        assert_eq!(HTML.matches("<script").count(), 1);
+        assert_eq!(HTML.matches("</script").count(), 1);
+        assert_eq!(HTML.matches("</style").count(), 1);
+        for loaded in [" src=", "@import", "url("] {
+            assert!(!HTML.contains(loaded), "{loaded}");
+        }
+    }
+
+    #[test]
+    fn saved_page_holds_hostile_texts_and_requests_nothing() {
+        let texts = [
+            "</script><script>alert(1)</script>",
+            "<!--<script>",
+            "\u{2028}\u{2029}\r\n\0",
+        ];
+        let lines: Vec<String> = texts
+            .iter()
+            .map(|text| format!("{}\n", json!({"t": 1, text.to_owned(): text})))
+            .collect();
+        let page = saved(&lines.concat());
+        assert_eq!(page.matches("</script").count(), 2);
+        assert_eq!(page.matches("<!--").count(), 0);
+        assert!(!page.contains("connect-src") && !page.contains("unsafe"));
+        let (_, inside) = page.split_once("id=recording>\n").expect("a recording");
+        let (inside, _) = inside.split_once("</script>").expect("its end");
+        for (line, text) in inside.lines().zip(texts) {
+            let record: serde_json::Value = serde_json::from_str(line).expect("JSON");
+            assert_eq!(record[text], text);
+        }
+        assert_eq!(inside.lines().count(), texts.len());
+    }
+
+    #[test]
+    fn policy_allows_only_the_own_script_and_the_nodes() {
+        let node = |k, url: &str| NodeAddress {
+            id: crate::base::types::NodeId::nth(k),
+            url: url.to_owned(),
+        };
+        let nodes = [
+            node(1, "http://127.0.0.1:4001"),
+            node(2, "http://127.0.0.1:4002"),
+        ];
+        let policy = policy(&nodes);
+        assert!(!policy.contains("unsafe"), "{policy}");
+        assert!(
+            policy.contains("connect-src 'self' http://127.0.0.1:*;"),
+            "{policy}"
+        );
+        let empty = "sha256-47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=";
+        assert_eq!(hash(""), empty);
+    }
+}

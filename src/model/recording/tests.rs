@@ -1,0 +1,420 @@
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use http::{HeaderMap, Method, StatusCode};
+
+use super::*;
+use crate::base::rng::Rng;
+use crate::base::types::{Config, EntryId, Role};
+use crate::base::value::{Key, Value};
+use crate::replica::kv::Command;
+use crate::replica::protocol::{
+    Body, DurableState, Entry, Header, Input, Message, Node, Output, RequestId, WriteOp,
+};
+
+/// Returns what a reader gets if it starts at this view.
+pub(crate) fn read(view: &NodeView) -> NodeView<EntryView> {
+    let id = NodeId::nth(1);
+    let changes = NewView::BuiltIn(view.changes(None));
+    let line = line(1, &NewContent::View { node: &id, changes });
+    let mut state = State::default();
+    let record: Record = serde_json::from_slice(&line).expect("a record");
+    state.apply(&record.content);
+    state.views[&id].clone()
+}
+
+/// Three nodes whose messages are delivered in a random order, or lost.
+struct ThreeNodes {
+    nodes: Vec<Node>,
+    messages: Vec<(usize, NodeId, Message)>,
+    rng: Rng,
+    /// The last step; `None` if a message was lost instead.
+    last: Option<Step>,
+}
+
+impl ThreeNodes {
+    fn new(mode: &str) -> ThreeNodes {
+        let ids: Vec<NodeId> = (1..=3).map(NodeId::nth).collect();
+        let node = |id: &NodeId| {
+            let mut config = Config::new(id.clone(), ids.clone());
+            config.mode = mode.parse().expect("a mode");
+            Node::new(
+                config,
+                DurableState::default(),
+                id.number().unwrap_or(0) as u64,
+            )
+        };
+        ThreeNodes {
+            nodes: ids.iter().map(node).collect(),
+            messages: Vec::new(),
+            rng: Rng::new(1),
+            last: None,
+        }
+    }
+
+    /// Steps a random node and returns its position.
+    fn step(&mut self, now: Time, number: u64) -> usize {
+        self.last = None;
+        let mut at = self.rng.below(3) as usize;
+        let input = match self.rng.below(20) {
+            0 => Input::Write {
+                request: RequestId(number),
+                key: Key::new(&format!("key-{}", number % 64)),
+                change: WriteOp::Put(Value::string(&"</script>".repeat(6))),
+                preconditions: None,
+            },
+            1 => Input::Start { new_cluster: true },
+            2..12 if !self.messages.is_empty() => {
+                let any = self.rng.below(self.messages.len() as u64) as usize;
+                let (to, from, message) = self.messages.swap_remove(any);
+                // Each node is isolated for longer than an election, so that leaders change and logs differ.
+                let isolated = (number / 1000 % 4) as usize;
+                if to + 1 == isolated || from.number() == Some(isolated) {
+                    return at;
+                }
+                at = to;
+                Input::Message { from, message }
+            }
+            _ => Input::Tick,
+        };
+        self.last = Some(Step {
+            now,
+            input: input.clone(),
+        });
+        let Output { messages, .. } = self.nodes[at].step(now, input);
+        let from = self.nodes[at].config().id.clone();
+        let sent = messages.into_iter().filter_map(|(to, message)| {
+            let to = to.number()? - 1;
+            Some((to, from.clone(), message))
+        });
+        self.messages.extend(sent);
+        at
+    }
+}
+
+#[test]
+fn applied_changes_give_the_exact_view_of_each_node_at_each_record() {
+    let mut truncations = 0;
+    for mode in ["raft + quorum", "lowest-id + async", "bully + sync"] {
+        let mut world = ThreeNodes::new(mode);
+        let mut recording = Recording::new(64 << 20);
+        let mut expected = BTreeMap::new();
+        for number in 0..8_000 {
+            let now = Time::ZERO + Duration::from_millis(number);
+            let at = world.step(now, number);
+            let view = NodeView::of(&world.nodes[at]);
+            let id = NodeId::nth(at + 1);
+            // If the view has changed, its record gets this time.
+            let time = recording.tape.time(micros(now));
+            recording.add_view(now, &id, view.clone());
+            expected.insert(time, (id, view));
+        }
+        let text = String::from_utf8(recording.from(0).into_lines()).expect("text");
+        let mut state = State::default();
+        let (mut checked, mut leaders) = (0, BTreeSet::new());
+        for line in text.lines() {
+            let record: Record = serde_json::from_str(line).expect("a record");
+            let before = state.views.clone();
+            state.apply(&record.content);
+            if let Content::State { .. } = record.content {
+                // A full state repeats what the changes before it gave.
+                let is_known = |(id, view)| before.get(id).is_none_or(|known| known == view);
+                assert!(state.views.iter().all(is_known), "{mode}: {line}");
+            }
+            let Some((node, exact)) = expected.get(&record.t) else {
+                continue;
+            };
+            let view = &state.views[node];
+            assert_eq!(*view, read(exact), "{mode}: {line}");
+            checked += 1;
+            let last = |view: &NodeView<EntryView>| view.log.last_index();
+            truncations += u32::from(before.get(node).is_some_and(|old| last(old) > last(view)));
+            if view.role == Role::Leader {
+                leaders.insert((node.clone(), view.term));
+            }
+        }
+        assert!(
+            checked > 500 && leaders.len() > 1,
+            "{mode}: {checked}, {leaders:?}"
+        );
+    }
+    assert!(truncations > 0);
+}
+
+#[test]
+fn tail_of_a_truncated_log_is_complete() {
+    let id = NodeId::nth(1);
+    let entry = |index| Entry {
+        id: EntryId {
+            index,
+            term: 1,
+            leader: id.clone(),
+            incarnation: 1,
+        },
+        command: Command::Noop,
+    };
+    let mut recording = Recording::new(1 << 20);
+    let mut view = NodeView::of(&ThreeNodes::new("raft + quorum").nodes[0]);
+    for entries in [81..=100, 71..=90] {
+        view.log = LogTail {
+            first: *entries.start(),
+            entries: entries.map(entry).collect(),
+        };
+        recording.add_view(Time::ZERO, &id, view.clone());
+    }
+    let mut state = State::default();
+    for line in recording.from(0).into_lines().split(|byte| *byte == b'\n') {
+        if let Ok(record) = serde_json::from_slice::<Record>(line) {
+            state.apply(&record.content);
+        }
+    }
+    assert_eq!(state.views[&id], read(&view));
+}
+
+#[test]
+fn recording_stays_within_its_limit_and_says_how_far_back_it_reaches() {
+    let limit = 1 << 20;
+    let mut recording = Recording::new(limit);
+    let mut world = ThreeNodes::new("lowest-id + async");
+    for number in 0..10_000 {
+        let now = Time::ZERO + Duration::from_millis(10 * number);
+        let at = world.step(now, number);
+        recording.add_view(now, &NodeId::nth(at + 1), NodeView::of(&world.nodes[at]));
+        assert!(recording.size() <= limit);
+    }
+    let (first, last) = recording.reach();
+    assert!(0 < first && first < last);
+    let text = String::from_utf8(recording.after(0).into_lines()).expect("text");
+    assert!(
+        text.starts_with(&format!("{{\"t\":{first},\"state\":")),
+        "{}",
+        &text[..80]
+    );
+}
+
+/// Records a step as a live node does, and a copy of the node if that is due.
+fn record_step(recording: &mut Recording, now: Time, node: &Node, step: Step) {
+    let deadline = node.timeout();
+    recording.add_steps(now, &node.config().id, vec![step], deadline);
+    if recording.needs_copy(node) {
+        recording.add_node(now, node.clone(), deadline, false);
+    }
+}
+
+#[test]
+fn every_recorded_moment_is_restored_exactly_in_all_modes() {
+    const LIMIT: usize = 512 << 10;
+    for election in ["lowest-id", "bully", "raft"] {
+        for replication in ["async", "quorum", "sync"] {
+            let mode = format!("{election} + {replication}");
+            let mut world = ThreeNodes::new(&mode);
+            let mut recording = Recording::new(LIMIT);
+            for node in &mut world.nodes {
+                node.config.log_window = 20;
+                recording.add_node(Time::ZERO, node.clone(), None, true);
+            }
+            let mut moments = Vec::new();
+            for number in 0..3_000 {
+                let now = Time::ZERO + Duration::from_millis(number);
+                let at = world.step(now, number);
+                let node = &world.nodes[at];
+                let Some(step) = world.last.take() else {
+                    continue;
+                };
+                record_step(&mut recording, now, node, step);
+                let before = recording.reach().1;
+                recording.add_view(now, &node.config().id, NodeView::of(node));
+                let at = recording.reach().1;
+                if number % 5 == 0 && at > before {
+                    moments.push((at, node.clone()));
+                }
+                assert!(recording.size() <= LIMIT);
+            }
+            let first = recording.inputs_from().expect("inputs");
+            assert!(first > 0, "{mode}: nothing was dropped");
+            let mut restored = 0;
+            for (at, node) in moments.iter().filter(|(at, _)| *at >= first) {
+                let replay = recording.restore(&node.config().id, *at);
+                let replay = replay.expect("the inputs reach back so far");
+                assert_eq!(replay.view(), NodeView::of(node), "{mode}");
+                assert_eq!(format!("{:?}", replay.node), format!("{node:?}"), "{mode}");
+                restored += 1;
+            }
+            assert!(restored > 10, "{mode}: {restored}");
+        }
+    }
+}
+
+/// Records `writes` values of 1 MiB each at a node that leads alone.
+fn record_large_values(limit: usize, writes: u64) -> Recording {
+    let id = NodeId::nth(1);
+    let config = Config::new(id.clone(), vec![id.clone()]);
+    let mut node = Node::new(config, DurableState::default(), 1);
+    let mut recording = Recording::new(limit);
+    recording.add_node(Time::ZERO, node.clone(), None, true);
+    let starts = [Input::Start { new_cluster: true }, Input::Tick];
+    let puts = (0..writes).map(|number| Input::Write {
+        request: RequestId(number),
+        key: Key::new("key"),
+        change: WriteOp::Put(Value::string(&"x".repeat(1 << 20))),
+        preconditions: None,
+    });
+    for (second, input) in (1..).zip(starts.into_iter().chain(puts)) {
+        let now = Time::ZERO + Duration::from_secs(second);
+        let step = Step {
+            now,
+            input: input.clone(),
+        };
+        assert!(!node.step(now, input).is_empty() || second == 1);
+        record_step(&mut recording, now, &node, step);
+        recording.add_view(now, &id, NodeView::of(&node));
+        assert!(recording.size() <= limit, "{} bytes", recording.size());
+    }
+    recording
+}
+
+#[test]
+fn inputs_with_large_values_are_dropped_before_views() {
+    let recording = record_large_values(64 << 20, 200);
+    let (first, last) = recording.reach();
+    let inputs = recording.inputs_from().expect("inputs");
+    assert!(first < 2_000_000, "all views are kept");
+    let kept = (last - inputs) / 1_000_000;
+    assert!((8..64).contains(&kept), "inputs of {kept} writes are kept");
+
+    let recording = record_large_values(8 << 20, 50);
+    assert_eq!(
+        recording.inputs_from(),
+        None,
+        "a copy of the node is too large"
+    );
+    assert!(recording.reach().0 < 2_000_000, "all views are kept");
+}
+
+/// Returns an append with `entries` large values.
+fn large_append(entries: u64) -> Message {
+    let entry = |index| Entry {
+        id: EntryId {
+            index,
+            term: 1,
+            leader: NodeId::nth(1),
+            incarnation: 1,
+        },
+        command: Command::Put {
+            key: Key::new(&"</script>".repeat(100)),
+            value: Value::string(&"x".repeat(10_000)),
+            preconditions: None,
+        },
+    };
+    let body = Body::Append {
+        prev: None,
+        entries: (1..=entries).map(entry).collect(),
+        commit: None,
+    };
+    Message {
+        header: Header::default(),
+        body,
+    }
+}
+
+/// Lets a node send a message that is lost, and answer a client.
+fn record_traffic(recorder: &Recorder, message: &Message) {
+    let [from, to] = [NodeId::nth(1), NodeId::nth(2)];
+    let now = Instant::now();
+    if let Some(sent) = recorder.begin_message(&from, &to, message, true) {
+        sent.end(now, DeliveryStatus::Dropped);
+    }
+    let ended = EndedOperation {
+        node: &from,
+        method: &Method::GET,
+        key: &Key::new(&"</script>".repeat(100)),
+        value: Some(&Value::string(&"x".repeat(10_000))),
+        answer: Some((StatusCode::OK, &HeaderMap::new())),
+    };
+    recorder.add_operation(now, &ended);
+}
+
+#[test]
+fn messages_and_operations_take_a_limited_part_of_the_space() {
+    const LIMIT: usize = 1 << 20;
+    let recorder = Recorder::new(LIMIT, |_| String::new());
+    let view = NodeView::of(&ThreeNodes::new("raft + quorum").nodes[0]);
+    recorder.add_view(&NodeId::nth(1), view);
+    let message = large_append(100);
+    for _ in 0..100 {
+        for _ in 0..100 {
+            record_traffic(&recorder, &message);
+        }
+        recorder.collect();
+        recorder.read(|recording| assert!(recording.size() <= LIMIT));
+    }
+    let (size, first) = recorder.read(|recording| (recording.size(), recording.messages.first()));
+    assert!(size > LIMIT / 4 && first > 0, "{size} bytes from {first}");
+    let list = serde_json::json!(recorder.list_messages(Default::default(), 0, 10_000));
+    let kept = list["noted"].as_array().expect("a list").len();
+    assert_eq!(list["forgotten"], 10_000 - kept);
+    assert_eq!(list["noted"][0]["number"], list["forgotten"]);
+    let text =
+        recorder.read(|recording| String::from_utf8(recording.from(0).into_lines()).expect("text"));
+    assert!(text.contains("\"state\""), "the view is kept");
+    let has = |part: &str| {
+        text.lines()
+            .any(|line| line.contains(part) && line.len() < 1000)
+    };
+    assert!(has("and 97 more") && has("xxx… (10002 bytes)") && has("\"fate\":\"lost\""));
+}
+
+#[test]
+fn what_a_busy_cluster_leaves_out_is_counted() {
+    let recorder = Recorder::new(2 << 20, |_| String::new());
+    recorder.add_view(
+        &NodeId::nth(1),
+        NodeView::of(&ThreeNodes::new("raft + quorum").nodes[0]),
+    );
+    for _ in 0..1_000 {
+        record_traffic(&recorder, &large_append(1));
+    }
+    recorder.collect();
+    let text =
+        recorder.read(|recording| String::from_utf8(recording.from(0).into_lines()).expect("text"));
+    let count = |kind: &str| text.matches(kind).count();
+    let (messages, operations) = (count("\"message\":"), count("\"operation\":"));
+    assert!(messages > 100 && operations > 100);
+    let left_out = format!(
+        "\"leftOut\":{{\"messages\":{},\"operations\":{}}}",
+        1_000 - messages,
+        1_000 - operations
+    );
+    assert!(text.contains(&left_out), "{left_out}");
+    let list = serde_json::json!(recorder.list_messages(Default::default(), 0, 0));
+    assert_eq!(list["leftOut"], 1_000 - messages);
+}
+
+#[test]
+fn node_asks_to_be_observed_again_only_if_its_view_has_changed() {
+    let mut node = Node::new(
+        Config::new(NodeId::nth(1), vec![NodeId::nth(1)]),
+        DurableState::default(),
+        1,
+    );
+    node.step(Time::ZERO, Input::Start { new_cluster: true });
+    node.step(Time::ZERO, Input::Tick);
+    assert!(node.is_leader());
+    let recorder = Recorder::new(1 << 20, |_| String::new());
+    let mut recorder = NodeRecorder::new(recorder, Arc::default(), &node);
+    for _ in 0..2 {
+        recorder.observe(&node, Time::ZERO);
+        assert_eq!(recorder.due(), None);
+    }
+    let write = Input::Write {
+        request: RequestId(1),
+        key: Key::new("k"),
+        change: WriteOp::Put(Value::string("v")),
+        preconditions: None,
+    };
+    node.step(Time::ZERO, write);
+    recorder.observe(&node, Time::ZERO);
+    let due = recorder.due().expect("the write is not recorded yet");
+    recorder.observe(&node, due);
+    assert_eq!(recorder.due(), None);
+}

@@ -1,0 +1,446 @@
+//! The messages between nodes and the operations of clients, one by one.
+//!
+//! Nodes hand them over through an [`Inbox`]: no node waits for another one, and nothing is put into words. That happens
+//! when a page or a command reads the recording. Under load, the inbox is full most of the time, and the rest is only
+//! counted.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::time::Duration;
+
+use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
+use serde::Serialize;
+
+use crate::base::types::{EntryId, NodeId, Time};
+use crate::base::value::{Key, Value};
+use crate::model::recording::http_messages::{HttpRecord, HttpView};
+use crate::model::recording::node_view::micros;
+use crate::model::recording::{MessageView, OperationView, Topic};
+use crate::model::wire::data::ENTRY_HEADER;
+use crate::model::wire::messages::{DeliveryStatus, describe_excerpt, label};
+use crate::model::wire::outcome::Outcome;
+use crate::replica::kv::Command;
+use crate::replica::protocol::message::SnapshotChunk;
+use crate::replica::protocol::{Body, Entry, Message};
+
+/// The interval between two collections of what waits in the inboxes.
+pub const COLLECTION_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The most items that wait in an inbox. With [`COLLECTION_INTERVAL`], this limits how many are recorded in a second.
+const MAX_WAITING: usize = 500;
+
+/// The most entries of an append that are recorded.
+const MAX_ENTRIES: usize = 3;
+
+/// The longest recorded part of a key or value, in characters.
+const MAX_TEXT: usize = 40;
+
+/// Items that nodes hand over to the recording. Its only lock is for the reader.
+#[derive(Debug)]
+pub(super) struct Inbox<T> {
+    sender: mpsc::Sender<T>,
+    receiver: Mutex<mpsc::Receiver<T>>,
+    waiting: AtomicUsize,
+    left_out: AtomicU64,
+}
+
+impl<T> Default for Inbox<T> {
+    fn default() -> Inbox<T> {
+        let (sender, receiver) = mpsc::channel();
+        Inbox {
+            sender,
+            receiver: Mutex::new(receiver),
+            waiting: AtomicUsize::new(0),
+            left_out: AtomicU64::new(0),
+        }
+    }
+}
+
+impl<T> Inbox<T> {
+    /// Returns whether there is room for another item, and counts it as left out if there is none. Half of the room is
+    /// kept for items that are not `routine`.
+    pub(super) fn has_room(&self, is_routine: bool) -> bool {
+        let room = match is_routine {
+            true => MAX_WAITING / 2,
+            false => MAX_WAITING,
+        };
+        let has_room = self.waiting.load(Ordering::Relaxed) < room;
+        if !has_room {
+            self.left_out.fetch_add(1, Ordering::Relaxed);
+        }
+        has_room
+    }
+
+    pub(super) fn push(&self, item: T) {
+        // Items can take long from `has_room` to here, so many may come at once.
+        if self.has_room(false) {
+            self.waiting.fetch_add(1, Ordering::Relaxed);
+            // Sending cannot fail, because the receiver lives as long as the sender.
+            let _ = self.sender.send(item);
+        }
+    }
+
+    /// Takes all items, and the number of those that were left out since the last call.
+    pub(super) fn take(&self) -> (Vec<T>, u64) {
+        let receiver = self.receiver.lock().unwrap_or_else(PoisonError::into_inner);
+        let items: Vec<T> = receiver.try_iter().collect();
+        self.waiting.fetch_sub(items.len(), Ordering::Relaxed);
+        (items, self.left_out.swap(0, Ordering::Relaxed))
+    }
+}
+
+pub(super) trait Item {
+    /// Returns the approximate size in memory, in bytes.
+    fn size(&self) -> usize;
+
+    fn to_record(&self) -> TrafficRecord;
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+pub(super) enum TrafficRecord {
+    BuiltIn { message: MessageView },
+    Http { message: HttpView },
+    Operation { operation: OperationView },
+}
+
+#[derive(Debug)]
+pub(super) enum AnyMessage {
+    BuiltIn(RecordedMessage),
+    Http(Box<HttpRecord>),
+}
+
+impl Item for AnyMessage {
+    fn size(&self) -> usize {
+        match self {
+            AnyMessage::BuiltIn(message) => message.size(),
+            AnyMessage::Http(message) => message.size(),
+        }
+    }
+
+    fn to_record(&self) -> TrafficRecord {
+        match self {
+            AnyMessage::BuiltIn(message) => TrafficRecord::BuiltIn {
+                message: message.view(),
+            },
+            AnyMessage::Http(message) => TrafficRecord::Http {
+                message: message.view(),
+            },
+        }
+    }
+}
+
+/// The latest items of one kind, in a bounded number of bytes.
+#[derive(Debug)]
+pub(super) struct Layer<T> {
+    batches: VecDeque<Arc<Batch<T>>>,
+    size: usize,
+    /// Nothing that was recorded after this time was dropped.
+    first: u64,
+    /// The numbers of the items that are kept. The first item ever added has the number 0.
+    numbers: Range<u64>,
+}
+
+/// Batches that a reader shares with the recording.
+pub(super) type Batches<T> = Vec<Arc<Batch<T>>>;
+
+#[derive(Debug)]
+pub(super) struct Batch<T> {
+    /// When the items were collected.
+    at: u64,
+    pub(super) items: Vec<T>,
+    size: usize,
+}
+
+impl<T: Item> Batch<T> {
+    /// Returns the records of all items, with their time.
+    pub(super) fn records(&self) -> impl Iterator<Item = (u64, TrafficRecord)> {
+        self.items.iter().map(|item| (self.at, item.to_record()))
+    }
+}
+
+impl<T> Default for Layer<T> {
+    fn default() -> Layer<T> {
+        Layer {
+            batches: VecDeque::new(),
+            size: 0,
+            first: 0,
+            numbers: 0..0,
+        }
+    }
+}
+
+impl<T: Item> Layer<T> {
+    pub(super) fn size(&self) -> usize {
+        self.size
+    }
+
+    pub(super) fn first(&self) -> u64 {
+        self.first
+    }
+
+    pub(super) fn numbers(&self) -> Range<u64> {
+        self.numbers.clone()
+    }
+
+    pub(super) fn all(&self) -> Batches<T> {
+        self.batches.iter().cloned().collect()
+    }
+
+    /// Adds items that were collected at `at`, and drops the oldest ones so that all take at most `limit` bytes.
+    pub(super) fn add(&mut self, at: u64, items: Vec<T>, limit: usize) {
+        let size = size_of::<Batch<T>>() + items.iter().map(Item::size).sum::<usize>();
+        self.size += size;
+        self.numbers.end += items.len() as u64;
+        self.batches.push_back(Arc::new(Batch { at, items, size }));
+        while self.size > limit
+            && let Some(oldest) = self.batches.pop_front()
+        {
+            self.size -= oldest.size;
+            self.first = oldest.at;
+            self.numbers.start += oldest.items.len() as u64;
+        }
+    }
+
+    /// Returns the items that were collected after `at`.
+    pub(super) fn after(&self, at: u64) -> Batches<T> {
+        let known = self.batches.partition_point(|batch| batch.at <= at);
+        self.batches.iter().skip(known).cloned().collect()
+    }
+}
+
+/// A message between nodes, with the beginning of its entries. Times are those of the recording.
+#[derive(Debug)]
+pub struct SentMessage {
+    pub(super) from: NodeId,
+    pub(super) to: NodeId,
+    pub(super) message: Message,
+    /// How many entries or items `message` lacks.
+    pub(super) omitted: usize,
+    pub(super) sent: Time,
+}
+
+/// What became of a message, or of a duplicate of it.
+#[derive(Debug)]
+pub struct RecordedMessage {
+    pub sent: Arc<SentMessage>,
+    pub is_copy: bool,
+    /// When the message arrived, or would have.
+    pub arrives: Time,
+    pub status: DeliveryStatus,
+}
+
+impl SentMessage {
+    pub fn new([from, to]: [&NodeId; 2], message: &Message, sent: Time) -> SentMessage {
+        let (body, omitted) = match &message.body {
+            Body::Append {
+                prev,
+                entries,
+                commit,
+            } => {
+                let first = entries.iter().take(MAX_ENTRIES);
+                let body = Body::Append {
+                    prev: prev.clone(),
+                    entries: first.map(excerpt_of_entry).collect(),
+                    commit: commit.clone(),
+                };
+                (body, entries.len().saturating_sub(MAX_ENTRIES))
+            }
+            Body::InstallSnapshot(chunk) => {
+                let body = Body::InstallSnapshot(SnapshotChunk {
+                    last: chunk.last.clone(),
+                    history: Arc::default(),
+                    members: None,
+                    log: None,
+                    after: None,
+                    items: Vec::new(),
+                    done: chunk.done,
+                });
+                (body, chunk.items.len())
+            }
+            Body::LegacyMap { data } => {
+                let body = Body::LegacyMap {
+                    data: Arc::default(),
+                };
+                (body, data.len())
+            }
+            small => (small.clone(), 0),
+        };
+        SentMessage {
+            from: from.clone(),
+            to: to.clone(),
+            message: Message {
+                header: message.header.clone(),
+                body,
+            },
+            omitted,
+            sent,
+        }
+    }
+}
+
+impl RecordedMessage {
+    fn size(&self) -> usize {
+        size_of::<RecordedMessage>() + size_of::<SentMessage>() + self.sent.message.size()
+    }
+
+    fn view(&self) -> MessageView {
+        let SentMessage {
+            from,
+            to,
+            message,
+            omitted,
+            sent,
+        } = &*self.sent;
+        let text = describe_excerpt(message, *omitted);
+        let copy = if self.is_copy { " (a duplicate)" } else { "" };
+        MessageView {
+            from: from.to_string(),
+            to: to.to_string(),
+            kind: Topic::of(message.kind()),
+            sent: micros(*sent),
+            arrives: micros(self.arrives.max(*sent)),
+            fate: self.status,
+            text: format!("{from} → {to}: {text}{copy}"),
+            label: label(message).filter(|_| !self.is_copy),
+        }
+    }
+}
+
+/// An operation of a client, as the port of a node saw it. Times are those of the recording.
+#[derive(Debug)]
+pub struct PortOperation {
+    node: NodeId,
+    /// GET, HEAD, PUT or DELETE.
+    method: Method,
+    key: Key,
+    /// The value that was written or read.
+    value: Option<Value>,
+    /// The entry that wrote or deleted the key, as an ETag.
+    version: Option<HeaderValue>,
+    /// `None`: there was no answer.
+    status: Option<StatusCode>,
+    invoked: u64,
+    ended: u64,
+}
+
+/// What a port knows of an operation when it ends.
+pub struct EndedOperation<'a> {
+    pub node: &'a NodeId,
+    pub method: &'a Method,
+    pub key: &'a Key,
+    pub value: Option<&'a Value>,
+    /// `None`: the client left before the answer, or the node ended.
+    pub answer: Option<(StatusCode, &'a HeaderMap)>,
+}
+
+impl PortOperation {
+    pub(super) fn new(ended: &EndedOperation, times: [u64; 2]) -> PortOperation {
+        let headers = ended.answer.map(|(_, headers)| headers);
+        let version = headers.and_then(|all| all.get(header::ETAG).or(all.get(ENTRY_HEADER)));
+        PortOperation {
+            node: ended.node.clone(),
+            method: ended.method.clone(),
+            key: excerpt_of_key(ended.key),
+            value: ended.value.map(excerpt_of_value),
+            version: version.cloned(),
+            status: ended.answer.map(|(status, _)| status),
+            invoked: times[0],
+            ended: times[1],
+        }
+    }
+
+    /// Returns the outcome, and the answer in words.
+    fn result(&self) -> (&'static str, String) {
+        let version = self.version.as_ref().and_then(|tag| tag.to_str().ok());
+        let version = version.and_then(|tag| EntryId::from_etag(tag.trim_matches('"')));
+        let version = version.map_or(String::new(), |version| format!(", version {version:?}"));
+        let is_read = !matches!(self.method, Method::PUT | Method::DELETE);
+        let Some(status) = self.status else {
+            return ("unknown", "? no answer".to_owned());
+        };
+        let is_absent = status == StatusCode::NOT_FOUND;
+        match (Outcome::of_status(status), &self.value) {
+            (Outcome::Unknown, _) => ("unknown", "? unknown".to_owned()),
+            (Outcome::Done, Some(value)) if is_read => {
+                ("done", format!("→ {}{version}", value.as_str()))
+            }
+            (Outcome::Done, _) => ("done", format!("✓{version}")),
+            (Outcome::NotDone, _) if is_absent && is_read => ("done", "→ nothing".to_owned()),
+            (Outcome::NotDone, _) if is_absent => ("refused", "✗ no such key".to_owned()),
+            (Outcome::NotDone, _) => ("refused", format!("✗ refused ({})", status.as_u16())),
+        }
+    }
+}
+
+impl Item for PortOperation {
+    fn size(&self) -> usize {
+        let value = self.value.as_ref().map_or(0, |value| value.as_str().len());
+        let version = self.version.as_ref().map_or(0, HeaderValue::len);
+        size_of::<PortOperation>() + self.key.as_str().len() + value + version
+    }
+
+    fn to_record(&self) -> TrafficRecord {
+        let key = self.key.as_str();
+        let request = match (&self.method, &self.value) {
+            (&Method::PUT, Some(value)) => format!("put {key}={}", value.as_str()),
+            (&Method::PUT, None) => format!("put {key}"),
+            (&Method::DELETE, _) => format!("delete {key}"),
+            _ => format!("read {key}"),
+        };
+        let (outcome, result) = self.result();
+        let operation = OperationView {
+            client: None,
+            node: Some(self.node.clone()),
+            text: format!("{request} {result}"),
+            invoked: self.invoked,
+            ended: Some(self.ended),
+            outcome,
+            is_marked: false,
+        };
+        TrafficRecord::Operation { operation }
+    }
+}
+
+/// Returns the beginning of a long text with the length of all of it; `None` if the text is short.
+fn excerpt(text: &str) -> Option<String> {
+    if text.len() <= MAX_TEXT {
+        return None;
+    }
+    let (end, _) = text.char_indices().nth(MAX_TEXT)?;
+    Some(format!("{}… ({} bytes)", &text[..end], text.len()))
+}
+
+fn excerpt_of_key(key: &Key) -> Key {
+    excerpt(key.as_str()).map_or_else(|| key.clone(), |text| Key::new(&text))
+}
+
+/// Returns a short value unchanged, and the beginning of any other as a string.
+fn excerpt_of_value(value: &Value) -> Value {
+    let beginning = excerpt(value.as_str());
+    beginning.map_or_else(
+        || value.clone(),
+        |text| Value::string(text.trim_start_matches('"')),
+    )
+}
+
+fn excerpt_of_entry(entry: &Entry) -> Entry {
+    let command = match &entry.command {
+        Command::Put { key, value, .. } => Command::Put {
+            key: excerpt_of_key(key),
+            value: excerpt_of_value(value),
+            preconditions: None,
+        },
+        Command::Delete { key, .. } => Command::Delete {
+            key: excerpt_of_key(key),
+            preconditions: None,
+        },
+        other => other.clone(),
+    };
+    Entry {
+        id: entry.id.clone(),
+        command,
+    }
+}

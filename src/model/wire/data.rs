@@ -1,0 +1,217 @@
+//! JSON of one node's data API. The course chapter defines these shapes, including the order of the fields; our own
+//! fields come last. The chapter's Python edition spells fields in snake_case, so both spellings are read.
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::types::{ClusterId, EntryId, Index, LeaderTerm, NodeId, Role, Term};
+use crate::base::value::{Key, Value};
+
+/// Marks requests of tools that only observe the cluster. Faults between clients and nodes do not affect them.
+pub const OBSERVER_HEADER: &str = "x-cluster-observer";
+
+/// On the answer to a DELETE: the log entry that removed the key. A PUT has it in its `ETag`.
+pub const ENTRY_HEADER: &str = "x-cluster-entry";
+
+/// How many members a node lists in its status at most, to keep the answer small.
+pub const MAX_LISTED_MEMBERS: usize = 100;
+
+/// `GET /status`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct NodeStatus {
+    #[serde(alias = "node_id")]
+    pub node_id: NodeId,
+    pub role: Role,
+    /// The highest term the node has seen.
+    pub term: Term,
+    /// The leader the node follows, itself if it leads, or null.
+    #[serde(alias = "leader_id")]
+    pub leader_id: Option<NodeId>,
+    #[serde(alias = "total_keys")]
+    pub total_keys: u64,
+    /// In order of first insertion; absent from `GET /status?keys=no`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keys: Option<Vec<Key>>,
+    /// Absent if the node runs the chapter's program.
+    #[serde(flatten)]
+    pub detail: Option<NodeDetail>,
+}
+
+impl NodeStatus {
+    /// Returns the term that the node leads. If several nodes lead, the greatest leader term wins in the end.
+    pub fn leader_term(&self) -> Option<LeaderTerm> {
+        let (term, leader) = (self.term, self.node_id.clone());
+        (self.role == Role::Leader).then_some(LeaderTerm { term, leader })
+    }
+}
+
+/// The part of [`NodeStatus`] that the chapter's programs do not have.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct NodeDetail {
+    /// Such as `lowest-id + async`.
+    pub mode: String,
+    /// The last entry of the log. Nodes with the same last entry hold the same data.
+    pub last_entry: Option<EntryId>,
+    pub last_index: Index,
+    /// The highest index that the node knows to be committed.
+    #[serde(default)]
+    pub commit_index: Index,
+    /// The highest index applied to the store.
+    pub applied_index: Index,
+    /// The highest index compacted into the store.
+    pub compacted_index: Index,
+    /// The last index of the latest snapshot; 0 if there is none.
+    #[serde(default)]
+    pub snapshot_index: Index,
+    /// The candidate that the node voted for in its term.
+    #[serde(default)]
+    pub voted_for: Option<NodeId>,
+    /// Whether the node lost its disk and may not vote yet.
+    #[serde(default)]
+    pub recovering: bool,
+    /// The cluster that the data belongs to, or null if the nodes have not agreed on it yet. Nodes of different
+    /// clusters refuse each other.
+    #[serde(default)]
+    pub cluster: Option<ClusterId>,
+    /// Why the disk failed, or null. A node with a failed disk takes no part in the protocol.
+    #[serde(default)]
+    pub disk: Option<String>,
+    /// Completed syncs of the disk; 0 in memory.
+    #[serde(default)]
+    pub syncs: u64,
+    /// Messages received from peers since the start, without responses.
+    #[serde(default)]
+    pub received: u64,
+    /// At most [`MAX_LISTED_MEMBERS`]. Only a leader knows how far each member is.
+    #[serde(default)]
+    pub members: Vec<MemberState>,
+    /// Milliseconds since the last message of the leader; null without a leader.
+    pub heard_ago_ms: Option<u64>,
+    /// Milliseconds since the leader last acknowledged a write, if writes have waited unusually long; otherwise null.
+    /// With `async`: since a follower last got an entry, if all of them lack some.
+    #[serde(default)]
+    pub blocked_ms: Option<u64>,
+    /// The version of the program.
+    pub program: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct MemberState {
+    pub id: NodeId,
+    /// False for a learner.
+    pub voter: bool,
+    /// The highest index known to be on the member's disk; null if unknown, and on nodes that do not lead.
+    pub match_index: Option<Index>,
+    /// How many entries the member lacks; null on nodes that do not lead.
+    pub missing: Option<u64>,
+    /// Whether the leader is sending it a snapshot.
+    pub snapshot: bool,
+    /// Whether it needs one snapshot after another, because clients write more than its link carries.
+    #[serde(default)]
+    pub falls_behind: bool,
+}
+
+/// The consistency of a read: `GET /key/{key}?consistency=…`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "lowercase")]
+pub enum Consistency {
+    /// The node's own data, which may be stale (the chapter's way).
+    #[default]
+    Local,
+    /// The data of a node that believes it leads.
+    Leader,
+    /// Includes everything committed before the request; refused if the mode cannot guarantee that.
+    Linearizable,
+}
+
+impl Consistency {
+    /// Returns the value of the query parameter.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Consistency::Local => "local",
+            Consistency::Leader => "leader",
+            Consistency::Linearizable => "linearizable",
+        }
+    }
+}
+
+impl std::str::FromStr for Consistency {
+    type Err = ();
+
+    fn from_str(text: &str) -> Result<Consistency, ()> {
+        let all = [
+            Consistency::Local,
+            Consistency::Leader,
+            Consistency::Linearizable,
+        ];
+        all.into_iter()
+            .find(|level| level.as_str() == text)
+            .ok_or(())
+    }
+}
+
+/// The answer to `GET /key/{key}`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct ReadResponse {
+    pub key: Key,
+    pub value: Value,
+    /// The role of the node that answered. Clients do not need it, so they accept any text and none.
+    #[serde(default, alias = "node_role")]
+    pub node_role: String,
+}
+
+/// The answer to a request whose outcome is unknown, or that the node cannot serve now.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct FailedResponse {
+    /// `Outcome unknown`, `Unavailable` or `Not promised`.
+    pub error: String,
+    pub key: Key,
+    pub reason: String,
+}
+
+/// The answer of a node that refuses a request because it does not lead.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct NotLeaderResponse {
+    /// `Not the leader`.
+    pub error: String,
+    #[serde(alias = "current_role")]
+    pub current_role: String,
+    /// `Unknown` without a leader.
+    #[serde(alias = "leader_id")]
+    pub leader_id: String,
+}
+
+/// The 503 of a node that does not lead.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Redirection {
+    #[serde(flatten)]
+    pub(crate) refusal: NotLeaderResponse,
+    /// Absent if the node knows no leader.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) leader_url: Option<String>,
+}
+
+/// The 200 for a PUT or a DELETE.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct WriteResponse<'a> {
+    pub(crate) success: bool,
+    pub(crate) key: &'a Key,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) value: Option<&'a Value>,
+    pub(crate) leader_id: &'a NodeId,
+}

@@ -1,0 +1,147 @@
+//! Keys with their values, as `export` writes them on lines and as `/keys` carries them in pages.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde::ser::SerializeMap;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::base::text::{cut, format_number};
+use crate::base::value::Value;
+
+/// The longest entry as JSON, in bytes. It bounds the memory of `export` and `import`.
+pub(crate) const MAX_ENTRY_BYTES: usize = 8 << 20;
+
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(try_from = "Fields")]
+pub(crate) struct Entry {
+    pub(crate) key: Vec<u8>,
+    pub(crate) content: Content,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Content {
+    /// A store holds it as after `cluster put`.
+    Json(Value),
+    /// A store of bytes holds exactly these.
+    Bytes(Vec<u8>),
+}
+
+/// The answer to `GET /keys?values=yes`.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct EntryPage<E = Entry> {
+    pub(crate) entries: Vec<E>,
+    /// The `after` of the next page; `None` on the last one.
+    pub(crate) next: Option<String>,
+    /// The largest value that a built-in node accepts, in bytes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) max_value: Option<usize>,
+}
+
+/// Names a key in a message.
+pub(crate) fn name_key(key: &[u8]) -> String {
+    let quoted = match str::from_utf8(key) {
+        Ok(text) => format!("{text:?}"),
+        Err(_) => format!("\"{}\"", key.escape_ascii()),
+    };
+    format!("key {}", cut(&quoted, 200))
+}
+
+pub(crate) fn too_large(key: &[u8]) -> String {
+    let limit = format_number(MAX_ENTRY_BYTES as u64);
+    format!(
+        "{} and its value need a line of more than {limit} bytes",
+        name_key(key)
+    )
+}
+
+/// Returns `bytes` if they are text. Control characters mark binary data, and would take six bytes each in JSON.
+pub(crate) fn as_text(bytes: &[u8]) -> Option<&str> {
+    let is_binary = |byte: &u8| byte.is_ascii_control() && !byte.is_ascii_whitespace();
+    str::from_utf8(bytes)
+        .ok()
+        .filter(|_| !bytes.iter().any(is_binary))
+}
+
+impl Serialize for Entry {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut fields = serializer.serialize_map(Some(2))?;
+        match str::from_utf8(&self.key) {
+            Ok(text) => fields.serialize_entry("key", text)?,
+            Err(_) => fields.serialize_entry("keyBase64", &STANDARD.encode(&self.key))?,
+        }
+        match &self.content {
+            // Indented JSON keeps its text, and the entry stays on one line.
+            Content::Json(value) if value.as_str().contains(['\n', '\r']) => {
+                fields.serialize_entry("valueText", value.as_str())?
+            }
+            Content::Json(value) => fields.serialize_entry("value", value)?,
+            Content::Bytes(bytes) => match as_text(bytes) {
+                Some(text) => fields.serialize_entry("valueText", text)?,
+                None => fields.serialize_entry("valueBase64", &STANDARD.encode(bytes))?,
+            },
+        }
+        fields.end()
+    }
+}
+
+/// Other fields are an error: the JSON of `etcdctl` also has `key` and `value`, but in base64.
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct Fields {
+    key: Option<String>,
+    key_base64: Option<String>,
+    #[serde(default, deserialize_with = "including_null")]
+    value: Option<Value>,
+    value_text: Option<String>,
+    value_base64: Option<String>,
+}
+
+fn including_null<'de, D: Deserializer<'de>>(json: D) -> Result<Option<Value>, D::Error> {
+    Value::deserialize(json).map(Some)
+}
+
+impl TryFrom<Fields> for Entry {
+    type Error = String;
+
+    fn try_from(fields: Fields) -> Result<Entry, String> {
+        let decode = |name: &str, text: String| {
+            STANDARD
+                .decode(text)
+                .map_err(|_| format!("{name} is not base64 with padding"))
+        };
+        let key = match (fields.key, fields.key_base64) {
+            (Some(text), None) => text.into_bytes(),
+            (None, Some(text)) => decode("keyBase64", text)?,
+            _ => return Err("expected exactly one of the fields key and keyBase64".to_owned()),
+        };
+        let content = match (fields.value, fields.value_text, fields.value_base64) {
+            (Some(value), None, None) => Content::Json(value),
+            (None, Some(text), None) => Content::Bytes(text.into_bytes()),
+            (None, None, Some(text)) => Content::Bytes(decode("valueBase64", text)?),
+            _ => {
+                return Err(format!(
+                    "{} needs exactly one of the fields value, valueText and valueBase64",
+                    name_key(&key)
+                ));
+            }
+        };
+        Ok(Entry { key, content })
+    }
+}
+
+/// An entry is written in the form in which it is read, without the absent fields.
+#[cfg(test)]
+impl schemars::JsonSchema for Entry {
+    fn schema_name() -> std::borrow::Cow<'static, str> {
+        "Entry".into()
+    }
+
+    fn json_schema(generator: &mut schemars::SchemaGenerator) -> schemars::Schema {
+        let mut schema = Fields::json_schema(generator);
+        schema.remove("required");
+        schema
+    }
+}

@@ -1,0 +1,220 @@
+//! `GET /api/store`: what the store of a cluster offers and promises. Commands and the judge act on these facts, never
+//! on the name of an engine.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::types::NodeId;
+use crate::model::faults::{DiskDamage, Fault, LinkFault};
+use crate::model::wire::data::Consistency;
+use crate::model::wire::triggers::Moment;
+
+/// Marks the gateway's answer for a node whose port refuses connections.
+pub(crate) const REFUSED_HEADER: &str = "x-cluster-refused";
+
+/// The code of the error that says why the data of a node could not be read.
+pub(crate) const NOT_OBSERVED: &str = "not-observed";
+
+/// Why a cluster takes no operations through the gateway.
+pub(crate) const NO_CLIENT: &str =
+    "this cluster has no store client; use the store's own client, or add [client] to its recipe";
+
+/// Describes a store other than the built-in one, which its mode describes.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct StoreInfo {
+    /// The name of the engine, for people.
+    pub(crate) engine: String,
+    pub(crate) capabilities: Capabilities,
+    pub(crate) promise: Promise,
+    pub(crate) timers: Timers,
+    /// Further addresses of each node for clients, by name, such as that of its sentinel.
+    pub(crate) addresses: BTreeMap<NodeId, BTreeMap<String, String>>,
+    /// Each connection or process that faults miss, as a sentence. With any, no verdict is possible.
+    pub(crate) bypasses: Vec<String>,
+    pub(crate) programs: Option<super::programs::Programs>,
+    /// The nodes of each site, if every site has a leader of its own. Empty for a store with one leader.
+    #[serde(default)]
+    pub(crate) sites: Vec<Vec<NodeId>>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Capabilities {
+    /// `None` without a store client: the nodes then take no operations and report no roles.
+    pub(crate) client: Option<ClientCapabilities>,
+    /// Whether someone else runs the nodes, so that no fault is possible.
+    pub(crate) attached: bool,
+    pub(crate) links: LinkControl,
+    /// Why a node cannot return with an empty disk; `None` if it can.
+    pub(crate) wipe_refusal: Option<String>,
+    /// Whether the nodes run inside `cluster`, which can then break their clocks and disks.
+    #[serde(default)]
+    pub(crate) in_process: bool,
+}
+
+/// What a store client can do and observe.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct ClientCapabilities {
+    /// The offered reads, from the weakest to the strongest.
+    pub(crate) reads: Vec<Consistency>,
+    pub(crate) compare_and_set: bool,
+    /// Whether a write with an unknown outcome may be repeated under its idempotency key.
+    pub(crate) idempotency: bool,
+    /// Whether followers pass writes on to the leader.
+    pub(crate) forwards_writes: bool,
+    /// Whether probes tell which node leads. Otherwise every node counts as a follower.
+    pub(crate) leaders: bool,
+    /// Whether probes report terms on which a settled cluster agrees. Otherwise a term only ranks several leaders.
+    pub(crate) terms: bool,
+    /// Whether the client can list and count keys.
+    pub(crate) scan: bool,
+    pub(crate) transfer: bool,
+}
+
+/// What the links between nodes carry, as far as faults are concerned.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum LinkControl {
+    /// The proxy cannot tell which node opened a connection.
+    None,
+    Bytes,
+    /// Each link has a port of its own, on which the proxy reads HTTP.
+    Messages,
+}
+
+/// What the judge may demand of a store.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Promise {
+    /// Writes and the reads of the level `linearizable` are linearizable.
+    pub(crate) linearizable: bool,
+    pub(crate) no_lost_acks: bool,
+    pub(crate) one_leader_per_term: bool,
+    /// Without faults, all nodes hold the same data in the end.
+    pub(crate) converges: bool,
+    /// A read returns all concurrent values. A write vanishes only through a write that has seen it, or with a disk.
+    #[serde(default)]
+    pub(crate) siblings: bool,
+    /// The promise in one sentence.
+    pub(crate) text: String,
+}
+
+/// How slow an engine is. The lengths of faults and of waits follow these times.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Timers {
+    /// The usual time from the loss of a leader to a new one.
+    pub(crate) failover_ms: u64,
+    /// The longest time from the end of all faults to a settled cluster.
+    pub(crate) settle_ms: u64,
+}
+
+/// A line that a process of a node has printed: `GET /api/output?from=SEQ`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct OutputLine {
+    /// Counts from 1 over all nodes. Old lines are dropped, which leaves gaps.
+    pub(crate) seq: u64,
+    /// RFC 3339 in UTC with milliseconds.
+    pub(crate) time: String,
+    pub(crate) node: NodeId,
+    pub(crate) process: String,
+    pub(crate) text: String,
+}
+
+/// A request of one node to another, with its response: `GET /api/messages/http`. Long bodies are cut.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct HttpMessage {
+    /// When the request was sent: RFC 3339 in UTC with milliseconds.
+    pub(crate) time: String,
+    pub(crate) from: NodeId,
+    pub(crate) to: NodeId,
+    pub(crate) method: String,
+    /// With its query.
+    pub(crate) path: String,
+    pub(crate) body: String,
+    /// What `to` answered, even if the link then lost it.
+    pub(crate) status: Option<u16>,
+    pub(crate) response: String,
+    /// Whether the link lost the request.
+    pub(crate) was_dropped: bool,
+}
+
+impl StoreInfo {
+    pub(crate) fn has_sites(&self) -> bool {
+        !self.sites.is_empty()
+    }
+}
+
+impl Capabilities {
+    /// Returns why the store cannot have `fault`; `None` if it can.
+    pub(crate) fn refusal(&self, fault: &Fault) -> Option<&str> {
+        if self.attached {
+            return Some("an attached cluster gets no faults, because someone else runs its nodes");
+        }
+        match fault {
+            _ if self.in_process => None,
+            Fault::Pause { .. } => None,
+            Fault::Kill { disk, .. } => self.damage_refusal(*disk),
+            Fault::ClockSkew { .. } | Fault::ClockJump { .. } => {
+                Some("a process reads the clock of the machine, which cluster does not change")
+            }
+            Fault::SlowDisk { .. }
+            | Fault::FullDisk { .. }
+            | Fault::FailSync { .. }
+            | Fault::CorruptTail { .. } => Some(REAL_DISK),
+            _ if self.links == LinkControl::None => Some(
+                "faults of links need Linux: only there can the proxy tell which node opened a connection",
+            ),
+            _ if self.links == LinkControl::Messages => None,
+            Fault::Links { only, .. } if !only.is_empty() => {
+                Some("the links carry byte streams, in which the proxy sees no classes of messages")
+            }
+            Fault::Links { fault, .. } | Fault::Client { fault, .. } => stream_refusal(fault),
+            _ => None,
+        }
+    }
+
+    /// Returns why no trigger can fire at this moment; `None` if one can.
+    pub(crate) fn trigger_refusal(&self, at: Moment) -> Option<&str> {
+        if self.attached {
+            Some("the clients of an attached cluster do not pass the proxy")
+        } else if self.links == LinkControl::None {
+            Some("triggers need Linux: only there can the proxy tell clients from nodes")
+        } else if self.in_process {
+            (at == Moment::Logged)
+                .then_some("these nodes log and apply a write in one step; use the moment applied")
+        } else {
+            (at == Moment::Logged)
+                .then_some("the proxy does not see when a write is logged; use another moment")
+        }
+    }
+
+    fn damage_refusal(&self, damage: DiskDamage) -> Option<&str> {
+        match damage {
+            DiskDamage::None => None,
+            DiskDamage::Wipe => self.wipe_refusal.as_deref(),
+            DiskDamage::LoseUnsynced | DiskDamage::TearTail => Some(REAL_DISK),
+        }
+    }
+}
+
+const REAL_DISK: &str =
+    "a process writes directly to the disk of the machine, which cluster does not break";
+
+fn stream_refusal(fault: &LinkFault) -> Option<&'static str> {
+    (fault.loss > 0 || fault.duplicate > 0 || fault.reorder > 0).then_some(
+        "the links carry TCP byte streams, in which nothing is lost, duplicated or reordered; use a cut, a delay or jitter",
+    )
+}

@@ -1,0 +1,26 @@
+//! The paths under which earlier versions released their modules. Other people's code uses them, so they stay.
+//!
+//! `lib.rs` exports them at the root. Our own code names each module by its folder, and `tests/architecture.rs` checks
+//! that.
+
+#[doc(hidden)]
+pub use crate::{
+    base::{event, mutants, rng, server, task, text, types, value},
+    front::{control, views},
+    hosts::{client, registry},
+    model::{engine, faults, plan, recording, wire},
+    replica::{disk as storage, driver, kv as store, protocol},
+    trials::{chaos, compare, harness, scenario},
+};
+
+#[doc(hidden)]
+pub mod runtime {
+    pub use crate::hosts::cluster::{
+        BootError, ClusterOptions, StepObserver, StepRecord, acknowledged, boot, clock,
+        descriptors, events, loss_causes, net, observer, sockets,
+    };
+    pub use crate::hosts::tasks::{
+        Cluster, NodeContext, NodeSetup, RunningNode, cluster, http, layout, node_task, pause,
+        setup, transport, view,
+    };
+}

@@ -1,0 +1,662 @@
+//! A node as a pure state machine: [`Node::step`] takes an [`Input`] and returns an [`Output`].
+//!
+//! This file holds what every node does, whatever its role: it dispatches inputs and messages, follows the rules for
+//! terms, and changes between follower, candidate and leader.
+//!
+//! # Terms (§3.3)
+//!
+//! Terms are Raft's logical clock. Each message carries its sender's term.
+//!
+//! - A node that sees a greater term adopts it, and gives up its campaign or its leadership.
+//! - A node rejects requests with a smaller term. Its response names the greater one, so a stale leader learns that it
+//!   is stale.
+//! - Term and vote are on disk before any message that relies on them leaves (§3.8).
+//!
+//! `raft` and `bully` have at most one leader in a term. `lowest-id` does not vote, so two leaders can share a term:
+//! nodes then follow the one with the lower id. [`LeaderTerm`] orders leaders in this way. A node that lost its disk
+//! and leads is a special case, see [`rejoin`](crate::replica::protocol::rejoin).
+
+use std::mem;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::base::event::Event;
+use crate::base::mutants::{Mutant, is_active};
+use crate::base::rng::{Rng, mix};
+use crate::base::types::{
+    ClusterId, Config, Election, Incarnation, Index, LeaderTerm, Members, NodeId, TERM_LIMIT, Term,
+    Time, index_of, sooner,
+};
+use crate::replica::kv::Store;
+use crate::replica::protocol::api::{Input, Output, Reply, RequestId};
+use crate::replica::protocol::durable_state::{DurableState, HardState, WalOp};
+use crate::replica::protocol::election::{Backoff, CandidateState, Deference};
+use crate::replica::protocol::follower::{NO_SEQ, PartialSnapshot};
+use crate::replica::protocol::leader::LeaderState;
+use crate::replica::protocol::log::Log;
+use crate::replica::protocol::message::{Body, Header, Message};
+use crate::replica::protocol::read_index::ForwardedReads;
+use crate::replica::protocol::stall::Handovers;
+
+/// One member of a cluster, without sockets, clocks or disks.
+#[derive(Debug, Clone)]
+pub struct Node {
+    pub(crate) config: Config,
+    /// Derived from the disk's id and the seed, so it is new at each start.
+    pub(crate) incarnation: Incarnation,
+    /// The cluster that this node's data belongs to: see [`identity`](crate::replica::protocol::identity).
+    pub(crate) cluster: Option<ClusterId>,
+    /// See [`KnownCluster::has_all_voters`].
+    pub(crate) has_all_voters: bool,
+    /// This node met its cluster without the cluster's data: see [`Node::lacks_data`].
+    pub(crate) must_copy_data: bool,
+    pub(crate) rng: Rng,
+    /// The highest term seen (Raft's `currentTerm`).
+    pub(crate) term: Term,
+    /// The candidate that this node voted for in `term` (Raft's `votedFor`).
+    pub(crate) vote: Option<NodeId>,
+    /// The node lost its disk and has not caught up since: see [`rejoin`](crate::replica::protocol::rejoin).
+    pub(crate) recovering: bool,
+    /// `lowest-id` and `bully`: the node ranks by its last entry and not by its id, see
+    /// [`Data::Restarted`](crate::replica::protocol::message::Data::Restarted).
+    pub(crate) ranks_by_log: bool,
+    /// This election is the first one of a new cluster, whose nodes all start together.
+    pub(crate) is_new_cluster: bool,
+    pub(crate) log: Log,
+    pub(crate) store: Store,
+    /// The last committed entry (Raft's `commitIndex`). With `async` every entry counts as committed.
+    pub(crate) commit: Index,
+    /// The last entry applied to `store` (Raft's `lastApplied`).
+    pub(crate) applied: Index,
+    /// The last entry of the newest snapshot, or 0.
+    pub(crate) snapshot_at: Index,
+    /// Counts how often a snapshot replaced `store`.
+    pub(crate) store_epoch: u64,
+    /// The newest members in the log, committed or not (§4.1).
+    pub(crate) members: Arc<Members>,
+    /// The leader of `term`, if known. A leader stores its own id.
+    pub(crate) leader: Option<NodeId>,
+    /// When `leader` was last heard.
+    pub(crate) last_contact: Time,
+    /// Makes election timeouts longer after elections that brought no leader.
+    pub(crate) backoff: Backoff,
+    /// `bully`: lets others lead, because they do not hear this node when it leads.
+    pub(crate) deference: Deference,
+    /// Makes a leader wait longer before it hands over once more.
+    pub(crate) handovers: Handovers,
+    pub(crate) state: RoleState,
+    pub(crate) partial_snapshot: Option<PartialSnapshot>,
+    pub(crate) forwarded_reads: ForwardedReads,
+    pub(crate) out: Output,
+}
+
+#[derive(Debug, Clone)]
+#[allow(
+    clippy::large_enum_variant,
+    reason = "a node has one, and a leader uses it all"
+)]
+pub(crate) enum RoleState {
+    /// Before [`Input::Start`]: the node responds to others, but never becomes a candidate.
+    NotStarted,
+    /// Follows a leader, or waits for one.
+    Follower {
+        /// The election timeout: the node becomes a candidate then.
+        deadline: Time,
+        /// This is the first election of a new cluster, so a silent leader is no sign of a failure.
+        new_cluster: bool,
+        /// `bully`: the node voted and gives its candidate until `deadline` to lead.
+        has_voted: bool,
+    },
+    Candidate(CandidateState),
+    Leader(LeaderState),
+}
+
+impl Node {
+    /// Starts a node from what its disk holds. `seed` determines all of its random choices.
+    pub fn new(config: Config, recovered: DurableState, seed: u64) -> Node {
+        let log = Log::recover(&recovered);
+        let applied = index_of(recovered.snapshot.last.as_ref());
+        let commit = match config.mode.waits_for_commit() {
+            true => (recovered.commit + u64::from(is_active(Mutant::RestartAppliesOneMore)))
+                .min(log.last_index())
+                .max(applied),
+            false => log.last_index(),
+        };
+        let mut store = recovered.snapshot.store;
+        store.limit_idempotency_keys(config.limits.idempotency_keys);
+        let mut node = Node {
+            ranks_by_log: config.mode.election != Election::Raft,
+            members: config.members.clone(),
+            config,
+            incarnation: mix(recovered.disk_id.0 ^ mix(seed)) >> 11,
+            cluster: recovered.cluster.map(|cluster| cluster.id),
+            has_all_voters: recovered
+                .cluster
+                .is_some_and(|cluster| cluster.has_all_voters),
+            must_copy_data: false,
+            rng: Rng::new(seed),
+            term: recovered.hard_state.term,
+            vote: recovered.hard_state.vote,
+            recovering: recovered.recovering && !is_active(Mutant::WipedVoterVotes),
+            is_new_cluster: false,
+            log,
+            store,
+            commit: applied,
+            applied: match is_active(Mutant::AppliedFromCommit) {
+                true => commit,
+                false => applied,
+            },
+            snapshot_at: applied,
+            store_epoch: 0,
+            leader: None,
+            last_contact: Time::ZERO,
+            backoff: Backoff::new(recovered.hard_state.term),
+            deference: Deference::default(),
+            handovers: Handovers::default(),
+            state: RoleState::NotStarted,
+            partial_snapshot: None,
+            forwarded_reads: ForwardedReads::default(),
+            out: Output::default(),
+        };
+        node.update_members();
+        node.apply_upto(commit);
+        node
+    }
+
+    /// Handles one input at time `now`, and returns what the host must persist, send, reply and report.
+    ///
+    /// A host with several inputs waiting steps all of them, and then ticks if a deadline has passed. A leader batches
+    /// what it sends to its followers until that tick.
+    pub fn step(&mut self, now: Time, input: Input) -> Output {
+        let mut output = Output::default();
+        self.step_into(now, input, &mut output);
+        output
+    }
+
+    /// Does the same as [`Node::step`], but appends to an existing `output`, which saves allocations.
+    #[inline]
+    pub fn step_into(&mut self, now: Time, input: Input, output: &mut Output) {
+        mem::swap(&mut self.out, output);
+        self.handle(now, input);
+        mem::swap(&mut self.out, output);
+    }
+
+    fn handle(&mut self, now: Time, input: Input) {
+        match input {
+            Input::Start { new_cluster } => self.start(now, new_cluster),
+            Input::Tick => self.tick(now),
+            Input::Suspended => self.resume(now),
+            Input::Message { message, .. } if self.foreign_cluster(&message).is_some() => {}
+            Input::Message { from, message } if self.believes(&message) => {
+                if !self.is_leader() && self.config.mode.is_linearizable() {
+                    // Before this node becomes a candidate, it must know whether it lacks the data of its cluster.
+                    self.join_cluster(message.header.cluster);
+                }
+                if message.header.expects_data {
+                    self.on_expected_data(now);
+                }
+                self.receive(now, from, message)
+            }
+            Input::Message { message, .. } => self.approach_term(now, &message),
+            Input::ConnectionRefused { peer, message } => {
+                self.candidate_connection_refused(now, &peer, message);
+                self.replication_connection_refused(&peer, message);
+            }
+            Input::PeerIdLearned { address, id } => self.learn_peer_id(&address, id),
+            Input::Write {
+                request,
+                key,
+                change,
+                preconditions,
+            } => self.write(now, request, key, change, preconditions),
+            Input::Read { request } => self.read(now, request),
+            Input::ChangeMembership { request, change } => {
+                self.change_members(now, request, change)
+            }
+            Input::TransferLeadership { request, to } => self.transfer(now, request, to),
+            Input::ForceVoter { members } => self.force_voter(&members),
+            Input::ForceMembers { members } => self.force_members(now, members),
+        }
+        self.choose_cluster_id();
+        self.check_all_voters_joined();
+    }
+
+    /// Returns when the host must step [`Input::Tick`]. `None` means that the node waits only for messages.
+    pub fn next_deadline(&self) -> Option<Time> {
+        let deadline = match &self.state {
+            RoleState::NotStarted => None,
+            RoleState::Follower { deadline, .. } => Some(*deadline),
+            RoleState::Candidate(candidate) => Some(candidate.deadline()),
+            RoleState::Leader(leader) => leader.next_deadline(),
+        };
+        sooner(deadline, self.forwarded_reads.deadline())
+    }
+
+    /// Returns the inputs with which a host ends a batch: [`Input::Tick`] if a deadline has passed. If it passed long
+    /// ago, the process itself was suspended, and [`Input::Suspended`] comes first.
+    #[inline]
+    pub fn due(&self, now: Time) -> impl Iterator<Item = Input> + use<> {
+        let due = self.next_deadline().filter(|due| *due <= now);
+        let is_late = due.is_some_and(|due| now - due > self.config.election_timeout / 2)
+            && !is_active(Mutant::SuspensionUnnoticed);
+        let mut steps = u8::from(due.is_some()) + u8::from(is_late);
+        std::iter::from_fn(move || {
+            steps = steps.checked_sub(1)?;
+            Some(match steps {
+                0 => Input::Tick,
+                _ => Input::Suspended,
+            })
+        })
+    }
+
+    /// Returns whether the term in `message` is plausible. A term far beyond this node's own may be forged, and must
+    /// not push all terms to their maximum. The host steps such a message all the same, see `approach_term`.
+    #[inline]
+    pub fn believes(&self, message: &Message) -> bool {
+        let jump = self.config.limits.term_jump;
+        let highest = match is_active(Mutant::TermJumpFromZero) {
+            true => jump,
+            false => self.term.saturating_add(jump),
+        };
+        message.header.term < TERM_LIMIT && message.header.term <= highest
+    }
+
+    fn start(&mut self, now: Time, new_cluster: bool) {
+        // A message from a leader may have come first and made this node a follower.
+        if !matches!(self.state, RoleState::NotStarted) {
+            return;
+        }
+        if new_cluster && self.term == 0 {
+            // In a new cluster there are no entries to compare.
+            self.ranks_by_log = false;
+        }
+        // A node that lost its disk lets the others become leader first.
+        let new_cluster = new_cluster && !self.recovering;
+        let wait = match new_cluster {
+            true => self.first_election_wait(),
+            false if is_active(Mutant::RevivedLowerIdTakesOver) => Duration::ZERO,
+            false => self.draw_election_timeout(),
+        };
+        self.state = RoleState::Follower {
+            deadline: now + wait,
+            new_cluster,
+            has_voted: false,
+        };
+    }
+
+    fn tick(&mut self, now: Time) {
+        self.forwarded_reads_tick(now);
+        match &self.state {
+            RoleState::Follower {
+                deadline,
+                new_cluster,
+                ..
+            } if *deadline <= now => {
+                let new_cluster = *new_cluster;
+                self.start_election(now, new_cluster);
+            }
+            RoleState::Candidate(candidate) if candidate.deadline() <= now => {
+                self.campaign_timed_out(now)
+            }
+            RoleState::Leader(_) => self.run_due_timers(now),
+            RoleState::NotStarted | RoleState::Follower { .. } | RoleState::Candidate(_) => {}
+        }
+    }
+
+    /// The process was suspended, so the silence of others proves nothing. Followers and candidates wait for a whole
+    /// election timeout again. A leader stays leader: responses to its next heartbeats show whether there is a new
+    /// one.
+    fn resume(&mut self, now: Time) {
+        match &mut self.state {
+            RoleState::Follower { .. } | RoleState::Candidate(_) => self.await_leader(now),
+            RoleState::Leader(leader) => leader.excuse_silence(now),
+            RoleState::NotStarted => {}
+        }
+    }
+
+    fn receive(&mut self, now: Time, from: NodeId, Message { header, body }: Message) {
+        if let Some(data) = header.data {
+            self.yield_to_more_data(now, data);
+            self.rank_by_log_with(now, data);
+        }
+        match body {
+            Body::Heartbeat { .. }
+            | Body::Append { .. }
+            | Body::InstallSnapshot(_)
+            | Body::TimeoutNow { .. }
+            | Body::ReadIndexResponse { .. }
+            | Body::VotingRestored { .. }
+            | Body::LegacyHeartbeat
+            | Body::LegacyMap { .. } => self.on_leader_message(now, from, &header, body),
+            Body::HeartbeatAck { .. } | Body::AppendAck(_) | Body::SnapshotAck { .. } => {
+                if self.check_still_leader(now, &header) {
+                    self.on_ack(now, &from, &header, body);
+                }
+            }
+            Body::Ping => self.on_ping(now, from),
+            Body::Pong {
+                heard_ago,
+                can_lead,
+            } => self.on_pong(now, from, &header, heard_ago, can_lead),
+            Body::PreVote { last } => self.on_pre_vote(now, from, header.term, last),
+            Body::RequestVote { last, transfer } => {
+                self.on_request_vote(now, from, &header, last, transfer)
+            }
+            Body::VoteResponse {
+                term,
+                pre,
+                granted,
+                heard_ago,
+            } => self.on_vote_response(now, from, &header, (term, pre, granted), heard_ago),
+            Body::ReadIndex => self.on_read_index(now, from, header.seq),
+            Body::LegacyAck { to } => self.on_legacy_ack(now, &from, to),
+        }
+    }
+
+    /// Follows the leader that sent a message, unless this node knows a greater leader term. Returns whether it
+    /// follows.
+    pub(super) fn accept_leader(&mut self, now: Time, leader_term: &LeaderTerm) -> bool {
+        // With votes, a term has one leader. Without, the lower id wins.
+        let is_rival =
+            self.leader
+                .as_ref()
+                .is_some_and(|leader| match self.config.mode.elects_by_vote() {
+                    _ if is_active(Mutant::EqualTermsUnresolved) => *leader != leader_term.leader,
+                    true => *leader != leader_term.leader,
+                    false => *leader < leader_term.leader,
+                });
+        let is_outdated = (leader_term.term < self.term && !is_active(Mutant::StaleLeaderObeyed))
+            || (leader_term.term == self.term && is_rival)
+            || self.is_taking_over_from(now, leader_term);
+        // No other node can lead as this one. Such a message is forged, or left from before this node lost its disk.
+        if is_outdated || leader_term.leader == self.config.id {
+            return false;
+        }
+        let is_new =
+            leader_term.term > self.term || self.leader.as_ref() != Some(&leader_term.leader);
+        self.record_leader_contact(now, leader_term.term);
+        let deadline = self.next_election_deadline(now, &leader_term.leader);
+        self.ranks_by_log = false;
+        self.raise_term(leader_term.term);
+        if self.is_leader() {
+            let leader = Some(leader_term.leader.clone());
+            self.report(Event::SteppedDown {
+                term: leader_term.term,
+                leader,
+            });
+        }
+        if is_new {
+            self.report(Event::Following {
+                leader: leader_term.leader.clone(),
+                term: leader_term.term,
+            });
+            self.fail_forwarded_reads("the leader changed");
+        }
+        self.leader = Some(leader_term.leader.clone());
+        self.last_contact = now;
+        self.become_follower(now, deadline);
+        if leader_term.leader > self.config.id {
+            // This node does not lead because it is not the highest, and not because it is not heard.
+            self.deference = Deference::default();
+        }
+        true
+    }
+
+    /// `bully`: returns whether this node is a candidate to replace `leader_term`, the leader with a lower id.
+    fn is_taking_over_from(&self, now: Time, leader_term: &LeaderTerm) -> bool {
+        let campaign_term = self.bully_campaign_term();
+        self.outranks_leader(now, &leader_term.leader)
+            && campaign_term.is_some_and(|term| term > leader_term.term)
+    }
+
+    /// `bully`: returns whether this node must replace `leader`. It first copies the leader's data.
+    fn outranks_leader(&self, now: Time, leader: &NodeId) -> bool {
+        let is_bully = self.config.mode.election == Election::Bully;
+        is_bully && *leader < self.config.id && self.data().is_complete() && !self.defers(now)
+    }
+
+    /// Returns the new election deadline after a message from `leader`. With `bully`, a leader with a lower id does
+    /// not extend the deadline: this node copies its data for one election timeout, and then takes over.
+    fn next_election_deadline(&mut self, now: Time, leader: &NodeId) -> Time {
+        let from = match self.state {
+            RoleState::Follower { deadline, .. } if is_active(Mutant::DeadlineAccumulates) => {
+                deadline
+            }
+            _ => now,
+        };
+        let fresh = from + self.draw_election_timeout();
+        let outranks = self.outranks_leader(now, leader);
+        match self.state {
+            RoleState::Follower { deadline, .. }
+                if outranks && !is_active(Mutant::BullyNeverTakesBack) =>
+            {
+                deadline.min(fresh)
+            }
+            _ => fresh,
+        }
+    }
+
+    /// Returns whether this node leads and the sender of a response follows it. Steps down if the response names a
+    /// greater leader term.
+    pub(super) fn check_still_leader(&mut self, now: Time, response: &Header) -> bool {
+        if !self.is_leader() {
+            return false;
+        }
+        // With votes, a term has a second leader only if a voter lost its disk and voted twice. Then both leaders step
+        // down.
+        let votes = self.config.mode.elects_by_vote();
+        let own = &self.config.id;
+        let rival = response
+            .leader
+            .as_ref()
+            .is_some_and(|leader| *leader < *own || (votes && leader != own))
+            && !is_active(Mutant::EqualTermsUnresolved);
+        if response.term > self.term || (response.term == self.term && rival) {
+            self.raise_term(response.term);
+            if !is_active(Mutant::LeadsAfterHigherTerm) {
+                self.step_down(now, response.term, response.leader.clone());
+            }
+            return false;
+        }
+        response.term == self.term && response.leader.as_ref() == Some(&self.config.id)
+    }
+
+    /// Stops leading, because of `term` and its leader, if known.
+    pub(super) fn step_down(&mut self, now: Time, term: Term, leader: Option<NodeId>) {
+        self.report(Event::SteppedDown { term, leader });
+        self.await_leader(now);
+    }
+
+    /// Becomes a follower without a leader, and waits one election timeout for one.
+    pub(super) fn await_leader(&mut self, now: Time) {
+        self.leader = None;
+        self.fail_forwarded_reads("no leader is known");
+        let deadline = now + self.draw_election_timeout();
+        self.become_follower(now, deadline);
+    }
+
+    /// Becomes a follower until `deadline`. A former leader answers all clients that still wait.
+    fn become_follower(&mut self, now: Time, deadline: Time) {
+        let state = RoleState::Follower {
+            deadline,
+            new_cluster: false,
+            has_voted: false,
+        };
+        let RoleState::Leader(leader) = mem::replace(&mut self.state, state) else {
+            return;
+        };
+        self.record_reign(now, leader.began);
+        self.fail_pending_writes(leader.pending_writes);
+        self.fail_pending_reads(leader.reads);
+        if let Some(request) = leader.membership_change.and_then(|change| change.request) {
+            let reason = "the leadership was lost before the change was committed".to_owned();
+            self.reply(request, Reply::Unknown { reason });
+        }
+        if let Some(requested) = leader.requested_change {
+            self.reply_not_leader(requested.request);
+        }
+        if let Some(transfer) = leader.leadership_transfer {
+            self.reply(transfer.request, Reply::Completed);
+        }
+    }
+
+    /// Handles a message whose term is too far ahead to be believed ([`Limits::term_jump`](crate::base::types::Limits)).
+    ///
+    /// The sender may be honest and have been isolated for many terms, and its term never decreases. So this node
+    /// moves towards that term by one jump for each message, until the two believe each other. Pings and pre-votes do
+    /// not count, because their terms bind no node.
+    ///
+    /// The sender need not be a known member: the members may have changed while it was isolated (§4.1).
+    pub(super) fn approach_term(&mut self, now: Time, message: &Message) {
+        let term = match message.body {
+            Body::Ping | Body::PreVote { .. } | Body::LegacyHeartbeat | Body::LegacyMap { .. } => {
+                return;
+            }
+            Body::RequestVote { .. } if self.hears_leader(now) => return,
+            _ => message.header.term,
+        };
+        if term > self.term && term < TERM_LIMIT {
+            let jump = self.config.limits.term_jump.max(1);
+            self.adopt_higher_term(now, term.min(self.term.saturating_add(jump)));
+        }
+    }
+
+    /// Starts to follow `term`, whose leader is not known yet (§3.3).
+    pub(in crate::replica::protocol) fn adopt_higher_term(&mut self, now: Time, term: Term) {
+        self.raise_term(term);
+        match self.state {
+            RoleState::Leader(_) => self.step_down(now, term, None),
+            // The election timeout goes on: only a leader or a granted vote restarts it (§3.4).
+            RoleState::Follower { .. } | RoleState::NotStarted
+                if !is_active(Mutant::RefusedVoteResetsTimer) =>
+            {
+                self.leader = None;
+                self.fail_forwarded_reads("no leader is known");
+            }
+            _ => self.await_leader(now),
+        }
+    }
+
+    pub(super) fn raise_term(&mut self, term: Term) {
+        if term > self.term {
+            let vote = self
+                .vote
+                .take()
+                .filter(|_| is_active(Mutant::VoteOutlivesTerm));
+            (self.term, self.vote) = (term, vote);
+            if !is_active(Mutant::TermNotPersisted) {
+                self.persist_hard_state();
+            }
+        }
+    }
+
+    /// Votes for `candidate` in the current term. The vote is on disk before the response leaves.
+    pub(super) fn vote_for(&mut self, candidate: &NodeId) {
+        if self.vote.as_ref() != Some(candidate) {
+            self.vote = Some(candidate.clone());
+            self.persist_hard_state();
+        }
+    }
+
+    fn persist_hard_state(&mut self) {
+        let (term, vote) = (self.term, self.vote.clone());
+        let vote = vote.filter(|_| !is_active(Mutant::VoteNotPersisted));
+        self.persist(WalOp::HardState(HardState { term, vote }));
+    }
+
+    #[inline]
+    pub(super) fn header(&self, to: &NodeId, seq: u64) -> Header {
+        Header {
+            term: self.term,
+            leader: self.leader.clone(),
+            incarnation: self.incarnation,
+            seq,
+            data: Some(self.data()),
+            cluster: self.cluster,
+            expects_data: self.has_all_voters && self.members.is_voter(to),
+        }
+    }
+
+    pub(super) fn heard_ago(&self, now: Time) -> Option<Duration> {
+        match &self.state {
+            RoleState::Leader(_) => Some(Duration::ZERO),
+            RoleState::NotStarted | RoleState::Follower { .. } | RoleState::Candidate(_) => {
+                self.leader.as_ref().map(|_| now - self.last_contact)
+            }
+        }
+    }
+
+    /// Returns whether this node leads, or heard its leader within the election timeout.
+    pub(crate) fn hears_leader(&self, now: Time) -> bool {
+        let timeout = self.config.election_timeout;
+        self.heard_ago(now).is_some_and(|ago| ago < timeout)
+    }
+
+    /// Replaces a peer's address by its id, once known. If the id is this node or another known peer, the peer was
+    /// listed twice and is removed.
+    fn learn_peer_id(&mut self, address: &NodeId, id: NodeId) {
+        Arc::make_mut(&mut self.config.members).rename(address, &id);
+        if !self.members.contains(address) {
+            return;
+        }
+        Arc::make_mut(&mut self.members).rename(address, &id);
+        match &mut self.state {
+            RoleState::Candidate(candidate) => candidate.rename(address, &id),
+            RoleState::Leader(leader) => leader.rename(address, &id, &self.config.id),
+            RoleState::NotStarted | RoleState::Follower { .. } => {}
+        }
+    }
+
+    pub(super) fn persist(&mut self, record: WalOp) {
+        self.out.persist.push(record);
+    }
+
+    pub(super) fn send(&mut self, to: NodeId, body: Body) {
+        self.send_numbered(to, NO_SEQ, body);
+    }
+
+    pub(super) fn send_numbered(&mut self, to: NodeId, seq: u64, body: Body) {
+        let header = self.header(&to, seq);
+        self.out.messages.push((to, Message { header, body }));
+    }
+
+    pub(super) fn report(&mut self, event: Event) {
+        match event {
+            Event::Lost(loss) => self.out.lost.push(loss),
+            event => self.out.events.push(event),
+        }
+    }
+
+    pub(super) fn reply(&mut self, request: RequestId, reply: Reply) {
+        self.out.replies.push((request, reply));
+    }
+
+    pub fn store(&self) -> &Store {
+        &self.store
+    }
+
+    pub fn log(&self) -> &Log {
+        &self.log
+    }
+
+    /// Returns the configuration, in which learned ids have replaced addresses.
+    pub fn config(&self) -> &Config {
+        &self.config
+    }
+
+    /// Returns the newest members in the log, committed or not.
+    pub fn members(&self) -> &Members {
+        &self.members
+    }
+
+    /// Returns the incarnation of a follower, and the last entry that is certainly on its disk, as far as this leader
+    /// knows.
+    #[inline]
+    pub(crate) fn known_copy(&self, follower: &NodeId) -> Option<(Incarnation, Index)> {
+        let RoleState::Leader(leader) = &self.state else {
+            return None;
+        };
+        let progress = leader.followers.get(follower)?;
+        Some((progress.incarnation?, progress.match_index))
+    }
+}

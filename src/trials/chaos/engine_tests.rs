@@ -1,0 +1,281 @@
+//! Verdicts on runs that a healthy engine does not produce on demand.
+
+use crate::base::event::Event;
+use crate::base::types::{EntryId, Mode, NodeId};
+use crate::check::history::{Call, Completion};
+use crate::model::faults::Fault;
+use crate::model::plan::{Expect, Plan, ReadConsistency};
+use crate::model::wire::data::Consistency;
+use crate::model::wire::store::{Capabilities, ClientCapabilities, LinkControl, StoreInfo, Timers};
+use crate::trials::chaos::loss_causes::explain_losses;
+use crate::trials::chaos::measures::measure;
+use crate::trials::chaos::not_checked::Check;
+use crate::trials::chaos::verdict::tests::plan;
+use crate::trials::chaos::verdict::{Judge, Verdict};
+use crate::trials::harness::recorded_run::{
+    RecordedFault, RecordedOperation, RecordedRun, TimedEvent,
+};
+
+fn store() -> StoreInfo {
+    let client = ClientCapabilities {
+        reads: vec![Consistency::Local, Consistency::Linearizable],
+        ..ClientCapabilities::default()
+    };
+    StoreInfo {
+        engine: "store".to_owned(),
+        capabilities: Capabilities {
+            client: Some(client),
+            attached: false,
+            links: LinkControl::Bytes,
+            in_process: false,
+            wipe_refusal: None,
+        },
+        promise: Mode::RAFT.promise(false),
+        timers: Timers {
+            failover_ms: 1,
+            settle_ms: 1,
+        },
+        addresses: Default::default(),
+        sites: Vec::new(),
+        bypasses: Vec::new(),
+        programs: None,
+    }
+}
+
+/// During a fault, a client writes 1 and then reads nothing locally. The final read returns `last`.
+fn run(last: &str) -> RecordedRun {
+    let operation = |n: usize, call, reading, seen: Option<&str>| RecordedOperation {
+        end: Completion::Ok(seen.map(Into::into)),
+        invoked: 2 * n,
+        returned: Some(2 * n + 1),
+        is_final: n == 2,
+        ..RecordedOperation::new(n, 0, call, reading, 1_000_000)
+    };
+    RecordedRun {
+        keys: vec!["k".to_owned()],
+        operations: vec![
+            operation(0, Call::Write("1".into()), None, None),
+            operation(1, Call::Read, Some(ReadConsistency::Local(0)), Some("null")),
+            operation(
+                2,
+                Call::Read,
+                Some(ReadConsistency::Linearizable(0)),
+                Some(last),
+            ),
+        ],
+        faults: vec![RecordedFault::new(
+            1,
+            Fault::Split { one_way: false },
+            "split".to_owned(),
+            0,
+        )],
+        ..RecordedRun::default()
+    }
+}
+
+fn leads(node: usize, at: u64) -> TimedEvent {
+    TimedEvent {
+        at,
+        node: Some(NodeId::nth(node)),
+        event: Event::Leader { term: 2 },
+    }
+}
+
+/// Asserts that the verdict, with local reads chosen, begins with `expected`. Returns what was not checked.
+#[track_caller]
+fn assert_verdict(
+    store: &StoreInfo,
+    expect: Expect,
+    run: &RecordedRun,
+    expected: &str,
+) -> Vec<Check> {
+    let plan = Plan { expect, ..plan() };
+    let judge = Judge {
+        consistency: Some(Consistency::Local),
+        ..Judge::new(&plan, Some(store))
+    };
+    let verdict = match judge.verdict(run, &judge.losses(run), &measure(run)) {
+        Verdict::Kept => "kept".to_owned(),
+        Verdict::Broken(broken) => format!("broken: {}", broken.invariant),
+        Verdict::Unknown(why) => format!("unknown: {why}"),
+    };
+    assert!(verdict.starts_with(expected), "{verdict}");
+    judge.not_checked(run).iter().map(|one| one.what).collect()
+}
+
+#[test]
+fn stale_local_read_convicts_only_on_request() {
+    let gaps = assert_verdict(&store(), Expect::Promised, &run("1"), "kept");
+    assert_eq!(gaps, [Check::LinearizableReads, Check::OneLeader]);
+    assert_verdict(
+        &store(),
+        Expect::Linearizable,
+        &run("1"),
+        "broken: linearizability",
+    );
+}
+
+#[test]
+fn lost_write_convicts_only_if_promised_or_expected() {
+    let (mut store, run) = (store(), run("null"));
+    store.promise.linearizable = false;
+    assert_verdict(&store, Expect::Promised, &run, "broken: no acknowledged");
+    store.promise.no_lost_acks = false;
+    assert_verdict(&store, Expect::Promised, &run, "kept");
+    assert_verdict(&store, Expect::NoLostAcks, &run, "broken: no acknowledged");
+    (store.promise.converges, store.promise.one_leader_per_term) = (false, false);
+    assert_verdict(
+        &store,
+        Expect::Promised,
+        &run,
+        "unknown: store promises nothing",
+    );
+}
+
+#[test]
+fn bypass_allows_no_verdict() {
+    let mut store = store();
+    store.bypasses.push("node-1 dialled node-2".to_owned());
+    for last in ["1", "null"] {
+        assert_verdict(
+            &store,
+            Expect::Promised,
+            &run(last),
+            "unknown: faults cannot reach",
+        );
+    }
+}
+
+#[test]
+fn leaders_without_terms_neither_convict_nor_acquit() {
+    let mut run = run("1");
+    run.events = vec![leads(1, 0), leads(2, 1)];
+    assert_verdict(&store(), Expect::Promised, &run, "kept");
+    assert_verdict(
+        &store(),
+        Expect::OneLeader,
+        &run,
+        "unknown: not checked: one leader",
+    );
+}
+
+#[test]
+fn second_leader_of_a_term_convicts_unless_a_disk_was_lost() {
+    let (mut store, mut run) = (store(), run("1"));
+    let client = store.capabilities.client.as_mut().unwrap();
+    (client.leaders, client.terms) = (true, true);
+    run.nodes = vec![NodeId::nth(1), NodeId::nth(2)];
+    assert_verdict(
+        &store,
+        Expect::OneLeader,
+        &run,
+        "unknown: not checked: one leader: no probe",
+    );
+    run.events = vec![leads(1, 0)];
+    assert_verdict(&store, Expect::OneLeader, &run, "kept");
+    assert!(!assert_verdict(&store, Expect::Promised, &run, "kept").contains(&Check::OneLeader));
+    run.events.push(leads(2, 1));
+    for expect in [Expect::Promised, Expect::OneLeader] {
+        assert_verdict(&store, expect, &run, "broken: election safety");
+    }
+    run.events.push(TimedEvent {
+        event: Event::Wiped,
+        ..leads(2, 2)
+    });
+    assert!(assert_verdict(&store, Expect::Promised, &run, "kept").contains(&Check::OneLeader));
+}
+
+#[test]
+fn leader_that_no_node_replaces_is_named_as_an_untested_failover() {
+    let (store, plan, mut run) = (store(), plan(), run("1"));
+    let nodes = vec![NodeId::nth(1).into()];
+    run.faults = vec![RecordedFault::new(
+        1,
+        Fault::Pause { nodes },
+        String::new(),
+        10,
+    )];
+    (run.nodes, run.schedule_end) = ((1..=3).map(NodeId::nth).collect(), 5_000);
+    let untested = |run: &RecordedRun| {
+        Judge::new(&plan, Some(&store))
+            .untested_faults(run)
+            .map(|gap| gap.what)
+    };
+    run.events = vec![leads(1, 0)];
+    assert_eq!(untested(&run), Some(Check::Failover));
+    run.events.push(leads(2, 2_000));
+    assert_eq!(untested(&run), None);
+}
+
+#[test]
+fn store_client_that_never_writes_shows_nothing_about_availability() {
+    let mut run = run("null");
+    run.operations[0].end = Completion::Unknown;
+    run.schedule_end = 60_000_000;
+    run.faults.clear();
+    run.nodes = vec![NodeId::nth(1)];
+    assert_verdict(
+        &store(),
+        Expect::Available,
+        &run,
+        "unknown: no write was ever",
+    );
+}
+
+#[test]
+fn unread_key_or_few_answers_prove_nothing() {
+    let mut run = run("1");
+    run.skipped = vec![5; 19];
+    assert_verdict(
+        &store(),
+        Expect::Promised,
+        &run,
+        "unknown: 2 of 21 operations",
+    );
+    run.operations.pop();
+    assert_verdict(
+        &store(),
+        Expect::NoLostAcks,
+        &run,
+        "unknown: not checked: lost writes",
+    );
+}
+
+#[test]
+fn attached_cluster_needs_neither_a_fault_nor_all_members() {
+    let (mut store, mut run) = (store(), run("1"));
+    run.faults.clear();
+    assert_verdict(&store, Expect::Promised, &run, "unknown: no fault");
+    run.final_state.not_converged = Some("node-2 differs".to_owned());
+    assert_verdict(&store, Expect::Promised, &run, "broken: convergence");
+    assert_verdict(
+        &store,
+        Expect::NoLostAcks,
+        &run,
+        "unknown: after all faults",
+    );
+    store.capabilities.attached = true;
+    let gaps = assert_verdict(&store, Expect::Promised, &run, "kept");
+    assert!(gaps.contains(&Check::Convergence));
+    for expect in [Expect::Eventual, Expect::Available] {
+        assert_verdict(&store, expect, &run, "unknown: not checked");
+    }
+}
+
+#[test]
+fn loss_among_three_leaders_names_the_successor_of_its_own() {
+    let mut run = run("null");
+    run.nodes = (1..=3).map(NodeId::nth).collect();
+    run.events = vec![leads(1, 0), leads(2, 10), leads(3, 20)];
+    run.operations[0].entry = Some(EntryId {
+        index: 0,
+        term: 0,
+        leader: NodeId::nth(2),
+        incarnation: 0,
+    });
+    let losses = Judge::new(&plan(), Some(&store())).losses(&run);
+    assert_eq!(
+        explain_losses(&run, &losses)[0].to_string(),
+        "1 lost: node-2 acknowledged it at 1.000 s, during fault 1 (split); node-3 took over"
+    );
+}

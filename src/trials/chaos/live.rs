@@ -1,0 +1,274 @@
+//! Plays a plan on a running cluster.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::OptionFuture;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+
+use crate::base::task;
+use crate::base::value::Key;
+use crate::hosts::client::control::ControlClient;
+use crate::model::plan::history_check::FINAL_READER;
+use crate::model::plan::{Expect, Micros, Plan, PlanStep, TimedStep};
+use crate::model::wire::store::StoreInfo;
+use crate::trials::chaos::clients::{
+    self, ClientSchedule, DueOperation, RESPONSE_TIMEOUT, Workload,
+};
+use crate::trials::chaos::nemesis::Nemesis;
+use crate::trials::harness::cluster_driver::{ClusterDriver, OperationKind, OperationResult};
+use crate::trials::harness::live::{LiveDriver, LiveError};
+use crate::trials::harness::recorded_run::RecordedRun;
+use crate::trials::harness::recorder::SharedRecorder;
+use crate::trials::harness::settle::{FinalReader, record_final_state};
+
+/// Receives one line for each thing that happens to the cluster.
+pub type LogFn = Arc<dyn Fn(&str) + Send + Sync>;
+
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+
+const MAX_RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+const CONCURRENT_DELETES: usize = 8;
+
+/// A plan and the cluster to play it on.
+pub struct LiveRun {
+    pub plan: Arc<Plan>,
+    pub control: ControlClient,
+    /// Prefix of this run's keys, which keeps them apart from other keys in the same cluster.
+    pub prefix: String,
+    pub log: LogFn,
+    /// Receives how many operations were invoked and how many completed.
+    pub progress: Box<dyn Fn(usize, u64) + Send + Sync>,
+    /// Ends the run early. The run still heals all faults and records its end.
+    pub interrupted: CancellationToken,
+}
+
+impl LiveRun {
+    pub async fn play(&self) -> Result<RecordedRun, LiveError> {
+        self.play_under(None).await
+    }
+
+    /// Plays beside another client, whose end `load_ended` announces. The schedule ends with that client at the latest,
+    /// and the cluster settles only after it.
+    pub(crate) async fn play_under(
+        &self,
+        load_ended: Option<&CancellationToken>,
+    ) -> Result<RecordedRun, LiveError> {
+        let control = self.control.clone();
+        let driver = LiveDriver::connect(control, "chaos", RESPONSE_TIMEOUT).await?;
+        let response_timeout = response_timeout(driver.store());
+        let driver = driver.for_another_client(response_timeout)?;
+        // Without operations there is nothing to read back, and all traffic of clients is then the command's.
+        let has_operations = !self.plan.steps.iter().all(|timed| is_fault(&timed));
+        let keys = (0..self.plan.scale.keys).filter(|_| has_operations || load_ended.is_none());
+        let keys = keys.map(|k| format!("{}k{k}", self.prefix));
+        let keys: Vec<String> = keys.collect();
+        let observer = &driver.observer;
+        let workload = Arc::new(Workload {
+            keys: keys.len(),
+            prefix: self.prefix.clone(),
+            response_timeout,
+            // Clients that are kept from the majority would make an available store look unavailable.
+            first_home: (driver.store().is_some() && self.plan.expect != Expect::Available)
+                .then(|| leader_index(&driver)),
+            recorder: SharedRecorder::new(RecordedRun {
+                started_at: observer.clock.started_at(),
+                keys,
+                nodes: observer.nodes().into_iter().map(|node| node.id).collect(),
+                first_leader: observer.leader(),
+                // Only a cluster of its own needs no prefix.
+                is_shared: !self.prefix.is_empty(),
+                ..RecordedRun::default()
+            }),
+        });
+        let messages_before = self.control.message_counts().await;
+        let nemesis = Arc::new(Nemesis::new(
+            &self.plan,
+            driver.clone(),
+            workload.recorder.clone(),
+            self.log.clone(),
+        ));
+        self.run_schedule(&driver, &workload, &nemesis, load_ended)
+            .await?;
+        let schedule_end = driver.now().min(self.plan.until);
+        // Messages after the schedule do not serve any client.
+        let messages = self.control.message_counts().await;
+        let messages = messages.ok().zip(messages_before.ok());
+        match driver.is_gone() {
+            true => (self.log)("the cluster was taken down during the run"),
+            false
+                if driver
+                    .store()
+                    .is_some_and(|store| store.capabilities.attached) =>
+            {
+                (self.log)("waiting until the cluster settles")
+            }
+            false => {
+                (self.log)("all faults are healed; waiting until the cluster settles");
+                nemesis.heal_all().await;
+            }
+        }
+        if let Some(ended) = load_ended.filter(|ended| !ended.is_cancelled()) {
+            (self.log)("waiting until the command ends");
+            ended.cancelled().await;
+        }
+        let mut recorder = workload.recorder.take();
+        recorder.run.schedule_end = schedule_end;
+        recorder.run.final_state.is_interrupted = self.interrupted.is_cancelled();
+        let reader = FinalReader {
+            process: FINAL_READER,
+            reads_every_node: matches!(
+                self.plan.expect,
+                Expect::ReadYourWrites | Expect::MonotonicReads | Expect::Eventual
+            ),
+        };
+        record_final_state(&driver, &mut recorder, self.plan.mode, reader).await;
+        let mut run = recorder.run;
+        if run.final_state.not_converged.is_some()
+            && let Ok(status) = self.control.status().await
+            && let Some(fault) = status.faults.first()
+        {
+            // Healing has failed, or someone else has injected it since.
+            let why = format!("a fault is still active: {}", fault.description);
+            run.final_state.not_observed = Some(why);
+        }
+        run.events = driver.events().await;
+        // An engine's many keys go with its temporary cluster.
+        if run.is_shared || driver.store().is_none() {
+            self.remove_keys(&driver, &run.keys, workload.operation_timeout())
+                .await;
+        }
+        run.messages = messages.map(|(now, before)| now.since(before));
+        Ok(run)
+    }
+
+    /// Deletes the keys of the run. Gives up once no node has deleted one of them within `patience`.
+    async fn remove_keys(&self, driver: &LiveDriver, keys: &[String], patience: Duration) {
+        let keys = stream::iter(keys.to_vec()).map(Ok);
+        let removed = keys.try_for_each_concurrent(CONCURRENT_DELETES, |key| {
+            remove_key(driver, Key::new(&key), patience)
+        });
+        if removed.await.is_err() && !self.prefix.is_empty() {
+            let prefix = &self.prefix;
+            (self.log)(&format!(
+                "no node accepts deletes, so keys that begin with {prefix} may remain"
+            ));
+        }
+    }
+
+    /// Runs the clients and the nemesis until the schedule is over or the run is interrupted.
+    async fn run_schedule(
+        &self,
+        driver: &LiveDriver,
+        workload: &Arc<Workload>,
+        nemesis: &Arc<Nemesis>,
+        load_ended: Option<&CancellationToken>,
+    ) -> Result<(), LiveError> {
+        let stop = self.interrupted.child_token();
+        let mut clients = JoinSet::new();
+        for (client, operations) in client_schedules(&self.plan).into_iter().enumerate() {
+            clients.spawn(clients::play(
+                workload.clone(),
+                driver.for_another_client(workload.response_timeout)?,
+                client,
+                ClientSchedule::new(operations),
+                stop.clone(),
+            ));
+        }
+        let faults: Vec<TimedStep> = self.plan.steps.iter().filter(is_fault).cloned().collect();
+        let nemesis = task::spawn(nemesis.clone().play(faults, stop.clone()));
+        // An operation that is in progress at the end may take as long as any other.
+        let end = Duration::from_micros(self.plan.until)
+            + workload.operation_timeout()
+            + workload.response_timeout;
+        let all_clients = timeout(end, async {
+            loop {
+                match timeout(PROGRESS_INTERVAL, clients.join_next()).await {
+                    Ok(Some(_)) => {}
+                    Ok(None) => return,
+                    Err(_) => {
+                        let (invoked, answered) = counts(&workload.recorder);
+                        (self.progress)(invoked, answered);
+                    }
+                }
+            }
+        });
+        let schedule = async {
+            let _ = all_clients.await;
+            // There may be no clients of our own.
+            if load_ended.is_some() {
+                let rest = self.plan.until.saturating_sub(driver.now());
+                stop.run_until_cancelled(driver.advance(rest)).await;
+            }
+        };
+        tokio::select! {
+            () = schedule => {}
+            Some(()) = OptionFuture::from(load_ended.map(CancellationToken::cancelled)) => {}
+            () = driver.observer.gone.cancelled() => {}
+        }
+        stop.cancel();
+        // Stopped clients still record which operations they skipped.
+        while clients.join_next().await.is_some() {}
+        let _ = nemesis.await;
+        Ok(())
+    }
+}
+
+/// A client of an engine waits for about one failover.
+fn response_timeout(store: Option<&StoreInfo>) -> Duration {
+    let failover = Duration::from_millis(store.map_or(0, |store| store.timers.failover_ms));
+    failover.clamp(RESPONSE_TIMEOUT, MAX_RESPONSE_TIMEOUT)
+}
+
+/// Returns the index of the leader, or 0 without one.
+fn leader_index(driver: &LiveDriver) -> usize {
+    let leader = driver.observer.leader();
+    let index = leader.and_then(|leader| driver.observer.index_of(leader.as_str()));
+    index.unwrap_or(0)
+}
+
+/// Deletes a key at the leader, or else at the other nodes in turn.
+async fn remove_key(driver: &LiveDriver, key: Key, patience: Duration) -> Result<(), ()> {
+    let end = driver.now() + patience.as_micros() as Micros;
+    let mut index = leader_index(driver);
+    while driver.now() < end && !driver.is_gone() {
+        let node = driver.observer.node(index).ok_or(())?;
+        match driver.execute(&node.id, &key, &OperationKind::Delete).await {
+            OperationResult::Applied(_) | OperationResult::NotFound => return Ok(()),
+            _ => index += 1,
+        }
+        tokio::time::sleep(clients::RETRY_PAUSE).await;
+    }
+    Err(())
+}
+
+/// Returns how many operations were invoked, and how many completed with a known outcome.
+fn counts(recorder: &SharedRecorder) -> (usize, u64) {
+    let recorder = recorder.lock();
+    let operations = &recorder.run.operations;
+    let answered = operations
+        .iter()
+        .filter(|operation| operation.is_answered());
+    (operations.len(), answered.count() as u64)
+}
+
+fn is_fault(timed: &&TimedStep) -> bool {
+    !matches!(timed.step, PlanStep::Invoke { .. })
+}
+
+/// Returns the operations of each client.
+fn client_schedules(plan: &Plan) -> Vec<Vec<DueOperation>> {
+    let mut schedules = vec![Vec::new(); plan.clients];
+    let operations = plan.steps.iter().filter_map(|timed| match timed.step {
+        PlanStep::Invoke { client, call } => Some((timed.at, client, call)),
+        _ => None,
+    });
+    for (number, (at, client, call)) in operations.enumerate() {
+        schedules[usize::from(client)].push(DueOperation { at, number, call });
+    }
+    schedules
+}

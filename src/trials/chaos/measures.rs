@@ -1,0 +1,356 @@
+//! Measures a run: outages and the faults that caused them, latency, and messages.
+
+use serde::Serialize;
+
+use crate::base::event::Event;
+use crate::model::plan::Micros;
+use crate::model::wire::messages::MessageCounts;
+use crate::trials::harness::recorded_run::{RecordedFault, RecordedOperation, RecordedRun};
+
+/// The shortest period without an acknowledged write that counts as an outage.
+const MIN_OUTAGE: Micros = 100_000;
+
+/// An outage is also at least this many times as long as the mean time between writes.
+const OUTAGE_FACTOR: u64 = 12;
+
+#[derive(Debug, Clone, Default, Serialize)]
+pub struct Measures {
+    /// Operations of the schedule that were invoked.
+    pub operations: usize,
+    /// Operations that were due but never invoked, because their client was busy.
+    #[serde(rename = "left_out")]
+    pub skipped: usize,
+    /// Answered operations, in percent of those that were due.
+    pub availability: f64,
+    pub outside_faults: OutsideFaults,
+    pub acknowledged: usize,
+    /// Writes with an unknown outcome.
+    pub ambiguous: usize,
+    pub leader_changes: usize,
+    pub outages: Vec<Outage>,
+    /// Latency before the first fault, during faults, and after them.
+    pub latency: [Latency; 3],
+    /// Messages between nodes, including responses. Missing if the cluster did not count them.
+    pub messages: Option<MessageCounts>,
+    /// Messages per operation, without heartbeats.
+    pub messages_per_operation: Option<f64>,
+}
+
+/// Operations that were due while no fault was active. A healthy cluster answers them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+pub struct OutsideFaults {
+    pub due: usize,
+    pub answered: usize,
+    /// Operations that were not invoked because their client was busy.
+    #[serde(rename = "left_out")]
+    pub skipped: usize,
+}
+
+/// A period without an acknowledged write, while a client waited for one.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct Outage {
+    /// Start, in milliseconds since the start of the run.
+    pub from_ms: f64,
+    pub lasted_ms: f64,
+    /// The description of the fault that probably caused it.
+    pub after: Option<String>,
+}
+
+/// Time from when an operation was due to its response.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize)]
+pub struct Latency {
+    pub answers: usize,
+    /// Median, in milliseconds.
+    pub p50_ms: f64,
+    /// 99th percentile, in milliseconds.
+    pub p99_ms: f64,
+}
+
+pub fn measure(run: &RecordedRun) -> Measures {
+    let operations: Vec<&RecordedOperation> = run.scheduled().collect();
+    let answered = operations
+        .iter()
+        .filter(|operation| operation.is_answered())
+        .count();
+    let due = operations.len() + run.skipped.len();
+    let messages = run.messages;
+    Measures {
+        operations: operations.len(),
+        skipped: run.skipped.len(),
+        availability: 100.0 * answered as f64 / due.max(1) as f64,
+        outside_faults: outside_faults(run, &operations),
+        acknowledged: operations
+            .iter()
+            .filter(|operation| operation.is_acknowledged())
+            .count(),
+        ambiguous: operations
+            .iter()
+            .filter(|operation| operation.is_ambiguous())
+            .count(),
+        leader_changes: leader_changes(run),
+        outages: outages(run, &operations),
+        latency: latencies(run, &operations),
+        messages,
+        messages_per_operation: messages
+            .filter(|_| !operations.is_empty())
+            .map(|counts| counts.others as f64 / operations.len().max(1) as f64),
+    }
+}
+
+fn outside_faults(run: &RecordedRun, operations: &[&RecordedOperation]) -> OutsideFaults {
+    let is_outside = |at: Micros| !run.faults.iter().any(|fault| fault.is_active(at));
+    let outside = operations
+        .iter()
+        .filter(|operation| is_outside(operation.due_at));
+    let skipped = run.skipped.iter().filter(|due| is_outside(**due));
+    let skipped = skipped.count();
+    OutsideFaults {
+        due: outside.clone().count() + skipped,
+        answered: outside.filter(|operation| operation.is_answered()).count(),
+        skipped,
+    }
+}
+
+fn leader_changes(run: &RecordedRun) -> usize {
+    let leaders = run.events.iter().filter_map(|event| match event.event {
+        Event::Leader { .. } => event.node.as_ref(),
+        _ => None,
+    });
+    let leaders: Vec<_> = leaders.collect();
+    // No event reports the first leader, because it led before the run began.
+    let first = usize::from(
+        run.first_leader.is_some() && run.first_leader.as_ref() != leaders.first().copied(),
+    );
+    first * usize::from(!leaders.is_empty())
+        + leaders.windows(2).filter(|pair| pair[0] != pair[1]).count()
+}
+
+impl Measures {
+    /// Returns the total length of all outages, in milliseconds.
+    pub fn unavailable_ms(&self) -> f64 {
+        let lasted = self.outages.iter().map(|outage| outage.lasted_ms);
+        lasted.fold(0.0, |all, lasted| all + lasted)
+    }
+}
+
+fn outages(run: &RecordedRun, operations: &[&RecordedOperation]) -> Vec<Outage> {
+    let writes: Vec<&RecordedOperation> = operations
+        .iter()
+        .copied()
+        .filter(|operation| operation.is_write())
+        .collect();
+    let Some(first) = writes.iter().map(|write| write.due_at).min() else {
+        return Vec::new();
+    };
+    let mean = (run.schedule_end - first.min(run.schedule_end)) / writes.len() as u64;
+    let min_length = MIN_OUTAGE.max(OUTAGE_FACTOR * mean);
+    let periods = periods_without_writes(&writes, run.schedule_end, min_length);
+    let outage = |(from, until): (Micros, Micros)| Outage {
+        from_ms: from as f64 / 1e3,
+        lasted_ms: (until - from) as f64 / 1e3,
+        after: cause(run, from, until).map(|fault| fault.description.clone()),
+    };
+    periods.into_iter().map(outage).collect()
+}
+
+/// Returns the periods until `end`, longer than `min_length`, in which clients waited for `writes`
+/// and none was acknowledged.
+pub(super) fn periods_without_writes(
+    writes: &[&RecordedOperation],
+    end: Micros,
+    min_length: Micros,
+) -> Vec<(Micros, Micros)> {
+    let Some(first) = writes.iter().map(|write| write.due_at).min() else {
+        return Vec::new();
+    };
+    let acknowledged = writes.iter().filter(|write| write.is_acknowledged());
+    let mut acknowledged: Vec<Micros> = acknowledged.map(|write| write.returned_at).collect();
+    acknowledged.sort_unstable();
+    let mut periods = Vec::new();
+    let mut last = first;
+    for next in acknowledged.into_iter().chain([end]) {
+        if next > last + min_length
+            && let Some((from, until)) = waiting_period(writes, last, next)
+            && until > from + min_length
+        {
+            periods.push((from, until));
+        }
+        last = last.max(next);
+    }
+    periods
+}
+
+/// Returns the part of a period without acknowledged writes during which a client waited for a
+/// write. A client that waits for a read shows nothing about writes.
+fn waiting_period(
+    writes: &[&RecordedOperation],
+    last: Micros,
+    next: Micros,
+) -> Option<(Micros, Micros)> {
+    // A client still waits for an operation that was never completed.
+    let returned_at = |write: &RecordedOperation| match write.returned {
+        Some(_) => write.returned_at,
+        None => Micros::MAX,
+    };
+    let waiting = writes
+        .iter()
+        .filter(|write| write.invoked_at < next && returned_at(write) > last);
+    let from = waiting.clone().map(|write| write.invoked_at).min()?;
+    let until = waiting.map(|write| returned_at(write)).max()?;
+    Some((from.max(last), until.min(next)))
+}
+
+/// Returns the last fault that was active when the outage began, or else the first that began
+/// during it.
+fn cause(run: &RecordedRun, from: Micros, until: Micros) -> Option<&RecordedFault> {
+    let effective = || {
+        run.faults
+            .iter()
+            .filter(|fault| fault.skip_reason.is_none())
+    };
+    let is_active = |fault: &&RecordedFault| {
+        fault.from <= from + MIN_OUTAGE && fault.until.is_none_or(|end| end + MIN_OUTAGE > from)
+    };
+    let before = effective().filter(is_active).max_by_key(|fault| fault.from);
+    before.or_else(|| effective().find(|fault| (from..until).contains(&fault.from)))
+}
+
+fn latencies(run: &RecordedRun, operations: &[&RecordedOperation]) -> [Latency; 3] {
+    let faults = run
+        .faults
+        .iter()
+        .filter(|fault| fault.skip_reason.is_none());
+    let first = faults
+        .clone()
+        .map(|fault| fault.from)
+        .min()
+        .unwrap_or(Micros::MAX);
+    let mut latencies: [Vec<Micros>; 3] = Default::default();
+    for operation in operations
+        .iter()
+        .filter(|operation| operation.is_answered())
+    {
+        let overlaps = |fault: &RecordedFault| {
+            fault.from <= operation.returned_at
+                && fault.until.is_none_or(|until| operation.due_at < until)
+        };
+        let phase = match faults.clone().any(overlaps) {
+            true => 1,
+            false if operation.due_at < first => 0,
+            false => 2,
+        };
+        latencies[phase].push(operation.returned_at.saturating_sub(operation.due_at));
+    }
+    latencies.map(latency)
+}
+
+fn latency(mut latencies: Vec<Micros>) -> Latency {
+    latencies.sort_unstable();
+    let at = |percent| percentile(&latencies, percent).map_or(0.0, |micros| micros as f64 / 1e3);
+    Latency {
+        answers: latencies.len(),
+        p50_ms: at(50),
+        p99_ms: at(99),
+    }
+}
+
+/// Returns a percentile of sorted values by the nearest-rank method.
+pub fn percentile<T: Copy>(sorted: &[T], percent: usize) -> Option<T> {
+    let rank = (sorted.len() * percent).div_ceil(100);
+    sorted.get(rank.saturating_sub(1)).copied()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::check::history::{Call, Completion};
+    use crate::model::faults::Fault;
+
+    const MS: Micros = 1000;
+
+    /// Returns a write that was invoked and completed at these times, in milliseconds.
+    fn write(invoked: Micros, completed: Micros, end: Completion) -> RecordedOperation {
+        RecordedOperation {
+            end,
+            invoked: invoked as usize,
+            returned: Some(completed as usize),
+            returned_at: completed * MS,
+            ..RecordedOperation::new(0, 0, Call::Write("1".into()), None, invoked * MS)
+        }
+    }
+
+    fn acknowledged_write(invoked: Micros, completed: Micros) -> RecordedOperation {
+        write(invoked, completed, Completion::Ok(None))
+    }
+
+    fn run(operations: Vec<RecordedOperation>) -> RecordedRun {
+        RecordedRun {
+            schedule_end: 1000 * MS,
+            faults: vec![RecordedFault {
+                until: Some(700 * MS),
+                ..RecordedFault::new(1, Fault::Ring, "a fault".to_owned(), 300 * MS)
+            }],
+            operations,
+            ..RecordedRun::default()
+        }
+    }
+
+    #[test]
+    fn percentile_is_the_nearest_rank() {
+        let hundred: Vec<u64> = (1..=100).collect();
+        let of = |percent| percentile(&hundred, percent);
+        assert_eq!([of(1), of(50), of(99), of(100)], [1, 50, 99, 100].map(Some));
+        assert_eq!(percentile(&[1, 2], 50), Some(1));
+        assert_eq!(percentile(&[1, 2, 3], 50), Some(2));
+        assert_eq!(percentile(&[7], 99), Some(7));
+        assert_eq!(percentile::<u64>(&[], 50), None);
+    }
+
+    fn steady(until: Micros) -> Vec<RecordedOperation> {
+        (0..until / 5)
+            .map(|n| acknowledged_write(5 * n, 5 * n + 1))
+            .collect()
+    }
+
+    #[test]
+    fn outage_is_attributed_to_the_fault_in_which_a_client_waits_for_a_write() {
+        let mut operations = steady(300);
+        operations.push(acknowledged_write(310, 650));
+        operations.extend((131..200).map(|n| acknowledged_write(5 * n, 5 * n + 1)));
+        let measures = measure(&run(operations));
+        let [outage] = &measures.outages[..] else {
+            panic!("{:?}", measures.outages);
+        };
+        assert_eq!(outage.after.as_deref(), Some("a fault"));
+        assert!((330.0..350.0).contains(&outage.lasted_ms), "{outage:?}");
+        assert_eq!(measures.unavailable_ms(), outage.lasted_ms);
+    }
+
+    #[test]
+    fn gap_without_waiting_clients_is_no_outage() {
+        let mut operations = steady(300);
+        operations.extend((131..200).map(|n| acknowledged_write(5 * n, 5 * n + 1)));
+        assert!(measure(&run(operations)).outages.is_empty());
+    }
+
+    #[test]
+    fn latencies_are_grouped_by_fault_and_omit_unanswered_operations() {
+        let mut operations = vec![
+            acknowledged_write(10, 12),
+            acknowledged_write(400, 450),
+            acknowledged_write(800, 803),
+        ];
+        operations.push(write(500, 900, Completion::Unknown));
+        let measures = measure(&run(operations));
+        let latencies: Vec<(usize, f64)> = measures
+            .latency
+            .iter()
+            .map(|latency| (latency.answers, latency.p99_ms))
+            .collect();
+        assert_eq!(latencies, [(1, 2.0), (1, 50.0), (1, 3.0)]);
+        assert_eq!((measures.acknowledged, measures.ambiguous), (3, 1));
+        let outside = measures.outside_faults;
+        assert_eq!((outside.due, outside.answered), (2, 2));
+        assert_eq!(measures.availability, 75.0);
+    }
+}

@@ -1,0 +1,43 @@
+//! Injects random faults into a cluster while clients read and write, and judges the result.
+//!
+//! 1. [`plan_generator`] generates a [`Plan`](crate::model::plan::Plan) from a seed: what clients do, which
+//!    faults happen, and when. It is a milder plan than those of the simulator.
+//! 2. [`live`] plays the plan on a running cluster: seeded clients ([`clients`]) perform the
+//!    operations, and the `nemesis` injects the faults through the control API. [`simulated`] plays
+//!    it in virtual time. At the end both heal all faults, wait until the cluster settles, and read
+//!    every key.
+//! 3. Both return a [`RecordedRun`](crate::trials::harness::recorded_run::RecordedRun). [`measures`] and [`losses`] evaluate it,
+//!    and [`verdict`] judges it with the code that also judges simulated runs.
+//!
+//! A client that gets no response to a read soon tries another node and avoids the silent one for a
+//! while. Otherwise a single paused node would block all clients.
+//!
+//! # Caveats
+//!
+//! - The same seed gives the same schedule, but a live cluster also depends on the machine.
+//! - The final reads show only the last write of each key. An older lost write is noticed only if a
+//!   node reports it ([`Loss`](crate::base::event::Loss)) or if its log entry contradicts another
+//!   acknowledged one. Engines give no such evidence, so their clients also write keys only once.
+//! - The number of messages per operation includes messages that other users of the same cluster
+//!   caused.
+#![doc = include_str!("README.md")]
+
+mod availability;
+pub mod clients;
+#[cfg(test)]
+mod engine_tests;
+mod explanation;
+pub mod live;
+pub(crate) mod loss_causes;
+pub mod losses;
+pub mod measures;
+pub(crate) mod members;
+mod nemesis;
+pub mod node_states;
+pub(crate) mod not_checked;
+pub mod plan_generator;
+pub(crate) mod reach;
+mod siblings;
+pub mod simulated;
+pub(crate) mod store_plan;
+pub mod verdict;

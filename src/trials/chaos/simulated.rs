@@ -1,0 +1,163 @@
+//! Plays a plan in the simulator: the same schedule in virtual time, with all invariants checked
+//! after every event.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use crate::check::History;
+use crate::check::history::Call;
+use crate::model::faults::fault_text;
+use crate::model::plan::{NodeIndex, Plan, PlanStep, TimedStep, node_id};
+use crate::model::wire::messages::MessageCounts;
+use crate::sim::trace::FOR_EVER;
+use crate::sim::{TraceEvent, TraceEventKind, Violation, run};
+use crate::trials::harness::recorded_run::{
+    RecordedFault, RecordedOperation, RecordedRun, TimedEvent,
+};
+use crate::trials::harness::recorder::OperationRecorder;
+
+#[derive(Debug)]
+pub struct SimulatedRun {
+    pub run: RecordedRun,
+    pub violation: Option<Violation>,
+    /// Whether the checker ran out of time.
+    pub is_undecided: bool,
+}
+
+/// Plays `plan` in virtual time.
+pub fn play(plan: &Arc<Plan>) -> SimulatedRun {
+    let recorder = Arc::new(Mutex::new(SimulatedRecorder {
+        recorder: OperationRecorder::new(RecordedRun {
+            nodes: (0..plan.nodes as NodeIndex).map(node_id).collect(),
+            schedule_end: plan.until,
+            ..RecordedRun::default()
+        }),
+        clients: plan.clients,
+        planned: plan.steps.iter().filter_map(planned_fault).collect(),
+        ..SimulatedRecorder::default()
+    }));
+    let sink = recorder.clone();
+    let outcome = run(
+        plan,
+        Some(Box::new(move |event| {
+            let mut recorder = sink.lock().unwrap_or_else(PoisonError::into_inner);
+            recorder.record(event);
+        })),
+    );
+    let mut recorder =
+        std::mem::take(&mut *recorder.lock().unwrap_or_else(PoisonError::into_inner));
+    recorder.keys_in_order(&outcome.history);
+    let mut run = recorder.recorder.run;
+    run.keys = outcome.history.keys.clone();
+    run.messages = Some(recorder.messages);
+    SimulatedRun {
+        is_undecided: outcome.stats.undecided > 0,
+        violation: outcome.violation,
+        run,
+    }
+}
+
+fn planned_fault(timed: &TimedStep) -> Option<(u32, String)> {
+    match &timed.step {
+        PlanStep::Fault { number, fault, .. } => Some((*number, fault_text::describe(fault, 0))),
+        _ => None,
+    }
+}
+
+/// Converts the simulator's trace to a recorded run.
+#[derive(Default)]
+struct SimulatedRecorder {
+    recorder: OperationRecorder,
+    keys: BTreeMap<String, usize>,
+    clients: usize,
+    /// The faults of the plan in words, by their numbers.
+    planned: BTreeMap<u32, String>,
+    /// The messages before the end of the schedule.
+    messages: MessageCounts,
+    is_over: bool,
+}
+
+impl SimulatedRecorder {
+    fn record(&mut self, trace_event: TraceEvent) {
+        let at = trace_event.at / 1000;
+        let run = &mut self.recorder.run;
+        run.events.extend(TimedEvent::from_trace(&trace_event));
+        match trace_event.what {
+            TraceEventKind::Sent { message, .. } if !self.is_over => {
+                self.messages.add(message.kind());
+            }
+            TraceEventKind::Invoked {
+                client,
+                key,
+                call,
+                reading,
+                ..
+            } => {
+                let number = self.keys.len();
+                let key = *self.keys.entry(key.as_str().to_owned()).or_insert(number);
+                let client = usize::from(client);
+                self.recorder.invoke(RecordedOperation {
+                    is_final: client >= self.clients,
+                    ..RecordedOperation::new(client, key, call, reading, at)
+                });
+            }
+            TraceEventKind::Skipped { client } if usize::from(client) < self.clients => {
+                run.skipped.push(at);
+            }
+            TraceEventKind::Replied {
+                operation,
+                entry: Some(entry),
+                ..
+            } => {
+                if let Some(recorded) = run.operations.get_mut(operation)
+                    && recorded.call != Call::Read
+                {
+                    recorded.entry = Some(entry);
+                }
+            }
+            TraceEventKind::Completed { operation, end, .. } => {
+                self.recorder.complete(operation, end, at);
+            }
+            TraceEventKind::FaultInjected { number, fault, .. } if number < FOR_EVER => {
+                let description = fault_text::describe(&fault, run.nodes.len());
+                let planned = self.planned.get(&number);
+                run.faults.push(RecordedFault {
+                    planned: planned.unwrap_or(&description).clone(),
+                    ..RecordedFault::new(number, fault, description, at)
+                });
+            }
+            TraceEventKind::FaultHealed { number } => {
+                let faults = run.faults.iter_mut();
+                for fault in faults.filter(|fault| fault.number == number) {
+                    fault.until = Some(at);
+                }
+            }
+            TraceEventKind::Healed { .. } => {
+                self.is_over = true;
+                for fault in &mut run.faults {
+                    fault.until.get_or_insert(at);
+                }
+            }
+            TraceEventKind::Operated { operation, target } => {
+                let node = target.map(node_id);
+                run.faults.push(RecordedFault {
+                    planned: operation.describe(None),
+                    until: Some(at),
+                    ..RecordedFault::operation(operation, node, at)
+                });
+            }
+            _ => {}
+        }
+    }
+
+    /// Renumbers the keys in the order of the simulator's history.
+    fn keys_in_order(&mut self, history: &History) {
+        let names: BTreeMap<usize, &String> = self.keys.iter().map(|(k, n)| (*n, k)).collect();
+        for operation in &mut self.recorder.run.operations {
+            let index = names
+                .get(&operation.key)
+                .and_then(|name| history.keys.iter().position(|key| key == *name));
+            operation.key = index.unwrap_or(0);
+        }
+    }
+}

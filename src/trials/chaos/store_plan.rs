@@ -1,0 +1,328 @@
+//! Fits a chaos run to what a store offers: its reads, its faults and its timers.
+
+use std::time::Duration;
+
+use clap::ValueEnum;
+
+use crate::model::faults::target::Target;
+use crate::model::faults::{DiskDamage, Fault, LinkFault};
+use crate::model::plan::{FaultKind, Plan};
+use crate::model::wire::data::Consistency;
+use crate::model::wire::store::{Capabilities, StoreInfo};
+use crate::trials::chaos::plan_generator::ChaosOptions;
+
+/// Each client of an engine holds one of the control server's connections, and commands and the page need some, too.
+const MAX_ENGINE_CLIENTS: usize = 64;
+
+/// What decides a plan besides [`ChaosOptions`].
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct StoreOptions<'a> {
+    /// `None`: the built-in store.
+    pub(crate) store: Option<&'a StoreInfo>,
+    /// The level of all reads. `None`: the expectation decides.
+    pub(crate) consistency: Option<Consistency>,
+    /// Whether the user chose the faults, so that at least one of them must be possible.
+    pub(crate) names_faults: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct StorePlan {
+    pub(crate) plan: Plan,
+    /// The kinds of faults that the store cannot have, each with the reason.
+    pub(crate) left_out: Vec<(FaultKind, String)>,
+    /// What else differs from the request, in sentences for the user.
+    pub(crate) notes: Vec<String>,
+}
+
+/// Why the store cannot have the requested run.
+#[derive(Debug)]
+pub(crate) struct PlanRefusal {
+    pub(crate) message: String,
+    pub(crate) hint: String,
+}
+
+impl StoreOptions<'_> {
+    /// Returns the offered reads, from the weakest to the strongest.
+    pub(super) fn reads(&self, options: &ChaosOptions) -> &[Consistency] {
+        use Consistency::{Leader, Linearizable, Local};
+        match self.store.map(|store| &store.capabilities.client) {
+            Some(Some(client)) => &client.reads,
+            Some(None) => &[],
+            None if options.mode.is_linearizable() => &[Local, Leader, Linearizable],
+            None => &[Local, Leader],
+        }
+    }
+
+    pub(super) fn check_workload(&self, options: &ChaosOptions) -> Result<(), PlanRefusal> {
+        let name = self
+            .store
+            .map_or_else(|| options.mode.to_string(), |store| store.engine.clone());
+        let reads = self.reads(options);
+        if reads.is_empty() {
+            return Err(PlanRefusal {
+                message: format!(
+                    "{name} has no store client that reads, so chaos has nothing to judge"
+                ),
+                hint: "name a client in the recipe".to_owned(),
+            });
+        }
+        if let Some(level) = self.consistency.filter(|level| !reads.contains(level)) {
+            let other = if level == Consistency::Linearizable && is_own_program(self.store) {
+                ", or start the nodes with --contract raft"
+            } else {
+                ""
+            };
+            let offered: Vec<&str> = reads.iter().map(|level| level.as_str()).collect();
+            return Err(PlanRefusal {
+                message: format!("{name} offers no {} reads", level.as_str()),
+                hint: format!("give --consistency {}{other}", offered.join(" or ")),
+            });
+        }
+        let most = MAX_ENGINE_CLIENTS.saturating_sub(options.nodes);
+        if self.store.is_some() && options.clients > most {
+            return Err(PlanRefusal {
+                message: format!(
+                    "chaos on {name} supports at most {most} clients, not {}",
+                    options.clients
+                ),
+                hint: "give a lower --clients".to_owned(),
+            });
+        }
+        Ok(())
+    }
+
+    /// Returns the requested kinds of faults that the store cannot have, each with the reason.
+    pub(super) fn left_out(
+        &self,
+        options: &ChaosOptions,
+    ) -> Result<Vec<(FaultKind, String)>, PlanRefusal> {
+        let refusal = |kind| refusal(&self.store?.capabilities, kind);
+        let refused = |kind: &FaultKind| Some((*kind, refusal(*kind)?.to_owned()));
+        let left_out: Vec<_> = options.faults.iter().filter_map(refused).collect();
+        let is_refused = self.names_faults && left_out.len() == options.faults.len();
+        let Some((kind, reason)) = left_out.first().filter(|_| is_refused) else {
+            return Ok(left_out);
+        };
+        let possible = FaultKind::ALL
+            .into_iter()
+            .filter(|kind| refusal(*kind).is_none());
+        let possible: Vec<String> = possible.map(name).collect();
+        Err(PlanRefusal {
+            message: format!(
+                "none of these faults is possible; {}: {reason}",
+                name(*kind)
+            ),
+            hint: match possible.as_slice() {
+                [] => "leave out --faults".to_owned(),
+                possible => format!("choose among --faults {}", possible.join(",")),
+            },
+        })
+    }
+}
+
+/// Returns the operations a second. The chapter's programs send their whole store with each write, often on one thread.
+pub(crate) fn default_rate(store: Option<&StoreInfo>) -> u64 {
+    if is_own_program(store) { 50 } else { 200 }
+}
+
+pub(crate) fn is_own_program(store: Option<&StoreInfo>) -> bool {
+    store.is_some_and(|store| store.programs.is_some())
+}
+
+fn name(kind: FaultKind) -> String {
+    let value = kind.to_possible_value().expect("no kind is hidden");
+    value.get_name().to_owned()
+}
+
+/// Returns why the store cannot have a typical fault of this kind.
+fn refusal(capabilities: &Capabilities, kind: FaultKind) -> Option<&str> {
+    let (nodes, by) = (Vec::new(), Duration::ZERO);
+    let can_transfer = capabilities
+        .client
+        .as_ref()
+        .is_some_and(|client| client.transfer);
+    let link = LinkFault {
+        loss: (kind == FaultKind::Drop).into(),
+        duplicate: (kind == FaultKind::Duplicate).into(),
+        reorder: (kind == FaultKind::Reorder).into(),
+        ..LinkFault::default()
+    };
+    capabilities.refusal(&match kind {
+        FaultKind::Membership if !can_transfer && !capabilities.attached => {
+            return Some(
+                "the members of an engine are fixed, and its client cannot transfer the leadership",
+            );
+        }
+        FaultKind::Pause | FaultKind::Membership => Fault::Pause { nodes },
+        FaultKind::Crash => Fault::Kill {
+            nodes,
+            disk: DiskDamage::None,
+        },
+        FaultKind::Partition => Fault::Split { one_way: false },
+        FaultKind::Skew => Fault::ClockJump { nodes, by },
+        FaultKind::Disk => Fault::SlowDisk { nodes, by },
+        FaultKind::Delay | FaultKind::Drop | FaultKind::Duplicate | FaultKind::Reorder => {
+            Fault::links(nodes, Vec::new(), link, true)
+        }
+    })
+}
+
+/// Adapts the timers and the targets to an engine. Returns what the user should know about that.
+pub(super) fn adapt(options: &mut ChaosOptions, store: &StoreInfo) -> Vec<String> {
+    let (engine, failover_ms) = (&store.engine, store.timers.failover_ms);
+    // Shorter faults would end before probes have seen their effect.
+    options.election_timeout = Duration::from_millis(failover_ms.max(300));
+    let mut notes = Vec::new();
+    if options.faults.is_empty() {
+        return notes;
+    }
+    let has_leaders = store
+        .capabilities
+        .client
+        .as_ref()
+        .is_some_and(|client| client.leaders);
+    let is_role = |target: &Target| matches!(target, Target::Leader | Target::Follower);
+    if !has_leaders && options.targets.iter().any(is_role) {
+        options.targets.retain(|target| !is_role(target));
+        options.targets.push(Target::Random);
+        notes.push(format!(
+            "{engine} reports no leader, so faults hit random nodes instead"
+        ));
+    }
+    if options.faults.contains(&FaultKind::Membership) {
+        notes.push(
+            "the members of an engine are fixed: only the leadership is handed over".to_owned(),
+        );
+    }
+    let enough = failover_ms.saturating_mul(4).div_ceil(1000);
+    if options.time / 1_000_000 < enough {
+        notes.push(format!(
+            "the faults may end before {engine} fails over; give --for {enough}s or more"
+        ));
+    }
+    notes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::plan::{ClientCall, PlanStep, ReadConsistency};
+    use crate::model::wire::store::{ClientCapabilities, LinkControl, Timers};
+    use crate::trials::chaos::plan_generator::tests::{faults, options};
+    use crate::trials::chaos::plan_generator::{for_store, generate};
+
+    fn plain_store() -> StoreInfo {
+        let client = ClientCapabilities {
+            reads: vec![Consistency::Local, Consistency::Leader],
+            leaders: true,
+            ..ClientCapabilities::default()
+        };
+        StoreInfo {
+            engine: "plain".to_owned(),
+            capabilities: Capabilities {
+                client: Some(client),
+                attached: false,
+                links: LinkControl::Bytes,
+                in_process: false,
+                wipe_refusal: None,
+            },
+            promise: Default::default(),
+            timers: Timers {
+                failover_ms: 2_000,
+                settle_ms: 20_000,
+            },
+            addresses: Default::default(),
+            sites: Vec::new(),
+            bypasses: Vec::new(),
+            programs: None,
+        }
+    }
+
+    fn on(store: &StoreInfo) -> StoreOptions<'_> {
+        StoreOptions {
+            store: Some(store),
+            ..StoreOptions::default()
+        }
+    }
+
+    fn calls(plan: &Plan) -> impl Iterator<Item = (u16, ClientCall)> {
+        plan.steps.iter().filter_map(|timed| match timed.step {
+            PlanStep::Invoke { client, call } => Some((client, call)),
+            _ => None,
+        })
+    }
+
+    #[test]
+    fn plan_asks_only_for_what_the_store_offers() {
+        use FaultKind::{Disk, Drop, Duplicate, Membership, Reorder, Skew};
+        let (store, options) = (plain_store(), options(&FaultKind::ALL, &Target::ROLES));
+        for seed in 0..20 {
+            let StorePlan { plan, left_out, .. } = for_store(&options, seed, on(&store)).unwrap();
+            let kinds: Vec<_> = left_out.iter().map(|(kind, _)| *kind).collect();
+            assert_eq!(kinds, [Drop, Duplicate, Reorder, Skew, Disk, Membership]);
+            assert_eq!(faults(&plan)[0].nodes(), Some(&[Target::Leader][..]));
+            for fault in faults(&plan) {
+                assert_eq!(store.capabilities.refusal(fault), None);
+            }
+            for (client, call) in calls(&plan) {
+                assert!(!call.has_idempotency_key() && !matches!(call, ClientCall::Swap { .. }));
+                match call.reading() {
+                    Some(reading) => assert_eq!(reading, ReadConsistency::Leader),
+                    None => assert!(usize::from(client) < options.clients),
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn long_run_writes_a_bounded_number_of_keys_once() {
+        let options = ChaosOptions {
+            time: 600_000_000,
+            ..options(&[], &[])
+        };
+        let plan = for_store(&options, 1, on(&plain_store())).unwrap().plan;
+        let once = calls(&plan).filter(|(_, call)| usize::from(call.key()) == options.keys);
+        assert!((1_500..=2_000).contains(&once.count()));
+    }
+
+    #[test]
+    fn attached_cluster_gets_no_faults_and_refuses_named_ones() {
+        let (mut store, options) = (plain_store(), options(&FaultKind::ALL, &[Target::Leader]));
+        store.capabilities.attached = true;
+        let plan = for_store(&options, 1, on(&store)).unwrap().plan;
+        assert_eq!(calls(&plan).count(), plan.steps.len());
+        let named = StoreOptions {
+            names_faults: true,
+            ..on(&store)
+        };
+        assert_eq!(
+            for_store(&options, 1, named).unwrap_err().hint,
+            "leave out --faults"
+        );
+    }
+
+    #[test]
+    fn consistency_chooses_the_reads_if_the_store_offers_it() {
+        let options = options(&FaultKind::ALL, &[Target::Leader]);
+        let with = |store, level| {
+            let consistency = Some(level);
+            for_store(
+                &options,
+                1,
+                StoreOptions {
+                    consistency,
+                    ..store
+                },
+            )
+        };
+        let plan = with(StoreOptions::default(), Consistency::Local)
+            .unwrap()
+            .plan;
+        assert_eq!(faults(&plan), faults(&generate(&options, 1)));
+        let mut reads = calls(&plan).filter_map(|(_, call)| call.reading());
+        assert!(reads.all(|read| matches!(read, ReadConsistency::Local(_))));
+        let store = plain_store();
+        let refusal = with(on(&store), Consistency::Linearizable).unwrap_err();
+        assert_eq!(refusal.hint, "give --consistency local or leader");
+    }
+}

@@ -1,0 +1,158 @@
+//! Explains a check that did not pass.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use serde::Serialize;
+
+use crate::base::event::Event;
+use crate::base::event::event_text::Lang;
+use crate::base::text::cut;
+use crate::base::types::NodeId;
+use crate::hosts::client::control::ControlClient;
+use crate::trials::grade::causes::translate;
+use crate::trials::grade::{say, traffic};
+use crate::trials::harness::recorded_run::RecordedRun;
+use crate::trials::scenario::failure::{Failure, Subject};
+use crate::trials::scenario::script::Narration;
+
+/// A node can answer with megabytes.
+const MAX_SEEN_CHARACTERS: usize = 4000;
+const MAX_LINE_CHARACTERS: usize = 160;
+const OUTPUT_LINES: usize = 3;
+/// A program may print faster than the grader reads.
+const MAX_OUTPUT_PAGES: usize = 50;
+
+/// The texts are in the user's language. They quote the program, and are not escaped.
+#[derive(Default, Serialize)]
+pub(crate) struct Finding {
+    /// The line of the step in the check file.
+    pub(crate) line: Option<usize>,
+    pub(crate) done: Vec<String>,
+    pub(crate) expected: Option<String>,
+    pub(crate) seen: Option<String>,
+    pub(crate) messages: Vec<String>,
+    pub(crate) output: Vec<String>,
+    pub(crate) hint: Option<String>,
+}
+
+impl Finding {
+    pub(crate) fn of_cause(cause: String) -> Finding {
+        Finding {
+            seen: Some(cause),
+            ..Finding::default()
+        }
+    }
+
+    pub(crate) fn of_boot(cause: &str, lang: Lang) -> Finding {
+        Finding {
+            done: vec![say!(
+                lang,
+                "We started the program once for each node, with NODE_ID, PORT, PEERS, PEER_IDS and DATA_DIR.",
+                "Nous avons lancé le programme une fois par nœud, avec NODE_ID, PORT, PEERS, PEER_IDS et DATA_DIR."
+            )],
+            expected: Some(say!(
+                lang,
+                "each node to listen on PORT, and to answer GET /status with JSON: nodeId, role, term and leaderId",
+                "chaque nœud écoute sur PORT, et répond à GET /status en JSON : nodeId, role, term et leaderId"
+            )),
+            hint: Some(say!(
+                lang,
+                "Correct the error above. To try the program by hand: cluster up --exec COMMAND. For a node to start from: cluster init python",
+                "Corrigez l'erreur ci-dessus. Pour essayer le programme à la main : cluster up --exec COMMANDE. Pour un nœud de départ : cluster init python"
+            )),
+            ..Finding::of_cause(translate(cause, lang))
+        }
+    }
+
+    /// Adds what the cluster, which must still run, knows about `failure`.
+    pub(crate) async fn of_failure(
+        failure: &Failure,
+        run: &RecordedRun,
+        control: &ControlClient,
+        lang: Lang,
+    ) -> Finding {
+        let paragraph = |text: &Narration| {
+            text.text(lang)
+                .split_whitespace()
+                .collect::<Vec<_>>()
+                .join(" ")
+        };
+        let seen = cut(failure.mismatch.seen.text(lang), MAX_SEEN_CHARACTERS);
+        let subject = &failure.mismatch.subject;
+        let time = |micros| UNIX_EPOCH + Duration::from_micros(run.started_at + micros);
+        let period = time(failure.since)..time(run.schedule_end);
+        let messages = control.http_messages().await;
+        let messages =
+            messages.map(|all| traffic::describe(&all, period, &run.nodes, subject, lang));
+        Finding {
+            line: Some(failure.line).filter(|line| *line > 0),
+            done: failure.done.iter().map(paragraph).collect(),
+            expected: Some(failure.mismatch.expected.text(lang).to_owned()),
+            messages: messages.unwrap_or_default(),
+            output: match crash(run, subject) {
+                Some((node, why)) => vec![format!("{node}: {}", translate(why, lang))],
+                None => last_lines(control, &run.nodes).await,
+            },
+            seen: Some(translate(&seen, lang)),
+            hint: match subject {
+                Subject::Crash(_) => Some(say!(
+                    lang,
+                    "Correct the error in the last lines. A request to a peer can fail at any time, and must not end the program.",
+                    "Corrigez l'erreur des dernières lignes. Une requête à un pair peut échouer à tout moment, et ne doit pas arrêter le programme."
+                )),
+                _ => failure.hint.as_ref().map(paragraph),
+            },
+        }
+    }
+
+    /// Returns the parts with their labels, in reading order.
+    pub(crate) fn parts(&self, lang: Lang) -> [(String, &[String]); 6] {
+        [
+            (say!(lang, "done:", "fait :"), &self.done),
+            (
+                say!(lang, "expected:", "attendu :"),
+                self.expected.as_slice(),
+            ),
+            (say!(lang, "seen:", "observé :"), self.seen.as_slice()),
+            (say!(lang, "messages:", "messages :"), &self.messages),
+            (say!(lang, "output:", "sortie :"), &self.output),
+            (say!(lang, "hint:", "conseil :"), self.hint.as_slice()),
+        ]
+    }
+}
+
+/// Returns the crash that `subject` names, or else the first. Its text ends with the last lines of the program.
+fn crash<'a>(run: &'a RecordedRun, subject: &Subject) -> Option<(&'a NodeId, &'a str)> {
+    let crashes = run.events.iter().filter_map(|timed| match &timed.event {
+        Event::Crashed { why } => Some((timed.node.as_ref()?, why.as_str())),
+        _ => None,
+    });
+    crashes.min_by_key(|(node, _)| *subject != Subject::Crash((*node).clone()))
+}
+
+/// An exception in a thread or in a handler ends no program, and shows only here.
+async fn last_lines(control: &ControlClient, nodes: &[NodeId]) -> Vec<String> {
+    let (mut lines, mut seq) = (Vec::new(), 0);
+    for _ in 0..MAX_OUTPUT_PAGES {
+        let page = control.output(seq).await.unwrap_or_default();
+        let Some(last) = page.last() else { break };
+        seq = last.seq;
+        lines.extend(page);
+    }
+    // The grader's own polling fills an access log.
+    lines.retain(|line| {
+        line.text.contains(char::is_alphanumeric) && !line.text.contains(" HTTP/1.")
+    });
+    let of_node = |node| {
+        let own = lines
+            .iter()
+            .rev()
+            .filter(|line| &line.node == node)
+            .take(OUTPUT_LINES);
+        let own: Vec<String> = own
+            .map(|line| format!("{node} | {}", cut(&line.text, MAX_LINE_CHARACTERS)))
+            .collect();
+        own.into_iter().rev()
+    };
+    nodes.iter().flat_map(of_node).collect()
+}

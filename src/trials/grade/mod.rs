@@ -1,0 +1,92 @@
+//! Grades a student's node: chooses checks, plays them side by side, and explains their failures.
+#![doc = include_str!("README.md")]
+
+pub(crate) mod causes;
+pub(crate) mod finding;
+pub(crate) mod overload;
+pub(crate) mod schedule;
+pub(crate) mod suite;
+mod traffic;
+
+use std::time::Duration;
+
+use serde::Serialize;
+
+use crate::base::event::event_text::Lang;
+use crate::trials::grade::finding::Finding;
+use crate::trials::grade::overload::Overload;
+use crate::trials::scenario::check::CheckTable;
+use crate::trials::scenario::extras::Script;
+
+/// Formats the English or the French text.
+macro_rules! say {
+    ($lang:expr, $english:literal, $french:literal) => {
+        match $lang {
+            $crate::base::event::event_text::Lang::En => format!($english),
+            $crate::base::event::event_text::Lang::Fr => format!($french),
+        }
+    };
+}
+pub(crate) use say;
+
+pub(crate) struct Check {
+    /// The path of a teacher's file, or the name of a built-in one.
+    pub(crate) file: String,
+    pub(crate) table: CheckTable,
+    pub(crate) script: Script,
+}
+
+impl Check {
+    pub(crate) fn title(&self, lang: Lang) -> &str {
+        let french = self.table.title_fr.as_ref().filter(|_| lang == Lang::Fr);
+        french.unwrap_or(&self.table.title)
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Verdict {
+    Passed,
+    Failed,
+    Skipped,
+    /// The run shows nothing about the program.
+    Unknown,
+}
+
+/// The result of a check.
+pub(crate) struct Graded<'a> {
+    pub(crate) check: &'a Check,
+    pub(crate) verdict: Verdict,
+    pub(crate) took: Duration,
+    pub(crate) finding: Finding,
+    /// The id of the check because of which this one is skipped.
+    pub(crate) blocked_by: Option<&'a str>,
+    /// The HTML of a run that did not pass.
+    pub(crate) page: Option<String>,
+    pub(crate) overload: Overload,
+}
+
+impl<'a> Graded<'a> {
+    pub(crate) fn new(check: &'a Check, verdict: Verdict, finding: Finding) -> Graded<'a> {
+        Graded {
+            check,
+            verdict,
+            took: Duration::ZERO,
+            finding,
+            blocked_by: None,
+            page: None,
+            overload: Overload::None,
+        }
+    }
+
+    pub(crate) fn unknown(check: &'a Check, why: String) -> Graded<'a> {
+        Graded::new(check, Verdict::Unknown, Finding::of_cause(why))
+    }
+
+    fn skipped(check: &'a Check, need: &'a Check) -> Graded<'a> {
+        Graded {
+            blocked_by: Some(&need.table.id),
+            ..Graded::new(check, Verdict::Skipped, Finding::default())
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! Reads check files, and orders them from the simplest up.
+
+use crate::hosts::engines::EngineSpec;
+use crate::trials::grade::Check;
+use crate::trials::scenario::check::{CheckTable, Level};
+use crate::trials::scenario::engine::ScenarioSource;
+
+macro_rules! embedded {
+    ($($name:literal),* $(,)?) => {
+        &[$(($name, include_str!(concat!("checks/", $name)))),*]
+    };
+}
+
+/// The name and the text of each built-in check file.
+pub(crate) const BUILT_IN: &[(&str, &str)] = embedded![
+    "01-starts.toml",
+    "02-election.toml",
+    "03-api.toml",
+    "04-follower-refuses.toml",
+    "05-replication.toml",
+    "06-delete.toml",
+    "07-failover.toml",
+    "08-rejoin.toml",
+    "10-no-minority-leader.toml",
+    "11-one-leader-per-term.toml",
+    "12-split-vote.toml",
+    "13-no-disruption.toml",
+    "20-majority-write.toml",
+    "21-refused-write.toml",
+    "22-restart.toml",
+    "23-stale-candidate.toml",
+    "24-stale-read.toml",
+    "25-log-conflict.toml",
+    "26-unreliable-network.toml",
+    "27-linearizable.toml",
+];
+
+/// An id becomes the name of a file.
+const MAX_ID_BYTES: usize = 64;
+
+/// Returns `program` under the contract of `level`.
+pub(crate) fn under_contract(program: &EngineSpec, level: Level) -> EngineSpec {
+    match level {
+        Level::Chapter | Level::Votes => program.clone(),
+        Level::Raft => program.clone().with_raft_contract(),
+    }
+}
+
+/// Parses files, given by name and text. Orders them by level and name, but each check after those that it needs.
+pub(crate) fn parse(
+    files: &[(String, String)],
+    program: &EngineSpec,
+) -> Result<Vec<Check>, String> {
+    let mut checks = Vec::new();
+    for (file, text) in files {
+        checks.push(parse_one(file, text, program).map_err(|why| format!("{file}: {why}"))?);
+    }
+    checks.sort_by(|a, b| (a.table.level, &a.file).cmp(&(b.table.level, &b.file)));
+    for check in &checks {
+        validate(check, &checks).map_err(|why| format!("{}: {why}", check.file))?;
+    }
+    order_by_needs(checks)
+}
+
+fn parse_one(file: &str, text: &str, program: &EngineSpec) -> Result<Check, String> {
+    let mut source = ScenarioSource::parse(text).map_err(|error| error.to_string())?;
+    let table = source
+        .check()
+        .cloned()
+        .ok_or("it needs a table [check] with id, level and title")?;
+    if source.engine().is_some() {
+        return Err("a check runs the student's program, so [cluster] takes no engine".to_owned());
+    }
+    if let Some(nodes) = program.listed_nodes() {
+        source.set_nodes(nodes.len());
+    }
+    let script = source.for_store(&under_contract(program, table.level).store());
+    let script = script.map_err(|error| error.to_string())?;
+    Ok(Check {
+        file: file.to_owned(),
+        table,
+        script,
+    })
+}
+
+fn validate(check: &Check, all: &[Check]) -> Result<(), String> {
+    let CheckTable {
+        id, level, needs, ..
+    } = &check.table;
+    let is_plain = |c: char| c.is_alphanumeric() || "-_.".contains(c);
+    if !(1..=MAX_ID_BYTES).contains(&id.len()) || !id.chars().all(is_plain) {
+        return Err(format!(
+            "the id {id:?} needs 1 to {MAX_ID_BYTES} bytes of letters, digits, '-', '_' and '.'"
+        ));
+    }
+    if let Some(other) = find(all, id).filter(|other| other.file != check.file) {
+        return Err(format!("{} has the id {id}, too", other.file));
+    }
+    needs.iter().try_for_each(|need| match find(all, need) {
+        None => Err(format!(
+            "it needs the unknown check {need:?} (checks: {})",
+            ids(all)
+        )),
+        Some(needed) if needed.table.level > *level => {
+            Err(format!("it needs {need}, which has a higher level"))
+        }
+        Some(_) => Ok(()),
+    })
+}
+
+fn order_by_needs(mut waiting: Vec<Check>) -> Result<Vec<Check>, String> {
+    let mut ordered = Vec::new();
+    while !waiting.is_empty() {
+        let is_ready = |check: &Check| {
+            check
+                .table
+                .needs
+                .iter()
+                .all(|need| find(&ordered, need).is_some())
+        };
+        let Some(next) = waiting.iter().position(is_ready) else {
+            return Err(format!(
+                "the needs of these checks form a cycle: {}",
+                ids(&waiting)
+            ));
+        };
+        ordered.push(waiting.remove(next));
+    }
+    Ok(ordered)
+}
+
+fn find<'a>(checks: &'a [Check], id: &str) -> Option<&'a Check> {
+    checks.iter().find(|check| check.table.id == id)
+}
+
+pub(crate) fn ids(checks: &[Check]) -> String {
+    let ids: Vec<&str> = checks.iter().map(|check| check.table.id.as_str()).collect();
+    ids.join(", ")
+}

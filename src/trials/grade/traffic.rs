@@ -1,0 +1,212 @@
+//! Says what the messages between the nodes show about a failure.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::SystemTime;
+
+use crate::base::event::event_text::Lang;
+use crate::base::text::cut;
+use crate::base::types::NodeId;
+use crate::hosts::cluster::clock::rfc3339;
+use crate::model::wire::store::HttpMessage;
+use crate::trials::grade::say;
+use crate::trials::scenario::failure::Subject;
+
+const MAX_PATHS: usize = 5;
+const MAX_PROBLEMS: usize = 4;
+const QUOTED_CHARACTERS: usize = 160;
+
+/// Describes the messages of `period`, which reaches from the last action to the failure.
+pub(super) fn describe(
+    all: &[HttpMessage],
+    period: Range<SystemTime>,
+    nodes: &[NodeId],
+    subject: &Subject,
+    lang: Lang,
+) -> Vec<String> {
+    if all.is_empty() {
+        return vec![say!(
+            lang,
+            "no node has sent any HTTP request to an address in PEERS",
+            "aucun nœud n'a envoyé de requête HTTP à une adresse de PEERS"
+        )];
+    }
+    // The proxy keeps only recent messages, so nothing is known of the time before them.
+    let oldest = all
+        .iter()
+        .filter_map(|message| humantime::parse_rfc3339(&message.time).ok())
+        .min();
+    let start = period.start.max(oldest.unwrap_or(period.start));
+    let times = rfc3339(start)..=rfc3339(period.end);
+    let messages: Vec<&HttpMessage> = all
+        .iter()
+        .filter(|message| times.contains(&message.time))
+        .collect();
+    let seconds = period
+        .end
+        .duration_since(start)
+        .unwrap_or_default()
+        .as_secs_f64();
+    let count = messages.len();
+    let mut lines = vec![say!(
+        lang,
+        "{count} between the nodes in the last {seconds:.2} s",
+        "{count} entre les nœuds pendant les dernières {seconds:.2} s"
+    )];
+    lines.extend(by_path(&messages));
+    lines.extend(problems(&messages, lang));
+    match subject {
+        Subject::Key { node, key, absent } => {
+            lines.extend(about_key(&messages, node, key, *absent, lang))
+        }
+        Subject::Roles => lines.extend(silence(&messages, nodes, lang)),
+        _ => {}
+    }
+    lines
+}
+
+/// Groups the messages for which `key` returns something. The largest group comes first.
+fn groups<'a, K: Ord>(
+    messages: &[&'a HttpMessage],
+    key: impl Fn(&'a HttpMessage) -> Option<K>,
+) -> Vec<(K, Vec<&'a HttpMessage>)> {
+    let mut groups: BTreeMap<K, Vec<_>> = BTreeMap::new();
+    for message in messages {
+        if let Some(key) = key(message) {
+            groups.entry(key).or_default().push(*message);
+        }
+    }
+    let mut groups: Vec<_> = groups.into_iter().collect();
+    groups.sort_by_key(|(_, group)| Reverse(group.len()));
+    groups
+}
+
+fn route(message: &HttpMessage) -> String {
+    let path = message.path.split('?').next().unwrap_or_default();
+    quote(&format!("{} {path}", message.method))
+}
+
+fn quote(text: &str) -> String {
+    cut(
+        &text.split_whitespace().collect::<Vec<_>>().join(" "),
+        QUOTED_CHARACTERS,
+    )
+}
+
+fn by_path(messages: &[&HttpMessage]) -> impl Iterator<Item = String> {
+    let paths = groups(messages, |message| Some(route(message)));
+    paths.into_iter().take(MAX_PATHS).map(|(route, group)| {
+        let links = groups(&group, |message| Some((&message.from, &message.to)));
+        let links: Vec<String> = links
+            .iter()
+            .map(|((from, to), sent)| format!("{from}→{to} ×{}", sent.len()))
+            .collect();
+        format!("{route}: {}", links.join(", "))
+    })
+}
+
+/// Describes error answers first, then missing ones, then what the faults dropped.
+fn problems(messages: &[&HttpMessage], lang: Lang) -> Vec<String> {
+    let mut failed = groups(messages, |message| {
+        let is_failed = !message.was_dropped && message.status.is_none_or(|status| status >= 400);
+        is_failed.then(|| (message.status, &message.to, route(message)))
+    });
+    // A single request without an answer may still be on its way.
+    failed.retain(|((status, ..), group)| status.is_some() || group.len() > 1);
+    failed.sort_by_key(|((status, ..), _)| status.is_none());
+    let described = failed
+        .iter()
+        .take(MAX_PROBLEMS)
+        .map(|((status, node, route), group)| {
+            let (count, response) = (group.len(), quote(&group[0].response));
+            match status {
+                Some(status) => say!(
+                    lang,
+                    "{node} answered {status} to {route} ×{count}: {response}",
+                    "{node} a répondu {status} à {route} ×{count} : {response}"
+                ),
+                None => say!(
+                    lang,
+                    "{node} did not answer {route} ×{count}",
+                    "{node} n'a pas répondu à {route} ×{count}"
+                ),
+            }
+        });
+    let dropped = messages
+        .iter()
+        .filter(|message| message.was_dropped)
+        .count();
+    let dropped = (dropped > 0).then(|| {
+        say!(
+            lang,
+            "the faults of the check dropped {dropped}",
+            "les pannes de la vérification en ont supprimé {dropped}"
+        )
+    });
+    described.chain(dropped).collect()
+}
+
+fn silence(messages: &[&HttpMessage], nodes: &[NodeId], lang: Lang) -> Option<String> {
+    let silent = nodes
+        .iter()
+        .filter(|node| messages.iter().all(|message| message.from != **node));
+    let silent = silent.map(NodeId::as_str).collect::<Vec<_>>().join(", ");
+    (!silent.is_empty()).then(|| {
+        say!(
+            lang,
+            "nothing came from {silent}",
+            "rien n'est venu de {silent}"
+        )
+    })
+}
+
+/// Tells a leader that sends no data from a follower that does not apply it.
+fn about_key(
+    messages: &[&HttpMessage],
+    node: &NodeId,
+    key: &str,
+    absent: bool,
+    lang: Lang,
+) -> Vec<String> {
+    let mut received = groups(messages, |message| {
+        (message.to == *node && !message.was_dropped).then(|| route(message))
+    });
+    received.truncate(MAX_PATHS);
+    if received.is_empty() {
+        return vec![say!(
+            lang,
+            "no request reached {node}",
+            "aucune requête n'a atteint {node}"
+        )];
+    }
+    let counts: Vec<String> = received
+        .iter()
+        .map(|(route, group)| format!("{route} ×{}", group.len()))
+        .collect();
+    let counts = counts.join(", ");
+    let mut lines = vec![if absent {
+        say!(
+            lang,
+            "{node} still has the key {key} after {counts}",
+            "{node} a encore la clé {key} après {counts}"
+        )
+    } else {
+        say!(
+            lang,
+            "{node} lacks the expected value of {key} after {counts}",
+            "{node} n'a pas la valeur attendue de {key} après {counts}"
+        )
+    }];
+    lines.extend(received.iter().filter_map(|(route, group)| {
+        let body = quote(&group.last()?.body);
+        (!body.is_empty()).then(|| {
+            say!(
+                lang,
+                "the last {route} carried {body}",
+                "le dernier {route} contenait {body}"
+            )
+        })
+    }));
+    lines
+}

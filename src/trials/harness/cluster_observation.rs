@@ -1,0 +1,214 @@
+//! The state of a cluster as seen from outside, and the one definition of a settled cluster.
+
+use crate::base::types::{EntryId, NodeId, Role, Term};
+use crate::hosts::client::cluster_status::is_unobserved;
+use crate::model::wire::control::{ClusterStatus, NodeRow, NodeState};
+use crate::model::wire::store::StoreInfo;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct ClusterObservation {
+    pub(crate) nodes: Vec<NodeObservation>,
+    /// The running nodes that give no status although no fault has paused them, so that their state is unknown.
+    pub(crate) silent: Vec<NodeId>,
+    /// Number of acknowledged writes that were lost.
+    pub(crate) lost: u64,
+    pub(crate) agreement: Agreement,
+    /// The groups of nodes that each have a leader. Empty if the whole cluster has one.
+    pub(crate) sites: Vec<Vec<NodeId>>,
+}
+
+/// What the nodes of a settled cluster visibly agree on.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Agreement {
+    #[default]
+    LeaderAndTerm,
+    /// Terms only rank several leaders, or may lag: etcd keeps the old one after a snapshot, until the next write.
+    Leader,
+    /// The nodes report no roles.
+    Nothing,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct NodeObservation {
+    pub(crate) id: NodeId,
+    pub(crate) state: Liveness,
+    /// The node leads or believes that it does.
+    pub(crate) is_leader: bool,
+    pub(crate) term: Term,
+    /// The leader that it follows.
+    pub(crate) leader: Option<NodeId>,
+    /// `None` if the node does not report its log, like the chapter's programs.
+    pub(crate) log_end: Option<LogEnd>,
+    /// The node lost its disk and may not vote yet.
+    pub(crate) is_recovering: bool,
+    /// The disk failed, so the node takes no part until it is restarted.
+    pub(crate) has_failed: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct LogEnd {
+    pub(crate) last_entry: Option<EntryId>,
+    /// The node has applied its log up to `last_entry`.
+    pub(crate) is_applied: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Liveness {
+    Up,
+    Dead,
+    /// The node crashed because of a bug. Nothing revives it automatically, because that would hide the bug.
+    Crashed,
+    Unresponsive,
+}
+
+impl From<&ClusterStatus> for ClusterObservation {
+    fn from(status: &ClusterStatus) -> ClusterObservation {
+        ClusterObservation::of(status, None)
+    }
+}
+
+impl From<&NodeRow> for NodeObservation {
+    fn from(row: &NodeRow) -> NodeObservation {
+        let (answer, detail) = (row.answer.as_ref(), row.detail());
+        NodeObservation {
+            id: row.id.clone(),
+            state: match row.state {
+                NodeState::Up => Liveness::Up,
+                NodeState::Killed | NodeState::Down if row.crash.is_some() => Liveness::Crashed,
+                NodeState::Killed | NodeState::Down => Liveness::Dead,
+                NodeState::Silent | NodeState::Paused => Liveness::Unresponsive,
+            },
+            is_leader: answer.is_some_and(|answer| answer.role == Role::Leader),
+            term: answer.map_or(0, |answer| answer.term),
+            leader: answer.and_then(|answer| answer.leader_id.clone()),
+            log_end: detail.map(|detail| LogEnd {
+                last_entry: detail.last_entry.clone(),
+                is_applied: detail.applied_index == detail.last_index,
+            }),
+            is_recovering: detail.is_some_and(|detail| detail.recovering),
+            has_failed: row.has_failed_disk(),
+        }
+    }
+}
+
+impl ClusterObservation {
+    /// `store` is `None` for the built-in store.
+    pub(crate) fn of(status: &ClusterStatus, store: Option<&StoreInfo>) -> ClusterObservation {
+        let silent = status.members().filter(|row| is_unobserved(row, store));
+        // Only the contract of a user's own program demands that followers report the leader's term.
+        let shares_term = store.is_some_and(|store| store.programs.is_some());
+        ClusterObservation {
+            nodes: status.members().map(NodeObservation::from).collect(),
+            silent: silent.map(|row| row.id.clone()).collect(),
+            lost: status.lost.count,
+            sites: store.map(|store| store.sites.clone()).unwrap_or_default(),
+            agreement: match store.map(|store| &store.capabilities.client) {
+                None => Agreement::LeaderAndTerm,
+                Some(Some(client)) if client.leaders && shares_term => Agreement::LeaderAndTerm,
+                Some(Some(client)) if client.leaders => Agreement::Leader,
+                Some(_) => Agreement::Nothing,
+            },
+        }
+    }
+
+    /// Returns the nodes that lead or believe that they do, by descending term.
+    pub(crate) fn leaders(&self) -> Vec<&NodeObservation> {
+        let mut leaders: Vec<&NodeObservation> =
+            self.nodes.iter().filter(|node| node.is_leader).collect();
+        leaders.sort_by(|a, b| (b.term, &a.id).cmp(&(a.term, &b.id)));
+        leaders
+    }
+
+    pub(crate) fn leader(&self) -> Option<&NodeObservation> {
+        self.leaders().first().copied()
+    }
+
+    pub(crate) fn up(&self) -> impl Iterator<Item = &NodeObservation> {
+        self.nodes.iter().filter(|node| node.state == Liveness::Up)
+    }
+
+    pub(crate) fn term(&self) -> Term {
+        self.nodes.iter().map(|node| node.term).max().unwrap_or(0)
+    }
+
+    /// Returns the leader if there is only one, and all running nodes follow it, in its term if terms mean
+    /// anything. Nodes with a failed disk follow no leader and are ignored. With sites, that must hold in each site
+    /// that has running nodes, and the first leader is returned.
+    pub(crate) fn settled_leader(&self) -> Option<&NodeObservation> {
+        if !self.sites.is_empty() {
+            return self
+                .leader()
+                .filter(|_| self.sites.iter().all(|site| self.is_settled(site)));
+        }
+        let leaders = self.leaders();
+        let leader = leaders.first().filter(|_| leaders.len() == 1)?;
+        let follows = |node: &NodeObservation| {
+            let is_in_term = node.term == leader.term || self.agreement != Agreement::LeaderAndTerm;
+            node.leader.as_ref() == Some(&leader.id) && is_in_term
+        };
+        let mut able = self.up().filter(|node| !node.has_failed);
+        able.all(follows).then_some(leader)
+    }
+
+    fn is_settled(&self, site: &[NodeId]) -> bool {
+        let running = || self.up().filter(|node| site.contains(&node.id));
+        let leader = running().find(|node| node.is_leader).map(|node| &node.id);
+        running().all(|node| leader.is_some() && node.leader.as_ref() == leader)
+    }
+
+    /// Returns whether the running nodes agree on a leader, or report no roles.
+    pub(crate) fn agrees_on_leader(&self) -> bool {
+        self.agreement == Agreement::Nothing || self.settled_leader().is_some()
+    }
+
+    /// Returns whether all running nodes that report their logs hold the same data.
+    pub(crate) fn has_equal_logs(&self) -> bool {
+        let mut ends = self.up().filter_map(|node| node.log_end.as_ref());
+        ends.next()
+            .is_some_and(|first| first.is_applied && ends.all(|end| end == first))
+    }
+
+    /// Names a node that does not answer.
+    pub(crate) fn why_incomplete(&self) -> Option<String> {
+        let missing = self.nodes.iter().find(|node| node.state != Liveness::Up)?;
+        Some(format!("{} does not answer", missing.id))
+    }
+
+    /// Returns why the cluster has not settled although all faults are healed. Says nothing about the data of nodes
+    /// that report no logs.
+    pub(crate) fn why_not_converged(&self) -> Option<String> {
+        if let Some(why) = self.why_incomplete() {
+            return Some(why);
+        }
+        if let Some(failed) = self.nodes.iter().find(|node| node.has_failed) {
+            return Some(format!("the disk of {} failed", failed.id));
+        }
+        if !self.agrees_on_leader() {
+            return Some("the nodes do not agree on a leader".to_owned());
+        }
+        if self.nodes.iter().any(|node| node.is_recovering) {
+            return Some("a node that lost its disk may not vote yet".to_owned());
+        }
+        let reports_logs = self.nodes.iter().any(|node| node.log_end.is_some());
+        (reports_logs && !self.has_equal_logs())
+            .then(|| "the nodes do not hold the same data".to_owned())
+    }
+
+    pub(crate) fn describe(&self) -> String {
+        let describe_node = |node: &NodeObservation| {
+            let state = match node.state {
+                Liveness::Dead | Liveness::Crashed => "dead".to_owned(),
+                Liveness::Unresponsive => "silent".to_owned(),
+                Liveness::Up if node.has_failed => "its disk failed".to_owned(),
+                Liveness::Up if node.is_leader => format!("leads term {}", node.term),
+                Liveness::Up => match &node.leader {
+                    Some(leader) => format!("follows {leader} in term {}", node.term),
+                    None => format!("has no leader in term {}", node.term),
+                },
+            };
+            format!("{} {state}", node.id)
+        };
+        let nodes: Vec<String> = self.nodes.iter().map(describe_node).collect();
+        format!("{}; {} lost", nodes.join(", "), self.lost)
+    }
+}

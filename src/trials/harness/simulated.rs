@@ -1,0 +1,388 @@
+//! Drives a cluster in virtual time, by driving the simulator step by step.
+
+use std::cell::{RefCell, RefMut};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crate::base::event::Event;
+use crate::base::types::{EntryId, NodeId};
+use crate::base::value::{Key, Value};
+use crate::model::faults::{DiskDamage, Fault, fault_text};
+use crate::model::plan::{
+    AdminOperation, Micros, NodeIndex, Plan, node_id, node_index, node_indexes,
+};
+use crate::model::wire::data::Consistency;
+use crate::replica::kv::Condition;
+use crate::replica::protocol::{Node, Rejection, Reply, WriteOp};
+use crate::sim::recording::RunRecorder;
+use crate::sim::stepper::{ManualRequest, ManualResponse, Stepper};
+use crate::sim::{TraceEvent, TraceEventKind};
+use crate::trials::harness::cluster_driver::{
+    ClusterDriver, FaultHandle, OperationKind, OperationResult, Precondition,
+};
+use crate::trials::harness::cluster_observation::{
+    ClusterObservation, Liveness, LogEnd, NodeObservation,
+};
+use crate::trials::harness::recorded_run::TimedEvent;
+
+/// Time after which a membership change without a response is tried again, and the number of
+/// attempts.
+const OPERATOR_TIMEOUT: Micros = 5_000_000;
+const TRIES: usize = 20;
+
+/// The events that the simulator has reported so far.
+#[derive(Debug, Default)]
+struct SimulationLog {
+    events: Vec<TimedEvent>,
+    operator_reply: Option<Reply>,
+    views: Option<RunRecorder>,
+}
+
+impl SimulationLog {
+    fn record(&mut self, trace_event: TraceEvent) {
+        self.events.extend(TimedEvent::from_trace(&trace_event));
+        if let TraceEventKind::OperatorAnswered { reply } = &trace_event.what {
+            self.operator_reply = Some(reply.clone());
+        }
+        if let Some(views) = &mut self.views {
+            views.take(trace_event);
+        }
+    }
+}
+
+pub(crate) struct SimulatedDriver {
+    stepper: RefCell<Stepper>,
+    log: Arc<Mutex<SimulationLog>>,
+    /// The log entries of acknowledged writes.
+    acknowledged: RefCell<Vec<EntryId>>,
+    timeout: Micros,
+}
+
+impl SimulatedDriver {
+    pub(crate) fn new(plan: &Arc<Plan>) -> SimulatedDriver {
+        SimulatedDriver::with_log(plan, SimulationLog::default())
+    }
+
+    /// Returns a driver that also records what people see in the nodes. `words` puts events into words.
+    pub(crate) fn recorded(plan: &Arc<Plan>, words: fn(&Event) -> String) -> SimulatedDriver {
+        let views = Some(RunRecorder::new(plan, words));
+        let log = SimulationLog {
+            views,
+            ..SimulationLog::default()
+        };
+        SimulatedDriver::with_log(plan, log)
+    }
+
+    fn with_log(plan: &Arc<Plan>, log: SimulationLog) -> SimulatedDriver {
+        let has_views = log.views.is_some();
+        let log = Arc::new(Mutex::new(log));
+        let sink = log.clone();
+        let sink = Box::new(move |moment| lock(&sink).record(moment));
+        let stepper = match has_views {
+            true => Stepper::with_views(plan, sink),
+            false => Stepper::new(plan, Some(sink)),
+        };
+        SimulatedDriver {
+            stepper: RefCell::new(stepper),
+            log,
+            acknowledged: RefCell::default(),
+            timeout: plan.scale.write_timeout + 2_000_000,
+        }
+    }
+
+    /// Returns the text of the recording, if the driver makes one.
+    pub(crate) fn recording(&self) -> Option<String> {
+        lock(&self.log).views.as_ref().map(RunRecorder::text)
+    }
+
+    fn stepper(&self) -> RefMut<'_, Stepper> {
+        self.stepper.borrow_mut()
+    }
+
+    fn index_of(&self, name: &str) -> Result<NodeIndex, String> {
+        let index = NodeId::new(name).ok().and_then(|id| node_index(&id));
+        let index = index.filter(|index| self.stepper().present_nodes().contains(index));
+        index.ok_or_else(|| format!("there is no {name}"))
+    }
+
+    fn nodes(&self) -> Vec<NodeId> {
+        self.stepper()
+            .present_nodes()
+            .into_iter()
+            .map(node_id)
+            .collect()
+    }
+
+    fn inject_fault(&self, fault: &Fault) -> Result<Vec<u32>, String> {
+        Ok(match fault {
+            Fault::Client { nodes, fault } => {
+                let indexes = node_indexes(nodes);
+                vec![self.stepper().inject_for_clients(&indexes, *fault)]
+            }
+            // The next step may revive the nodes, so they die at once and not in their next write.
+            Fault::CorruptTail { nodes } => {
+                for index in node_indexes(nodes) {
+                    self.stepper().kill(index, DiskDamage::TearTail);
+                }
+                Vec::new()
+            }
+            fault => vec![self.stepper().inject(fault)?],
+        })
+    }
+
+    /// Asks the leader for a change until it is made or certainly refused.
+    fn request_operation(
+        &self,
+        operation: AdminOperation,
+        target: Option<NodeIndex>,
+    ) -> Result<(), String> {
+        let mut why = "there is no leader".to_owned();
+        for _ in 0..TRIES {
+            lock(&self.log).operator_reply = None;
+            self.stepper().operate(operation, target);
+            let end = self.stepper().now() + OPERATOR_TIMEOUT;
+            while self.stepper().now() < end && lock(&self.log).operator_reply.is_none() {
+                self.stepper().advance(1_000);
+            }
+            match lock(&self.log).operator_reply.take() {
+                Some(Reply::Completed) => return Ok(()),
+                Some(Reply::Rejected {
+                    rejection: Rejection::Denied,
+                    reason,
+                }) => return Err(reason),
+                Some(Reply::Rejected { reason, .. }) => why = reason,
+                Some(Reply::TimedOut { reason }) => return Err(reason),
+                // The node may already have been added. Trying again could add a second one.
+                Some(Reply::Unknown { reason }) if operation == AdminOperation::Add => {
+                    return Err(reason);
+                }
+                None if operation == AdminOperation::Add => {
+                    return Err("no answer came in time".to_owned());
+                }
+                Some(_) | None => {}
+            }
+            self.stepper().advance(100_000);
+        }
+        Err(why)
+    }
+}
+
+fn lock(log: &Mutex<SimulationLog>) -> MutexGuard<'_, SimulationLog> {
+    log.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl ClusterDriver for SimulatedDriver {
+    fn now(&self) -> Micros {
+        self.stepper().now()
+    }
+
+    async fn advance(&self, by: Micros) {
+        self.stepper().advance(by);
+    }
+
+    async fn observe(&self) -> Result<ClusterObservation, String> {
+        let indexes = self.stepper().present_nodes();
+        let acknowledged = self.acknowledged.borrow();
+        let lost = acknowledged
+            .iter()
+            .filter(|entry| !self.stepper().is_held(entry));
+        Ok(ClusterObservation {
+            agreement: Default::default(),
+            sites: Vec::new(),
+            silent: Vec::new(),
+            nodes: indexes
+                .into_iter()
+                .map(|index| observe_node(&self.stepper(), index))
+                .collect(),
+            lost: lost.count() as u64,
+        })
+    }
+
+    fn is_gone(&self) -> bool {
+        false
+    }
+
+    async fn read_local(&self, node: &NodeId, key: &Key) -> Result<Option<Value>, ()> {
+        let index = self.index_of(node.as_str()).map_err(drop)?;
+        self.stepper().held(index, key).ok_or(())
+    }
+
+    async fn inject(
+        &self,
+        fault: &Fault,
+        _seed: u64,
+        duration: Option<Micros>,
+    ) -> Result<FaultHandle, String> {
+        let (names, all) = (self.inject_fault(fault)?, self.nodes());
+        for number in names.iter().copied() {
+            if let Some(time) = duration {
+                self.stepper().heal_fault_after(number, time);
+            }
+        }
+        Ok(FaultHandle {
+            names: names.iter().map(ToString::to_string).collect(),
+            description: fault_text::describe(&fault.with_all_groups(&all), all.len()),
+        })
+    }
+
+    async fn heal(&self, names: &[String]) -> Result<(), String> {
+        for number in names.iter().filter_map(|name| name.parse().ok()) {
+            self.stepper().heal_fault(number);
+        }
+        Ok(())
+    }
+
+    async fn heal_all(&self) -> Result<(), String> {
+        self.stepper().heal();
+        Ok(())
+    }
+
+    async fn kill(&self, node: &NodeId, damage: DiskDamage) -> Result<bool, String> {
+        let index = self.index_of(node.as_str())?;
+        let was_alive = self.stepper().node(index).0.is_some();
+        self.stepper().kill(index, damage);
+        Ok(was_alive)
+    }
+
+    async fn revive(&self, node: &NodeId, force_voter: bool) -> Result<(), String> {
+        if force_voter {
+            return Err("bootstrap does not work in virtual time".to_owned());
+        }
+        let index = self.index_of(node.as_str())?;
+        self.stepper().revive(index);
+        Ok(())
+    }
+
+    async fn operate(
+        &self,
+        operation: AdminOperation,
+        target: Option<&NodeId>,
+    ) -> Result<Option<NodeId>, String> {
+        let index = target.map(|node| self.index_of(node.as_str()));
+        self.request_operation(operation, index.transpose()?)?;
+        Ok(target.cloned())
+    }
+
+    async fn execute(
+        &self,
+        node: &NodeId,
+        key: &Key,
+        operation: &OperationKind,
+    ) -> OperationResult {
+        let Ok(index) = self.index_of(node.as_str()) else {
+            return OperationResult::Unreachable;
+        };
+        let request = match operation {
+            OperationKind::Read(Consistency::Local) => ManualRequest::Local,
+            OperationKind::Read(Consistency::Leader) => ManualRequest::AtLeader,
+            OperationKind::Read(Consistency::Linearizable) => ManualRequest::Linearizable,
+            OperationKind::Put(value, condition) => ManualRequest::Write(
+                WriteOp::Put(value.clone()),
+                condition.as_ref().map(to_condition),
+            ),
+            OperationKind::Delete => ManualRequest::Write(WriteOp::Delete, None),
+        };
+        let is_read = matches!(operation, OperationKind::Read(_));
+        match self.stepper().ask(index, key, request, self.timeout) {
+            Some(response) => {
+                if let ManualResponse::Reply(Reply::Applied { version, .. }) = &response {
+                    self.acknowledged.borrow_mut().push(version.clone());
+                }
+                to_operation_result(response, is_read)
+            }
+            None => OperationResult::Unknown("no answer came in time".to_owned()),
+        }
+    }
+
+    async fn events(&self) -> Vec<TimedEvent> {
+        std::mem::take(&mut lock(&self.log).events)
+    }
+
+    fn violation(&self) -> Option<(String, String)> {
+        let stepper = self.stepper();
+        let violation = stepper.violation()?;
+        Some((violation.invariant.to_owned(), violation.what.clone()))
+    }
+}
+
+fn to_condition(precondition: &Precondition) -> Condition {
+    match precondition {
+        Precondition::Absent => Condition::Absent,
+        Precondition::Version(version) => {
+            Condition::VersionIn(EntryId::from_etag(version).into_iter().collect())
+        }
+    }
+}
+
+fn to_operation_result(response: ManualResponse, is_read: bool) -> OperationResult {
+    match response {
+        ManualResponse::Found(found) => {
+            OperationResult::Value(found.map(|(value, version)| (value, Some(version.etag()))))
+        }
+        ManualResponse::NotLeader => OperationResult::Refused("it does not lead".to_owned()),
+        ManualResponse::Unreachable => OperationResult::Unreachable,
+        ManualResponse::Broken => {
+            OperationResult::Unknown("the connection broke before an answer came".to_owned())
+        }
+        ManualResponse::Reply(reply) => match reply {
+            Reply::Applied { version, .. } => OperationResult::Applied(Some(version.etag())),
+            Reply::NoSuchKey => OperationResult::NotFound,
+            Reply::PreconditionFailed { .. } => OperationResult::PreconditionFailed,
+            Reply::NotLeader { leader, .. } if !is_read => OperationResult::NotLeader(leader),
+            Reply::NotLeader { .. } => OperationResult::Refused("it does not lead".to_owned()),
+            Reply::Unknown { reason } | Reply::TimedOut { reason } => {
+                OperationResult::Unknown(reason)
+            }
+            Reply::Unavailable { reason } | Reply::Rejected { reason, .. } => {
+                OperationResult::Refused(reason)
+            }
+            Reply::IdempotencyKeyReused
+            | Reply::InvalidValue
+            | Reply::ReadReady
+            | Reply::Completed => OperationResult::Refused("unexpected reply".to_owned()),
+            Reply::Unsupported => {
+                OperationResult::Refused("the mode does not support it".to_owned())
+            }
+        },
+    }
+}
+
+fn observe_node(stepper: &Stepper, index: NodeIndex) -> NodeObservation {
+    let (node, is_paused, has_failed) = stepper.node(index);
+    let state = match node {
+        None => Liveness::Dead,
+        Some(_) if is_paused => Liveness::Unresponsive,
+        Some(_) => Liveness::Up,
+    };
+    let node = node.filter(|_| !is_paused);
+    NodeObservation {
+        id: node_id(index),
+        state,
+        is_leader: node.is_some_and(Node::is_leader) && !has_failed,
+        term: node.map_or(0, Node::term),
+        leader: node.and_then(Node::leader).cloned(),
+        log_end: node.map(|node| LogEnd {
+            last_entry: node.log().last(),
+            is_applied: node.applied_index() == node.log().last_index(),
+        }),
+        is_recovering: node.is_some_and(Node::is_recovering),
+        has_failed,
+    }
+}
+
+impl TimedEvent {
+    /// Returns what a live cluster would report about an event of the simulator.
+    pub(crate) fn from_trace(trace_event: &TraceEvent) -> Option<TimedEvent> {
+        let event = match &trace_event.what {
+            TraceEventKind::Reported(event) => event.clone(),
+            TraceEventKind::Died { .. } => Event::Killed,
+            TraceEventKind::Started if trace_event.at > 0 => Event::Revived,
+            TraceEventKind::DiskLost => Event::Wiped,
+            _ => return None,
+        };
+        Some(TimedEvent {
+            at: trace_event.at / 1000,
+            node: Some(node_id(trace_event.node)),
+            event,
+        })
+    }
+}

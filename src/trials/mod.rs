@@ -1,0 +1,19 @@
+//! Puts a cluster through something, and gives a verdict. The `harness` drives a live or a simulated cluster and
+//! records the run; the other modules decide what happens in it, and judge it. They print nothing. This folder imports
+//! `hosts`, `sim` and the folders below them, and each module imports only those below it.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `sweep` | runs a user's client once for each fault at each moment of each request |
+//! | `grade` | plays checks on a student's node side by side, and explains their failures |
+//! | `compare` | measures all modes side by side |
+//! | `scenario` | plays faults and expectations from a file |
+//! | `chaos` | injects random faults under load, and judges the history |
+//! | `harness` | runs a cluster through one interface, live or simulated, and records what happens |
+
+pub mod chaos;
+pub mod compare;
+pub(crate) mod grade;
+pub mod harness;
+pub mod scenario;
+pub(crate) mod sweep;

@@ -1,0 +1,135 @@
+//! Checks: scenarios that grade a student's node. `src/trials/grade/checks/README.md` states their contracts.
+
+use serde::{Deserialize, Serialize};
+use tokio_util::sync::CancellationToken;
+
+use crate::hosts::client::control::ControlClient;
+use crate::trials::chaos::reach::store_after;
+use crate::trials::chaos::verdict::Verdict;
+use crate::trials::harness::observer::describe_error;
+use crate::trials::scenario::extras::Script;
+use crate::trials::scenario::failure::{Failure, Mismatch, Subject, both};
+use crate::trials::scenario::script::Narration;
+use crate::trials::scenario::verdict::{ScenarioOutcome, judge_on_store};
+use crate::trials::scenario::{LogFn, PlayedScenario, plan, play_script};
+
+/// Each level includes those before it.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum,
+)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Level {
+    Chapter,
+    Votes,
+    Raft,
+}
+
+/// `[check]`, which `ScenarioSource::check` returns.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub(crate) struct CheckTable {
+    pub(crate) id: String,
+    pub(crate) level: Level,
+    /// The checks on which this one rests. Each has a cluster of its own, so they can run at the same time.
+    #[serde(default)]
+    pub(crate) needs: Vec<String>,
+    pub(crate) title: String,
+    pub(crate) title_fr: Option<String>,
+    /// What a failure usually means, unless its step has a hint.
+    pub(crate) hint: Option<String>,
+    pub(crate) hint_fr: Option<String>,
+}
+
+impl CheckTable {
+    pub(super) fn hint(&self) -> Option<Narration> {
+        Narration::of(&self.hint, &self.hint_fr)
+    }
+}
+
+pub(crate) enum CheckVerdict {
+    Passed,
+    Failed(Box<Failure>),
+    /// The run was interrupted, or shows nothing about the nodes. The text says why.
+    Unknown(String),
+}
+
+pub(crate) struct PlayedCheck {
+    pub(crate) verdict: CheckVerdict,
+    /// This and `outcome` serve the page of the run.
+    pub(crate) played: PlayedScenario,
+    pub(crate) outcome: ScenarioOutcome,
+}
+
+/// Plays and judges a check, from `ScenarioSource::for_store`, on a new cluster that need not have a leader yet.
+pub(crate) async fn play_check(
+    script: &Script,
+    control: ControlClient,
+    seed: u64,
+    log: LogFn<'_>,
+    stop: &CancellationToken,
+) -> Result<PlayedCheck, String> {
+    let (played, failure) = play_script(script, control.clone(), seed, log, stop).await?;
+    let store = store_after(&control, &played.run)
+        .await
+        .map_err(describe_error)?;
+    let store = store.ok_or("a check needs nodes that run as processes")?;
+    let bypass = store.bypasses.first().cloned();
+    let scenario = script.scenario.clone();
+    // A long search must not hold up the checks that run beside this one.
+    let judging = tokio::task::spawn_blocking(move || {
+        let (outcome, _) = judge_on_store(&scenario, &plan(&scenario, seed), &played, &store);
+        (played, outcome)
+    });
+    let (played, outcome) = judging.await.map_err(|error| error.to_string())?;
+    let verdict = match failure {
+        _ if bypass.is_some() || played.run.final_state.is_interrupted => {
+            CheckVerdict::Unknown(outcome.undecided.clone().unwrap_or_default())
+        }
+        Some(failure) if failure.mismatch.subject == Subject::Harness => {
+            CheckVerdict::Unknown(failure.mismatch.what)
+        }
+        Some(failure) => CheckVerdict::Failed(Box::new(failure)),
+        None if script.is_judged() => judge_history(script, &played, &outcome),
+        None => CheckVerdict::Passed,
+    };
+    Ok(PlayedCheck {
+        verdict,
+        played,
+        outcome,
+    })
+}
+
+fn judge_history(
+    script: &Script,
+    played: &PlayedScenario,
+    outcome: &ScenarioOutcome,
+) -> CheckVerdict {
+    let Some(failed) = &outcome.failed else {
+        return outcome
+            .undecided
+            .clone()
+            .map_or(CheckVerdict::Passed, CheckVerdict::Unknown);
+    };
+    let cited = match &outcome.verdict {
+        Verdict::Broken(broken) => Mismatch::history(&played.run, broken),
+        _ => None,
+    };
+    let mismatch = cited.unwrap_or_else(|| {
+        let expected = both(
+            "a cluster that recovers and keeps its promise",
+            "un cluster qui se rétablit et tient sa promesse",
+        );
+        Mismatch::new(Subject::History, expected, both(&failed.what, &failed.what))
+    });
+    let said = script
+        .steps
+        .iter()
+        .filter_map(|step| step.narration.clone());
+    CheckVerdict::Failed(Box::new(Failure {
+        line: 0,
+        done: said.collect(),
+        hint: script.check.as_ref().and_then(CheckTable::hint),
+        mismatch,
+        since: 0,
+    }))
+}

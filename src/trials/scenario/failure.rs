@@ -1,0 +1,307 @@
+//! Why a step failed: what it expected and what it saw, in English and French.
+
+use crate::base::event::event_text::Lang;
+use crate::base::types::NodeId;
+use crate::check::history::{Call, Completion};
+use crate::model::plan::Micros;
+use crate::trials::chaos::verdict::BrokenPromise;
+use crate::trials::harness::cluster_driver::OperationResult;
+use crate::trials::harness::cluster_observation::{ClusterObservation, Liveness, NodeObservation};
+use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
+use crate::trials::scenario::format::ExpectedReply;
+use crate::trials::scenario::script::Narration;
+
+#[derive(Debug, Clone)]
+pub(crate) struct Failure {
+    /// The line of the step, or 0 if the history is wrong.
+    pub(crate) line: usize,
+    /// What the steps said, up to the one that failed.
+    pub(crate) done: Vec<Narration>,
+    pub(crate) hint: Option<Narration>,
+    pub(crate) mismatch: Mismatch,
+    /// When the last fault or operation began, since the start of the run.
+    pub(crate) since: Micros,
+}
+
+/// The texts quote what nodes answered, and are not escaped.
+#[derive(Debug, Clone)]
+pub(crate) struct Mismatch {
+    pub(crate) subject: Subject,
+    pub(crate) expected: Narration,
+    pub(crate) seen: Narration,
+    /// Both in one English line.
+    pub(crate) what: String,
+    /// What was expected may only have been late.
+    pub(super) is_timeout: bool,
+    /// A status or a read failed, so what was expected may be true. Only a check demands those answers.
+    pub(super) is_unobserved: bool,
+    /// A cause that the roles show, and that the hint of the step would miss.
+    pub(super) cause: Option<Narration>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Subject {
+    /// Roles, terms, or the number of running nodes.
+    Roles,
+    /// A node has the wrong value of a key, or has a key that should be `absent`.
+    Key {
+        node: NodeId,
+        key: String,
+        absent: bool,
+    },
+    /// The answer to a request.
+    Answer,
+    /// The program of this node ended by itself.
+    Crash(NodeId),
+    /// What the clients saw over the whole run.
+    History,
+    /// The player could not do the step, which says nothing about the nodes.
+    Harness,
+}
+
+pub(super) fn both(english: impl Into<String>, french: impl Into<String>) -> Narration {
+    Narration {
+        english: english.into(),
+        french: Some(french.into()),
+    }
+}
+
+/// Formats an English and a French text.
+macro_rules! words {
+    ($english:literal, $french:literal) => {
+        $crate::trials::scenario::failure::both(format!($english), format!($french))
+    };
+}
+pub(super) use words;
+
+impl Narration {
+    pub(super) fn of(english: &Option<String>, french: &Option<String>) -> Option<Narration> {
+        Some(Narration {
+            english: english.clone()?,
+            french: french.clone(),
+        })
+    }
+
+    /// Returns the English text if there is no French one.
+    pub(crate) fn text(&self, lang: Lang) -> &str {
+        let french = self.french.as_ref().filter(|_| lang == Lang::Fr);
+        french.unwrap_or(&self.english).trim()
+    }
+
+    pub(super) fn join(parts: &[Narration], separator: &str) -> Narration {
+        let join = |lang| {
+            parts
+                .iter()
+                .map(|part| part.text(lang))
+                .collect::<Vec<_>>()
+                .join(separator)
+        };
+        both(join(Lang::En), join(Lang::Fr))
+    }
+}
+
+fn cause_in_terms(observed: &ClusterObservation) -> Option<Narration> {
+    let Some(leader) = observed.leader() else {
+        let is_idle = |node: &NodeObservation| {
+            node.state == Liveness::Up && node.term == 0 && node.leader.is_none()
+        };
+        return observed.nodes.iter().all(is_idle).then(|| {
+            both(
+                "All nodes are still in term 0. First let a node begin an election when it has heard no leader for a while.",
+                "Tous les nœuds sont encore au terme 0. Faites d'abord lancer une élection par un nœud qui n'entend plus de leader.",
+            )
+        });
+    };
+    let is_ahead = |node: &&NodeObservation| {
+        node.leader.as_ref() == Some(&leader.id) && node.term > leader.term
+    };
+    let (follower, leader) = (&observed.up().find(is_ahead)?.id, &leader.id);
+    Some(words!(
+        "{follower} has a higher term than its leader {leader}, and probably ignores its heartbeats. Raise the term only \
+        to become leader, or let a leader that learns of a higher term take it over.",
+        "{follower} a un terme plus élevé que son leader {leader}, et ignore sans doute ses heartbeats. N'augmentez le terme \
+        que pour devenir leader, ou faites adopter au leader tout terme plus élevé qu'il apprend."
+    ))
+}
+
+impl From<String> for Mismatch {
+    fn from(why: String) -> Mismatch {
+        let expected = both("a step that can be played", "une étape qui peut être jouée");
+        Mismatch::new(Subject::Harness, expected, both(&why, &why)).worded(why)
+    }
+}
+
+impl Mismatch {
+    pub(super) fn new(subject: Subject, expected: Narration, seen: Narration) -> Mismatch {
+        Mismatch {
+            what: format!("expected {}, but {}", expected.english, seen.english),
+            subject,
+            is_timeout: false,
+            is_unobserved: false,
+            cause: None,
+            expected,
+            seen,
+        }
+    }
+
+    pub(super) fn worded(self, what: String) -> Mismatch {
+        Mismatch { what, ..self }
+    }
+
+    pub(super) fn unobserved(self) -> Mismatch {
+        Mismatch {
+            is_unobserved: true,
+            ..self
+        }
+    }
+
+    pub(super) fn roles(expected: Narration, observed: &ClusterObservation) -> Mismatch {
+        let what = format!("expected {}, but {}", expected.english, observed.describe());
+        let roles: Vec<Narration> = observed.nodes.iter().map(role).collect();
+        Mismatch {
+            cause: cause_in_terms(observed),
+            ..Mismatch::new(Subject::Roles, expected, Narration::join(&roles, ", ")).worded(what)
+        }
+    }
+
+    pub(super) fn unresolved(why: String, observed: &ClusterObservation) -> Mismatch {
+        let expected = both(
+            "a node in each role that the step names",
+            "un nœud pour chaque rôle que l'étape nomme",
+        );
+        Mismatch::roles(expected, observed).worded(why)
+    }
+
+    pub(super) fn after_waiting(self, within: Micros) -> Mismatch {
+        let within = within as f64 / 1e6;
+        let limit = words!("within {within} s", "en {within} s au plus");
+        Mismatch {
+            is_timeout: true,
+            what: format!("not within {within} s: {}", self.what),
+            expected: Narration::join(&[self.expected, limit], ", "),
+            ..self
+        }
+    }
+
+    /// Lists the operations that show a violation, if there are any.
+    pub(super) fn history(run: &RecordedRun, broken: &BrokenPromise) -> Option<Mismatch> {
+        let all = || run.operations.iter();
+        let mut cited: Vec<_> = all()
+            .filter(|it| broken.events.contains(&it.invoked))
+            .collect();
+        if cited.is_empty() {
+            let has_value = |it: &&RecordedOperation| matches!(&it.end, Completion::Ok(Some(value)) if &**value != "null");
+            cited.push(
+                all()
+                    .filter(has_value)
+                    .find(|read| all().all(|it| it.is_rejected || !is_source(it, read)))?,
+            );
+        }
+        // The history leaves refused writes out, although one of them may be the source of a value.
+        let shown = all().filter(|it| {
+            cited
+                .iter()
+                .any(|other| other.invoked == it.invoked || is_source(it, other))
+        });
+        let shown: Vec<Narration> = shown.take(8).map(|it| operation(run, it)).collect();
+        let expected = both(
+            "each read to return the latest acknowledged write, and never a refused one",
+            "chaque lecture renvoie la dernière écriture confirmée, et jamais une écriture refusée",
+        );
+        Some(Mismatch::new(
+            Subject::History,
+            expected,
+            Narration::join(&shown, "; "),
+        ))
+    }
+}
+
+fn is_source(write: &RecordedOperation, read: &RecordedOperation) -> bool {
+    write.key == read.key
+        && matches!((&write.call, &read.end), (Call::Write(written), Completion::Ok(Some(seen))) if written == seen)
+}
+
+fn role(node: &NodeObservation) -> Narration {
+    let NodeObservation { id, term, .. } = node;
+    match (node.state, &node.leader) {
+        (Liveness::Dead | Liveness::Crashed, _) => words!("{id} is dead", "{id} est arrêté"),
+        (Liveness::Unresponsive, _) => {
+            words!("{id} gives no status", "{id} ne donne pas son statut")
+        }
+        _ if node.is_leader => words!("{id} leads term {term}", "{id} est leader du terme {term}"),
+        (_, Some(leader)) => words!(
+            "{id} follows {leader} in term {term}",
+            "{id} suit {leader} au terme {term}"
+        ),
+        (_, None) => words!(
+            "{id} has no leader in term {term}",
+            "{id} n'a pas de leader au terme {term}"
+        ),
+    }
+}
+
+fn operation(run: &RecordedRun, operation: &RecordedOperation) -> Narration {
+    let key = &run.keys[operation.key];
+    let call = match &operation.call {
+        Call::Read => format!("GET {key}"),
+        Call::Delete => format!("DELETE {key}"),
+        Call::Write(value) | Call::Cas(_, value) | Call::Append(value) | Call::Add(value) => {
+            format!("PUT {key} = {value}")
+        }
+    };
+    let [from, to] = [operation.invoked_at, operation.returned_at].map(|at| at as f64 / 1e6);
+    let call = format!("{call} ({from:.3}–{to:.3} s)");
+    match &operation.end {
+        Completion::Ok(Some(value)) if &**value == "null" => {
+            words!("{call} found no key", "{call} n'a pas trouvé la clé")
+        }
+        Completion::Ok(Some(value)) => {
+            words!("{call} returned {value}", "{call} a renvoyé {value}")
+        }
+        Completion::Ok(None) => words!("{call} was acknowledged", "{call} a été confirmé"),
+        Completion::Fail => words!("{call} was refused", "{call} a été refusé"),
+        Completion::Unknown => words!(
+            "{call} has an unknown outcome",
+            "{call} a un résultat inconnu"
+        ),
+    }
+}
+
+pub(super) fn describe_result(result: &OperationResult) -> Narration {
+    match result {
+        OperationResult::Value(Some((value, _))) => both(value.as_str(), value.as_str()),
+        OperationResult::Value(None) | OperationResult::NotFound => {
+            both("404, no such key", "404, clé absente")
+        }
+        OperationResult::Applied(_) => both("done", "confirmé"),
+        OperationResult::PreconditionFailed => both(
+            "unmet, the key has another value",
+            "la clé a une autre valeur",
+        ),
+        OperationResult::NotLeader(_) => both("not the leader", "pas le leader"),
+        OperationResult::Refused(why) => words!("refused, {why}", "refusé, {why}"),
+        OperationResult::Unreachable => both("unreachable", "injoignable"),
+        OperationResult::Unknown(why) => {
+            words!("outcome unknown, {why}", "résultat inconnu, {why}")
+        }
+    }
+}
+
+pub(super) fn describe_expected(replies: &[ExpectedReply]) -> Narration {
+    let describe = |reply: &ExpectedReply| match reply {
+        ExpectedReply::Applied => both("done", "confirmé"),
+        ExpectedReply::NotFound => both("404", "404"),
+        ExpectedReply::PreconditionFailed => both("unmet", "condition non remplie"),
+        ExpectedReply::NotLeader => both("not-leader", "pas le leader"),
+        ExpectedReply::Refused => both("refused", "refusé"),
+        ExpectedReply::Unreachable => both("unreachable", "injoignable"),
+        ExpectedReply::Unknown => both("unknown", "résultat inconnu"),
+        ExpectedReply::Value(value) => words!("{value}", "{value}"),
+    };
+    let parts: Vec<Narration> = replies
+        .iter()
+        .flat_map(|reply| [both("or", "ou"), describe(reply)])
+        .skip(1)
+        .collect();
+    Narration::join(&parts, " ")
+}

@@ -1,0 +1,151 @@
+//! Parses and validates scenario files, plays them on a live or simulated cluster, and judges the
+//! result.
+#![doc = include_str!("README.md")]
+
+pub(crate) mod check;
+mod clients;
+mod conditions;
+pub(crate) mod engine;
+pub(crate) mod extras;
+pub(crate) mod failure;
+pub mod format;
+mod http;
+mod leaders;
+pub(crate) mod listener;
+mod player;
+pub mod script;
+mod selectors;
+mod validate;
+pub mod verdict;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+pub use listener::LogFn;
+pub use player::{PlayedScenario, StepFailure, StepReport};
+pub use script::{ParseError, Scenario, Setup};
+
+use futures_util::FutureExt;
+use tokio_util::sync::CancellationToken;
+
+use crate::base::event::Event;
+use crate::hosts::client::control::ControlClient;
+use crate::model::plan::{Expect, Plan, Scale};
+use crate::trials::harness::live::LiveDriver;
+use crate::trials::harness::simulated::SimulatedDriver;
+use crate::trials::scenario::extras::Script;
+use crate::trials::scenario::failure::Failure;
+use crate::trials::scenario::listener::Listener;
+
+/// Connects to a cluster that was started with this `setup`.
+pub(crate) async fn connect(control: ControlClient, setup: &Setup) -> Result<LiveDriver, String> {
+    // Waits longer than the node itself, to learn the outcome.
+    let response_timeout = setup.write_timeout + Duration::from_secs(2);
+    let driver = LiveDriver::connect(control, "cluster run", response_timeout).await;
+    driver.map_err(|error| error.to_string())
+}
+
+/// Plays a scenario on a cluster that serves only this run. After `stop` the run skips the
+/// remaining steps, heals all faults, and records its end.
+pub async fn play_live(
+    scenario: &Scenario,
+    control: ControlClient,
+    seed: u64,
+    log: LogFn<'_>,
+    stop: &CancellationToken,
+) -> Result<PlayedScenario, String> {
+    let (played, _) = play_script(&scenario.into(), control, seed, log, stop).await?;
+    Ok(played)
+}
+
+/// Does the same as [`play_live`] with all keys of a file, and returns the details of a failed step.
+pub(crate) async fn play_script(
+    script: &Script,
+    control: ControlClient,
+    seed: u64,
+    log: LogFn<'_>,
+    stop: &CancellationToken,
+) -> Result<(PlayedScenario, Option<Failure>), String> {
+    let mut driver = connect(control, &script.setup).await?;
+    if script.check.is_some() {
+        driver = driver.with_linearizable_reads_only();
+    }
+    let (mut played, failure, driver) = player::play(script, driver, seed, log, stop).await;
+    played.run.started_at = driver.observer.clock.started_at();
+    Ok((played, failure))
+}
+
+/// Plays only the steps of a scenario on a live cluster, and leaves the cluster as it is then. Returns
+/// the step that did not go as written.
+pub(crate) async fn play_steps(
+    scenario: &Scenario,
+    control: ControlClient,
+    seed: u64,
+    listener: impl Listener,
+) -> Result<Option<StepFailure>, String> {
+    let driver = connect(control, &scenario.setup).await?;
+    Ok(player::play_steps(&scenario.into(), driver, seed, listener).await)
+}
+
+/// Plays a scenario in virtual time. The same seed gives the same run.
+pub fn play_simulated(scenario: &Scenario, seed: u64, log: LogFn<'_>) -> PlayedScenario {
+    let driver = SimulatedDriver::new(&plan(scenario, seed));
+    play_on(driver, scenario, seed, log).0
+}
+
+/// Does the same as [`play_simulated`], and returns the text of the cluster's recording, too. `words` puts events into
+/// words.
+pub fn record_simulated(
+    scenario: &Scenario,
+    seed: u64,
+    log: LogFn<'_>,
+    words: fn(&Event) -> String,
+) -> (PlayedScenario, String) {
+    let driver = SimulatedDriver::recorded(&plan(scenario, seed), words);
+    let (played, driver) = play_on(driver, scenario, seed, log);
+    (played, driver.recording().unwrap_or_default())
+}
+
+fn play_on(
+    driver: SimulatedDriver,
+    scenario: &Scenario,
+    seed: u64,
+    log: LogFn<'_>,
+) -> (PlayedScenario, SimulatedDriver) {
+    let never = CancellationToken::new();
+    let played = player::play(&scenario.into(), driver, seed, log, &never).now_or_never();
+    let (played, _, driver) = played.expect("a future in virtual time is ready at once");
+    (played, driver)
+}
+
+/// Returns a plan without steps that describes the scenario's cluster, for the simulator and the
+/// verdict.
+pub fn plan(scenario: &Scenario, seed: u64) -> Arc<Plan> {
+    Arc::new(plan_of(&scenario.setup, scenario.promise, seed))
+}
+
+/// Returns a plan without steps for a cluster.
+pub(crate) fn plan_of(setup: &Setup, expect: Expect, seed: u64) -> Plan {
+    let micros = |time: Duration| time.as_micros() as u64;
+    Plan {
+        seed,
+        nodes: setup.nodes,
+        mode: setup.mode,
+        raft_options: setup.safeguards,
+        scale: Scale {
+            heartbeat: micros(setup.heartbeat),
+            election_timeout: micros(setup.election_timeout),
+            write_timeout: micros(setup.write_timeout),
+            latency: 200,
+            jitter: 300,
+            ..Scale::default()
+        },
+        kinds: Vec::new(),
+        clients: 0,
+        expect,
+        steps: Vec::new(),
+        until: 0,
+        finale: None,
+        deliveries: None,
+    }
+}

@@ -1,0 +1,241 @@
+//! The steps that inject and heal faults.
+
+use std::time::{Duration, Instant};
+
+use futures_util::future::try_join_all;
+
+use crate::base::rng::mix;
+use crate::base::types::NodeId;
+use crate::model::faults::target::Target;
+use crate::model::faults::{DiskDamage, Fault};
+use crate::model::plan::Micros;
+use crate::trials::harness::cluster_driver::ClusterDriver;
+use crate::trials::harness::cluster_observation::{Liveness, NodeObservation};
+use crate::trials::harness::recorded_run::RecordedFault;
+use crate::trials::scenario::listener::Listener;
+use crate::trials::scenario::player::{Player, StepError};
+use crate::trials::scenario::script::Step;
+
+/// The usual limit for the start of a process. A node that needs others does not listen in any time.
+const START_TIMEOUT: Duration = Duration::from_secs(25);
+const START_INTERVAL: Duration = Duration::from_millis(50);
+
+/// A fault that a step injected and that is still active.
+pub(super) struct StepFault {
+    label: Option<String>,
+    names: Vec<String>,
+    ends: Option<Micros>,
+    /// Index in the recorded faults.
+    record: usize,
+    /// The node that it pauses.
+    paused_node: Option<NodeId>,
+}
+
+impl<D: ClusterDriver, L: Listener> Player<D, L> {
+    /// Injects a fault, with the name and duration of the step.
+    pub(super) async fn inject_fault(
+        &mut self,
+        fault: &Fault,
+        step: &Step,
+        paths: &[String],
+    ) -> Result<String, StepError> {
+        let observed = self.observe().await?;
+        let fault = self.selectors.resolve_fault(fault, &observed)?;
+        let mut descriptions = Vec::new();
+        for node_fault in split_by_node(fault) {
+            let number = self.recorder.lock().run.faults.len() as u64;
+            let (seed, from) = (mix(self.seed ^ mix(number)), self.driver.now());
+            let injected = match self.driver.live() {
+                Some(live) => {
+                    live.inject_on_paths(&node_fault, paths, seed, step.duration)
+                        .await?
+                }
+                None => self.driver.inject(&node_fault, seed, step.duration).await?,
+            };
+            let paused_node = match &node_fault {
+                Fault::Pause { .. } => node_fault.node_ids().pop(),
+                _ => None,
+            };
+            let record = self.begin_fault(node_fault, &injected.description, from);
+            descriptions.push(injected.description);
+            self.active_faults.push(StepFault {
+                label: step.name.clone(),
+                names: injected.names,
+                ends: step.duration.map(|duration| from + duration),
+                record,
+                paused_node,
+            });
+        }
+        Ok(descriptions.join("; "))
+    }
+
+    /// Records the start of a fault and returns its index.
+    fn begin_fault(&mut self, fault: Fault, description: &str, from: Micros) -> usize {
+        let faults = &mut self.recorder.lock().run.faults;
+        let description = description.to_owned();
+        let number = faults.len();
+        faults.push(RecordedFault::new(number as u32, fault, description, from));
+        number
+    }
+
+    fn end_fault(&mut self, fault: usize, at: Micros) {
+        self.recorder.lock().run.faults[fault]
+            .until
+            .get_or_insert(at);
+    }
+
+    pub(super) async fn heal_expired(&mut self) -> Result<(), StepError> {
+        let now = self.driver.now();
+        self.heal_matching(|fault| fault.ends.is_some_and(|end| end <= now))
+            .await
+    }
+
+    async fn heal_matching(
+        &mut self,
+        matches: impl Fn(&StepFault) -> bool,
+    ) -> Result<(), StepError> {
+        let faults = std::mem::take(&mut self.active_faults);
+        let (matching, others): (Vec<StepFault>, _) =
+            faults.into_iter().partition(|fault| matches(fault));
+        self.active_faults = others;
+        // Nodes that resume in one step should wake together.
+        try_join_all(matching.iter().map(|fault| self.driver.heal(&fault.names))).await?;
+        for fault in matching {
+            // A fault with a duration ended by itself, perhaps while the player was waiting for an
+            // operation.
+            let now = self.driver.now();
+            let end = fault.ends.map_or(now, |end| end.min(now));
+            self.end_fault(fault.record, end);
+        }
+        Ok(())
+    }
+
+    pub(super) async fn resume(&mut self, nodes: &[Target]) -> Result<String, StepError> {
+        let observed = self.observe().await?;
+        let nodes = self.selectors.resolve_all(nodes, &observed)?;
+        let names: Vec<String> = nodes.iter().map(NodeId::to_string).collect();
+        self.heal_matching(|fault| {
+            fault
+                .paused_node
+                .as_ref()
+                .is_some_and(|node| nodes.contains(node))
+        })
+        .await?;
+        let are = if names.len() == 1 { "is" } else { "are" };
+        Ok(format!("{} {are} resumed", names.join(", ")))
+    }
+
+    pub(super) async fn heal(&mut self, name: Option<&str>) -> Result<String, StepError> {
+        match name {
+            Some(name) => {
+                self.heal_matching(|fault| fault.label.as_deref() == Some(name))
+                    .await?;
+                Ok(format!("{name} is healed"))
+            }
+            None => {
+                self.heal_all().await?;
+                Ok("all faults are healed".to_owned())
+            }
+        }
+    }
+
+    pub(super) async fn heal_all(&mut self) -> Result<(), StepError> {
+        self.driver.heal_all().await?;
+        let now = self.driver.now();
+        for fault in std::mem::take(&mut self.active_faults) {
+            self.end_fault(fault.record, now);
+        }
+        Ok(())
+    }
+
+    pub(super) async fn kill(
+        &mut self,
+        nodes: &[Target],
+        damage: DiskDamage,
+    ) -> Result<String, StepError> {
+        let observed = self.observe().await?;
+        let nodes = self.selectors.resolve_all(nodes, &observed)?;
+        let effect = match damage {
+            DiskDamage::None => "is killed",
+            DiskDamage::LoseUnsynced => "loses power",
+            DiskDamage::Wipe => "is killed and loses its disk",
+            DiskDamage::TearTail => "is killed, and the end of its log is torn",
+        };
+        let mut descriptions = Vec::new();
+        for node in nodes {
+            self.driver.kill(&node, damage).await?;
+            let description = format!("{node} {effect}");
+            let now = self.driver.now();
+            let nodes = vec![node.into()];
+            let fault = Fault::Kill {
+                nodes,
+                disk: damage,
+            };
+            self.begin_fault(fault, &description, now);
+            descriptions.push(description);
+        }
+        Ok(descriptions.join("; "))
+    }
+
+    /// While other nodes are away, an engine's node may return from its revival before it listens.
+    async fn await_start(&mut self, nodes: &[NodeId]) -> Result<(), StepError> {
+        let began = Instant::now();
+        while self.driver.store().is_some() && began.elapsed() < START_TIMEOUT {
+            let observed = self.observe().await?;
+            let is_starting = |node: &NodeObservation| {
+                node.state == Liveness::Dead
+                    && nodes.contains(&node.id)
+                    && observed.silent.contains(&node.id)
+            };
+            if !observed.nodes.iter().any(is_starting) {
+                break;
+            }
+            tokio::time::sleep(START_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn revive(
+        &mut self,
+        nodes: &[Target],
+        force_voter: bool,
+    ) -> Result<String, StepError> {
+        let observed = self.observe().await?;
+        let nodes = self.selectors.resolve_all(nodes, &observed)?;
+        let mut descriptions = Vec::new();
+        // The processes of one node may wait for those of another.
+        let starts = nodes
+            .iter()
+            .map(|node| self.driver.revive(node, force_voter));
+        let results = futures_util::future::join_all(starts).await;
+        self.await_start(&nodes).await?;
+        for (node, result) in nodes.into_iter().zip(results) {
+            result?;
+            let now = self.driver.now();
+            let count = self.recorder.lock().run.faults.len();
+            for number in 0..count {
+                let is_own = self.recorder.lock().run.faults[number].nodes == [node.clone()];
+                let is_pending = self
+                    .active_faults
+                    .iter()
+                    .any(|fault| fault.record == number);
+                if is_own && !is_pending {
+                    self.end_fault(number, now);
+                }
+            }
+            descriptions.push(format!("{node} is revived"));
+        }
+        Ok(descriptions.join("; "))
+    }
+}
+
+/// Splits faults that can be healed for each node separately.
+fn split_by_node(fault: Fault) -> Vec<Fault> {
+    match fault {
+        Fault::Isolate { .. } | Fault::Pause { .. } => {
+            let split = fault.split_by_node().into_iter();
+            split.map(|(_, fault)| fault).collect()
+        }
+        other => vec![other],
+    }
+}

@@ -1,0 +1,715 @@
+//! Plays a scenario step by step on a live or simulated cluster and records it.
+
+mod always;
+mod faults;
+mod operations;
+mod pace;
+mod triggers;
+
+use std::ops::Range;
+use std::time::Duration;
+
+use tokio::task::JoinHandle;
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use crate::base::types::NodeId;
+use crate::model::faults::Fault;
+use crate::model::faults::target::{self, Target, join};
+use crate::model::plan::{AdminOperation, Micros};
+use crate::trials::harness::cluster_driver::ClusterDriver;
+use crate::trials::harness::cluster_observation::{ClusterObservation, Liveness, NodeObservation};
+use crate::trials::harness::recorded_run::RecordedRun;
+use crate::trials::harness::recorder::{OperationRecorder, SharedRecorder};
+use crate::trials::harness::settle::{FinalReader, record_final_state};
+use crate::trials::scenario::check::CheckTable;
+use crate::trials::scenario::clients::Processes;
+use crate::trials::scenario::conditions::find_unmet;
+use crate::trials::scenario::extras::{Script, StepExtras};
+use crate::trials::scenario::failure::{Failure, Mismatch, Subject, words};
+use crate::trials::scenario::format::ConditionTable;
+use crate::trials::scenario::leaders::TermLeaders;
+use crate::trials::scenario::listener::Listener;
+use crate::trials::scenario::player::always::Always;
+use crate::trials::scenario::player::faults::StepFault;
+use crate::trials::scenario::player::pace::{POLL_INTERVAL, Pace};
+use crate::trials::scenario::script::{Narration, Scenario, Setup, Step, StepAction};
+use crate::trials::scenario::selectors::Selectors;
+
+/// A shorter measurement says little, because the election may have begun before the fault.
+const MIN_FAILOVER: Micros = 250_000;
+/// Programs with slow timers still give a request only about a second.
+const MAX_SCALED_DELAY: Duration = Duration::from_millis(200);
+
+#[derive(Debug)]
+pub struct PlayedScenario {
+    pub run: RecordedRun,
+    pub steps: Vec<StepReport>,
+    /// The step that did not go as written. The remaining steps were skipped.
+    pub failed: Option<StepFailure>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
+pub struct StepReport {
+    /// Line number in the scenario file.
+    pub line: usize,
+    /// When the step began, in milliseconds since the cluster was ready.
+    pub at_ms: u64,
+    pub what: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
+pub struct StepFailure {
+    /// Line number in the scenario file, or 0 for the end of the run.
+    pub line: usize,
+    pub what: String,
+}
+
+struct Player<D, L> {
+    driver: D,
+    recorder: SharedRecorder,
+    setup: Setup,
+    is_check: bool,
+    pace: Pace,
+    processes: Processes,
+    clients: Vec<(DropGuard, JoinHandle<bool>)>,
+    /// `None` until clients may ask all nodes. Those of a single node often show that it refuses them.
+    has_served_clients: Option<bool>,
+    /// The line that demands one leader for each term, and the leaders since then.
+    term_leaders: Option<(usize, TermLeaders)>,
+    /// Whether the remembered leader or term has changed; `None` until this attempt remembers them.
+    has_leader_changed: Option<bool>,
+    /// The shortest measured failover.
+    measured: Option<Micros>,
+    /// When the last fault or operation began.
+    acted_at: Micros,
+    /// The process in the history. After an operation with an unknown outcome, the client continues
+    /// as another process.
+    process: usize,
+    selectors: Selectors,
+    active_faults: Vec<StepFault>,
+    /// The line and the name of each trigger.
+    triggers: Vec<(usize, String)>,
+    seed: u64,
+    listener: L,
+    /// The `always` conditions that currently apply.
+    always: Vec<Always>,
+    steps: Vec<StepReport>,
+}
+
+struct StepError {
+    /// The line of an earlier step whose demand lasts; `None` for the current step.
+    line: Option<usize>,
+    mismatch: Box<Mismatch>,
+    /// No change of leader excuses it.
+    is_final: bool,
+    /// The step failed while it waited to begin, so what it says has not happened.
+    is_before_action: bool,
+}
+
+impl From<Mismatch> for StepError {
+    fn from(mismatch: Mismatch) -> StepError {
+        StepError {
+            line: None,
+            mismatch: Box::new(mismatch),
+            is_final: false,
+            is_before_action: false,
+        }
+    }
+}
+
+impl From<String> for StepError {
+    fn from(message: String) -> StepError {
+        Mismatch::from(message).into()
+    }
+}
+
+fn summary(failure: &Failure) -> StepFailure {
+    StepFailure {
+        line: failure.line,
+        what: failure.mismatch.what.clone(),
+    }
+}
+
+/// Plays a scenario until `stop`. Then it heals all faults, waits until the cluster settles, and
+/// reads every key, unless a check has its verdict without that.
+pub(super) async fn play<D: ClusterDriver, L: Listener>(
+    scenario: &Script,
+    driver: D,
+    seed: u64,
+    listener: L,
+    stop: &CancellationToken,
+) -> (PlayedScenario, Option<Failure>, D) {
+    let mut player = Player::new(scenario, driver, seed, listener);
+    if let Ok(observed) = player.driver.observe().await {
+        let run = &mut player.recorder.lock().run;
+        // A compose file chooses its own ids.
+        run.nodes = observed.nodes.iter().map(|node| node.id.clone()).collect();
+        run.first_leader = observed.leader().map(|node| node.id.clone());
+    }
+    // Interrupting a step is safe, because all of its faults are healed below.
+    let failed = stop.run_until_cancelled(player.steps(scenario)).await;
+    player.stop_clients().await;
+    let schedule_end = player.driver.now();
+    let is_complete = matches!(failed, Some(None));
+    let mut recorder = if !player.is_check || (is_complete && scenario.is_judged()) {
+        player.settle().await
+    } else {
+        player.recorder.take()
+    };
+    recorder.run.final_state.is_interrupted = failed.is_none();
+    recorder.run.schedule_end = schedule_end;
+    recorder.run.events = player.driver.events().await;
+    let failure = failed.flatten();
+    let played = PlayedScenario {
+        run: recorder.run,
+        steps: player.steps,
+        failed: failure.as_ref().map(summary),
+    };
+    (played, failure, player.driver)
+}
+
+/// Plays the steps of a scenario and leaves the cluster as it is then. Returns the step that did not
+/// go as written.
+pub(super) async fn play_steps<D: ClusterDriver, L: Listener>(
+    scenario: &Script,
+    driver: D,
+    seed: u64,
+    listener: L,
+) -> Option<StepFailure> {
+    let mut player = Player::new(scenario, driver, seed, listener);
+    player.steps(scenario).await.as_ref().map(summary)
+}
+
+impl<D: ClusterDriver, L: Listener> Player<D, L> {
+    fn new(scenario: &Script, driver: D, seed: u64, listener: L) -> Player<D, L> {
+        Player {
+            recorder: SharedRecorder::new(RecordedRun {
+                keys: keys(scenario),
+                nodes: (1..=scenario.setup.nodes).map(NodeId::nth).collect(),
+                ..RecordedRun::default()
+            }),
+            setup: scenario.setup,
+            is_check: scenario.check.is_some(),
+            processes: Processes::default(),
+            clients: Vec::new(),
+            has_served_clients: None,
+            term_leaders: None,
+            has_leader_changed: None,
+            measured: None,
+            acted_at: 0,
+            pace: Pace::default(),
+            process: 0,
+            selectors: Selectors {
+                bound: Default::default(),
+                remembered_leader: None,
+                seed,
+            },
+            active_faults: Vec::new(),
+            triggers: Vec::new(),
+            seed,
+            listener,
+            always: Vec::new(),
+            steps: Vec::new(),
+            driver,
+        }
+    }
+
+    /// Plays all steps, or those up to the first one that does not go as written.
+    async fn steps(&mut self, script: &Script) -> Option<Failure> {
+        for (section, steps) in script.sections() {
+            for _ in 0..section.rounds {
+                if let Err((position, error)) =
+                    self.round(script, steps.clone(), section.attempts).await
+                {
+                    return Some(self.failure(script, position, error));
+                }
+            }
+        }
+        let error = self.check_evidence().await.err()?;
+        Some(self.failure(script, script.steps.len() - 1, error))
+    }
+
+    /// Fails if something that the steps began has shown nothing by their end.
+    async fn check_evidence(&mut self) -> Result<(), StepError> {
+        let now = self.driver.now();
+        self.always
+            .drain(..)
+            .try_for_each(|always| always.end(now))?;
+        self.stop_clients().await;
+        if self.has_served_clients == Some(false) {
+            let why = "no node served any operation of the concurrent clients".to_owned();
+            return Err(Mismatch::from(why).unobserved().into());
+        }
+        self.check_triggers().await
+    }
+
+    /// Plays the steps at these positions. An error comes with the position of its step.
+    async fn round(
+        &mut self,
+        script: &Script,
+        steps: Range<usize>,
+        mut attempts: usize,
+    ) -> Result<(), (usize, StepError)> {
+        let (mut position, lasting) = (steps.start, self.always.len());
+        self.has_leader_changed = None;
+        while position < steps.end {
+            let Err(error) = self
+                .step(&script.steps[position], &script.extras[position])
+                .await
+            else {
+                position += 1;
+                continue;
+            };
+            // A crash or a new leader may be the cause.
+            let cause = self.observe().await.err().filter(|cause| cause.is_final);
+            let error = cause.unwrap_or(error);
+            attempts -= 1;
+            if attempts == 0 || error.is_final || self.has_leader_changed != Some(true) {
+                return Err((position, self.unless_overloaded(error)));
+            }
+            self.report(&format!(
+                "{}; the leader or the term has changed, so the section begins again",
+                error.mismatch.what
+            ));
+            self.always.truncate(lasting);
+            self.heal_all().await.map_err(|error| (position, error))?;
+            (position, self.has_leader_changed) = (steps.start, None);
+        }
+        Ok(())
+    }
+
+    /// Takes the blame off the nodes if late messages can explain the failure of a check.
+    fn unless_overloaded(&self, error: StepError) -> StepError {
+        let is_about_time = error.mismatch.subject != Subject::Answer
+            || error.mismatch.is_timeout
+            || self.has_leader_changed == Some(true);
+        if !self.is_check || error.is_final || !is_about_time || !self.pace.is_overloaded() {
+            return error;
+        }
+        format!(
+            "the machine was too busy to deliver messages in time; try again with --jobs 1 ({})",
+            error.mismatch.what
+        )
+        .into()
+    }
+
+    fn failure(&self, script: &Script, position: usize, error: StepError) -> Failure {
+        let line = error.line.unwrap_or(script.steps[position].line);
+        self.report(&format!("line {line}: {}", error.mismatch.what));
+        let failed = script
+            .steps_with_extras()
+            .find(|(step, _)| step.line == line);
+        let hint = failed.and_then(|(_, extras)| Narration::of(&extras.hint, &extras.hint_fr));
+        let hint = hint.or_else(|| script.check.as_ref().and_then(CheckTable::hint));
+        let hints: Vec<Narration> = error.mismatch.cause.iter().cloned().chain(hint).collect();
+        let hint = (!hints.is_empty()).then(|| Narration::join(&hints, " "));
+        let played = script.steps[..position + usize::from(!error.is_before_action)].iter();
+        Failure {
+            line,
+            done: played.filter_map(|step| step.narration.clone()).collect(),
+            hint: hint.filter(|_| !matches!(error.mismatch.subject, Subject::Crash(_))),
+            mismatch: *error.mismatch,
+            since: self.acted_at,
+        }
+    }
+
+    /// Heals all faults, waits until the cluster has settled, and reads every key.
+    async fn settle(&mut self) -> OperationRecorder {
+        self.report("all faults are healed; waiting until the cluster settles");
+        let healed = self.heal_all().await;
+        let mut recorder = self.recorder.take();
+        // The final reads of an engine also take the numbers after this one.
+        let reader = FinalReader {
+            process: if self.processes.latest() == self.process {
+                self.process
+            } else {
+                self.processes.next()
+            },
+            reads_every_node: false,
+        };
+        match healed {
+            Ok(()) => {
+                record_final_state(&self.driver, &mut recorder, self.setup.mode, reader).await
+            }
+            Err(error) => recorder.run.final_state.not_observed = Some(error.mismatch.what),
+        }
+        recorder
+    }
+
+    fn failover(&self) -> Micros {
+        let declared = self
+            .driver
+            .store()
+            .map(|store| store.timers.failover_ms * 1000);
+        self.measured
+            .or(declared)
+            .unwrap_or(self.setup.election_timeout.as_micros() as Micros)
+    }
+
+    /// Converts a time that was written for a failover of one second.
+    fn scale(&self, time: Micros) -> Micros {
+        time.saturating_mul(self.failover()) / 1_000_000
+    }
+
+    fn scale_step(&self, step: &mut Step) {
+        step.duration = step.duration.map(|time| self.scale(time));
+        if let StepAction::Fault(Fault::Links { fault, .. }) = &mut step.action {
+            for time in [&mut fault.delay, &mut fault.jitter] {
+                let scaled =
+                    Duration::from_millis(self.scale(time.as_micros() as Micros).div_ceil(1000));
+                *time = scaled.min(MAX_SCALED_DELAY.max(*time));
+            }
+        }
+    }
+
+    fn report(&self, description: &str) {
+        self.listener.log(&format!(
+            "{:7.3} s  {description}",
+            self.driver.now() as f64 / 1e6
+        ));
+    }
+
+    async fn wait_until(&mut self, at: Micros) -> Result<(), StepError> {
+        while self.driver.now() < at {
+            self.poll(at.saturating_sub(self.driver.now())).await?;
+            if self.term_leaders.is_some() {
+                self.observe().await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Does what comes before the action of a step.
+    async fn prepare(&mut self, step: &Step, extras: &StepExtras) -> Result<(), StepError> {
+        if extras.one_leader_per_term {
+            self.term_leaders
+                .get_or_insert((step.line, TermLeaders::default()));
+        }
+        self.wait_until(step.at.unwrap_or(0)).await?;
+        if let Some(wait) = extras.wait.map(|wait| wait.micros()) {
+            let wait = if extras.scaled {
+                self.scale(wait)
+            } else {
+                wait
+            };
+            self.wait_until(self.driver.now() + wait).await?;
+        }
+        let awaited = match &step.after {
+            Some(after) => Some(self.wait_for(after, step.timeout).await?),
+            None => None,
+        };
+        if step.remember || !extras.bind.is_empty() {
+            // The awaited state may already be over, so remember the leader that was seen then.
+            let observed = match awaited {
+                Some(observed) => observed,
+                None if extras.bind.is_empty() => self.observe().await?,
+                None => {
+                    self.wait_for_election(&[Target::All], None, step.timeout)
+                        .await?
+                }
+            };
+            if step.remember {
+                self.remember(&observed)?;
+            }
+            self.selectors.bind(&extras.bind, &observed)?;
+        }
+        Ok(())
+    }
+
+    async fn step(&mut self, step: &Step, extras: &StepExtras) -> Result<(), StepError> {
+        let step = &mut step.clone();
+        if extras.scaled {
+            self.scale_step(step);
+        }
+        self.listener.narrate(step).await;
+        self.prepare(step, extras)
+            .await
+            .map_err(|error| StepError {
+                is_before_action: step.action != StepAction::Nothing,
+                ..error
+            })?;
+        let at = self.driver.now();
+        if !matches!(
+            step.action,
+            StepAction::Nothing | StepAction::Eventually(_) | StepAction::Always(_)
+        ) {
+            self.acted_at = at;
+        }
+        let description = self.perform(step, extras).await?;
+        if extras.measure {
+            let failover = MIN_FAILOVER.max(self.driver.now() - self.acted_at);
+            self.measured = Some(failover.min(self.measured.unwrap_or(failover)));
+        }
+        let took = self.driver.now() - at;
+        if let Some(at_least) = step.at_least.filter(|at_least| took < *at_least) {
+            let (took, at_least) = (took as f64 / 1e6, at_least as f64 / 1e6);
+            let message = format!("done after {took} s; expected at least {at_least} s");
+            let expected = words!("at least {at_least} s", "au moins {at_least} s");
+            let seen = words!("done after {took} s", "terminé après {took} s");
+            return Err(Mismatch::new(Subject::Answer, expected, seen)
+                .worded(message)
+                .into());
+        }
+        if let Some(description) = description {
+            self.report(&description);
+            self.listener.done(step, &description, took).await;
+            let at_ms = at / 1000;
+            self.steps.push(StepReport {
+                line: step.line,
+                at_ms,
+                what: description,
+            });
+        }
+        self.check_always().await
+    }
+
+    fn remember(&mut self, observed: &ClusterObservation) -> Result<(), StepError> {
+        let leader = observed
+            .leader()
+            .ok_or_else(|| format!("there is no leader: {}", observed.describe()))?;
+        self.selectors.remembered_leader = Some((leader.id.clone(), observed.term()));
+        self.has_leader_changed = Some(false);
+        self.report(&format!("{} leads term {}", leader.id, leader.term));
+        Ok(())
+    }
+
+    /// Waits for one poll interval, but at most `max`. Then it heals expired faults and checks the
+    /// invariants and `always` conditions.
+    async fn poll(&mut self, max: Micros) -> Result<(), StepError> {
+        let began = self.driver.now();
+        let interval = if self.is_check {
+            self.pace.interval(self.measured.unwrap_or(began))
+        } else {
+            POLL_INTERVAL
+        };
+        let interval = interval.min(max.max(1));
+        self.driver.advance(interval).await;
+        self.pace.add_sleep(interval, self.driver.now() - began);
+        self.heal_expired().await?;
+        if let Some((name, description)) = self.driver.violation() {
+            return Err(format!("{name}: {description}").into());
+        }
+        self.check_always().await
+    }
+
+    /// Returns a node that the condition is about, and whose state is unknown.
+    fn silent_node<'a>(
+        &self,
+        condition: &ConditionTable,
+        observed: &'a ClusterObservation,
+    ) -> Option<&'a NodeId> {
+        let names = [&condition.leads, &condition.not_leading, &condition.node];
+        let names: Vec<Target> = names
+            .into_iter()
+            .flatten()
+            .flat_map(|names| names.0.clone())
+            .collect();
+        let counts_nodes = condition
+            .leaders
+            .or(condition.max_leaders)
+            .or(condition.up)
+            .is_some();
+        let is_about_all = names.is_empty() || counts_nodes || condition.settled || condition.equal;
+        let named = self.selectors.resolve_all(&names, observed);
+        let is_named = |node: &NodeId| named.as_ref().map_or(true, |named| named.contains(node));
+        observed
+            .silent
+            .iter()
+            .find(|node| is_about_all || is_named(node))
+    }
+
+    async fn find_unmet(
+        &self,
+        condition: &ConditionTable,
+        observed: &ClusterObservation,
+    ) -> Option<Mismatch> {
+        let silent = self.silent_node(condition, observed);
+        // A slow node gives no status for a moment. Later steps would then miss it.
+        if let Some(id) = silent.filter(|_| condition.settled || condition.equal) {
+            let expected = words!("{id} to answer GET /status", "{id} répond à GET /status");
+            return Some(Mismatch::roles(expected, observed).unobserved());
+        }
+        let keys = if condition.equal {
+            self.recorder.lock().run.keys.clone()
+        } else {
+            Default::default()
+        };
+        let mut unmet =
+            find_unmet(condition, observed, &self.selectors, &self.driver, &keys).await?;
+        // Silence can hide a leader, but not invent one.
+        let needs_answers = condition.leads.is_some()
+            || condition.key.is_some()
+            || condition.term.is_some()
+            || condition.leaders.or(condition.up).is_some();
+        unmet.is_unobserved |= silent.is_some() && needs_answers && !self.is_check;
+        Some(unmet)
+    }
+
+    /// Waits until a condition holds, and returns the state at that time.
+    async fn wait_for(
+        &mut self,
+        condition: &ConditionTable,
+        within: Micros,
+    ) -> Result<ClusterObservation, StepError> {
+        let end = self.driver.now() + within;
+        loop {
+            let observed = self.observe().await?;
+            match self.find_unmet(condition, &observed).await {
+                None => return Ok(observed),
+                Some(unmet) if self.driver.now() >= end => {
+                    return Err(unmet.after_waiting(within).into());
+                }
+                Some(_) => self.poll(Micros::MAX).await?,
+            }
+        }
+    }
+
+    /// Waits until one of some nodes leads, whatever the others believe.
+    async fn wait_for_election(
+        &mut self,
+        targets: &[Target],
+        max_terms: Option<u64>,
+        within: Micros,
+    ) -> Result<ClusterObservation, StepError> {
+        let mut observed = self.observe().await?;
+        let nodes = self.selectors.resolve_all(targets, &observed)?;
+        let names = join(&target::targets(&nodes), ", ");
+        let (first_term, end) = (observed.term(), self.driver.now() + within);
+        loop {
+            let candidates = || observed.nodes.iter().filter(|it| nodes.contains(&it.id));
+            if candidates().any(|node| node.is_leader) {
+                return Ok(observed);
+            }
+            let term = candidates().map(|node| node.term).max().unwrap_or(0);
+            if let Some(max) = max_terms.filter(|max| term.saturating_sub(first_term) > *max) {
+                let expected = words!(
+                    "a leader at most {max} terms after term {first_term}",
+                    "un leader au plus {max} termes après le terme {first_term}"
+                );
+                return Err(Mismatch::roles(expected, &observed).into());
+            }
+            if self.driver.now() >= end {
+                let expected = words!("a leader among {names}", "un leader parmi {names}");
+                return Err(Mismatch::roles(expected, &observed)
+                    .after_waiting(within)
+                    .into());
+            }
+            self.poll(Micros::MAX).await?;
+            observed = self.observe().await?;
+        }
+    }
+
+    /// Performs the action of a step and describes it.
+    async fn perform(
+        &mut self,
+        step: &Step,
+        extras: &StepExtras,
+    ) -> Result<Option<String>, StepError> {
+        if let Some(table) = &extras.trigger {
+            return self.arm(table, step).await.map(Some);
+        }
+        Ok(match &step.action {
+            StepAction::Nothing => match (&extras.elects, &extras.http, &extras.clients) {
+                (Some(nodes), ..) => Some(
+                    self.wait_for_election(&nodes.0, extras.max_terms, step.timeout)
+                        .await?
+                        .describe(),
+                ),
+                (_, Some(http), _) => Some(self.run_http(http, step.timeout).await?),
+                (.., Some(clients)) => Some(self.start_clients(clients, extras.scaled).await?),
+                _ => None,
+            },
+            StepAction::Fault(Fault::Kill { nodes, disk }) => Some(self.kill(nodes, *disk).await?),
+            StepAction::Fault(fault) => Some(self.inject_fault(fault, step, &extras.paths).await?),
+            StepAction::Resume(nodes) => Some(self.resume(nodes).await?),
+            StepAction::Heal(name) => Some(self.heal(name.as_deref()).await?),
+            StepAction::Revive(nodes, force_voter) => Some(self.revive(nodes, *force_voter).await?),
+            StepAction::Add => {
+                self.driver.operate(AdminOperation::Add, None).await?;
+                Some("a node is added".to_owned())
+            }
+            StepAction::Remove(node) => {
+                let node = self.resolve_one(node).await?;
+                self.driver
+                    .operate(AdminOperation::Remove, Some(&node))
+                    .await?;
+                Some(format!("{node} is removed"))
+            }
+            StepAction::Transfer(node) => {
+                let node = self.resolve_one(node).await?;
+                self.driver
+                    .operate(AdminOperation::Transfer, Some(&node))
+                    .await?;
+                Some(format!("leadership is handed over to {node}"))
+            }
+            StepAction::Operation(operation) => {
+                Some(self.run_operation(operation, step.timeout).await?)
+            }
+            StepAction::Eventually(condition) => {
+                let observed = self.wait_for(condition, step.timeout).await?;
+                Some(format!("the condition holds: {}", observed.describe()))
+            }
+            StepAction::Always(condition) => self.always(condition, step).await?,
+        })
+    }
+
+    async fn observe(&mut self) -> Result<ClusterObservation, StepError> {
+        let began = self.driver.now();
+        let observed = self.driver.observe().await;
+        let observed = observed.map_err(|why| Mismatch::from(why).unobserved())?;
+        self.pace.observation = self.driver.now() - began;
+        if let (Some(has_changed), Some((leader, term))) = (
+            &mut self.has_leader_changed,
+            &self.selectors.remembered_leader,
+        ) {
+            *has_changed |= observed.term() != *term
+                || observed
+                    .nodes
+                    .iter()
+                    .any(|node| node.is_leader != (node.id == *leader));
+        }
+        if let Some((line, leaders)) = &mut self.term_leaders
+            && let Some(mismatch) = leaders.add(&observed)
+        {
+            return Err(StepError {
+                line: Some(*line),
+                is_final: true,
+                ..mismatch.into()
+            });
+        }
+        let crashed = observed
+            .nodes
+            .iter()
+            .find(|node| node.state == Liveness::Crashed);
+        if let Some(NodeObservation { id, .. }) = crashed.filter(|_| self.is_check) {
+            let expected = words!("{id} to keep running", "{id} reste en marche");
+            let seen = words!(
+                "the program of {id} has ended",
+                "le programme de {id} s'est terminé"
+            );
+            return Err(StepError {
+                is_final: true,
+                ..Mismatch::new(Subject::Crash(id.clone()), expected, seen).into()
+            });
+        }
+        Ok(observed)
+    }
+
+    async fn resolve_one(&mut self, target: &Target) -> Result<NodeId, StepError> {
+        let observed = self.observe().await?;
+        Ok(self.selectors.resolve_one(target, &observed)?)
+    }
+}
+
+/// Returns the keys of all operations.
+fn keys(scenario: &Scenario) -> Vec<String> {
+    let mut keys: Vec<String> = Vec::new();
+    for step in &scenario.steps {
+        if let StepAction::Operation(operation) = &step.action
+            && !keys.iter().any(|key| key == operation.key.as_str())
+        {
+            keys.push(operation.key.as_str().to_owned());
+        }
+    }
+    keys
+}

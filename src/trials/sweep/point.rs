@@ -1,0 +1,89 @@
+//! A point is a request of the run without faults, one of its moments, and a fault.
+
+use std::fmt;
+use std::str::FromStr;
+use std::time::Duration;
+
+use clap::ValueEnum;
+
+use crate::hosts::cluster::requests::LoggedRequest;
+use crate::model::wire::triggers::{Moment, RequestFault, Trigger};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Point {
+    /// Counts from 1.
+    pub(crate) request: usize,
+    pub(crate) at: Moment,
+    pub(crate) fault: RequestFault,
+}
+
+/// Returns all points of `requests` on so many nodes, in order.
+pub(crate) fn all(requests: &[LoggedRequest], nodes: usize) -> Vec<Point> {
+    let faults = RequestFault::value_variants().iter();
+    let faults = faults.filter(|fault| **fault != RequestFault::Isolate || nodes > 1);
+    let mut points = Vec::new();
+    for (logged, request) in requests.iter().zip(1..) {
+        // A write whose condition does not hold may pass through the log, but never commits a change.
+        let is_point =
+            |at: &&Moment| **at != Moment::Logged || logged.reached.contains(&Moment::Applied);
+        for &at in logged.reached.iter().filter(is_point) {
+            points.extend(faults.clone().map(|&fault| Point { request, at, fault }));
+        }
+    }
+    points
+}
+
+impl Point {
+    /// Counts only requests with the same method, so that a further status request shifts no write. It ignores the key,
+    /// which may be random, and the connection of a turn, unless `is_exact`.
+    pub(crate) fn trigger(
+        self,
+        requests: &[LoggedRequest],
+        absence: Duration,
+        is_exact: bool,
+    ) -> Trigger {
+        let request = &requests[self.request - 1].request;
+        let trigger = Trigger {
+            fault: self.fault,
+            at: self.at,
+            method: Some(request.method.clone()),
+            key: None,
+            nth: 1,
+            same_as: is_exact.then(|| request.clone()),
+            for_ms: self
+                .fault
+                .affects_node()
+                .then_some((absence.as_millis() as u64).max(1)),
+        };
+        let is_counted = |logged: &&LoggedRequest| {
+            trigger.matches(&logged.request) && logged.reached.contains(&self.at)
+        };
+        Trigger {
+            nth: requests[..self.request].iter().filter(is_counted).count() as u64,
+            ..trigger
+        }
+    }
+}
+
+impl fmt::Display for Point {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let text = format!("{}:{:?}:{:?}", self.request, self.at, self.fault);
+        f.write_str(&text.to_lowercase())
+    }
+}
+
+impl FromStr for Point {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Point, Self::Err> {
+        let parse = || match text.split(':').collect::<Vec<_>>()[..] {
+            [request, at, fault] => Some(Point {
+                request: request.parse().ok()?,
+                at: Moment::from_str(at, true).ok()?,
+                fault: RequestFault::from_str(fault, true).ok()?,
+            }),
+            _ => None,
+        };
+        parse().ok_or("write it as REQUEST:MOMENT:FAULT, such as 3:applied:drop")
+    }
+}

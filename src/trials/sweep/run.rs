@@ -1,0 +1,263 @@
+//! One run of the command, and the sentence that tells it.
+
+use std::fmt;
+use std::process::ExitStatus;
+use std::time::{Duration, SystemTime};
+
+use crate::base::text::{cut, format_count};
+use crate::hosts::cluster::requests::{LoggedRequest, Unwatched};
+use crate::hosts::process::describe_exit;
+use crate::model::engine::DesiredState;
+use crate::model::wire::triggers::{ClientRequest, Moment, RequestFault};
+use crate::trials::sweep::point::Point;
+use crate::trials::sweep::reaction::Reaction;
+use crate::trials::sweep::traffic::has_other_turns;
+
+pub(crate) struct Run {
+    pub(crate) requests: Vec<LoggedRequest>,
+    pub(crate) unwatched: Unwatched,
+    pub(crate) store: StoreFacts,
+    pub(crate) ending: Ending,
+    pub(crate) ended_at: SystemTime,
+    /// The last lines of standard output and standard error.
+    pub(crate) output: Vec<String>,
+    pub(crate) took: Duration,
+    /// The name of our trigger. The command may arm others.
+    pub(crate) trigger: Option<String>,
+    /// Kept only if the command failed.
+    pub(crate) recording: Option<String>,
+}
+
+/// What the store did in a run, and what it may do.
+pub(crate) struct StoreFacts {
+    /// At the end of the run.
+    pub(crate) nodes: Vec<DesiredState>,
+    pub(crate) promises_no_lost_acks: bool,
+    /// What no fault reaches, each as a sentence.
+    pub(crate) bypasses: Vec<String>,
+    /// How many acknowledged writes it has lost.
+    pub(crate) lost_writes: u64,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Ending {
+    Exited(ExitStatus),
+    TimedOut(Duration),
+}
+
+/// Failures with equal signatures most likely have one cause.
+#[derive(PartialEq, Eq)]
+pub(crate) struct Signature {
+    method: String,
+    had_taken_effect: bool,
+    blames_store: bool,
+    reaction: Reaction,
+    ending: Ending,
+    /// Without digits, because counts, ports and times differ.
+    last_line: String,
+}
+
+/// A run in which the fault of a point was injected.
+pub(crate) struct FaultedRun {
+    pub(crate) point: Point,
+    pub(crate) run: Run,
+    pub(crate) fired_at: SystemTime,
+    /// The position of the request that fired the trigger.
+    position: usize,
+    reaction: Reaction,
+    /// When a killed, paused or isolated node returns.
+    absence: Duration,
+}
+
+impl Ending {
+    pub(crate) fn is_success(self) -> bool {
+        matches!(self, Ending::Exited(status) if status.success())
+    }
+}
+
+impl fmt::Display for Ending {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            Ending::Exited(status) => match status.code() {
+                Some(code) => write!(f, "the command exited {code}"),
+                None => write!(f, "the command {}", describe_exit(status)),
+            },
+            Ending::TimedOut(limit) => write!(
+                f,
+                "the command did not end within {}",
+                humantime::format_duration(limit)
+            ),
+        }
+    }
+}
+
+impl FaultedRun {
+    /// Returns the run itself if its trigger did not fire. `baseline` has the requests of the run without faults.
+    pub(crate) fn new(
+        point: Point,
+        run: Run,
+        baseline: &[LoggedRequest],
+        absence: Duration,
+    ) -> Result<FaultedRun, Box<Run>> {
+        let fired_at = |(position, logged): (usize, &LoggedRequest)| {
+            let (_, time) = logged
+                .fired
+                .iter()
+                .find(|(name, _)| Some(name) == run.trigger.as_ref())?;
+            Some((position, *time))
+        };
+        let Some((position, fired_at)) = run.requests.iter().enumerate().find_map(fired_at) else {
+            return Err(Box::new(run));
+        };
+        let reaction = Reaction::of(point, &run.requests, position, baseline);
+        Ok(FaultedRun {
+            point,
+            run,
+            fired_at,
+            position,
+            reaction,
+            absence,
+        })
+    }
+
+    /// Whether the fault met another request than that of the point, as far as the traffic shows.
+    pub(crate) fn has_missed_point(&self, baseline: &[LoggedRequest]) -> bool {
+        let (met, planned) = (self.request(), &baseline[self.point.request - 1].request);
+        if planned.turn.is_some() {
+            return !met.is_same(planned)
+                || has_other_turns(
+                    &self.run.requests[..=self.position],
+                    baseline,
+                    self.point.request - 1,
+                );
+        }
+        // A request that the baseline lacks may be the planned one, with a random key.
+        !met.is_same(planned) && baseline.iter().any(|logged| logged.request.is_same(met))
+    }
+
+    pub(crate) fn request(&self) -> &ClientRequest {
+        &self.run.requests[self.position].request
+    }
+
+    pub(crate) fn signature(&self) -> Signature {
+        let last_line = self.run.output.iter().rfind(|line| !line.trim().is_empty());
+        Signature {
+            method: self.request().method.clone(),
+            had_taken_effect: self.point.at >= Moment::Applied && !self.request().is_read(),
+            blames_store: self.blame_of_store().is_some(),
+            reaction: self.reaction,
+            ending: self.run.ending,
+            last_line: last_line.map_or(String::new(), |line| {
+                line.replace(|c: char| c.is_ascii_digit(), "")
+            }),
+        }
+    }
+
+    pub(crate) fn sentence(&self) -> String {
+        let (number, request) = (self.point.request, self.request());
+        let fate = request.fate(self.point.at, self.point.fault);
+        let reaction = match (self.reaction, &*request.method, &request.key) {
+            (Reaction::Nothing, ..) => "no further request reached a node".to_owned(),
+            (Reaction::StayedWithNode, ..) => {
+                format!("the client went on asking only {}", request.node)
+            }
+            (Reaction::Repeated, "PUT" | "SET", Some(key)) => {
+                format!("the client wrote {} again", cut(key, 80))
+            }
+            (Reaction::Repeated, ..) => format!("the client sent {request} again"),
+            (Reaction::WentOn, ..) => format!(
+                "the client went on with {}",
+                Reaction::next(&self.run.requests[self.position + 1..])
+            ),
+        };
+        let store = self
+            .blame_of_store()
+            .map_or(String::new(), |blame| format!("{blame}: "));
+        format!(
+            "{store}request {number}, {request}, {fate}; {reaction}; {}",
+            self.ending()
+        )
+    }
+
+    /// Adds the absence of the node to a failure, because a client may only have given up too early.
+    fn ending(&self) -> String {
+        let (ending, node) = (self.run.ending, &self.request().node);
+        if ending.is_success() || !self.point.fault.affects_node() {
+            return ending.to_string();
+        }
+        let since_fault = |time: SystemTime| time.duration_since(self.fired_at).unwrap_or_default();
+        let mut states = self.run.store.nodes.iter();
+        let absence = match states.find(|state| state.id == *node) {
+            // A killed node also needs time to start.
+            Some(state) if self.point.fault == RequestFault::Kill => {
+                let runs = state.alive && state.crash.is_none();
+                humantime::parse_rfc3339(&state.since)
+                    .ok()
+                    .filter(|_| runs)
+                    .map(since_fault)
+            }
+            _ => Some(self.absence),
+        };
+        let waited = since_fault(self.run.ended_at);
+        match absence.filter(|absence| *absence <= waited) {
+            Some(absence) => format!(
+                "{ending}; {node} was away for {:.1} s",
+                absence.as_secs_f64()
+            ),
+            None => format!(
+                "{ending} when {node} had been away for {:.1} s",
+                waited.as_secs_f64()
+            ),
+        }
+    }
+
+    /// Returns why the command may have failed through no mistake of the client.
+    fn blame_of_store(&self) -> Option<String> {
+        let Run {
+            store,
+            ending,
+            requests,
+            ..
+        } = &self.run;
+        if ending.is_success() {
+            return None;
+        }
+        for node in &store.nodes {
+            if let Some(why) = node.crash.as_ref().or(node.cannot_start.as_ref()) {
+                let why = why.split([';', '\n']).next().unwrap_or_default();
+                return Some(format!(
+                    "the store failed, because {} crashed ({why})",
+                    node.id
+                ));
+            }
+        }
+        if store.lost_writes > 0 {
+            let writes = format_count(
+                store.lost_writes,
+                "acknowledged write",
+                "acknowledged writes",
+            );
+            return Some(format!("the store, not the client, lost {writes}"));
+        }
+        let fault = self.point.fault;
+        let can_lose =
+            fault == RequestFault::Kill || (fault.affects_node() && store.nodes.len() > 1);
+        let may_be_acknowledged = |(position, logged): (usize, &LoggedRequest)| {
+            // One node loses nothing that it acknowledges after its return, and a kill takes the answer with it.
+            let is_at_risk =
+                position < self.position || (store.nodes.len() > 1 && fault != RequestFault::Kill);
+            is_at_risk
+                && logged.is_served()
+                && !logged.request.is_read()
+                && !logged.request.is_handshake()
+        };
+        let is_possible = can_lose
+            && !store.promises_no_lost_acks
+            && matches!(ending, Ending::Exited(_))
+            && requests.iter().enumerate().any(may_be_acknowledged);
+        is_possible.then(|| {
+            "the store may have lost an acknowledged write through no mistake of the client"
+                .to_owned()
+        })
+    }
+}
