@@ -16,13 +16,14 @@ use crate::cli::command_line::{CommandLine, format_duration};
 use crate::cli::error::CliError;
 use crate::cli::launch::Launch;
 use crate::cli::shutdown_signal::ShutdownSignal;
-use crate::cli::temporary_cluster::{self, TemporaryCluster};
+use crate::cli::temporary_cluster;
 use crate::cli::{out, report};
 use crate::front::views::compare::{Comparison, page_with, text_with};
 use crate::replica::multi_leader::{Conflicts, Topology};
 use crate::trials::compare::findings::Findings;
 use crate::trials::compare::sites::{self, SiteFindings};
 use crate::trials::compare::{self, partitions};
+use crate::trials::harness::temporary_cluster::TemporaryCluster;
 use crate::trials::scenario::Setup;
 
 /// Compare the speed and the safety of all modes

@@ -12,13 +12,11 @@ use crate::base::text::clean;
 use crate::cli::args::GlobalArgs;
 use crate::cli::command_line::CommandLine;
 use crate::cli::error::CliError;
-use crate::cli::launch::{is_ready, own_failover, poll_interval, repeat_notices};
+use crate::cli::launch::{is_ready, own_failover, repeat_notices};
 use crate::cli::report::INTERRUPTED;
 use crate::cli::shutdown_signal::ShutdownSignal;
 use crate::cli::target::RunningCluster;
-use crate::cli::up::{
-    BOOT_TIMEOUT, DETACHED, Up, WithControl, addresses, control_address, registry_error,
-};
+use crate::cli::up::{DETACHED, Up, WithControl, addresses, control_address, registry_error};
 use crate::cli::{out, target};
 use crate::front::views::table::site_leaders;
 use crate::hosts::engines::ELECTION_HINT;
@@ -26,6 +24,7 @@ use crate::hosts::registry::NewLog;
 use crate::model::wire::control::{ClusterStatus, ErrorBody, NodeRow, NodeState};
 use crate::model::wire::store::StoreInfo;
 use crate::trials::harness::cluster_observation::ClusterObservation;
+use crate::trials::harness::temporary_cluster::{BOOT_TIMEOUT, poll_interval};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// After this time the user learns what the command waits for.

@@ -107,11 +107,6 @@ pub(super) fn own_failover(store: Option<&StoreInfo>) -> Option<Duration> {
     Some(Duration::from_millis(store.timers.failover_ms))
 }
 
-/// Each poll asks all nodes, so a long wait polls less often.
-pub(super) fn poll_interval(began: tokio::time::Instant) -> Duration {
-    (began.elapsed() / 20).clamp(Duration::from_millis(10), Duration::from_millis(100))
-}
-
 pub(super) fn start_error(error: StartError) -> CliError {
     match error {
         StartError::Boot(error) => boot_error(error),

@@ -22,7 +22,7 @@ use crate::cli::report::{
     verdict_reason, write_facts,
 };
 use crate::cli::shutdown_signal::ShutdownSignal;
-use crate::cli::temporary_cluster::{self, TemporaryCluster, TemporaryDirectory, remove_directory};
+use crate::cli::temporary_cluster::{self, TemporaryDirectory, remove_directory};
 use crate::cli::up::boot_error;
 use crate::front::views::chaos::RunPage;
 use crate::front::views::page::Tone;
@@ -36,6 +36,7 @@ use crate::sim::recording::without_views;
 use crate::trials::chaos::not_checked::NotChecked;
 use crate::trials::chaos::reach::store_after;
 use crate::trials::harness::observer::describe_error;
+use crate::trials::harness::temporary_cluster::TemporaryCluster;
 use crate::trials::scenario::engine::ScenarioSource;
 use crate::trials::scenario::extras::Script;
 use crate::trials::scenario::failure::Failure;

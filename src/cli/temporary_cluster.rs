@@ -1,4 +1,4 @@
-//! A cluster in this process, on free ports, that exists only while a command runs.
+//! Boots a [`TemporaryCluster`] on free ports, from the flags of `up` or from a scenario.
 
 use std::fs::DirBuilder;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches, Parser};
-use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -17,17 +16,17 @@ use crate::base::event::event_text::Lang;
 use crate::base::task;
 use crate::cli::args::GlobalArgs;
 use crate::cli::error::{CliError, clap_message};
-use crate::cli::launch::{Launch, is_ready, own_failover, poll_interval};
+use crate::cli::launch::{Launch, is_ready, own_failover};
 use crate::cli::out;
-use crate::cli::up::{BOOT_TIMEOUT, Up, boot_error, registry_error, republish, state_file};
+use crate::cli::up::{Up, boot_error, registry_error, republish, state_file};
 use crate::front::control::{self, Access};
 use crate::hosts::client::control::ControlClient;
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::boot::{self, random_seed};
-use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::engines::ELECTION_HINT;
-use crate::hosts::registry::{self, StateFile, StateFileLock};
+use crate::hosts::registry::{self, StateFileLock};
 use crate::model::recording::Recorder;
+use crate::trials::harness::temporary_cluster::{BOOT_TIMEOUT, TemporaryCluster, poll_interval};
 use crate::trials::scenario::{Scenario, Setup};
 
 /// The most bytes of a recording that will be drawn.
@@ -92,16 +91,6 @@ pub(super) fn claim_unique_name() -> Result<Arc<StateFileLock>, CliError> {
     Ok(registry::claim_name(&name).map_err(registry_error)?.into())
 }
 
-pub(super) struct TemporaryCluster {
-    pub(super) control: ControlClient,
-    pub(super) state: StateFile,
-    /// Present if other commands can find the cluster.
-    _name_lock: Option<Arc<StateFileLock>>,
-    cluster: Arc<dyn NodeHost>,
-    stop: CancellationToken,
-    server: JoinHandle<std::io::Result<()>>,
-}
-
 impl TemporaryCluster {
     /// Boots a cluster, and waits until all nodes follow one leader.
     pub(super) async fn boot(launch: impl Into<Launch>) -> Result<TemporaryCluster, CliError> {
@@ -126,10 +115,6 @@ impl TemporaryCluster {
             return Err(registry_error(error));
         }
         Ok(booted)
-    }
-
-    pub(super) fn host(&self) -> &dyn NodeHost {
-        &*self.cluster
     }
 
     async fn with_leader(self) -> Result<TemporaryCluster, CliError> {
@@ -208,31 +193,6 @@ impl TemporaryCluster {
             tokio::time::sleep(poll_interval(began)).await;
         }
         false
-    }
-
-    /// Returns the text of the recording, if the run is drawn.
-    pub(super) async fn recording(&self, is_drawn: bool) -> Option<String> {
-        match is_drawn {
-            true => self.control.recorded_text(Duration::MAX).await.ok(),
-            false => None,
-        }
-    }
-
-    pub(super) async fn stop(self) {
-        self.cluster.discard().await;
-        self.stop_server().await;
-    }
-
-    /// Stops the cluster as `down` does.
-    pub(super) async fn stop_gently(self) {
-        self.cluster.stop().await;
-        self.stop_server().await;
-    }
-
-    async fn stop_server(self) {
-        self.stop.cancel();
-        // The server ends by itself after the cancellation. How it ended does not matter.
-        let _ = self.server.await;
     }
 }
 

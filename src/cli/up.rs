@@ -712,6 +712,3 @@ pub(super) fn disk_failure(error: &DiskError) -> CliError {
             .hint("check that you may write to the directory, and that the disk has free space"),
     }
 }
-
-/// How long a new cluster may take to elect a leader.
-pub(super) const BOOT_TIMEOUT: Duration = Duration::from_secs(60);

@@ -6,10 +6,11 @@ use crate::cli::args::GlobalArgs;
 use crate::cli::client_command::{ClientCommand, Signals, exit_code};
 use crate::cli::error::CliError;
 use crate::cli::out;
-use crate::cli::temporary_cluster::{TemporaryCluster, claim_unique_name};
+use crate::cli::temporary_cluster::claim_unique_name;
 use crate::cli::up::{Up, registry_error};
 use crate::hosts::registry;
 use crate::model::recording::page;
+use crate::trials::harness::temporary_cluster::TemporaryCluster;
 
 pub(super) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     let not_started =

@@ -21,7 +21,7 @@ use crate::cli::error::CliError;
 use crate::cli::launch::start_error;
 use crate::cli::report::INTERRUPTED;
 use crate::cli::shutdown_signal::ShutdownSignal;
-use crate::cli::up::{self, BOOT_TIMEOUT, DETACHED, boot_error, control_address, registry_error};
+use crate::cli::up::{self, DETACHED, boot_error, control_address, registry_error};
 use crate::cli::{detach, out};
 use crate::front::views::lines::{EventFormatter, event_line};
 use crate::hosts::cluster::ClusterOptions;
@@ -31,6 +31,7 @@ use crate::hosts::engines::attached::AttachedHost;
 use crate::hosts::registry::{self, ClusterName, NewLog, StateFile};
 use crate::model::recording::Recorder;
 use crate::model::wire::control::NodeAddress;
+use crate::trials::harness::temporary_cluster::BOOT_TIMEOUT;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 

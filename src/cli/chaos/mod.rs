@@ -26,7 +26,7 @@ use crate::cli::error::CliError;
 use crate::cli::launch::Launch;
 use crate::cli::shutdown_signal::ShutdownSignal;
 use crate::cli::sim::search_config;
-use crate::cli::temporary_cluster::{TemporaryCluster, claim_unique_name};
+use crate::cli::temporary_cluster::claim_unique_name;
 use crate::cli::up::boot_error;
 use crate::cli::{out, target, temporary_cluster};
 use crate::hosts::client::control::{ControlClient, ControlError};
@@ -46,6 +46,7 @@ use crate::trials::chaos::store_plan::default_rate;
 use crate::trials::chaos::verdict::{BrokenPromise, Verdict};
 use crate::trials::harness::observer::describe_error;
 use crate::trials::harness::recorded_run::RecordedRun;
+use crate::trials::harness::temporary_cluster::TemporaryCluster;
 
 /// The default faults: all except changes of members.
 const FAULTS: &str = "crash,partition,delay,drop,duplicate,reorder,pause,skew,disk";

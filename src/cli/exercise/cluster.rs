@@ -8,12 +8,13 @@ use tokio_util::sync::CancellationToken;
 use crate::cli::args::GlobalArgs;
 use crate::cli::error::CliError;
 use crate::cli::launch::Launch;
-use crate::cli::temporary_cluster::{self, TemporaryCluster, TemporaryDirectory};
+use crate::cli::temporary_cluster::{self, TemporaryDirectory};
 use crate::hosts::client::control::{ControlClient, ControlError};
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::registry::{self, ClusterName, StateFileLock};
 use crate::model::wire::control::ClusterStatus;
 use crate::replica::multi_leader::Topology;
+use crate::trials::harness::temporary_cluster::TemporaryCluster;
 use crate::trials::scenario::Scenario;
 
 /// The name of the cluster, for commands in other terminals.

@@ -1,26 +1,30 @@
 //! `grade`: runs checks on a student's node, and says what is wrong with it.
 
 mod folder;
-mod grader;
+mod page;
 mod report;
 
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, ValueHint};
+use futures_util::FutureExt;
 
 use crate::base::event::event_text::Lang;
 use crate::base::text::clean_lines;
 use crate::cli::args::GlobalArgs;
 use crate::cli::command_line::{CommandLine, name_of};
 use crate::cli::error::CliError;
-use crate::cli::grade::grader::Grader;
 use crate::cli::grade::report::Report;
-use crate::cli::launch::start_error;
-use crate::cli::out;
+use crate::cli::launch::{Launch, start_error};
 use crate::cli::progress::Progress;
 use crate::cli::shutdown_signal::ShutdownSignal;
+use crate::cli::{out, temporary_cluster};
+use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::engines::{EngineSpec, compose};
-use crate::trials::grade::{Check, schedule, suite};
+use crate::trials::grade::grader::{GradeSetup, Grader};
+use crate::trials::grade::{Check, Graded, schedule, suite};
+use crate::trials::harness::temporary_cluster::TemporaryCluster;
+use crate::trials::scenario::Setup;
 use crate::trials::scenario::check::Level;
 
 const DEFAULT_SEED: u64 = 1;
@@ -90,7 +94,29 @@ async fn grade(args: &Grade, global: &GlobalArgs) -> Result<(), CliError> {
     out::check_writable(args.junit.as_ref())?;
     let stop = ShutdownSignal::new()?.into_token();
     let progress = Progress::new(global);
-    let grader = Grader::new(args, global, program);
+    let start = |setup: &Setup, engine, recorder| {
+        let launch = temporary_cluster::setup_options(setup, global).map(|options| Launch {
+            options: ClusterOptions {
+                recorder: Some(recorder),
+                ..options
+            },
+            engine: Some(engine),
+            sites: None,
+        });
+        async { Ok(TemporaryCluster::start(launch?).await?) }.boxed_local()
+    };
+    let draw = |graded: &Graded, played: &_, recording| page::draw(args, graded, played, recording);
+    let log = |line: &str| out::detail(global, line);
+    let grader = Grader::new(GradeSetup {
+        program,
+        level: args.level,
+        seed: args.seed,
+        lang: args.lang,
+        jobs: args.jobs.into(),
+        start: &start,
+        log: &log,
+        draw: &draw,
+    });
     let mut report = Report::begin(args, global, &checks);
     let playing = schedule::play_all(
         &checks,

@@ -15,6 +15,7 @@ use crate::cli::out;
 use crate::cli::report::{self, BROKEN, INTERRUPTED, UNKNOWN};
 use crate::front::views::junit::{self, Outcome, TestCase};
 use crate::trials::grade::finding::Finding;
+use crate::trials::grade::grader::interrupted;
 use crate::trials::grade::{Check, Graded, Verdict, say};
 use crate::trials::scenario::check::Level;
 
@@ -296,15 +297,4 @@ pub(super) fn verdict_word(verdict: Verdict, lang: Lang) -> String {
         Verdict::Skipped => say!(lang, "skipped", "ignoré"),
         Verdict::Unknown => say!(lang, "unknown", "inconnu"),
     }
-}
-
-pub(super) fn interrupted(check: &Check, lang: Lang) -> Graded<'_> {
-    Graded::unknown(
-        check,
-        say!(
-            lang,
-            "the grading was interrupted",
-            "l'évaluation a été interrompue"
-        ),
-    )
 }

@@ -4,9 +4,9 @@ use serde::Serialize;
 
 use crate::base::text::format_count;
 use crate::cli::sweep::Sweep;
-use crate::cli::sweep::runner::Baseline;
 use crate::hosts::cluster::requests::LoggedRequest;
 use crate::model::wire::triggers::Moment;
+use crate::trials::sweep::runner::Baseline;
 
 #[derive(Default, Serialize)]
 pub(super) struct Limits {

@@ -2,14 +2,14 @@
 
 mod limits;
 mod report;
-mod runner;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueHint};
-use futures_util::{StreamExt, stream};
+use futures_util::{FutureExt, StreamExt, stream};
+use tokio_util::sync::CancellationToken;
 
 use crate::base::rng::Rng;
 use crate::base::text::format_count;
@@ -22,11 +22,13 @@ use crate::cli::progress::Progress;
 use crate::cli::report::INTERRUPTED;
 use crate::cli::shutdown_signal::ShutdownSignal;
 use crate::cli::sweep::report::Report;
-use crate::cli::sweep::runner::{Baseline, Runner};
+use crate::cli::temporary_cluster::claim_unique_name;
 use crate::cli::{out, temporary_cluster};
 use crate::hosts::cluster::requests::MAX_LOGGED_REQUESTS;
 use crate::model::wire::triggers::{Moment, RequestFault};
+use crate::trials::harness::temporary_cluster::TemporaryCluster;
 use crate::trials::sweep::point::{self, Point};
+use crate::trials::sweep::runner::{Baseline, RunError, Runner, SweepSetup};
 
 const DEFAULT_UP: &str = "--raft";
 
@@ -105,7 +107,27 @@ async fn sweep<'a>(args: &'a Sweep, global: &GlobalArgs) -> Result<Report<'a>, C
     };
     let jobs = args.jobs.map_or(jobs, usize::from);
     let stop = ShutdownSignal::new()?.into_token();
-    let runner = Runner::new(args, launch, command, stop.clone())?;
+    let start = |recorder| {
+        let mut launch = launch.clone();
+        launch.options.recorder = Some(recorder);
+        async {
+            TemporaryCluster::boot_named(launch, claim_unique_name()?, CancellationToken::new())
+                .await
+        }
+        .boxed_local()
+    };
+    let setup = SweepSetup {
+        start: &start,
+        command: &|cluster| command.below_shell(&cluster.state, cluster.host().store().as_ref()),
+        failover: match &launch.engine {
+            Some(engine) => Duration::from_millis(engine.store().timers.failover_ms),
+            None => 2 * launch.options.election_timeout,
+        },
+        absence: args.absence,
+        timeout: args.timeout,
+        is_one_point: args.point.is_some(),
+    };
+    let runner = Runner::new(setup, stop.clone())?;
     let baseline = runner
         .baseline()
         .await?
@@ -143,6 +165,19 @@ async fn sweep<'a>(args: &'a Sweep, global: &GlobalArgs) -> Result<Report<'a>, C
     }
     runner.stop().await;
     Ok(report)
+}
+
+impl From<RunError> for CliError {
+    fn from(
+        RunError {
+            code,
+            message,
+            hint,
+        }: RunError,
+    ) -> CliError {
+        hint.into_iter()
+            .fold(CliError::new(code, message), CliError::hint)
+    }
 }
 
 impl Sweep {

@@ -12,7 +12,6 @@ use crate::cli::out;
 use crate::cli::report::{self, BROKEN, INTERRUPTED, UNKNOWN, repeat_line};
 use crate::cli::sweep::Sweep;
 use crate::cli::sweep::limits::Limits;
-use crate::cli::sweep::runner::{Baseline, Outcome};
 use crate::front::views::chaos::RunPage;
 use crate::front::views::junit::{self, TestCase};
 use crate::front::views::page::Tone;
@@ -20,6 +19,7 @@ use crate::model::wire::triggers::{ClientRequest, Moment, RequestFault};
 use crate::trials::harness::recorded_run::RecordedRun;
 use crate::trials::sweep::point::Point;
 use crate::trials::sweep::run::{FaultedRun, Signature};
+use crate::trials::sweep::runner::{Baseline, Outcome};
 use crate::trials::sweep::traffic::Traffic;
 
 /// The text lists so many points of a group, and so many groups. JSON and JUnit have all points.

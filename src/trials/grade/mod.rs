@@ -3,6 +3,7 @@
 
 pub(crate) mod causes;
 pub(crate) mod finding;
+pub(crate) mod grader;
 pub(crate) mod overload;
 pub(crate) mod schedule;
 pub(crate) mod suite;

@@ -16,3 +16,4 @@ pub mod recorded_run;
 pub(crate) mod recorder;
 pub(crate) mod settle;
 pub(crate) mod simulated;
+pub(crate) mod temporary_cluster;

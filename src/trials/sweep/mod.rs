@@ -1,7 +1,11 @@
-//! The points of a sweep, and what its runs show. `cli/sweep` runs the clusters and the command.
+//! Tries every fault at every request of a user's client.
+//!
+//! [`runner`] first runs the command without faults. Its requests give the [`point`]s. Then the command runs on a fresh
+//! cluster for each point, and [`run`] says what that run shows.
 #![doc = include_str!("README.md")]
 
 pub(crate) mod point;
 mod reaction;
 pub(crate) mod run;
+pub(crate) mod runner;
 pub(crate) mod traffic;

@@ -3,24 +3,21 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use futures_util::future::LocalBoxFuture;
+use tokio::process::Command;
 use tokio::sync::RwLock;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::Lang;
 use crate::base::types::NodeId;
-use crate::cli::client_command::ClientCommand;
-use crate::cli::error::CliError;
-use crate::cli::launch::{Launch, poll_interval};
-use crate::cli::sweep::Sweep;
-use crate::cli::temporary_cluster::{TemporaryCluster, claim_unique_name};
-use crate::cli::up::BOOT_TIMEOUT;
 use crate::hosts::process::{Guardian, OutputLog};
 use crate::model::engine::{Caller, EngineError};
 use crate::model::recording::Recorder;
 use crate::model::wire::triggers::Trigger;
 use crate::trials::grade::overload::{HEAVY_STALLS, measure_stalls};
 use crate::trials::harness::cluster_observation::ClusterObservation;
+use crate::trials::harness::temporary_cluster::{BOOT_TIMEOUT, TemporaryCluster, poll_interval};
 use crate::trials::sweep::point::Point;
 use crate::trials::sweep::run::{Ending, FaultedRun, Run, StoreFacts};
 use crate::trials::sweep::traffic::{confirm_turns, has_turns};
@@ -37,10 +34,40 @@ const RECORDING_BYTES: usize = 8 << 20;
 /// How many of the command's last lines a report has: for a sweep, and for one point.
 const OUTPUT_LINES: (usize, usize) = (12, 200);
 
-pub(super) struct Runner<'a> {
-    args: &'a Sweep,
-    launch: Launch,
-    command: ClientCommand<'a>,
+/// What a sweep runs, and for how long. `E` is the caller's error.
+pub(crate) struct SweepSetup<'a, E> {
+    /// Starts a fresh cluster that has a leader.
+    pub(crate) start: &'a dyn Fn(Recorder) -> LocalBoxFuture<'a, Result<TemporaryCluster, E>>,
+    /// Returns the user's command as a client of that cluster.
+    pub(crate) command: &'a dyn Fn(&TemporaryCluster) -> Command,
+    /// How long the store takes to replace its leader.
+    pub(crate) failover: Duration,
+    /// When a node returns, if the user has said so.
+    pub(crate) absence: Option<Duration>,
+    pub(crate) timeout: Option<Duration>,
+    /// A sweep of one point reports more of the command's output.
+    pub(crate) is_one_point: bool,
+}
+
+/// Why a run shows nothing about the command.
+pub(crate) struct RunError {
+    pub(crate) code: &'static str,
+    pub(crate) message: String,
+    pub(crate) hint: Option<&'static str>,
+}
+
+impl RunError {
+    fn new(code: &'static str, message: impl Into<String>) -> RunError {
+        RunError {
+            code,
+            message: message.into(),
+            hint: None,
+        }
+    }
+}
+
+pub(crate) struct Runner<'a, E> {
+    setup: SweepSetup<'a, E>,
     guardian: Arc<Guardian>,
     /// A run that goes alone holds this lock for writing.
     machine: RwLock<()>,
@@ -48,44 +75,40 @@ pub(super) struct Runner<'a> {
 }
 
 /// The run without faults, and the times that follow from it.
-pub(super) struct Baseline {
-    pub(super) run: Run,
+pub(crate) struct Baseline {
+    pub(crate) run: Run,
     /// Whether two runs took the same turns. True without turns.
-    pub(super) is_repeatable: bool,
-    pub(super) absence: Duration,
-    pub(super) limit: Duration,
+    pub(crate) is_repeatable: bool,
+    pub(crate) absence: Duration,
+    pub(crate) limit: Duration,
 }
 
-pub(super) enum Outcome {
+pub(crate) enum Outcome {
     Reached(Box<FaultedRun>),
     NotReached(Point, String),
 }
 
-impl<'a> Runner<'a> {
-    pub(super) fn new(
-        args: &'a Sweep,
-        launch: Launch,
-        command: ClientCommand<'a>,
+impl<'a, E: From<RunError> + Into<String>> Runner<'a, E> {
+    pub(crate) fn new(
+        setup: SweepSetup<'a, E>,
         stop: CancellationToken,
-    ) -> Result<Runner<'a>, CliError> {
+    ) -> Result<Runner<'a, E>, E> {
         let guardian = Guardian::start()
-            .map_err(|error| CliError::system("cannot start a process", &error))?;
+            .map_err(|error| RunError::new("system", format!("cannot start a process: {error}")))?;
         Ok(Runner {
-            args,
-            launch,
-            command,
+            setup,
             guardian,
             machine: RwLock::default(),
             stop,
         })
     }
 
-    pub(super) async fn stop(&self) {
+    pub(crate) async fn stop(&self) {
         self.guardian.stop().await;
     }
 
     /// Returns `None` after an interruption.
-    pub(super) async fn baseline(&self) -> Result<Option<Baseline>, CliError> {
+    pub(crate) async fn baseline(&self) -> Result<Option<Baseline>, E> {
         let (mut earlier, mut is_repeatable) = (Vec::<Run>::new(), false);
         while !is_repeatable && earlier.len() < ATTEMPTS_WITH_TURNS {
             let Some(mut run) = self.run_without_faults(earlier.len()).await? else {
@@ -98,24 +121,23 @@ impl<'a> Runner<'a> {
             earlier.push(run);
         }
         let run = earlier.pop().expect("the loop has run once");
-        let failover = match &self.launch.engine {
-            Some(engine) => Duration::from_millis(engine.store().timers.failover_ms),
-            None => 2 * self.launch.options.election_timeout,
-        };
-        let absence = self.args.absence.unwrap_or(MIN_ABSENCE.max(2 * failover));
+        let absence = self
+            .setup
+            .absence
+            .unwrap_or(MIN_ABSENCE.max(2 * self.setup.failover));
         let limit = Duration::from_secs((MIN_LIMIT + absence + 10 * run.took).as_secs());
         Ok(Some(Baseline {
             absence,
-            limit: self.args.timeout.unwrap_or(limit),
+            limit: self.setup.timeout.unwrap_or(limit),
             is_repeatable,
             run,
         }))
     }
 
     /// Fails unless the command succeeds. `earlier` such runs have succeeded.
-    async fn run_without_faults(&self, earlier: usize) -> Result<Option<Run>, CliError> {
+    async fn run_without_faults(&self, earlier: usize) -> Result<Option<Run>, E> {
         let run = self
-            .run(None, self.args.timeout.unwrap_or(BASELINE_LIMIT))
+            .run(None, self.setup.timeout.unwrap_or(BASELINE_LIMIT))
             .await?;
         let Some(failed) = run.as_ref().filter(|run| !run.ending.is_success()) else {
             return Ok(run);
@@ -133,11 +155,15 @@ impl<'a> Runner<'a> {
             "first make it pass on a healthy cluster: cluster up … -- COMMAND"
         };
         let message = format!("without any fault, {}{lines}", failed.ending);
-        Err(CliError::new("command-failed", message).hint(hint))
+        Err(RunError {
+            hint: Some(hint),
+            ..RunError::new("command-failed", message)
+        }
+        .into())
     }
 
     /// Returns `None` after an interruption.
-    pub(super) async fn try_point(&self, point: Point, baseline: &Baseline) -> Option<Outcome> {
+    pub(crate) async fn try_point(&self, point: Point, baseline: &Baseline) -> Option<Outcome> {
         let requests = &baseline.run.requests;
         let is_turn = requests[point.request - 1].request.turn.is_some();
         let (mut why, mut goes_alone, mut is_exact) = (String::new(), false, false);
@@ -157,7 +183,7 @@ impl<'a> Runner<'a> {
             };
             let (run, stalled) = measure_stalls(self.run(Some(&trigger), baseline.limit)).await;
             why = match run {
-                Err(error) => error.into_message(),
+                Err(error) => error.into(),
                 // Nodes that get no CPU time elect no leader, and a correct client then gives up.
                 Ok(Some(run)) if !run.ending.is_success() && stalled >= HEAVY_STALLS => {
                     goes_alone = true;
@@ -184,19 +210,9 @@ impl<'a> Runner<'a> {
         Some(Outcome::NotReached(point, why))
     }
 
-    async fn run(
-        &self,
-        trigger: Option<&Trigger>,
-        limit: Duration,
-    ) -> Result<Option<Run>, CliError> {
-        let booting = async {
-            let mut launch = self.launch.clone();
-            launch.options.recorder = Some(Recorder::new(RECORDING_BYTES, |event| {
-                Lang::En.sentence(event)
-            }));
-            TemporaryCluster::boot_named(launch, claim_unique_name()?, CancellationToken::new())
-                .await
-        };
+    async fn run(&self, trigger: Option<&Trigger>, limit: Duration) -> Result<Option<Run>, E> {
+        let recorder = Recorder::new(RECORDING_BYTES, |event| Lang::En.sentence(event));
+        let booting = (self.setup.start)(recorder);
         let Some(cluster) = self.stop.run_until_cancelled(booting).await.transpose()? else {
             return Ok(None);
         };
@@ -213,9 +229,9 @@ impl<'a> Runner<'a> {
         cluster: &TemporaryCluster,
         trigger: Option<&Trigger>,
         limit: Duration,
-    ) -> Result<Run, CliError> {
+    ) -> Result<Run, E> {
         let not_ready = |_| {
-            CliError::new(
+            RunError::new(
                 "boot-failed",
                 "the cluster did not settle on its first leader",
             )
@@ -227,13 +243,13 @@ impl<'a> Runner<'a> {
         let armed = trigger
             .map(|trigger| core.arm_for_seen_request(trigger.clone()))
             .transpose();
-        let armed = armed.map_err(|error| CliError::new("unsupported", error.to_string()))?;
+        let armed = armed.map_err(|error| RunError::new("unsupported", error.to_string()))?;
         core.net.requests().begin_log();
-        let command = self.command.below_shell(&cluster.state, store.as_ref());
+        let command = (self.setup.command)(cluster);
         let began = Instant::now();
         let process = self.guardian.spawn(command);
-        let mut process =
-            process.map_err(|error| CliError::system("cannot run the command", &error))?;
+        let mut process = process
+            .map_err(|error| RunError::new("system", format!("cannot run the command: {error}")))?;
         let (output, source) = (OutputLog::default(), NodeId::nth(1));
         output.capture(&source, "", &mut process);
         let ending = timeout(limit, process.program_exited())
@@ -249,12 +265,13 @@ impl<'a> Runner<'a> {
             sleep(DRAIN_TIME).await;
         }
         if let Some(error) = ours().and_then(|state| state.error) {
-            return Err(CliError::new(
+            return Err(RunError::new(
                 "refused",
                 format!("the fault could not be injected: {error}"),
-            ));
+            )
+            .into());
         }
-        let lines = if self.args.point.is_some() {
+        let lines = if self.setup.is_one_point {
             OUTPUT_LINES.1
         } else {
             OUTPUT_LINES.0
@@ -268,7 +285,7 @@ impl<'a> Runner<'a> {
             && trigger.is_some_and(|trigger| trigger.fault.affects_node())
         {
             let message = format!("the fault may have missed a part of the node: {bypass}");
-            return Err(CliError::new("refused", message));
+            return Err(RunError::new("refused", message).into());
         }
         Ok(Run {
             requests: core.net.requests().log(),

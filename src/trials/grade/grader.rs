@@ -4,37 +4,47 @@ use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeSet;
 use std::time::Instant;
 
+use futures_util::future::LocalBoxFuture;
 use tokio::sync::{RwLock, Semaphore};
 use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::Lang;
 use crate::base::text::clean;
-use crate::cli::args::GlobalArgs;
-use crate::cli::error::CliError;
-use crate::cli::grade::Grade;
-use crate::cli::grade::report::{interrupted, verdict_word};
-use crate::cli::launch::Launch;
-use crate::cli::out;
-use crate::cli::temporary_cluster::{self, TemporaryCluster};
-use crate::front::views::chaos::RunPage;
-use crate::front::views::page::Tone;
-use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::engines::{ELECTION_HINT, EngineSpec};
 use crate::model::recording::Recorder;
-use crate::trials::chaos::verdict::Verdict as HistoryVerdict;
 use crate::trials::grade::causes::{blames_program, translate};
 use crate::trials::grade::finding::Finding;
 use crate::trials::grade::overload::{self, Overload, measure_stalls};
 use crate::trials::grade::suite::under_contract;
 use crate::trials::grade::{Check, Graded, Verdict, say};
+use crate::trials::harness::temporary_cluster::TemporaryCluster;
+use crate::trials::scenario::Setup;
+use crate::trials::scenario::check::Level;
 use crate::trials::scenario::check::{CheckVerdict, PlayedCheck, play_check};
 
 const RECORDING_BYTES: usize = 16 << 20;
 
-pub(super) struct Grader<'a> {
-    args: &'a Grade,
-    global: &'a GlobalArgs,
-    program: EngineSpec,
+/// Starts a cluster of the program, which need not have a leader yet. An error says why it did not start.
+type StartCluster<'a> = dyn Fn(&Setup, EngineSpec, Recorder) -> LocalBoxFuture<'a, Result<TemporaryCluster, String>>
+    + 'a;
+
+/// What is graded, and how.
+pub(crate) struct GradeSetup<'a> {
+    pub(crate) program: EngineSpec,
+    pub(crate) level: Level,
+    pub(crate) seed: u64,
+    pub(crate) lang: Lang,
+    /// How many checks run side by side.
+    pub(crate) jobs: usize,
+    pub(crate) start: &'a StartCluster<'a>,
+    /// Gets the steps of the checks as they happen.
+    pub(crate) log: &'a (dyn Fn(&str) + Sync),
+    /// Makes the page of a run from its recording.
+    pub(crate) draw: &'a dyn Fn(&Graded, &PlayedCheck, String) -> String,
+}
+
+pub(crate) struct Grader<'a> {
+    setup: GradeSetup<'a>,
     /// Programs that compile at each start would time out if all clusters booted at once.
     boots: Semaphore,
     /// A check that runs alone holds this lock for writing.
@@ -46,11 +56,9 @@ pub(super) struct Grader<'a> {
 }
 
 impl<'a> Grader<'a> {
-    pub(super) fn new(args: &'a Grade, global: &'a GlobalArgs, program: EngineSpec) -> Grader<'a> {
+    pub(crate) fn new(setup: GradeSetup<'a>) -> Grader<'a> {
         Grader {
-            args,
-            global,
-            program,
+            setup,
             boots: Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from)),
             machine: RwLock::default(),
             booted: RefCell::default(),
@@ -58,7 +66,7 @@ impl<'a> Grader<'a> {
         }
     }
 
-    pub(super) fn warnings(&self) -> Vec<String> {
+    pub(crate) fn warnings(&self) -> Vec<String> {
         let warnings = self.warnings.get();
         warnings.cloned().unwrap_or_default()
     }
@@ -70,7 +78,7 @@ impl<'a> Grader<'a> {
         };
         let mut general = Vec::new();
         for warning in store.program_warnings() {
-            let translated = translate(warning, self.args.lang);
+            let translated = translate(warning, self.setup.lang);
             if warning.contains("GET /status:") {
                 graded
                     .finding
@@ -86,26 +94,23 @@ impl<'a> Grader<'a> {
         }
     }
 
-    pub(super) async fn grade(&self, check: &'a Check, stop: &CancellationToken) -> Graded<'a> {
+    pub(crate) async fn grade(&self, check: &'a Check, stop: &CancellationToken) -> Graded<'a> {
         let shared = self.machine.read().await;
         let first = self.grade_once(check, stop).await;
         drop(shared);
         if first.overload == Overload::None {
             return first;
         }
-        out::detail(
-            self.global,
-            &format!(
-                "{}: the machine stalled, so the check runs again, alone",
-                check.table.id
-            ),
-        );
+        (self.setup.log)(&format!(
+            "{}: the machine stalled, so the check runs again, alone",
+            check.table.id
+        ));
         let _alone = stop.run_until_cancelled(self.machine.write()).await;
         let mut second = self.grade_once(check, stop).await;
         if second.overload == Overload::Likely {
             second.verdict = Verdict::Unknown;
             second.finding.hint = Some(say!(
-                self.args.lang,
+                self.setup.lang,
                 "The machine was so busy that heartbeats came late. Close other programs, or use longer timers.",
                 "La machine était si chargée que les heartbeats ont pris du retard. Fermez d'autres programmes, ou allongez les timers."
             ));
@@ -117,41 +122,29 @@ impl<'a> Grader<'a> {
         let began = Instant::now();
         let graded = match stop.run_until_cancelled(self.boot(check)).await {
             None => None,
-            Some(Err(error)) => Some(self.not_booted(check, error.into_message())),
+            Some(Err(error)) => Some(self.not_booted(check, error)),
             Some(Ok(cluster)) => {
                 let graded = stop.run_until_cancelled(self.play(check, &cluster)).await;
                 cluster.stop().await;
                 graded
             }
         };
-        let graded = graded.unwrap_or_else(|| interrupted(check, self.args.lang));
+        let graded = graded.unwrap_or_else(|| interrupted(check, self.setup.lang));
         Graded {
             took: began.elapsed(),
             ..graded
         }
     }
 
-    async fn boot(&self, check: &Check) -> Result<TemporaryCluster, CliError> {
+    async fn boot(&self, check: &Check) -> Result<TemporaryCluster, String> {
         let setup = &check.script.scenario.setup;
-        let recorder = match self.args.lang {
+        let recorder = match self.setup.lang {
             Lang::En => Recorder::new(RECORDING_BYTES, |event| Lang::En.sentence(event)),
             Lang::Fr => Recorder::new(RECORDING_BYTES, |event| Lang::Fr.sentence(event)),
         };
-        let options = ClusterOptions {
-            recorder: Some(recorder),
-            ..temporary_cluster::setup_options(setup, self.global)?
-        };
-        let engine = Some(under_contract(
-            &self.program,
-            check.table.level.max(self.args.level),
-        ));
+        let engine = under_contract(&self.setup.program, check.table.level.max(self.setup.level));
         let _turn = self.boots.acquire().await;
-        let cluster = TemporaryCluster::start(Launch {
-            options,
-            engine,
-            sites: None,
-        })
-        .await?;
+        let cluster = (self.setup.start)(setup, engine, recorder).await?;
         self.booted.borrow_mut().insert(setup.nodes);
         Ok(cluster)
     }
@@ -160,8 +153,8 @@ impl<'a> Grader<'a> {
         if !blames_program(&cause) {
             return Graded::unknown(check, cause);
         }
-        let mut finding = Finding::of_boot(&cause, self.args.lang);
-        if self.args.jobs == 1
+        let mut finding = Finding::of_boot(&cause, self.setup.lang);
+        if self.setup.jobs == 1
             || !self
                 .booted
                 .borrow()
@@ -170,7 +163,7 @@ impl<'a> Grader<'a> {
             return Graded::new(check, Verdict::Failed, finding);
         }
         finding.hint = Some(say!(
-            self.args.lang,
+            self.setup.lang,
             "The program started before. The machine may be busy, or the clusters share a port or a file outside DATA_DIR: try --jobs 1.",
             "Le programme a déjà démarré. La machine est peut-être chargée, ou les clusters partagent un port ou un fichier hors de DATA_DIR : essayez --jobs 1."
         ));
@@ -178,16 +171,18 @@ impl<'a> Grader<'a> {
     }
 
     async fn play(&self, check: &'a Check, cluster: &TemporaryCluster) -> Graded<'a> {
-        let (control, lang) = (&cluster.control, self.args.lang);
-        let log = |line: &str| {
-            out::detail(
-                self.global,
-                &format!("{}: {}", check.table.id, clean(line.trim())),
-            )
-        };
+        let (control, lang) = (&cluster.control, self.setup.lang);
+        let log = self.setup.log;
+        let log = |line: &str| log(&format!("{}: {}", check.table.id, clean(line.trim())));
         // The caller drops this future instead: a cluster that is about to end need not settle.
         let never = CancellationToken::new();
-        let playing = play_check(&check.script, control.clone(), self.args.seed, &log, &never);
+        let playing = play_check(
+            &check.script,
+            control.clone(),
+            self.setup.seed,
+            &log,
+            &never,
+        );
         let (played, stalled) = measure_stalls(playing).await;
         let played = match played {
             Ok(played) => played,
@@ -210,43 +205,18 @@ impl<'a> Grader<'a> {
         };
         self.collect_warnings(cluster, &mut graded).await;
         let recording = cluster.recording(graded.verdict != Verdict::Passed).await;
-        graded.page = recording.map(|recording| self.page(&graded, &played, recording));
+        graded.page = recording.map(|recording| (self.setup.draw)(&graded, &played, recording));
         graded
     }
+}
 
-    fn page(&self, graded: &Graded, played: &PlayedCheck, recording: String) -> String {
-        let (Graded { check, finding, .. }, lang) = (graded, self.args.lang);
-        let broken = match &played.outcome.verdict {
-            HistoryVerdict::Broken(broken) if finding.line.is_none() => Some(broken),
-            _ => None,
-        };
-        let [done, expected, seen, messages, output, hint] = finding.parts(lang);
-        let paragraphs = [done, expected, seen, hint]
-            .into_iter()
-            .filter(|(_, texts)| !texts.is_empty());
-        let page = RunPage {
-            name: check.title(lang),
-            verdict: &format!("{}: {}", check.table.id, verdict_word(graded.verdict, lang)),
-            tone: if graded.verdict == Verdict::Failed {
-                Tone::Bad
-            } else {
-                Tone::Unknown
-            },
-            facts: Vec::new(),
-            why: paragraphs
-                .map(|(label, texts)| format!("{label} {}", texts.join(" ")))
-                .collect(),
-            explanation: broken.and_then(|broken| broken.explanation.as_ref()),
-            broken,
-            lost: broken.map_or(&[], |_| &played.outcome.losses.lost),
-            run: &played.played.run,
-            measured: [messages, output]
-                .iter()
-                .filter(|(_, lines)| !lines.is_empty())
-                .map(|(label, lines)| format!("{label}\n{}\n", lines.join("\n")))
-                .collect(),
-            repeat_command: &self.args.repeat_command(check),
-        };
-        page.saved_at(recording, Some(played.played.run.schedule_end))
-    }
+pub(crate) fn interrupted(check: &Check, lang: Lang) -> Graded<'_> {
+    Graded::unknown(
+        check,
+        say!(
+            lang,
+            "the grading was interrupted",
+            "l'évaluation a été interrompue"
+        ),
+    )
 }

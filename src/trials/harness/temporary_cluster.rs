@@ -1,0 +1,62 @@
+//! A cluster in this process, with its control server, that exists only for one run.
+//!
+//! The control server lives above this folder, so a trial that needs fresh clusters gets a function that starts one.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+
+use crate::hosts::client::control::ControlClient;
+use crate::hosts::cluster::host::NodeHost;
+use crate::hosts::registry::{StateFile, StateFileLock};
+
+/// How long a new cluster may take to elect a leader.
+pub(crate) const BOOT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Each poll asks all nodes, so a long wait polls less often.
+pub(crate) fn poll_interval(began: tokio::time::Instant) -> Duration {
+    (began.elapsed() / 20).clamp(Duration::from_millis(10), Duration::from_millis(100))
+}
+
+pub(crate) struct TemporaryCluster {
+    pub(crate) control: ControlClient,
+    pub(crate) state: StateFile,
+    /// Present if other commands can find the cluster.
+    pub(crate) _name_lock: Option<Arc<StateFileLock>>,
+    pub(crate) cluster: Arc<dyn NodeHost>,
+    pub(crate) stop: CancellationToken,
+    pub(crate) server: JoinHandle<std::io::Result<()>>,
+}
+
+impl TemporaryCluster {
+    pub(crate) fn host(&self) -> &dyn NodeHost {
+        &*self.cluster
+    }
+
+    /// Returns the text of the recording, if the run is drawn.
+    pub(crate) async fn recording(&self, is_drawn: bool) -> Option<String> {
+        match is_drawn {
+            true => self.control.recorded_text(Duration::MAX).await.ok(),
+            false => None,
+        }
+    }
+
+    pub(crate) async fn stop(self) {
+        self.cluster.discard().await;
+        self.stop_server().await;
+    }
+
+    /// Stops the cluster as `down` does.
+    pub(crate) async fn stop_gently(self) {
+        self.cluster.stop().await;
+        self.stop_server().await;
+    }
+
+    async fn stop_server(self) {
+        self.stop.cancel();
+        // The server ends by itself after the cancellation. How it ended does not matter.
+        let _ = self.server.await;
+    }
+}
