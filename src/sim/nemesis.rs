@@ -2,7 +2,9 @@
 
 use crate::base::types::NodeId;
 use crate::model::faults::target::{Resolver, TargetError};
-use crate::model::faults::{self, Direction, DiskDamage, Fault, Link, LinkFault};
+use crate::model::faults::{
+    self, Direction, DiskDamage, Fault, Link, LinkFault, of_links, of_nodes,
+};
 use crate::model::plan::{AdminOperation, MAX_NODES, NodeIndex, PlanStep, node_index};
 use crate::replica::protocol::{MemberChange, Reply};
 use crate::sim::clients::Requester;
@@ -151,7 +153,11 @@ impl World {
                 ..
             } => self.stats.cover(Coverage::Isolated),
             Fault::Isolate { .. } => self.stats.cover(Coverage::CutOneWay),
-            _ => self.stats.cover(Coverage::Partitioned),
+            Fault::Partition { .. }
+            | Fault::Split { .. }
+            | Fault::Bridge { .. }
+            | Fault::Ring
+            | of_nodes!() => self.stats.cover(Coverage::Partitioned),
         }
         let links = faults::list_links(&blocks).into_iter().collect();
         self.add_fault(number, fault, node, links);
@@ -226,7 +232,7 @@ impl World {
                 self.replica_mut(node_index).disk.fails_next_sync = true;
             }
             // Links have no node, and the stepper applies faults of clients.
-            _ => return false,
+            Fault::Client { .. } | of_links!() => return false,
         }
         true
     }
@@ -276,7 +282,7 @@ impl World {
                 Fault::ClockSkew { .. } => self.true_clock(node),
                 Fault::SlowDisk { .. } => self.replica_mut(node).extra_disk_delay = 0,
                 Fault::FailSync { .. } | Fault::FullDisk { .. } => self.mend_disk(node),
-                _ => {
+                Fault::Client { .. } | Fault::ClockJump { .. } | of_links!() => {
                     self.faults.remove(number);
                 }
             }

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::base::types::Limits;
 use crate::model::faults::target::Target;
-use crate::model::faults::{Direction, DiskDamage, Fault};
+use crate::model::faults::{Direction, DiskDamage, Fault, of_links};
 use crate::model::plan::{MessageDelivery, Plan, PlanStep, Scale, TimedStep};
 use crate::sim::invariants::Violation;
 use crate::sim::runner::run_within;
@@ -309,7 +309,14 @@ fn simpler(fault: &Fault) -> Vec<Fault> {
             nodes: nodes.clone(),
             direction: Direction::Both,
         }],
-        _ => Vec::new(),
+        Fault::Client { .. }
+        | Fault::Pause { .. }
+        | Fault::ClockSkew { .. }
+        | Fault::ClockJump { .. }
+        | Fault::SlowDisk { .. }
+        | Fault::FullDisk { .. }
+        | Fault::FailSync { .. }
+        | of_links!() => Vec::new(),
     }
 }
 

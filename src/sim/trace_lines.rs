@@ -3,7 +3,7 @@
 
 use crate::base::event::Event;
 use crate::base::types::NodeId;
-use crate::model::faults::{Fault, fault_text};
+use crate::model::faults::{Fault, fault_text, of_links, of_nodes};
 use crate::model::plan::{AdminOperation, NodeIndex};
 use crate::model::wire::messages::describe_message;
 use crate::sim::trace::{FOR_EVER, TraceEvent, TraceEventKind};
@@ -74,7 +74,7 @@ pub fn describe(event: &TraceEvent) -> String {
                 Fault::Partition { groups, .. } if groups.len() < 2 => {
                     "a partition with all nodes on one side".to_owned()
                 }
-                _ => fault_text::describe(fault, 0),
+                of_links!() | of_nodes!() => fault_text::describe(fault, 0),
             };
             match *number < FOR_EVER {
                 true => format!("FAULT {number}: {what}"),

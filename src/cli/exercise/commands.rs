@@ -164,6 +164,14 @@ fn injection(fault: &Fault) -> Option<CommandLine> {
             }
             command.option("delay", format_duration(fault.delay))
         }
-        _ => return None,
+        Fault::Split { .. }
+        | Fault::Bridge { .. }
+        | Fault::Ring
+        | Fault::Client { .. }
+        | Fault::ClockSkew { .. }
+        | Fault::SlowDisk { .. }
+        | Fault::FullDisk { .. }
+        | Fault::FailSync { .. }
+        | Fault::CorruptTail { .. } => return None,
     })
 }

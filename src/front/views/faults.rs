@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use crate::base::text::clean;
 use crate::base::types::NodeId;
 use crate::front::views::table::{ago, fitted, plain_table};
-use crate::model::faults::{Fault, Link};
+use crate::model::faults::{Fault, Link, of_links, of_nodes};
 use crate::model::wire::control::{ClusterStatus, NodeState};
 use crate::model::wire::faults::ActiveFault;
 
@@ -70,7 +70,7 @@ pub fn affected_links(faults: &[ActiveFault]) -> BTreeMap<Link, LinkState> {
             Fault::Links { fault, only, .. } if !fault.cut || !only.is_empty() => {
                 LinkState::Degraded
             }
-            _ => LinkState::Cut,
+            of_links!() | of_nodes!() => LinkState::Cut,
         };
         for link in &fault.links {
             let known = links.entry(link.clone()).or_insert(state);

@@ -12,7 +12,7 @@ use crate::base::event::{EntryRange, Event, LostWrite};
 use crate::base::types::{Election, EntryId, Incarnation, Index, Mode, NodeId, Replication, Term};
 use crate::base::value::{Key, Value};
 use crate::hosts::cluster::clock::rfc3339;
-use crate::model::faults::{Fault, MessageClass, Permille};
+use crate::model::faults::{Fault, MessageClass, Permille, of_links};
 use crate::model::recording::shorten;
 use crate::model::wire::faults::ActiveFault;
 use crate::model::wire::lost::{Cause, CauseSummary, Discard, ExplainedLoss, LostWrites};
@@ -192,7 +192,19 @@ impl PastFault {
                 carries_entries && (fault.cut || fault.loss >= BLOCKING_LOSS || is_slow)
             }
             Fault::Pause { .. } => return self.fault.affected_nodes.contains(to),
-            _ => true,
+            Fault::Partition { .. }
+            | Fault::Split { .. }
+            | Fault::Bridge { .. }
+            | Fault::Ring
+            | Fault::Isolate { .. }
+            | Fault::Client { .. }
+            | Fault::ClockSkew { .. }
+            | Fault::ClockJump { .. }
+            | Fault::SlowDisk { .. }
+            | Fault::FullDisk { .. }
+            | Fault::FailSync { .. }
+            | Fault::Kill { .. }
+            | Fault::CorruptTail { .. } => true,
         };
         let mut links = self.fault.links.iter();
         is_blocking && links.any(|link| link.from == *from && link.to == *to)
@@ -392,7 +404,15 @@ impl LossCauses {
                 Fault::Links { fault, .. } if !fault.cut => {
                     end.min(sent + fault.delay.saturating_sub(fault.jitter))
                 }
-                _ => end,
+                Fault::Client { .. }
+                | Fault::ClockSkew { .. }
+                | Fault::ClockJump { .. }
+                | Fault::SlowDisk { .. }
+                | Fault::FullDisk { .. }
+                | Fault::FailSync { .. }
+                | Fault::Kill { .. }
+                | Fault::CorruptTail { .. }
+                | of_links!() => end,
             };
             if (past.from..=release).contains(&held_until) {
                 held_until = release;

@@ -27,7 +27,7 @@ use crate::hosts::engines::startup::POLL_INTERVAL;
 use crate::hosts::monitor::Monitor;
 use crate::hosts::process::STOP_GRACE;
 use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
-use crate::model::faults::{DiskDamage, Fault};
+use crate::model::faults::{DiskDamage, Fault, of_links};
 use crate::model::wire::control::{ClusterInfo, LostTotals, NodeAddress};
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
 use crate::model::wire::store::{NO_CLIENT, OutputLine, StoreInfo};
@@ -270,6 +270,24 @@ fn system(node: &NodeId, what: &'static str, source: io::Error) -> EngineError {
     }
 }
 
+/// A pause is the only fault that this host carries out. `Capabilities::refusal` tells users why.
+fn check_pause(fault: &Fault) -> Result<(), EngineError> {
+    match fault {
+        Fault::Pause { .. } => Ok(()),
+        Fault::ClockSkew { .. }
+        | Fault::ClockJump { .. }
+        | Fault::SlowDisk { .. }
+        | Fault::FullDisk { .. }
+        | Fault::FailSync { .. }
+        | Fault::CorruptTail { .. }
+        | Fault::Kill { .. }
+        | Fault::Client { .. }
+        | of_links!() => Err(EngineError::Unsupported(
+            "a process cannot have this fault".to_owned(),
+        )),
+    }
+}
+
 #[async_trait]
 impl NodeHost for ProcessHost {
     fn core(&self) -> &Arc<ClusterCore> {
@@ -354,11 +372,13 @@ impl NodeHost for ProcessHost {
         self.slot(id).map(drop)
     }
 
-    async fn inject_on_node(&self, id: &NodeId, _pause: &Fault) -> Result<(), EngineError> {
+    async fn inject_on_node(&self, id: &NodeId, fault: &Fault) -> Result<(), EngineError> {
+        check_pause(fault)?;
         self.set_paused(id, true).await
     }
 
-    async fn heal_on_node(&self, id: &NodeId, _pause: &Fault) -> Result<(), EngineError> {
+    async fn heal_on_node(&self, id: &NodeId, fault: &Fault) -> Result<(), EngineError> {
+        check_pause(fault)?;
         match self.set_paused(id, false).await {
             // The node has died, which ends a pause too.
             Err(EngineError::Refused(_)) => Ok(()),

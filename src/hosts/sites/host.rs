@@ -29,7 +29,7 @@ use crate::hosts::sites::node::{Node, Shared, State};
 use crate::hosts::sites::{SitesError, directory, http, lock, node_id, store_info};
 use crate::hosts::tasks::task_host::{ACCURATE_RATE, check_clock_or_disk};
 use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
-use crate::model::faults::{DiskDamage, Fault};
+use crate::model::faults::{DiskDamage, Fault, of_links, of_nodes};
 use crate::model::recording::ProbedView;
 use crate::model::wire::control::{ClusterInfo, LostTotals, ModeInfo, NodeAddress};
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
@@ -428,7 +428,7 @@ impl NodeHost for SitesHost {
         let node = self.slot(id)?.node();
         match fault {
             Fault::Pause { .. } if node.is_none() => Err(self.core.node_is_dead(id)),
-            _ => check_clock_or_disk(id, fault, &self.shared.options),
+            of_links!() | of_nodes!() => check_clock_or_disk(id, fault, &self.shared.options),
         }
     }
 
@@ -449,20 +449,28 @@ impl NodeHost for SitesHost {
                 self.kill(&Caller::default(), id, DiskDamage::TearTail)
                     .await?;
             }
-            _ => {}
+            Fault::Client { .. } | Fault::Kill { .. } | of_links!() => {}
         }
         Ok(())
     }
 
     async fn heal_on_node(&self, id: &NodeId, fault: &Fault) -> Result<(), EngineError> {
         let slot = self.slot(id)?;
-        match (fault, slot.node()) {
-            (Fault::Pause { .. }, Some(node)) => node.pause.end().await,
-            (Fault::ClockSkew { .. }, _) => slot.clock.set_rate(ACCURATE_RATE),
-            (Fault::SlowDisk { .. }, _) => slot.disk_faults.set_sync_delay(Duration::ZERO),
-            (Fault::FullDisk { .. }, _) => slot.disk_faults.set_full(false),
-            (Fault::FailSync { .. }, _) => slot.disk_faults.set_failing(false),
-            _ => {}
+        match fault {
+            Fault::Pause { .. } => {
+                if let Some(node) = slot.node() {
+                    node.pause.end().await;
+                }
+            }
+            Fault::ClockSkew { .. } => slot.clock.set_rate(ACCURATE_RATE),
+            Fault::SlowDisk { .. } => slot.disk_faults.set_sync_delay(Duration::ZERO),
+            Fault::FullDisk { .. } => slot.disk_faults.set_full(false),
+            Fault::FailSync { .. } => slot.disk_faults.set_failing(false),
+            Fault::ClockJump { .. }
+            | Fault::CorruptTail { .. }
+            | Fault::Kill { .. }
+            | Fault::Client { .. }
+            | of_links!() => {}
         }
         Ok(())
     }

@@ -12,7 +12,7 @@ use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::tasks::cluster::Cluster;
 use crate::hosts::tasks::slot::{Slot, SlotState};
 use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
-use crate::model::faults::{DiskDamage, Fault};
+use crate::model::faults::{DiskDamage, Fault, of_links, of_nodes};
 use crate::model::wire::control::{ClusterInfo, LostTotals, NodeAddress};
 use crate::model::wire::lost::LostWrites;
 
@@ -45,7 +45,7 @@ pub(crate) fn check_clock_or_disk(
                     can be corrupted: start the cluster with --data-dir"
             )))
         }
-        _ => Ok(()),
+        of_links!() | of_nodes!() => Ok(()),
     }
 }
 
@@ -134,7 +134,15 @@ impl NodeHost for Cluster {
                     SlotState::Gone => Err(EngineError::Stopping),
                 }
             }
-            _ => check_clock_or_disk(id, fault, self.options()),
+            Fault::Client { .. }
+            | Fault::ClockSkew { .. }
+            | Fault::ClockJump { .. }
+            | Fault::SlowDisk { .. }
+            | Fault::FullDisk { .. }
+            | Fault::FailSync { .. }
+            | Fault::Kill { .. }
+            | Fault::CorruptTail { .. }
+            | of_links!() => check_clock_or_disk(id, fault, self.options()),
         }
     }
 
@@ -155,7 +163,7 @@ impl NodeHost for Cluster {
                 self.kill_node(&Caller::default(), id, DiskDamage::TearTail)
                     .await?;
             }
-            _ => {}
+            Fault::Client { .. } | Fault::Kill { .. } | of_links!() => {}
         }
         Ok(())
     }
@@ -186,7 +194,11 @@ impl NodeHost for Cluster {
                 disk_faults.set_failing(false);
                 self.restart_if_failed(id, &slot).await?;
             }
-            _ => {}
+            Fault::Client { .. }
+            | Fault::ClockJump { .. }
+            | Fault::Kill { .. }
+            | Fault::CorruptTail { .. }
+            | of_links!() => {}
         }
         Ok(())
     }

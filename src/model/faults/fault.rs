@@ -34,9 +34,9 @@ use crate::model::faults::{DiskDamage, LinkFault, MessageClass, json};
 ///
 /// # To add a fault of nodes
 ///
-/// Such a fault, like `SlowDisk`, is a variant of this type. The compiler then names most places to change, but not
-/// these: `inject_on_node` and `heal_on_node` in `src/hosts/tasks/task_host.rs`, the same in `src/sim/nemesis.rs`,
-/// `allowed_fields` in `src/model/wire/faults.rs`, and the last three items above.
+/// Such a fault, like `SlowDisk`, would be a variant of this type. But the type is released and exhaustive, so a new
+/// variant breaks other people's matches: wrap it in a new type instead. Our own matches name every variant, so the
+/// compiler finds them all. It does not find `allowed_fields` in `src/model/wire/faults.rs`, or the last three items above.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(
@@ -131,6 +131,35 @@ pub enum Fault {
     /// The nodes are killed during a write, which tears the end of their logs.
     CorruptTail { nodes: Vec<Target> },
 }
+
+/// A pattern for all faults of links. A match on a fault has no `_` arm, so that a new fault cannot pass unnoticed.
+macro_rules! of_links {
+    () => {
+        Fault::Links { .. }
+            | Fault::Partition { .. }
+            | Fault::Split { .. }
+            | Fault::Bridge { .. }
+            | Fault::Ring
+            | Fault::Isolate { .. }
+    };
+}
+pub(crate) use of_links;
+
+/// A pattern for all other faults, for code that concerns only links.
+macro_rules! of_nodes {
+    () => {
+        Fault::Client { .. }
+            | Fault::Pause { .. }
+            | Fault::ClockSkew { .. }
+            | Fault::ClockJump { .. }
+            | Fault::SlowDisk { .. }
+            | Fault::FullDisk { .. }
+            | Fault::FailSync { .. }
+            | Fault::Kill { .. }
+            | Fault::CorruptTail { .. }
+    };
+}
+pub(crate) use of_nodes;
 
 /// The directions in which an isolated node is cut off.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -270,7 +299,9 @@ impl Fault {
             Fault::Links { from, to, .. } => from.iter_mut().chain(to).collect(),
             Fault::Partition { groups, .. } => groups.iter_mut().flatten().collect(),
             Fault::Bridge { node } => node.iter_mut().collect(),
-            other => other.nodes_mut().into_iter().flatten().collect(),
+            other @ (Fault::Split { .. } | Fault::Ring | Fault::Isolate { .. } | of_nodes!()) => {
+                other.nodes_mut().into_iter().flatten().collect()
+            }
         }
     }
 
@@ -306,7 +337,12 @@ impl Fault {
     pub fn applies_to_new_nodes(&self) -> bool {
         match self {
             Fault::Links { .. } => false,
-            _ => self.affects_links(),
+            Fault::Partition { .. }
+            | Fault::Split { .. }
+            | Fault::Bridge { .. }
+            | Fault::Ring
+            | Fault::Isolate { .. }
+            | of_nodes!() => self.affects_links(),
         }
     }
 
@@ -321,7 +357,11 @@ impl Fault {
                 nodes: existing(nodes, all),
                 direction: *direction,
             },
-            other => other.clone(),
+            other @ (Fault::Links { .. }
+            | Fault::Split { .. }
+            | Fault::Bridge { .. }
+            | Fault::Ring
+            | of_nodes!()) => other.clone(),
         }
     }
 
@@ -355,7 +395,7 @@ impl Fault {
                     join_bridge_half(&mut affected, node, now);
                 }
             }
-            _ => {}
+            Fault::Links { .. } | Fault::Split { .. } | of_nodes!() => {}
         }
         affected.into_iter().collect()
     }
@@ -421,7 +461,7 @@ impl Fault {
                 cut(ids(nodes).iter().flat_map(isolate).collect())
             }
             // A split has been resolved to a partition; the other faults affect no links.
-            _ => cut(Vec::new()),
+            Fault::Split { .. } | of_nodes!() => cut(Vec::new()),
         }
     }
 }

@@ -6,7 +6,9 @@ use std::time::Duration;
 use crate::base::shell::CommandLine;
 use crate::base::types::NodeId;
 use crate::model::faults::target::{Target, join};
-use crate::model::faults::{Direction, DiskDamage, Fault, LinkFault, MessageClass, Permille};
+use crate::model::faults::{
+    Direction, DiskDamage, Fault, LinkFault, MessageClass, Permille, of_links, of_nodes,
+};
 
 /// Returns the first part of a fault's name, such as `cut` in `cut-1`.
 pub fn name_prefix(fault: &Fault) -> &'static str {
@@ -83,7 +85,15 @@ pub fn describe(fault: &Fault, total: usize) -> String {
             "a ring: each node hears only its neighbours, which are a majority with it".to_owned()
         }
         Fault::Client { fault, .. } => format!("clients ↔ {nodes}: {}", describe_link_fault(fault)),
-        fault => format!("{nodes}: {}", describe_node_fault(fault)),
+        fault @ (Fault::Isolate { .. }
+        | Fault::Pause { .. }
+        | Fault::ClockSkew { .. }
+        | Fault::ClockJump { .. }
+        | Fault::SlowDisk { .. }
+        | Fault::FullDisk { .. }
+        | Fault::FailSync { .. }
+        | Fault::Kill { .. }
+        | Fault::CorruptTail { .. }) => format!("{nodes}: {}", describe_node_fault(fault)),
     }
 }
 
@@ -92,7 +102,7 @@ pub(crate) fn describe_paths(fault: &Fault, paths: &[String]) -> String {
     match fault {
         _ if paths.is_empty() => String::new(),
         Fault::Links { only, .. } if !only.is_empty() => format!(" and {}", paths.join(" and ")),
-        _ => format!(", only {}", paths.join(" and ")),
+        of_links!() | of_nodes!() => format!(", only {}", paths.join(" and ")),
     }
 }
 
@@ -298,7 +308,7 @@ pub(crate) fn expected_site_effect(fault: &Fault, keeps_siblings: bool) -> &'sta
         _ if keeps_siblings => {
             "every leader goes on accepting writes; concurrent writes to a key become siblings"
         }
-        _ => {
+        of_links!() => {
             "every leader goes on accepting writes; of concurrent writes to a key, all but one will be lost"
         }
     }
@@ -325,7 +335,15 @@ pub(crate) fn expected_engine_effect(
         }
         Fault::Pause { .. } => "its processes stop, and its connections stay open without answers",
         Fault::Kill { .. } => "its processes end, and its ports refuse connections",
-        _ => "connections stay open, but the cut links hold their bytes until they heal",
+        Fault::ClockSkew { .. }
+        | Fault::ClockJump { .. }
+        | Fault::SlowDisk { .. }
+        | Fault::FullDisk { .. }
+        | Fault::FailSync { .. }
+        | Fault::CorruptTail { .. }
+        | of_links!() => {
+            "connections stay open, but the cut links hold their bytes until they heal"
+        }
     };
     let promise = if keeps_writes {
         "promises"
@@ -346,7 +364,13 @@ pub(crate) fn heal_command_in(cluster: Option<&str>, fault: &Fault, name: &str) 
             CommandLine::new("revive").operands(nodes)
         }
         Fault::ClockJump { .. } => return String::new(),
-        _ => CommandLine::new("heal").operand(name),
+        Fault::Client { .. }
+        | Fault::Pause { .. }
+        | Fault::ClockSkew { .. }
+        | Fault::SlowDisk { .. }
+        | Fault::FullDisk { .. }
+        | Fault::FailSync { .. }
+        | of_links!() => CommandLine::new("heal").operand(name),
     };
     command.in_cluster(cluster).to_string()
 }

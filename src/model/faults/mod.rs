@@ -21,3 +21,5 @@ pub use delivery::{
 };
 pub use fault::{AffectedLinks, Direction, Fault, Link, endpoints, list_links};
 pub(crate) use selector::MessageSelector;
+
+pub(crate) use fault::{of_links, of_nodes};

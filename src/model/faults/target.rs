@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::rng::{STEP, mix};
 use crate::base::types::{InvalidNodeId, NodeId};
-use crate::model::faults::Fault;
+use crate::model::faults::{Fault, of_nodes};
 
 /// A node's name, or a role. Roles are resolved when the fault is injected.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -251,7 +251,7 @@ impl Resolver {
                 self.all.retain(|id| self.running.contains(id));
                 *nodes = targets(&self.nodes(nodes)?);
             }
-            other => {
+            other @ (Fault::Ring | Fault::Isolate { .. } | of_nodes!()) => {
                 if let Some(nodes) = other.nodes_mut() {
                     *nodes = targets(&self.nodes(nodes)?);
                     if nodes.is_empty() {

@@ -557,7 +557,17 @@ fn validate_fault(fault: &Fault) -> Validation {
         Fault::Links { fault, .. } => validate_link_fault(fault),
         Fault::Client { .. } => Err("a plan has no faults of clients".to_owned()),
         // If no node matches the targets, the fault has no effect.
-        _ => Ok(()),
+        Fault::Partition { .. }
+        | Fault::Split { .. }
+        | Fault::Bridge { .. }
+        | Fault::Ring
+        | Fault::Isolate { .. }
+        | Fault::Pause { .. }
+        | Fault::ClockSkew { .. }
+        | Fault::FullDisk { .. }
+        | Fault::FailSync { .. }
+        | Fault::Kill { .. }
+        | Fault::CorruptTail { .. } => Ok(()),
     }
 }
 

@@ -182,7 +182,11 @@ impl Capabilities {
                 Some("the links carry byte streams, in which the proxy sees no classes of messages")
             }
             Fault::Links { fault, .. } | Fault::Client { fault, .. } => stream_refusal(fault),
-            _ => None,
+            Fault::Partition { .. }
+            | Fault::Split { .. }
+            | Fault::Bridge { .. }
+            | Fault::Ring
+            | Fault::Isolate { .. } => None,
         }
     }
 

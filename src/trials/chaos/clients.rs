@@ -10,8 +10,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
-use crate::model::faults::Fault;
 use crate::model::faults::target::Target;
+use crate::model::faults::{Fault, of_nodes};
 use crate::model::plan::client::{Attempts, MAX_WAITING, Session};
 use crate::model::plan::{ClientCall, Micros, NodeIndex, PROCESS_STEP, ReadConsistency};
 use crate::model::wire::data::Consistency;
@@ -84,7 +84,11 @@ fn separates(fault: &Fault, a: &NodeId, b: &NodeId) -> bool {
         Fault::Partition { groups, .. } => {
             groups.iter().any(|group| has(group, a) != has(group, b))
         }
-        _ => false,
+        Fault::Links { .. }
+        | Fault::Split { .. }
+        | Fault::Bridge { .. }
+        | Fault::Ring
+        | of_nodes!() => false,
     }
 }
 

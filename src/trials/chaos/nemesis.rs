@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use crate::base::rng::mix;
 use crate::base::types::NodeId;
 use crate::model::faults::target::Target;
-use crate::model::faults::{DiskDamage, Fault, fault_text};
+use crate::model::faults::{DiskDamage, Fault, fault_text, of_links};
 use crate::model::plan::{AdminOperation, Micros, Plan, PlanStep, TimedStep};
 use crate::trials::chaos::live::LogFn;
 use crate::trials::harness::cluster_driver::ClusterDriver;
@@ -225,7 +225,13 @@ impl Nemesis {
                     self.driver.revive(node, false).await
                 }
                 Fault::FailSync { .. } => self.restart_if_failed(node).await,
-                _ => Ok(()),
+                Fault::Client { .. }
+                | Fault::Pause { .. }
+                | Fault::ClockSkew { .. }
+                | Fault::ClockJump { .. }
+                | Fault::SlowDisk { .. }
+                | Fault::FullDisk { .. }
+                | of_links!() => Ok(()),
             }
         }));
         revived.await.into_iter().fold(healed, Result::and)

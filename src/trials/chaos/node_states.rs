@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::base::event::Event;
 use crate::base::types::NodeId;
-use crate::model::faults::Fault;
+use crate::model::faults::{Fault, of_nodes};
 use crate::model::plan::Micros;
 use crate::trials::harness::recorded_run::{RecordedAction, RecordedFault, RecordedRun};
 
@@ -153,7 +153,12 @@ fn state(recorded: &RecordedFault, node: &NodeId) -> Option<ObservedState> {
             let is_named = named.any(|target| target.node() == Some(node));
             is_named.then_some(ObservedState::Partitioned)
         }
-        _ => None,
+        Fault::Links { .. }
+        | Fault::Split { .. }
+        | Fault::Bridge { .. }
+        | Fault::Ring
+        | Fault::Isolate { .. }
+        | of_nodes!() => None,
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use crate::base::event::Event;
 use crate::base::types::{EntryId, NodeId};
 use crate::base::value::{Key, Value};
-use crate::model::faults::{DiskDamage, Fault, fault_text};
+use crate::model::faults::{DiskDamage, Fault, fault_text, of_links};
 use crate::model::plan::{
     AdminOperation, Micros, NodeIndex, Plan, node_id, node_index, node_indexes,
 };
@@ -125,7 +125,14 @@ impl SimulatedDriver {
                 }
                 Vec::new()
             }
-            fault => vec![self.stepper().inject(fault)?],
+            fault @ (Fault::Pause { .. }
+            | Fault::ClockSkew { .. }
+            | Fault::ClockJump { .. }
+            | Fault::SlowDisk { .. }
+            | Fault::FullDisk { .. }
+            | Fault::FailSync { .. }
+            | Fault::Kill { .. }
+            | of_links!()) => vec![self.stepper().inject(fault)?],
         })
     }
 

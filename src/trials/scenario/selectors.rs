@@ -6,8 +6,8 @@ use serde::Deserialize;
 
 use crate::base::rng::Rng;
 use crate::base::types::{NodeId, Term};
-use crate::model::faults::Fault;
 use crate::model::faults::target::{Resolver, Target, targets};
+use crate::model::faults::{Fault, of_nodes};
 use crate::trials::harness::cluster_observation::{ClusterObservation, Liveness};
 
 /// The name that steps use for the leader that an earlier step remembered.
@@ -109,7 +109,11 @@ impl Selectors {
                 *groups = groups.iter().map(|it| self.expand(it)).collect()
             }
             Fault::Bridge { node: Some(node) } => *node = self.expand_one(node)?,
-            other => other
+            other @ (Fault::Split { .. }
+            | Fault::Bridge { .. }
+            | Fault::Ring
+            | Fault::Isolate { .. }
+            | of_nodes!()) => other
                 .nodes_mut()
                 .into_iter()
                 .for_each(|it| *it = self.expand(it)),

@@ -77,7 +77,17 @@ fn fault_label(fault: &Fault) -> Option<&'static str> {
         }),
         Fault::ClockSkew { .. } | Fault::ClockJump { .. } => Some("clock"),
         Fault::SlowDisk { .. } => Some("slow disk"),
-        _ => None,
+        Fault::Links { .. }
+        | Fault::Partition { .. }
+        | Fault::Split { .. }
+        | Fault::Bridge { .. }
+        | Fault::Ring
+        | Fault::Client { .. }
+        | Fault::Pause { .. }
+        | Fault::FullDisk { .. }
+        | Fault::FailSync { .. }
+        | Fault::Kill { .. }
+        | Fault::CorruptTail { .. } => None,
     }
 }
 

@@ -6,7 +6,7 @@ use crate::front::views::story::cluster_model::Life;
 use crate::front::views::story::digest::{About, NodeAction};
 use crate::front::views::story::names::{capitalized, node, nodes, span};
 use crate::front::views::story::{Narrator, SentenceKind};
-use crate::model::faults::{Direction, Fault, fault_text};
+use crate::model::faults::{Direction, Fault, fault_text, of_nodes};
 use crate::model::plan::{AdminOperation, NodeIndex, node_indexes};
 use crate::replica::protocol::Reply;
 use crate::sim::TraceEventKind;
@@ -232,7 +232,13 @@ impl Narrator<'_> {
                 self.some_of(&node_indexes(&from)),
                 self.some_of(&node_indexes(&to))
             ),
-            _ => return,
+            Fault::Client { .. }
+            | Fault::Pause { .. }
+            | Fault::ClockJump { .. }
+            | Fault::FullDisk { .. }
+            | Fault::FailSync { .. }
+            | Fault::Kill { .. }
+            | Fault::CorruptTail { .. } => return,
         };
         self.say_healed(text);
     }
@@ -245,7 +251,11 @@ impl Narrator<'_> {
             Fault::Partition { groups, .. } => {
                 node_indexes(&groups[..groups.len().saturating_sub(1)].concat())
             }
-            _ => Vec::new(),
+            Fault::Links { .. }
+            | Fault::Split { .. }
+            | Fault::Bridge { .. }
+            | Fault::Ring
+            | of_nodes!() => Vec::new(),
         };
         for index in back {
             self.cluster.at(index).is_back = true;

@@ -8,7 +8,7 @@ use crate::hosts::cluster::faults::{FaultContext, NewFault};
 use crate::model::engine::EngineError;
 use crate::model::faults::partitions::BlockedLinks;
 use crate::model::faults::target::Target;
-use crate::model::faults::{self, DeliveryRules, Fault, Link, LinkFault, fault_text};
+use crate::model::faults::{self, DeliveryRules, Fault, Link, LinkFault, fault_text, of_nodes};
 use crate::model::wire::faults::{ActiveFault, Healed};
 
 /// Groups `links` by sender, for one rule each. A fault with bursts gets a rule for each link, because each link has
@@ -44,7 +44,12 @@ impl ClusterCore {
                 Fault::Partition { .. } => {
                     "a partition needs two groups: leave some nodes out, or name more groups"
                 }
-                _ => "there is no link between these nodes",
+                Fault::Links { .. }
+                | Fault::Split { .. }
+                | Fault::Bridge { .. }
+                | Fault::Ring
+                | Fault::Isolate { .. }
+                | of_nodes!() => "there is no link between these nodes",
             };
             return Err(EngineError::InvalidRequest(why.to_owned()));
         }

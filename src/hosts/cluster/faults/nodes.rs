@@ -6,7 +6,7 @@ use crate::base::types::NodeId;
 use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::cluster::faults::{FaultContext, NewFault};
 use crate::model::engine::{Caller, EngineError};
-use crate::model::faults::{Fault, Link, LinkFault};
+use crate::model::faults::{Fault, Link, LinkFault, of_links};
 use crate::model::wire::faults::ActiveFault;
 
 pub(in crate::hosts) fn invalid_request(why: &str) -> EngineError {
@@ -150,7 +150,15 @@ impl ClusterCore {
         }
         match fault {
             Fault::Client { fault, .. } => check_client(fault),
-            _ => self.host()?.check_fault(id, fault).await,
+            Fault::Pause { .. }
+            | Fault::ClockSkew { .. }
+            | Fault::ClockJump { .. }
+            | Fault::SlowDisk { .. }
+            | Fault::FullDisk { .. }
+            | Fault::FailSync { .. }
+            | Fault::Kill { .. }
+            | Fault::CorruptTail { .. }
+            | of_links!() => self.host()?.check_fault(id, fault).await,
         }
     }
 
@@ -175,7 +183,14 @@ impl ClusterCore {
             Fault::Kill { disk, .. } => {
                 self.host()?.kill(&Caller::default(), id, *disk).await?;
             }
-            _ => self.host()?.inject_on_node(id, fault).await?,
+            Fault::Pause { .. }
+            | Fault::ClockSkew { .. }
+            | Fault::ClockJump { .. }
+            | Fault::SlowDisk { .. }
+            | Fault::FullDisk { .. }
+            | Fault::FailSync { .. }
+            | Fault::CorruptTail { .. }
+            | of_links!() => self.host()?.inject_on_node(id, fault).await?,
         }
         Ok(())
     }
@@ -190,7 +205,15 @@ impl ClusterCore {
                 Fault::Client { .. } => self.net.change(|faults| {
                     faults.remove(number);
                 }),
-                fault => self.host()?.heal_on_node(id, fault).await?,
+                fault @ (Fault::Pause { .. }
+                | Fault::ClockSkew { .. }
+                | Fault::ClockJump { .. }
+                | Fault::SlowDisk { .. }
+                | Fault::FullDisk { .. }
+                | Fault::FailSync { .. }
+                | Fault::Kill { .. }
+                | Fault::CorruptTail { .. }
+                | of_links!()) => self.host()?.heal_on_node(id, fault).await?,
             }
         }
         Ok(())

@@ -7,7 +7,7 @@ use futures_util::future::try_join_all;
 use crate::base::rng::mix;
 use crate::base::types::NodeId;
 use crate::model::faults::target::Target;
-use crate::model::faults::{DiskDamage, Fault};
+use crate::model::faults::{DiskDamage, Fault, of_links};
 use crate::model::plan::Micros;
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::{Liveness, NodeObservation};
@@ -54,7 +54,15 @@ impl<D: ClusterDriver, L: Listener> Player<D, L> {
             };
             let paused_node = match &node_fault {
                 Fault::Pause { .. } => node_fault.node_ids().pop(),
-                _ => None,
+                Fault::Client { .. }
+                | Fault::ClockSkew { .. }
+                | Fault::ClockJump { .. }
+                | Fault::SlowDisk { .. }
+                | Fault::FullDisk { .. }
+                | Fault::FailSync { .. }
+                | Fault::Kill { .. }
+                | Fault::CorruptTail { .. }
+                | of_links!() => None,
             };
             let record = self.begin_fault(node_fault, &injected.description, from);
             descriptions.push(injected.description);
@@ -236,6 +244,18 @@ fn split_by_node(fault: Fault) -> Vec<Fault> {
             let split = fault.split_by_node().into_iter();
             split.map(|(_, fault)| fault).collect()
         }
-        other => vec![other],
+        other @ (Fault::Links { .. }
+        | Fault::Partition { .. }
+        | Fault::Split { .. }
+        | Fault::Bridge { .. }
+        | Fault::Ring
+        | Fault::Client { .. }
+        | Fault::ClockSkew { .. }
+        | Fault::ClockJump { .. }
+        | Fault::SlowDisk { .. }
+        | Fault::FullDisk { .. }
+        | Fault::FailSync { .. }
+        | Fault::Kill { .. }
+        | Fault::CorruptTail { .. }) => vec![other],
     }
 }
