@@ -48,12 +48,12 @@
 // | `check` | the checker of histories; it imports nothing, so it shares no bug with the store |
 // | `base` | ids, values, events, text, tasks |
 //
-// `released.rs` keeps the paths of earlier versions.
+// `released.rs` keeps the paths of earlier versions, and `manual` holds the pages that `cluster manual` prints.
 //
 // # The course chapter
 //
 // Comments often mention *the course chapter*. The program keeps the HTTP API and the defaults of the key-value store
-// in that chapter, and its nodes understand the chapter's programs: see `src/cli/exercise/README.md`.
+// in that chapter, and its nodes understand the chapter's programs: see `manual/exercises.md`.
 //
 // # Two paths through the code
 //
@@ -84,7 +84,7 @@
 // 4. The winner runs `become_leader` in `replica/protocol/leader.rs`, and its heartbeats make the others follow it
 //    (`accept_leader` in `replica/protocol/node.rs`).
 //
-// `replica/protocol/README.md` ends with a table from questions, such as why a leader steps down, to functions.
+// `manual/modes.md` ends with a table from questions, such as why a leader steps down, to functions.
 //
 // # Where to add things
 //
@@ -93,9 +93,10 @@
 //   node's view (`hosts/tasks/view.rs`). `hosts/tasks/http/reads.rs` copies it to `NodeDetail`, the
 //   JSON of `GET /status`; its field needs `#[serde(default)]`, because older nodes do not send it.
 //   `hosts/client/cluster_status.rs` joins the answers to rows and derives values such as `lag`. `front/views/table.rs` has the
-//   columns, and `hosts/tasks/http/README.md` describes the JSON.
-// - **A command**: a file in `cli`, a variant of `Command` in `cli/mod.rs`, its group in `cli/help.rs`, and a row in
-//   the main README.
+//   columns, and `manual/api.md` describes the JSON.
+// - **A command**: a file in `cli`, a variant of `Command` in `cli/mod.rs`, its group in `cli/help.rs`, and a
+//   paragraph in the manual.
+// - **A page of the manual**: a file in `manual`, its topic in `cli/manual.rs`, and a row in the README.
 
 #[cfg(windows)]
 compile_error!(

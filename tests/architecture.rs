@@ -155,7 +155,7 @@ fn forbidden_imports_are_detected() {
 fn source_holds_the_folders_of_the_map_and_little_else() {
     let mut expected = order("lib.rs");
     assert_eq!(expected.len(), 9);
-    expected.extend(["lib.rs", "main.rs", "released.rs"].map(str::to_owned));
+    expected.extend(["lib.rs", "main.rs", "manual", "released.rs"].map(str::to_owned));
     expected.sort();
     let entries = fs::read_dir(root().join("src")).expect("src").flatten();
     let mut found: Vec<String> = entries
@@ -206,12 +206,12 @@ fn protocol_is_pure() {
     );
 }
 
-/// Reads the table at the end of `src/replica/protocol/README.md`, whose rows name functions and their files: ``| question |
+/// Reads the table at the end of `src/manual/modes.md`, whose rows name functions and their files: ``| question |
 /// `a` and `b` in `file.rs` |``.
 #[test]
 fn protocol_readme_names_functions_that_exist() {
     let folder = root().join("src/replica/protocol");
-    let readme = fs::read_to_string(folder.join("README.md")).expect("README.md");
+    let readme = fs::read_to_string(root().join("src/manual/modes.md")).expect("a page");
     let (_, table) = readme
         .split_once("## Find it in the code")
         .expect("the table");
@@ -248,7 +248,8 @@ fn missing_files(file: &str, text: &str) -> Vec<String> {
     };
     let comments = text.lines().filter_map(|line| line.split_once("//"));
     let words = comments.flat_map(|(_, comment)| comment.split('`').skip(1).step_by(2));
-    let paths = words.filter(|word| word.ends_with(".rs") && !word.contains(' '));
+    let paths = words
+        .filter(|word| (word.ends_with(".rs") || word.ends_with(".md")) && !word.contains(' '));
     let missing = paths.filter(|path| !exists(path));
     missing.map(|path| format!("{file} names {path}")).collect()
 }

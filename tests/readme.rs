@@ -1,4 +1,5 @@
-//! Tests that the READMEs are true: their commands print what is shown, and their links lead to files.
+//! Tests that the README and the manual are true: their commands print what is shown, their links lead somewhere, and
+//! the program carries the pages.
 
 mod support;
 
@@ -11,28 +12,16 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// The README of the project and those of its modules and scripts.
+fn pages() -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(root().join("src/manual")).expect("the manual");
+    let mut pages: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
+    pages.sort();
+    pages
+}
+
+/// The README and the pages of the manual.
 fn readmes() -> Vec<PathBuf> {
-    fn find(folder: &Path, found: &mut Vec<PathBuf>) {
-        for entry in std::fs::read_dir(folder).expect("a directory") {
-            let path = entry.expect("a directory entry").path();
-            // npm installs the READMEs of others there.
-            if path.ends_with("node_modules") {
-                continue;
-            }
-            if path.is_dir() {
-                find(&path, found);
-            } else if path.ends_with("README.md") {
-                found.push(path);
-            }
-        }
-    }
-    let mut found = vec![root().join("README.md")];
-    for folder in ["src", "scripts"] {
-        find(&root().join(folder), &mut found);
-    }
-    found.sort();
-    found
+    [vec![root().join("README.md")], pages()].concat()
 }
 
 fn read(path: &Path) -> String {
@@ -178,7 +167,7 @@ impl Reader {
             let _ = self.bash("cluster wait equal").output();
         }
         let done = self.bash(command).output().expect("bash");
-        let printed = if done.status.success() {
+        let printed = if done.status.success() || done.stderr.is_empty() {
             done.stdout
         } else {
             done.stderr
@@ -225,14 +214,25 @@ impl Drop for Reader {
 #[test]
 fn commands_in_readmes_print_what_is_shown() {
     let readmes = readmes();
-    let mut failures = Vec::new();
-    for (path, first_port) in readmes.iter().zip(ports(readmes.len())) {
-        let mut reader = Reader::new(first_port);
-        let mut steps = steps(&read(path)).into_iter();
-        if let Err(failure) = steps.try_for_each(|step| reader.follow(&step)) {
-            failures.push(format!("{}\n{failure}", path.display()));
-        }
-    }
+    let unread = std::sync::Mutex::new(readmes.iter().zip(ports(readmes.len())));
+    let next = || unread.lock().expect("no reader has panicked").next();
+    let read_some = || {
+        let failures = std::iter::from_fn(next).filter_map(|(path, first_port)| {
+            let mut reader = Reader::new(first_port);
+            let mut steps = steps(&read(path)).into_iter();
+            let failure = steps.try_for_each(|step| reader.follow(&step)).err()?;
+            Some(format!("{}\n{failure}", path.display()))
+        });
+        failures.collect::<Vec<String>>()
+    };
+    // The commands mostly wait for timers, so several pages are read side by side.
+    let failures: Vec<String> = std::thread::scope(|scope| {
+        let readers = [(); 3].map(|()| scope.spawn(read_some));
+        readers
+            .into_iter()
+            .flat_map(|reader| reader.join().expect("a reader"))
+            .collect()
+    });
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }
 
@@ -251,7 +251,7 @@ fn weaknesses(guarantees: &str) -> Vec<(String, String, String)> {
 
 #[test]
 fn every_mode_shows_the_weakness_that_its_guarantees_name() {
-    let weaknesses = weaknesses(&read(&root().join("src/replica/protocol/README.md")));
+    let weaknesses = weaknesses(&read(&root().join("src/manual/modes.md")));
     assert_eq!(weaknesses.len(), 9);
     std::thread::scope(|scope| {
         for (options, command, shown) in &weaknesses {
@@ -275,43 +275,121 @@ fn every_mode_shows_the_weakness_that_its_guarantees_name() {
     });
 }
 
-#[test]
-fn readme_lists_all_commands_and_no_other() {
-    let help = Command::new(BINARY)
-        .arg("--help")
+/// Returns the exit code, the output and the error of `cluster` with these arguments.
+fn cluster(arguments: &[&str]) -> (Option<i32>, String, String) {
+    let done = Command::new(BINARY)
+        .args(arguments)
         .output()
-        .expect("the binary")
-        .stdout;
-    let help = String::from_utf8(help).expect("text");
+        .expect("the binary");
+    let text = |bytes| String::from_utf8(bytes).expect("text");
+    (done.status.code(), text(done.stdout), text(done.stderr))
+}
+
+#[test]
+fn manual_shows_every_command() {
+    let (_, help, _) = cluster(&["--help"]);
     // The commands are listed before the global options.
     let (commands, _) = help.split_once("Global options:").expect("options");
     let entries = commands.lines().filter_map(|line| line.strip_prefix("  "));
-    let names = entries
-        .filter(|entry| !entry.starts_with(' '))
-        .filter_map(|entry| entry.split(' ').next());
-    let mut commands: Vec<&str> = names.collect();
+    let names: Vec<&str> = entries
+        .filter_map(|entry| entry.split(' ').next())
+        .collect();
+    assert!(names.len() > 40, "{help}");
+    let manual: String = pages().iter().map(|page| read(page)).collect();
+    let is_shown = |name: &&str| {
+        ["cluster ", "`"]
+            .iter()
+            .any(|before| manual.contains(&format!("{before}{name}")))
+    };
+    let missing: Vec<&str> = names.into_iter().filter(|name| !is_shown(name)).collect();
+    assert_eq!(missing, [""; 0]);
+}
+
+#[test]
+fn program_and_readme_have_every_page() {
+    let (_, list, _) = cluster(&["manual"]);
     let readme = read(&root().join("README.md"));
-    let rows = readme
-        .lines()
-        .filter_map(|line| line.strip_prefix("| `cluster ")?.split('`').next());
-    let mut named: Vec<&str> = rows.collect();
-    commands.sort_unstable();
-    named.sort_unstable();
-    assert_eq!(named, commands);
+    assert!(readme.lines().count() <= 220);
+    assert_eq!(list.lines().count(), pages().len(), "{list}");
+    for path in pages() {
+        let topic = path
+            .file_stem()
+            .and_then(|stem| stem.to_str())
+            .expect("a name");
+        let text = read(&path);
+        let title = text
+            .lines()
+            .next()
+            .and_then(|line| line.strip_prefix("# "))
+            .expect("a title");
+        assert!(list.contains(&format!("{topic:<12}{title}\n")), "{topic}");
+        assert!(
+            readme.contains(&format!("[{topic}](src/manual/{topic}.md)")),
+            "{topic}"
+        );
+        let shown = text.lines().filter(|line| !line.starts_with("<!-- "));
+        assert!(cluster(&["manual", topic]).1.lines().eq(shown), "{topic}");
+        let page: serde_json::Value =
+            serde_json::from_str(&cluster(&["manual", topic, "--json"]).1).expect("JSON");
+        assert_eq!(
+            page,
+            serde_json::json!({"topic": topic, "title": title, "text": text})
+        );
+    }
+}
+
+#[test]
+fn manual_takes_a_link_as_a_topic_and_helps_with_another_word() {
+    assert_eq!(
+        cluster(&["manual", "check.md#limits"]),
+        cluster(&["manual", "check"])
+    );
+    let (code, printed, error) = cluster(&["manual", "Dockerfile"]);
+    assert_eq!((code, printed.as_str()), (Some(2), ""));
+    assert!(error.contains("these mention it: compose"), "{error}");
+    for word in ["", "../README", "zzz"] {
+        let (code, _, error) = cluster(&["manual", word]);
+        assert_eq!(code, Some(2));
+        assert!(
+            error.contains("cluster manual") && !error.contains("mention"),
+            "{error}"
+        );
+    }
+}
+
+/// Returns the anchors that GitHub gives to the headings of a page.
+fn anchors(text: &str) -> Vec<String> {
+    let headings = text.lines().filter(|line| line.starts_with('#'));
+    let anchor = |heading: &str| {
+        let words = heading
+            .trim_start_matches('#')
+            .trim()
+            .to_lowercase()
+            .replace(' ', "-");
+        words.replace(|c: char| !c.is_alphanumeric() && !"-_".contains(c), "")
+    };
+    headings.map(anchor).collect()
 }
 
 #[test]
 fn links_in_readmes_lead_to_files() {
     let mut broken = Vec::new();
-    for path in readmes() {
+    for path in [readmes(), vec![root().join("CHANGELOG.md")]].concat() {
         let text = read(&path);
         let targets = text
             .split("](")
             .skip(1)
             .filter_map(|rest| rest.split(')').next());
         for target in targets.filter(|target| !target.contains("://")) {
-            let file = target.split('#').next().unwrap_or_default();
-            if !path.with_file_name(file).exists() {
+            let (file, anchor) = target.split_once('#').unwrap_or((target, ""));
+            let file = if file.is_empty() {
+                path.clone()
+            } else {
+                path.with_file_name(file)
+            };
+            if !file.exists()
+                || !(anchor.is_empty() || anchors(&read(&file)).iter().any(|found| found == anchor))
+            {
                 broken.push(format!("{}: {target}", path.display()));
             }
         }

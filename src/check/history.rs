@@ -1,6 +1,6 @@
 //! Recorded histories: which operations clients invoked, how these completed, and when.
 //!
-//! The [manual](crate::check) describes the files, and what their events mean.
+//! `manual/check.md` describes the files, and what their events mean.
 
 use std::sync::Arc;
 

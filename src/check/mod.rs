@@ -5,7 +5,7 @@
 //! of the weaker properties in [`session`]. If it violates a property, [`mod@explain`] finds a few operations that
 //! contradict each other. A check that runs out of its [`Budget`] answers "unknown"; it never guesses.
 //!
-//! The checker has its own model of a store and imports nothing from the store under test, so that a bug there cannot
+//! The checker has its own model of a store and imports no other folder, so that a bug of the store under test cannot
 //! hide itself.
 //!
 //! `read` turns files into histories, and `short_cases` finds common violations without a search.
@@ -13,7 +13,6 @@
 //! Then read `search`, the depth-first search that both consistency checks share, and
 //! [`linearizable`](mod@linearizable), which lists the rules that make it fast. `pruning` holds the two largest of
 //! these rules. [`sequential`](mod@sequential) adds the ordering constraints from `reads_from` and `precedence`.
-#![doc = include_str!("README.md")]
 
 mod collections;
 pub mod explain;

@@ -43,7 +43,10 @@ const GROUPS: [(&str, &[&str]); 5] = [
         "Judge what happened",
         &["lost", "chaos", "sweep", "run", "compare", "check", "sim"],
     ),
-    ("Learn", &["exercise", "init", "grade", "completions"]),
+    (
+        "Learn",
+        &["manual", "exercise", "init", "grade", "completions"],
+    ),
 ];
 
 pub(super) fn arranged(command: Command) -> Command {

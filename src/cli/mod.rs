@@ -1,5 +1,6 @@
-//! The command line: one file for each command or family of commands.
-#![doc = include_str!("README.md")]
+//! The command line. Each command, or family of commands, has a file that parses its arguments, calls the folders below,
+//! and prints the result through `out`; a failure is a `CliError` with a hint and an exit code. This folder may import
+//! all others, and no other imports it.
 
 mod aliases;
 mod args;
@@ -26,6 +27,7 @@ mod launch;
 mod leader_finder;
 mod lost;
 mod ls;
+mod manual;
 mod members;
 mod mode_args;
 mod node;
@@ -76,6 +78,7 @@ use crate::hosts::process;
   cluster up --nodes 3          start three nodes; then, in another terminal:
   cluster put name Alice
   cluster kill leader && cluster status
+  cluster manual                lists the pages of the manual
 
 Exit codes: 0 done; 1 it failed, or the key does not exist; 2 the command line is wrong; 3 no such cluster is running.")]
 struct Cli {
@@ -136,6 +139,7 @@ enum Command {
     #[command(alias = "ps")]
     Ls(ls::Ls),
     Engines(engines::Engines),
+    Manual(manual::Manual),
     Completions(completions::Completions),
 }
 
@@ -249,6 +253,7 @@ fn run(cli: &Cli) -> Result<(), CliError> {
         Command::Down(down) => block_on(Box::pin(down::run(down, global))),
         Command::Ls(ls) => block_on(Box::pin(ls::run(ls, global))),
         Command::Engines(args) => engines::run(args, global),
+        Command::Manual(args) => manual::run(args, global),
         Command::Completions(completions) => completions::run(completions),
     }
 }

@@ -49,7 +49,7 @@ use crate::trials::scenario::{self, ParseError, PlayedScenario, Scenario};
 /// A scenario lists steps: faults, operations of clients with their results, and conditions. The command starts a
 /// cluster for it on free ports; with --sim, it plays the scenario in virtual time. At the end it
 /// heals all faults, and checks the operations of all clients. Ctrl-C ends the scenario early, and a second Ctrl-C
-/// stops at once. You find examples, and a schema for editors, in scripts/scenarios.
+/// stops at once. For the format and examples: cluster manual scenarios.
 ///
 /// Exit code 0: everything went as written; 1: something did not; 2: the file is not a scenario; 4: unknown; 130:
 /// interrupted.
@@ -223,7 +223,7 @@ fn load_engine(args: &Run, source: &ScenarioSource) -> Result<Option<EngineSpec>
 
 pub(super) fn invalid(path: &Path, mistake: &ParseError) -> CliError {
     CliError::usage(format!("{}: {mistake}", path.display()))
-        .hint("the format is described in src/trials/scenario/README.md")
+        .hint("for the format: cluster manual scenarios")
 }
 
 pub(super) fn read_file(path: &Path) -> Result<String, CliError> {

@@ -1,4 +1,5 @@
 //! The simulator runs the protocol in virtual time, under random faults, and checks its invariants after every event.
+//! This folder imports `model` and the folders below it, and nothing that opens a port.
 //!
 //! # Simulated parts
 //!
@@ -42,7 +43,6 @@
 //! - At most a minority of the disks is lost at a time. No mode promises anything beyond that.
 //! - An empty disk that is not marked as lost occurs only after the faults, at one follower.
 //! - The messages of the course chapter's own programs are not simulated: bare heartbeats and whole maps.
-#![doc = include_str!("README.md")]
 
 mod clients;
 mod compound_faults;

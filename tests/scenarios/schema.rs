@@ -147,11 +147,7 @@ fn every_check_matches_the_schema() {
     );
     let files =
         std::fs::read_dir(folder().join("../../src/trials/grade/checks")).expect("the checks");
-    for path in files
-        .flatten()
-        .map(|file| file.path())
-        .filter(|path| !path.ends_with("README.md"))
-    {
+    for path in files.flatten().map(|file| file.path()) {
         let check: Json =
             toml::from_str(&std::fs::read_to_string(&path).expect("a file")).expect("TOML");
         fits(&schema, &schema, &check).unwrap_or_else(|why| panic!("{path:?}: {why}"));

@@ -1,5 +1,4 @@
 //! `attach`: makes a cluster that someone else runs available to the other commands, through a background process.
-#![doc = include_str!("README.md")]
 
 mod access;
 

@@ -1,4 +1,4 @@
-//! `export` and `import`: move keys between clusters as JSON lines. `README.md` describes the format.
+//! `export` and `import`: move keys between clusters as JSON lines. `manual/export.md` describes the format.
 
 pub(super) mod export;
 pub(super) mod import;

@@ -1,5 +1,4 @@
 //! `exercise`: the three exercises of the course chapter and one on several leaders as guided tours, and its five questions.
-#![doc = include_str!("README.md")]
 
 mod cluster;
 mod commands;

@@ -57,7 +57,7 @@ pub(super) async fn heal<E: Engine>(
 
 pub(super) fn invalid_json(error: &serde_json::Error) -> Response {
     let message = format!("invalid request body: {error}");
-    let hint = "the README of the control API describes each kind".to_owned();
+    let hint = "for each kind and its fields: cluster manual control".to_owned();
     error_response(StatusCode::BAD_REQUEST, "usage", message, Some(hint))
 }
 

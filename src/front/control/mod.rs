@@ -4,7 +4,6 @@
 //! It listens on loopback, where every local program may read. Changes require the token from the state file. The
 //! server refuses unknown Host headers, so that no web page can reach it through a domain name of its own (DNS
 //! rebinding), and sends no CORS headers.
-#![doc = include_str!("README.md")]
 
 mod auth;
 mod checks;
@@ -459,7 +458,7 @@ async fn wrong_method(method: Method) -> Response {
 
 async fn unknown_route() -> Response {
     let message = "unknown route".to_owned();
-    let hint = "the README of the control API lists the routes".to_owned();
+    let hint = "for the routes: cluster manual control".to_owned();
     error_response(StatusCode::NOT_FOUND, "unknown-route", message, Some(hint))
 }
 

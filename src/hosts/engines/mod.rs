@@ -1,5 +1,4 @@
 //! Runs other stores as processes behind the proxy. A recipe says how.
-#![doc = include_str!("README.md")]
 
 pub(crate) mod attached;
 mod boot;

@@ -1,5 +1,4 @@
 //! Watches a store that reports nothing by itself: its roles come from probes, and its operations from our clients.
-#![doc = include_str!("README.md")]
 
 mod ledger;
 mod losses;

@@ -1,4 +1,8 @@
-#![doc = include_str!("README.md")]
+//! Applies the faults of links to programs that know nothing of them.
+//!
+//! Each node listens on a private port and advertises a `front`, a port of the proxy. For each connection to a front,
+//! `sender` finds out which node opened it, and `link` or `http` carries its bytes or messages under the faults of that
+//! link. `requests` reads what clients send, for triggers and sweeps. `bypass` finds connections that avoid the fronts.
 
 mod bypass;
 mod front;

@@ -1,5 +1,4 @@
 //! Runs a multi-leader cluster: each node is a [`Replica`](crate::replica::multi_leader::Replica) with a port and a disk.
-#![doc = include_str!("README.md")]
 
 mod description;
 mod directory;

@@ -5,7 +5,6 @@
 //! ([`node_task`]), and the connections to its peers ([`transport`]).
 //!
 //! `lib.rs` follows a PUT and a kill through these files.
-#![doc = include_str!("README.md")]
 
 pub mod cluster;
 mod crash;

@@ -30,7 +30,7 @@ use crate::model::faults::{DiskDamage, LinkFault, MessageClass, json};
 ///   `src/trials/scenario/script.rs` and `scripts/scenarios/scenario.schema.json`;
 /// - **random faults**, if `sim` and `chaos` should inject it: a `FaultKind` in `src/model/plan/mod.rs`, which
 ///   `src/sim/generate.rs` and `src/trials/chaos/plan_generator.rs` turn into faults;
-/// - the READMEs of `control`, `faults` and `scenario`.
+/// - the pages `manual/control.md`, `manual/faults.md` and `manual/scenarios.md`.
 ///
 /// # To add a fault of nodes
 ///

@@ -3,7 +3,6 @@
 //!
 //! Live clusters (`hosts::cluster::faults`) and the simulator (`sim::nemesis`) turn faults of links into [`DeliveryRules`],
 //! which decide what happens to each message.
-#![doc = include_str!("README.md")]
 
 pub mod clock;
 mod delivery;

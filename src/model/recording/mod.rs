@@ -10,7 +10,6 @@
 //!   [`append`] adds what the clients saw and the verdict (`run.rs`).
 //! - The senders of messages and the ports of nodes hand over each message and operation (`traffic.rs`).
 //! - `page` shows a recording in a browser. In Rust, [`Record`] reads a line and [`State`] adds the lines up.
-#![doc = include_str!("README.md")]
 
 mod cluster_view;
 pub(crate) mod http_messages;

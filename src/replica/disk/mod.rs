@@ -11,7 +11,6 @@
 //! Speed alone would not justify code of our own. But the log is also tested with a crash at each of its operations,
 //! its errors name the damaged file and position, and the lookups that a database adds are not needed, because the
 //! store is in memory.
-#![doc = include_str!("README.md")]
 
 pub mod codec;
 pub mod disk_faults;

@@ -1,4 +1,4 @@
-//! Multi-leader replication as a pure state machine. The module `sites` runs it on ports, and has the manual.
+//! Multi-leader replication as a pure state machine. The module `sites` runs it on ports.
 //!
 //! ```text
 //!   client ──write──▶ Replica ──Save──▶ disk ──finish_save──▶ reads, pages for peers, the Ledger

@@ -37,7 +37,6 @@
 //!
 //! `is_active(Mutant::…)` is always false in normal builds. It marks a place where the tests insert a bug, to see that
 //! it is found.
-#![doc = include_str!("README.md")]
 
 pub mod api;
 pub mod durable_state;

@@ -20,7 +20,6 @@
 //!   acknowledged one. Engines give no such evidence, so their clients also write keys only once.
 //! - The number of messages per operation includes messages that other users of the same cluster
 //!   caused.
-#![doc = include_str!("README.md")]
 
 mod availability;
 pub mod clients;

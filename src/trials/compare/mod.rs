@@ -11,7 +11,6 @@
 //! - On a live cluster, nodes, clients and other programs share the machine. Compare speeds only
 //!   within one run.
 //! - A pair that lost nothing here may still lose writes in another run.
-#![doc = include_str!("README.md")]
 
 pub mod findings;
 pub mod load;

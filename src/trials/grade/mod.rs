@@ -1,5 +1,4 @@
 //! Grades a student's node: chooses checks, plays them side by side, and explains their failures.
-#![doc = include_str!("README.md")]
 
 pub(crate) mod causes;
 pub(crate) mod finding;

@@ -1,4 +1,4 @@
-//! Checks: scenarios that grade a student's node. `src/trials/grade/checks/README.md` states their contracts.
+//! Checks: scenarios that grade a student's node. `manual/student.md` states their contracts.
 
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;

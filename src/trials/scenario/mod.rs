@@ -1,6 +1,5 @@
 //! Parses and validates scenario files, plays them on a live or simulated cluster, and judges the
 //! result.
-#![doc = include_str!("README.md")]
 
 pub(crate) mod check;
 mod clients;

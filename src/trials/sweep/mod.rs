@@ -2,7 +2,6 @@
 //!
 //! [`runner`] first runs the command without faults. Its requests give the [`point`]s. Then the command runs on a fresh
 //! cluster for each point, and [`run`] says what that run shows.
-#![doc = include_str!("README.md")]
 
 pub(crate) mod point;
 mod reaction;

@@ -288,7 +288,7 @@ impl ControlClient {
         }
     }
 
-    /// Returns the `last` part of the cluster's recording, as its README describes.
+    /// Returns the `last` part of the cluster's recording, as `manual/recordings.md` describes.
     pub async fn recorded_text(&self, last: Duration) -> Result<String, ControlError> {
         let client = ControlClient {
             timeout: LONG_REQUEST_TIMEOUT,

@@ -1,5 +1,4 @@
 //! Turns the services of a Compose file into nodes that run as local processes.
-#![doc = include_str!("README.md")]
 
 mod container;
 mod dockerfile;

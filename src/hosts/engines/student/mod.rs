@@ -1,5 +1,4 @@
 //! Describes nodes that run a user's own program under the chapter's contract.
-#![doc = include_str!("README.md")]
 
 mod addresses;
 mod files;

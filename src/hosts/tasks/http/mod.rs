@@ -1,5 +1,4 @@
 //! The HTTP server of a node, with the course chapter's API for clients and routes for other nodes.
-#![doc = include_str!("README.md")]
 
 pub(crate) mod body;
 pub(crate) mod client_faults;

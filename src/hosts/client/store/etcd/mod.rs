@@ -1,5 +1,4 @@
 //! The store client of etcd 3.4 and later, through its JSON gateway.
-#![doc = include_str!("README.md")]
 
 mod connection;
 mod failure;

@@ -1,4 +1,4 @@
-//! The store client that passes each operation to a client program. `README.md` beside this file has the protocol.
+//! The store client that passes each operation to a client program. `manual/recipes.md` has the protocol.
 
 mod pool;
 mod protocol;
