@@ -43,6 +43,7 @@ pub(super) struct Narrator<'a> {
     pub(super) end: Sender<CliError>,
 }
 
+#[async_trait::async_trait(?Send)]
 impl Listener for Narrator<'_> {
     fn log(&self, _: &str) {}
 

@@ -321,7 +321,7 @@ pub(crate) fn engine(state: &StateFile) -> Option<String> {
 }
 
 fn read<T: serde::de::DeserializeOwned>(directory: &PrivateDirectory, name: &str) -> Option<T> {
-    serde_json::from_reader(io::BufReader::new(directory.read(name).ok()?)).ok()
+    serde_json::from_str(&io::read_to_string(directory.read(name).ok()?).ok()?).ok()
 }
 
 /// Locks the file `name`; `None` if another process holds the lock.

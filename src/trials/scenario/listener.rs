@@ -1,5 +1,7 @@
 //! Follows a scenario while it is played.
 
+use async_trait::async_trait;
+
 use crate::model::plan::Micros;
 use crate::trials::harness::cluster_driver::OperationResult;
 use crate::trials::scenario::script::{ExpectedOperation, Step};
@@ -8,6 +10,7 @@ use crate::trials::scenario::script::{ExpectedOperation, Step};
 pub type LogFn<'a> = &'a dyn Fn(&str);
 
 /// Gets the narration, the steps and the results of a scenario.
+#[async_trait(?Send)]
 pub(crate) trait Listener {
     fn log(&self, line: &str);
 
@@ -29,6 +32,7 @@ pub(crate) trait Listener {
     async fn done(&mut self, _: &Step, _description: &str, _took: Micros) {}
 }
 
+#[async_trait(?Send)]
 impl Listener for LogFn<'_> {
     fn log(&self, line: &str) {
         self(line);

@@ -5,7 +5,6 @@ use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::scenario::failure::Mismatch;
 use crate::trials::scenario::format::ConditionTable;
-use crate::trials::scenario::listener::Listener;
 use crate::trials::scenario::player::{Player, StepError};
 use crate::trials::scenario::script::Step;
 
@@ -34,7 +33,7 @@ impl Always {
     }
 }
 
-impl<D: ClusterDriver, L: Listener> Player<D, L> {
+impl<D: ClusterDriver> Player<'_, D> {
     pub(super) async fn always(
         &mut self,
         condition: &ConditionTable,

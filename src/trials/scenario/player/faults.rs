@@ -12,7 +12,6 @@ use crate::model::plan::Micros;
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::{Liveness, NodeObservation};
 use crate::trials::harness::recorded_run::RecordedFault;
-use crate::trials::scenario::listener::Listener;
 use crate::trials::scenario::player::{Player, StepError};
 use crate::trials::scenario::script::Step;
 
@@ -31,7 +30,7 @@ pub(super) struct StepFault {
     paused_node: Option<NodeId>,
 }
 
-impl<D: ClusterDriver, L: Listener> Player<D, L> {
+impl<D: ClusterDriver> Player<'_, D> {
     /// Injects a fault, with the name and duration of the step.
     pub(super) async fn inject_fault(
         &mut self,

@@ -64,7 +64,7 @@ pub struct StepFailure {
     pub what: String,
 }
 
-struct Player<D, L> {
+struct Player<'l, D> {
     driver: D,
     recorder: SharedRecorder,
     setup: Setup,
@@ -90,7 +90,7 @@ struct Player<D, L> {
     /// The line and the name of each trigger.
     triggers: Vec<(usize, String)>,
     seed: u64,
-    listener: L,
+    listener: &'l mut dyn Listener,
     /// The `always` conditions that currently apply.
     always: Vec<Always>,
     steps: Vec<StepReport>,
@@ -132,14 +132,14 @@ fn summary(failure: &Failure) -> StepFailure {
 
 /// Plays a scenario until `stop`. Then it heals all faults, waits until the cluster settles, and
 /// reads every key, unless a check has its verdict without that.
-pub(super) async fn play<D: ClusterDriver, L: Listener>(
+pub(super) async fn play<D: ClusterDriver>(
     scenario: &Script,
     driver: D,
     seed: u64,
-    listener: L,
+    mut listener: impl Listener,
     stop: &CancellationToken,
 ) -> (PlayedScenario, Option<Failure>, D) {
-    let mut player = Player::new(scenario, driver, seed, listener);
+    let mut player = Player::new(scenario, driver, seed, &mut listener);
     if let Ok(observed) = player.driver.observe().await {
         let run = &mut player.recorder.lock().run;
         // A compose file chooses its own ids.
@@ -170,18 +170,23 @@ pub(super) async fn play<D: ClusterDriver, L: Listener>(
 
 /// Plays the steps of a scenario and leaves the cluster as it is then. Returns the step that did not
 /// go as written.
-pub(super) async fn play_steps<D: ClusterDriver, L: Listener>(
+pub(super) async fn play_steps<D: ClusterDriver>(
     scenario: &Script,
     driver: D,
     seed: u64,
-    listener: L,
+    mut listener: impl Listener,
 ) -> Option<StepFailure> {
-    let mut player = Player::new(scenario, driver, seed, listener);
+    let mut player = Player::new(scenario, driver, seed, &mut listener);
     player.steps(scenario).await.as_ref().map(summary)
 }
 
-impl<D: ClusterDriver, L: Listener> Player<D, L> {
-    fn new(scenario: &Script, driver: D, seed: u64, listener: L) -> Player<D, L> {
+impl<'l, D: ClusterDriver> Player<'l, D> {
+    fn new(
+        scenario: &Script,
+        driver: D,
+        seed: u64,
+        listener: &'l mut dyn Listener,
+    ) -> Player<'l, D> {
         Player {
             recorder: SharedRecorder::new(RecordedRun {
                 keys: keys(scenario),

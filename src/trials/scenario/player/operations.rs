@@ -24,7 +24,6 @@ use crate::trials::scenario::failure::{
 };
 use crate::trials::scenario::format::ExpectedReply;
 use crate::trials::scenario::http::HttpTable;
-use crate::trials::scenario::listener::Listener;
 use crate::trials::scenario::player::{Player, StepError};
 use crate::trials::scenario::script::{Call, ExpectedOperation, Narration};
 
@@ -33,7 +32,7 @@ const MAX_REPEATS: usize = 4;
 
 const NEEDS_PORTS: &str = "this step needs a live cluster";
 
-impl<D: ClusterDriver, L: Listener> Player<D, L> {
+impl<D: ClusterDriver> Player<'_, D> {
     /// Performs an operation and compares the result with the expected ones. An operation for the
     /// leader is retried while the leader changes, as long as it certainly had no effect.
     pub(super) async fn run_operation(

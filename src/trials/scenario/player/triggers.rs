@@ -3,11 +3,10 @@
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::observer::describe_error;
 use crate::trials::scenario::extras::TriggerTable;
-use crate::trials::scenario::listener::Listener;
 use crate::trials::scenario::player::{Player, StepError};
 use crate::trials::scenario::script::Step;
 
-impl<D: ClusterDriver, L: Listener> Player<D, L> {
+impl<D: ClusterDriver> Player<'_, D> {
     pub(super) async fn arm(
         &mut self,
         table: &TriggerTable,
