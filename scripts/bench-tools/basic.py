@@ -184,12 +184,3 @@ def big(options):
 def binary(_):
     size = os.path.getsize(CLUSTER) / 2**20
     report("binary", "binary, stripped", f"{size:.1f} MiB", "10 MiB", size < 10)
-
-
-def build(_):
-    folder = tempfile.mkdtemp()
-    began = time.perf_counter()
-    subprocess.run(["cargo", "build", "--release", "--locked", "-q", "--target-dir", folder], cwd=ROOT, check=True)
-    took = time.perf_counter() - began
-    shutil.rmtree(folder)
-    report("build", "clean release build", f"{took:.0f} s", "240 s", took < 240)

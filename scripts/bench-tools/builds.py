@@ -48,6 +48,24 @@ def starts(options: argparse.Namespace) -> None:
         compare("starts", what, measure, options.other, count)
 
 
+def first_build(options: argparse.Namespace) -> None:
+    """Builds this checkout and another commit in empty directories. Less is better."""
+    with tempfile.TemporaryDirectory() as other:
+        files = subprocess.run(["git", "archive", options.commit], cwd=kit.ROOT, check=True, stdout=subprocess.PIPE)
+        subprocess.run(["tar", "-x", "-C", other], input=files.stdout, check=True)
+        found = pairs(partial(build_time, kit.ROOT), partial(build_time, other), options.pairs)
+    value = f"{found['ours']:.0f} s beside {found['other']:.0f} s: {found['ratio']:.2f}"
+    report("build", f"first release build, beside {options.commit}", value, "-", None, **found)
+
+
+def build_time(checkout: str) -> h2load.Load:
+    subprocess.run(["cargo", "fetch", "--locked", "-q"], cwd=checkout, check=True)
+    with tempfile.TemporaryDirectory() as target:
+        began = time.perf_counter()
+        subprocess.run(["cargo", "build", "--release", "--locked", "-q", "--target-dir", target], cwd=checkout, check=True)
+        return time.perf_counter() - began, {}
+
+
 def compare(row: str, what: str, measure: Measure, other: str | None, count: int) -> None:
     assert other, f"name the other build: scripts/bench {row} --other PATH"
     found = pairs(partial(measure, kit.CLUSTER), partial(measure, other), count)
