@@ -368,7 +368,7 @@ impl NodeHost for ProcessHost {
     }
 
     // The capabilities leave the pause as the only fault of a node.
-    async fn check_fault(&self, id: &NodeId, _pause: &Fault) -> Result<(), EngineError> {
+    async fn check_fault(&self, id: &NodeId, _: &Fault) -> Result<(), EngineError> {
         self.slot(id).map(drop)
     }
 

@@ -36,7 +36,8 @@ use crate::model::faults::{DiskDamage, LinkFault, MessageClass, json};
 ///
 /// Such a fault, like `SlowDisk`, would be a variant of this type. But the type is released and exhaustive, so a new
 /// variant breaks other people's matches: wrap it in a new type instead. Our own matches name every variant, so the
-/// compiler finds them all. It does not find `allowed_fields` in `src/model/wire/faults.rs`, or the last three items above.
+/// compiler finds each place that carries a fault out or refuses it. It does not find `matches!`, `allowed_fields` in
+/// `src/model/wire/faults.rs`, or the last three items above.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(
@@ -320,7 +321,17 @@ impl Fault {
 
     /// Whether the nodes die. Reviving them ends the fault.
     pub fn kills(&self) -> bool {
-        matches!(self, Fault::Kill { .. } | Fault::CorruptTail { .. })
+        match self {
+            Fault::Kill { .. } | Fault::CorruptTail { .. } => true,
+            Fault::Client { .. }
+            | Fault::Pause { .. }
+            | Fault::ClockSkew { .. }
+            | Fault::ClockJump { .. }
+            | Fault::SlowDisk { .. }
+            | Fault::FullDisk { .. }
+            | Fault::FailSync { .. }
+            | of_links!() => false,
+        }
     }
 
     /// Whether the fault stays active until it is healed. A clock jumps once, and a killed node is dead but not faulty.
