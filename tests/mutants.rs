@@ -28,7 +28,7 @@ use cluster::value::{Key, Value};
 use world::{Envelope, World};
 
 #[allow(dead_code)]
-#[path = "protocol/world.rs"]
+#[path = "offline/protocol/world.rs"]
 mod world;
 
 /// A mutant, and whether its wrong behaviour appears.

@@ -1,10 +1,10 @@
 //! Fuzz targets for everything that parses input from outside. Each module has a function `run` that panics on an
-//! error. `fuzz_targets` calls it from libFuzzer, and `tests/corpus.rs` replays the inputs in `corpus`.
+//! error. `fuzz_targets` calls it from libFuzzer, and `tests/offline/corpus.rs` replays the inputs in `corpus`.
 
 pub mod answers;
 pub mod disk;
 mod draw;
-#[path = "../../check/exhaustive.rs"]
+#[path = "../../offline/check/exhaustive.rs"]
 #[expect(dead_code, reason = "other tests use the rest of it")]
 mod exhaustive;
 pub mod history;

@@ -1,0 +1,231 @@
+//! `cluster watch` in a terminal.
+
+use std::fmt;
+use std::io::{Read, Write};
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+
+use portable_pty::{Child, CommandBuilder, MasterPty, PtySize, native_pty_system};
+use vt100::Parser;
+
+use crate::support::{BINARY, Up, await_that, signal};
+
+/// A terminal in which a shell runs.
+struct Terminal {
+    master: Box<dyn MasterPty>,
+    keyboard: Box<dyn Write + Send>,
+    parser: Arc<Mutex<Parser>>,
+    shell: Box<dyn Child + Send + Sync>,
+}
+
+fn size(cols: u16, rows: u16) -> PtySize {
+    PtySize {
+        rows,
+        cols,
+        ..PtySize::default()
+    }
+}
+
+impl Terminal {
+    fn open(home: &Path) -> Terminal {
+        let pair = native_pty_system().openpty(size(80, 24));
+        let pair = pair.expect("a terminal");
+        let mut shell = CommandBuilder::new("bash");
+        shell.args(["--norc", "--noprofile", "-i"]);
+        shell.env_clear();
+        let path = std::env::var("PATH").expect("a path");
+        for (name, value) in [("PATH", path.as_str()), ("TERM", "xterm"), ("PS1", "$ ")] {
+            shell.env(name, value);
+        }
+        shell.env("XDG_RUNTIME_DIR", home);
+        let shell = pair.slave.spawn_command(shell).expect("bash");
+        let parser = Arc::new(Mutex::new(Parser::default()));
+        let mut output = pair.master.try_clone_reader().expect("its output");
+        let screen = parser.clone();
+        std::thread::spawn(move || {
+            let mut bytes = [0; 4096];
+            while let Ok(count @ 1..) = output.read(&mut bytes) {
+                screen.lock().expect("a screen").process(&bytes[..count]);
+            }
+        });
+        Terminal {
+            keyboard: pair.master.take_writer().expect("its input"),
+            master: pair.master,
+            parser,
+            shell,
+        }
+    }
+
+    fn watch(home: &Path) -> Terminal {
+        let mut terminal = Terminal::open(home);
+        terminal.types(&format!("{BINARY} watch\r"));
+        terminal.shows("q quit");
+        terminal
+    }
+
+    fn types(&mut self, keys: &str) {
+        self.keyboard.write_all(keys.as_bytes()).expect("to type");
+        self.keyboard.flush().expect("to type");
+    }
+
+    fn contents(&self) -> String {
+        self.parser.lock().expect("a screen").screen().contents()
+    }
+
+    /// Waits until the screen shows a text.
+    fn shows(&self, text: &str) {
+        let what = format_args!("{text:?} on this screen:\n{self}");
+        await_that(what, || self.contents().contains(text));
+    }
+
+    /// Waits until the board has left the terminal as it found it.
+    fn is_restored(&mut self) {
+        await_that(format_args!("the shell on this screen:\n{self}"), || {
+            let parser = self.parser.lock().expect("a screen");
+            let screen = parser.screen();
+            let has_prompt = screen.contents().trim_end().ends_with('$');
+            has_prompt && !screen.alternate_screen() && !screen.hide_cursor()
+        });
+        self.types("clear; stty -a; echo modes\r");
+        self.shows("\nmodes");
+        let contents = self.contents();
+        for mode in ["isig", "icanon", "echo"] {
+            let is_set = contents.split_whitespace().any(|word| word == mode);
+            assert!(is_set, "{mode} on this screen:\n{contents}");
+        }
+    }
+}
+
+impl fmt::Display for Terminal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.contents())
+    }
+}
+
+impl Drop for Terminal {
+    fn drop(&mut self) {
+        let _ = self.shell.kill();
+        let _ = self.shell.wait();
+    }
+}
+
+#[test]
+fn keys_kill_the_leader_and_revive_it() {
+    let up = Up::start(&[]);
+    let mut terminal = Terminal::watch(up.home.path());
+    terminal.shows("♛ node-1 leads term 1");
+    terminal.types("x");
+    terminal.shows("♛ node-2 leads term 2");
+    terminal.shows("✗ node-1  KILLED");
+    terminal.shows("2 of 3 up");
+    terminal.types("r");
+    terminal.shows("3 of 3 up");
+    terminal.types("ji");
+    terminal.shows("✗ all others");
+    terminal.types("h");
+    terminal.shows("1 fault healed");
+    terminal.types("kp");
+    terminal.shows("‖ node-1  PAUSED");
+    terminal.types("p");
+    terminal.shows("3 of 3 up");
+    terminal.types("?");
+    terminal.shows("revive it");
+    terminal.types("q");
+    terminal.is_restored();
+}
+
+#[test]
+fn board_follows_the_size_of_the_terminal() {
+    let up = Up::start(&[]);
+    let terminal = Terminal::watch(up.home.path());
+    for (cols, rows) in [(30, 8), (120, 40)] {
+        let mut parser = terminal.parser.lock().expect("a screen");
+        let (height, width) = (rows.try_into(), cols.try_into());
+        let (height, width) = (height.expect("not 0"), width.expect("not 0"));
+        parser.screen_mut().set_size(height, width);
+        parser.process(b"\x1b[2J");
+        drop(parser);
+        terminal.master.resize(size(cols, rows)).expect("a size");
+        terminal.shows("♛ node-1 leads term 1");
+        terminal.shows("▶♛ node-1  LEADER");
+    }
+}
+
+#[test]
+fn signals_restore_the_terminal() {
+    let up = Up::start(&[]);
+    let mut terminal = Terminal::watch(up.home.path());
+    // Ctrl-Z, and Ctrl-C after the return.
+    terminal.types("\x1a");
+    terminal.shows("Stopped");
+    terminal.is_restored();
+    terminal.types("clear; fg\r");
+    terminal.shows("q quit");
+    terminal.types("\x03");
+    terminal.shows("$ ");
+    terminal.types("echo code $?\r");
+    terminal.shows("code 130");
+    terminal.is_restored();
+    let file = up.home.path().join("pid");
+    let script = format!("echo $$ > {}; exec {BINARY} watch", file.display());
+    terminal.types(&format!("clear; sh -c '{script}'; echo code $?\r"));
+    terminal.shows("q quit");
+    let pid = std::fs::read_to_string(file).expect("a file");
+    signal(pid.trim().parse().expect("a process"), "TERM");
+    terminal.shows("code 143");
+    terminal.is_restored();
+}
+
+#[test]
+fn board_waits_for_a_cluster_that_has_stopped() {
+    let mut up = Up::start(&[]);
+    let terminal = Terminal::watch(up.home.path());
+    up.says(&["down"]);
+    terminal.shows("cluster default has stopped");
+    up.ended();
+    up.says(&[
+        "up",
+        "--nodes",
+        "2",
+        "--port",
+        "0",
+        "--control-port",
+        "0",
+        "--detach",
+    ]);
+    terminal.shows("♛ node-1 leads");
+    terminal.shows("2 of 2 up");
+    up.says(&["down"]);
+}
+
+#[test]
+fn without_the_token_keys_say_why_they_do_nothing() {
+    let up = Up::start(&[]);
+    let file = up.home.path().join("cluster/default.json");
+    let state = std::fs::read_to_string(&file).expect("a state file");
+    let token = up.state()["token"].as_str().expect("a token").to_owned();
+    std::fs::write(&file, state.replace(&token, "another")).expect("a state file");
+    let mut terminal = Terminal::watch(up.home.path());
+    terminal.shows("♛ node-1 leads term 1");
+    terminal.types("x");
+    terminal.shows("needs its token");
+    terminal.types("q");
+    terminal.is_restored();
+}
+
+#[test]
+fn lines_replace_the_board_on_request_and_without_a_recording() {
+    let up = Up::start(&["--record", "0"]);
+    let mut terminal = Terminal::open(up.home.path());
+    terminal.types(&format!("{BINARY} watch\r"));
+    terminal.shows("this cluster records nothing");
+    terminal.shows("node-1 leads term 1");
+    terminal.types("\x03");
+    let up = Up::start(&[]);
+    let mut terminal = Terminal::open(up.home.path());
+    terminal.types(&format!("{BINARY} watch --plain\r"));
+    terminal.shows("node-1 leads term 1");
+    up.says(&["kill", "node-1"]);
+    terminal.shows("killed: its port refuses connections");
+    assert!(!terminal.contents().contains('♛'), "{terminal}");
+}

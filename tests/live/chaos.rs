@@ -1,0 +1,670 @@
+//! `cluster chaos`, live and simulated: faults, verdicts, pages and exit codes.
+
+use std::io::{BufRead, BufReader};
+use std::process::{Command as Process, Stdio};
+
+use assert_cmd::Command;
+use predicates::prelude::*;
+use serde_json::Value as Json;
+use tempfile::TempDir;
+
+use crate::support::{BINARY, Up, await_that, clean, cluster_in, signal, unread};
+
+/// A rate that even a busy machine can serve. A run with too few answers is inconclusive.
+const GENTLE: [&str; 2] = ["--rate", "40"];
+
+fn chaos(home: &TempDir, arguments: &[&str]) -> Command {
+    let mut all = vec!["chaos", "-q"];
+    all.extend(arguments);
+    cluster_in(home.path(), &all)
+}
+
+/// Splits a command line into words. A quoted part is one word.
+fn words(line: &str) -> Vec<&str> {
+    let parts = line.split('\'').enumerate();
+    let words = parts.flat_map(|(at, part)| match at % 2 {
+        0 => part.split_whitespace().collect(),
+        _ => vec![part],
+    });
+    words.collect()
+}
+
+/// Runs chaos and returns its report, whatever the verdict.
+fn report(home: &TempDir, arguments: &[&str]) -> Json {
+    let mut all = vec!["--json"];
+    all.extend(arguments);
+    let output = chaos(home, &all).output().expect("the binary");
+    let text = String::from_utf8_lossy(&output.stdout).into_owned();
+    serde_json::from_str(&text).unwrap_or_else(|error| {
+        panic!("{error}: {text}{}", String::from_utf8_lossy(&output.stderr))
+    })
+}
+
+fn planned(report: &Json) -> Vec<String> {
+    let faults = report["faults"].as_array().expect("faults");
+    let planned = faults.iter().map(|fault| fault["planned"].to_string());
+    planned.collect()
+}
+
+#[test]
+fn raft_keeps_its_promise_while_leaders_are_killed() {
+    let home = TempDir::new().expect("a directory");
+    let history = home.path().join("seen.jsonl");
+    let flags = words(
+        "--up '--raft --nodes 3' --for 4s --seed 7 \
+         --faults crash --target leader --history",
+    );
+    // Enough operations for a period without a leader to show.
+    let rate = ["--rate", "100"];
+    let report = report(
+        &home,
+        &[&flags[..], &[history.to_str().expect("text")], &rate].concat(),
+    );
+    assert_eq!(report["verdict"], "kept", "{report:#}");
+    assert_eq!(report["lost"], 0, "{report:#}");
+    assert!(report["acknowledged"].as_u64() > Some(20), "{report:#}");
+    assert!(report["leader_changes"].as_u64() >= Some(1), "{report:#}");
+    assert!(report["unavailable_ms"].as_f64() > Some(0.0), "{report:#}");
+    let first = &report["faults"][0];
+    assert_eq!(
+        first["planned"].as_str().map(|p| p.starts_with("leader: ")),
+        Some(true)
+    );
+    assert_eq!(first["whom"].as_array().map(Vec::len), Some(1), "{first}");
+    // The written history is the one that was judged.
+    cluster_in(home.path(), &["check", history.to_str().expect("text")])
+        .assert()
+        .success()
+        .stdout(predicate::str::contains(": linearizable ("));
+}
+
+#[test]
+fn leader_killed_before_replicating_loses_acknowledged_writes() {
+    let home = TempDir::new().expect("a directory");
+    let flags = words(
+        "--up '--nodes 3' --for 8s --seed 1 \
+         --faults crash --target leader --rate 2000 --clients 20 --expect no-lost-acks",
+    );
+    chaos(&home, &flags)
+        .assert()
+        .code(1)
+        .stdout(predicate::str::contains("BROKEN: no-lost-acks"))
+        .stdout(predicate::str::contains("was acknowledged and is gone"));
+}
+
+#[test]
+fn two_leaders_violate_linearizability_with_a_short_explanation() {
+    let home = TempDir::new().expect("a directory");
+    let flags = words(
+        "--up '--nodes 3' --for 8s --seed 7 \
+         --faults partition --target leader --expect linearizable",
+    );
+    let report = report(&home, &flags);
+    assert_eq!(report["verdict"], "broken", "{report:#}");
+    assert_eq!(
+        report["broken"]["invariant"], "linearizability",
+        "{report:#}"
+    );
+    let operations = report["broken"]["operations"].as_array().map(Vec::len);
+    assert!((1..=12).contains(&operations.unwrap_or(0)), "{report:#}");
+    assert!(report["lost"].as_u64() > Some(0), "{report:#}");
+}
+
+#[test]
+fn same_seed_gives_the_same_schedule() {
+    let home = TempDir::new().expect("a directory");
+    let run = |seed| {
+        let flags = words("--sim --up '--raft --nodes 5' --for 20s --faults all --seed");
+        report(&home, &[&flags[..], &[seed]].concat())
+    };
+    let (one, again, other) = (run("7"), run("7"), run("8"));
+    assert_eq!(one["faults"], again["faults"]);
+    assert_eq!(one["acknowledged"], again["acknowledged"]);
+    assert_ne!(planned(&one), planned(&other));
+    assert_eq!(one["verdict"], "kept", "{one:#}");
+    assert!(
+        one["messages_per_operation"].as_f64() > Some(1.0),
+        "{one:#}"
+    );
+}
+
+#[test]
+fn live_and_simulated_run_have_the_same_plan() {
+    let home = TempDir::new().expect("a directory");
+    let flags = words("--up '--raft --nodes 3' --for 3s --seed 5 --faults crash,partition");
+    let (live, simulated) = (
+        report(&home, &flags),
+        report(&home, &[&flags[..], &["--sim"]].concat()),
+    );
+    assert!(planned(&live).len() > 1, "{live:#}");
+    assert_eq!(planned(&live), planned(&simulated));
+}
+
+#[test]
+fn run_without_effective_fault_is_inconclusive() {
+    let home = TempDir::new().expect("a directory");
+    // The only fault comes after the end of the run, and a single node has no followers.
+    let flags = words("--up '--nodes 1' --for 1s --seed 3 --faults partition --target follower");
+    chaos(&home, &flags)
+        .assert()
+        .code(4)
+        .stdout(predicate::str::contains("no fault took effect"));
+}
+
+#[test]
+fn skipped_operations_count_as_unanswered() {
+    let home = TempDir::new().expect("a directory");
+    // One client, which is busy nearly all the time.
+    let flags = words(
+        "--sim --up '--raft --nodes 3' --for 4s --seed 7 \
+         --faults crash --clients 1 --rate 20000",
+    );
+    chaos(&home, &flags)
+        .assert()
+        .code(4)
+        .stdout(predicate::str::contains(
+            "were never invoked, because their client was still waiting",
+        ));
+    let report = report(&home, &flags);
+    let outside = &report["outside_faults"];
+    assert!(report["left_out"].as_u64() >= outside["left_out"].as_u64());
+    assert!(outside["left_out"].as_u64() > Some(10_000), "{report:#}");
+    assert!(
+        outside["due"].as_u64() > outside["left_out"].as_u64(),
+        "{report:#}"
+    );
+}
+
+#[test]
+fn cluster_that_refuses_everything_violates_availability() {
+    let home = TempDir::new().expect("a directory");
+    let flags = words(
+        "--up '--raft --nodes 3' --for 4s --seed 2 \
+         --faults crash --target all --min-availability 99.9%",
+    );
+    let report = report(&home, &flags);
+    assert_eq!(report["verdict"], "broken", "{report:#}");
+    assert_eq!(report["broken"]["invariant"], "availability", "{report:#}");
+    // The verdict is the same, and not unknown, if the run is otherwise inconclusive.
+    let flags = words(
+        "--sim --up '--raft --nodes 3' --for 4s --seed 7 \
+         --faults crash --clients 1 --rate 20000 --min-availability 99%",
+    );
+    chaos(&home, &flags)
+        .assert()
+        .code(1)
+        .stdout(predicate::str::contains("too few to prove anything"))
+        .stdout(predicate::str::contains("--min-availability 99%"));
+    // Without any due operation the verdict is unknown.
+    let flags = words(
+        "--sim --up '--raft --nodes 3' --for 100ms --seed 3 \
+         --rate 1 --min-availability 99%",
+    );
+    chaos(&home, &flags).assert().code(4);
+}
+
+#[test]
+fn cluster_that_needs_all_nodes_does_not_count_as_available() {
+    let home = TempDir::new().expect("a directory");
+    let verdict = |replication: &str| {
+        let up = format!("--election raft --replication {replication} --nodes 3");
+        let flags = ["--sim", "--up", &up, "--expect", "available"];
+        let others = words("--for 60s --seed 1 --faults crash");
+        let report = report(&home, &[&flags[..], &others].concat());
+        report["verdict"].as_str().map(str::to_owned)
+    };
+    // No node is dead for long enough to prove that the promise is broken.
+    assert_eq!(verdict("sync").as_deref(), Some("unknown"));
+    assert_eq!(verdict("quorum").as_deref(), Some("kept"));
+}
+
+#[test]
+fn running_cluster_is_healthy_after_chaos() {
+    let up = Up::start(&["--raft", "--nodes", "3"]);
+    up.run(&["put", "mine", "1"]).assert().success();
+    let flags = words("chaos -q --for 3s --seed 7 --faults crash,partition");
+    up.run(&[&flags[..], &GENTLE].concat())
+        .assert()
+        .success()
+        .stdout(predicate::str::contains(
+            "KEPT: what raft + quorum promises",
+        ));
+    let status = up.json(&["status", "--json"]);
+    assert_eq!(status["up"], 3, "{status:#}");
+    assert_eq!(up.says(&["keys"]), "mine");
+}
+
+#[test]
+fn chaos_and_status_count_the_same_lost_writes() {
+    let up = Up::start(&["--nodes", "3"]);
+    let run = "chaos -q --json --for 4s --seed 2 --faults partition --rate 40";
+    let report = up.json(&words(run));
+    let status = up.json(&["status", "--json"]);
+    assert!(report["lost"].as_u64() > Some(0), "{report:#}");
+    assert_eq!(report["lost"], status["lost"]["count"], "{report:#}");
+    assert_eq!(report["lost_unreported"], 0, "{report:#}");
+}
+
+#[test]
+fn interrupted_run_heals_the_cluster_and_is_judged() {
+    let up = Up::start(&["--raft", "--nodes", "3"]);
+    let mut process = Process::new(BINARY);
+    clean(&mut process, up.home.path());
+    let child = process
+        .args([
+            "chaos", "--json", "--for", "10m", "--seed", "7", "--faults", "crash",
+        ])
+        .args(GENTLE)
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn()
+        .expect("the binary");
+    await_that("a node dies", || {
+        up.json(&["status", "--json"])["up"].as_u64() < Some(3)
+    });
+    signal(child.id(), "INT");
+    let output = child.wait_with_output().expect("our child");
+    let report: Json = serde_json::from_slice(&output.stdout).expect("JSON");
+    assert_eq!(output.status.code(), Some(130), "{report:#}");
+    assert_eq!(report["interrupted"], true);
+    assert_eq!(report["verdict"], "kept", "{report:#}");
+    let status = up.json(&["status", "--json"]);
+    assert_eq!(status["up"], 3, "{status:#}");
+}
+
+#[test]
+fn second_ctrl_c_ends_the_run_at_once_and_lists_what_remains() {
+    let up = Up::start(&["--raft", "--nodes", "3"]);
+    let mut process = Process::new(BINARY);
+    clean(&mut process, up.home.path());
+    let mut child = process
+        .args(["chaos", "--for", "10m", "--seed", "7", "--faults", "crash"])
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
+        .spawn()
+        .expect("the binary");
+    await_that("a node dies", || {
+        up.json(&["status", "--json"])["up"].as_u64() < Some(3)
+    });
+    // A paused cluster cannot be healed, so the run would keep trying.
+    up.signal("STOP");
+    signal(child.id(), "INT");
+    let stderr = child.stderr.take().expect("it is piped");
+    let mut lines = BufReader::new(stderr).lines().map_while(Result::ok);
+    let first = lines.find(|line| line.contains("interrupted"));
+    assert!(first.is_some_and(|line| line.contains("Ctrl-C again")));
+    signal(child.id(), "INT");
+    let remaining: Vec<String> = lines.collect();
+    assert_eq!(child.wait().expect("our child").code(), Some(130));
+    up.signal("CONT");
+    let remaining = remaining.concat();
+    for part in [
+        "stopped without a verdict",
+        "cluster heal",
+        "keys that begin with chaos-",
+    ] {
+        assert!(remaining.contains(part), "{part}: {remaining}");
+    }
+}
+
+#[test]
+fn cluster_that_cannot_start_gives_an_unknown_verdict() {
+    let home = TempDir::new().expect("a directory");
+    let file = home.path().join("file");
+    std::fs::write(&file, "in the way").expect("to write");
+    let up = format!("--raft --data-dir {}", file.display());
+    let failed = chaos(&home, &["--up", &up, "--for", "1s"]).assert().code(4);
+    let stderr = String::from_utf8_lossy(&failed.get_output().stderr).into_owned();
+    assert!(stderr.contains("file"), "{stderr}");
+}
+
+#[test]
+fn temporary_cluster_leaves_no_files() {
+    let home = TempDir::new().expect("a directory");
+    let flags = words("--up '--nodes 3' --for 1s --seed 1 --faults none");
+    chaos(&home, &flags)
+        .assert()
+        .code(4)
+        .stdout(predicate::str::contains("0 faults took effect"));
+    let remaining = std::fs::read_dir(home.path()).expect("a directory").count();
+    assert_eq!(remaining, 0);
+}
+
+#[test]
+fn allowed_losses_are_in_the_headline_with_the_flag_that_makes_them_fail() {
+    let home = TempDir::new().expect("a directory");
+    let flags = "--sim --up '--nodes 3' --for 10s --seed 1 --faults partition";
+    let kept = chaos(&home, &words(flags)).assert().code(0);
+    let stdout = String::from_utf8_lossy(&kept.get_output().stdout).into_owned();
+    let (headline, _) = stdout.split_once('\n').expect("lines");
+    let parts = [
+        " LOST, and lowest-id + async never promised",
+        "--expect no-lost-acks",
+    ];
+    for part in parts {
+        assert!(headline.contains(part), "{stdout}");
+    }
+    assert!(!stdout.contains("KEPT"), "{stdout}");
+    let flags = format!("{flags} --expect no-lost-acks");
+    chaos(&home, &words(&flags)).assert().code(1);
+}
+
+#[test]
+fn up_flags_are_split_like_in_a_shell() {
+    let home = TempDir::new().expect("a directory");
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let port = taken.local_addr().expect("an address").port();
+    let data = home.path().join("two words");
+    let up = format!("--nodes 1 --port {port} --data-dir '{}'", data.display());
+    let failed = chaos(&home, &["--up", &up, "--for", "1s"]).assert().code(4);
+    let stderr = String::from_utf8_lossy(&failed.get_output().stderr).into_owned();
+    assert!(
+        stderr.contains(&format!("port {port}, for node-1, is taken")),
+        "{stderr}"
+    );
+    for (up, why) in [
+        ("--data-dir 'open", "a closing quote is missing"),
+        ("--control-port 1", "leave it out"),
+    ] {
+        let failed = chaos(&home, &["--up", up]).assert().code(2);
+        failed.stderr(predicate::str::contains(why));
+    }
+}
+
+#[test]
+fn invalid_arguments_are_rejected_with_a_reason() {
+    let home = TempDir::new().expect("a directory");
+    chaos(&home, &["--up", "--rafd"])
+        .assert()
+        .code(2)
+        .stderr(predicate::str::contains(
+            "--up '--rafd': unexpected argument",
+        ));
+    chaos(&home, &["--faults", "thunder"])
+        .assert()
+        .code(2)
+        .stderr(predicate::str::contains(
+            "\"thunder\" is not a kind of fault",
+        ));
+    chaos(&home, &["--sim", "--up", "--nodes 20"])
+        .assert()
+        .code(2)
+        .stderr(predicate::str::contains("at most 9"));
+    chaos(&home, &["--up", "", "--for", "24h", "--rate", "100000"])
+        .assert()
+        .code(2)
+        .stderr(predicate::str::contains("give a lower --rate"));
+    chaos(&home, &["--for", "1s"])
+        .assert()
+        .code(3)
+        .stderr(predicate::str::contains("no cluster is running"));
+}
+
+/// Runs `chaos --html`, and returns the lines of the recording in its page.
+fn recorded(home: &TempDir, arguments: &[&str]) -> Vec<serde_json::Value> {
+    let file = home.path().join("drawn.html");
+    let all = [arguments, &["--html", file.to_str().expect("text")]].concat();
+    let _ = chaos(home, &all).output().expect("the binary");
+    let page = std::fs::read_to_string(file).expect("a page");
+    for part in ["<script src", "@import", "url(\"", "connect-src"] {
+        assert!(!page.contains(part), "the page has {part}");
+    }
+    let (_, lines) = page.split_once("id=recording>\n").expect(&page);
+    let (lines, _) = lines.split_once("</script>").expect("its end");
+    let lines = lines.lines();
+    lines
+        .map(|line| serde_json::from_str(line).expect("JSON"))
+        .collect()
+}
+
+/// Returns the records of one kind.
+fn of_kind<'a>(records: &'a [serde_json::Value], kind: &str) -> Vec<&'a serde_json::Value> {
+    records
+        .iter()
+        .filter_map(|record| record.get(kind))
+        .collect()
+}
+
+#[test]
+fn page_of_a_run_has_its_views_operations_and_verdict() {
+    let home = TempDir::new().expect("a directory");
+    let flags = words(
+        "--sim --up '--nodes 3' --for 20s --seed 7 \
+         --faults partition,crash,pause --expect linearizable",
+    );
+    let records = recorded(&home, &flags);
+    assert_eq!(records[0]["startedAt"], 0);
+    let verdict = of_kind(&records, "verdict")[0];
+    assert_eq!(verdict["tone"], "bad");
+    let text = verdict["text"].as_str().expect("a text");
+    assert!(text.starts_with("broken: linearizable; "), "{text}");
+    assert!(verdict["why"].to_string().contains("fit into no order"));
+    assert!(!verdict["faults"].as_array().expect("faults").is_empty());
+    let leads = |view: &&&serde_json::Value| view["changes"]["role"] == "leader";
+    assert!(of_kind(&records, "view").iter().filter(leads).count() > 1);
+    let operations = of_kind(&records, "operation");
+    for (field, value) in [
+        ("outcome", "done".into()),
+        ("isMarked", serde_json::Value::Bool(true)),
+    ] {
+        let has_it = |operation: &&serde_json::Value| operation[field] == value;
+        assert!(operations.iter().any(has_it), "{field}: {value}");
+    }
+}
+
+#[test]
+fn two_leaders_at_the_same_time_are_found() {
+    let home = TempDir::new().expect("a directory");
+    let flags = words(
+        "--up '--nodes 3' --for 12s --seed 7 \
+         --faults partition --target leader --expect one-leader",
+    );
+    let report = report(&home, &flags);
+    // Nodes do not vote in `lowest-id`, so the two may even lead the same term.
+    let rule = report["broken"]["invariant"].as_str();
+    assert!(
+        matches!(rule, Some("one leader" | "election safety")),
+        "{report:#}"
+    );
+}
+
+/// Returns the messages per operation, other messages and heartbeats of a short run without faults.
+fn messages_of(nodes: usize, more: &[&str]) -> (f64, u64, u64) {
+    let home = TempDir::new().expect("a directory");
+    let up = format!("--raft --nodes {nodes}");
+    let flags = [
+        "--up", &up, "--for", "2s", "--seed", "3", "--faults", "none",
+    ];
+    let report = report(&home, &[&flags[..], more].concat());
+    let count = |what: &str| report["messages"][what].as_u64().expect("a number");
+    let per_operation = report["messages_per_operation"].as_f64();
+    (
+        per_operation.expect("a number"),
+        count("others"),
+        count("heartbeats"),
+    )
+}
+
+#[test]
+fn five_nodes_send_more_messages_per_operation_than_three() {
+    for how in [&[][..], &["--sim"]] {
+        let (three, others, heartbeats) = messages_of(3, how);
+        let (five, ..) = messages_of(5, how);
+        assert!(three > 1.0, "{how:?}: {three} messages an operation");
+        assert!(five > three * 1.2, "{how:?}: {five} against {three}");
+        assert!(others > 100 && heartbeats > 50, "{others}, {heartbeats}");
+    }
+}
+
+#[test]
+fn page_shows_the_messages_and_the_contradictory_operations() {
+    for how in [&[][..], &["--sim"]] {
+        let home = TempDir::new().expect("a directory");
+        let flags = words(
+            "--up '--nodes 3' --for 8s --seed 7 \
+         --faults partition --target leader --expect linearizable",
+        );
+        let records = recorded(&home, &[&flags[..], how].concat());
+        let messages = of_kind(&records, "message");
+        // Appended entries reach followers and are answered. Behind the partition they are lost.
+        for fate in ["arrived", "lost"] {
+            let is_such = |message: &&&serde_json::Value| {
+                message["kind"] == "entries" && message["fate"] == fate
+            };
+            assert!(messages.iter().any(|one| is_such(&one)), "{how:?}: {fate}");
+        }
+        let sentences = of_kind(&records, "sentence");
+        let in_question = |sentence: &&&serde_json::Value| {
+            let text = sentence["text"].as_str().expect("a text");
+            text.starts_with("In question: client ")
+        };
+        assert!(sentences.iter().any(|one| in_question(&one)), "{how:?}");
+        // The times of messages and views are those of one clock.
+        let views = records.iter().filter(|record| record["view"].is_object());
+        let last = views.filter_map(|record| record["t"].as_u64()).max();
+        let sent = messages
+            .iter()
+            .filter_map(|message| message["sent"].as_u64());
+        assert!(sent.max() <= last.map(|last| last + 100_000), "{how:?}");
+    }
+}
+
+#[test]
+fn exit_code_is_right_even_if_the_output_is_not_read() {
+    let home = TempDir::new().expect("a directory");
+    let [page, history] = ["page.html", "seen.jsonl"].map(|name| home.path().join(name));
+    let (page, history) = (
+        page.to_str().expect("text"),
+        history.to_str().expect("text"),
+    );
+    let flags = words(
+        "chaos --sim --up '--nodes 3' --for 20s --seed 7 \
+         --faults partition,crash,pause --expect linearizable",
+    );
+    let files = ["--html", page, "--history", history];
+    let code = unread(home.path(), &[&flags[..], &files].concat());
+    assert_eq!(code, Some(1));
+    for file in [page, history] {
+        assert!(std::fs::metadata(file).is_ok_and(|found| found.len() > 0));
+    }
+}
+
+#[test]
+fn unwritable_file_is_rejected_at_the_start_or_reported_after_the_verdict() {
+    let home = TempDir::new().expect("a directory");
+    let flags = words("--sim --up '--raft --nodes 3' --for 20s --seed 7 --faults crash,partition");
+    for flag in ["--html", "--history"] {
+        let nowhere = home.path().join("nowhere/file");
+        let nowhere = nowhere.to_str().expect("text");
+        chaos(&home, &[&flags[..], &[flag, nowhere]].concat())
+            .assert()
+            .code(2)
+            .stdout("")
+            .stderr(predicate::str::contains(format!("cannot write {nowhere}")));
+        // Anyone can open this file, but writing to it fails.
+        chaos(&home, &[&flags[..], &[flag, "/dev/full"]].concat())
+            .assert()
+            .code(4)
+            .stdout(predicate::str::contains("KEPT"))
+            .stderr(predicate::str::contains("cannot write /dev/full"));
+    }
+    let kept = home.path().join("kept");
+    std::fs::write(&kept, "an earlier run").expect("to write");
+    let more = ["--html", kept.to_str().expect("text"), "--history", "/"];
+    chaos(&home, &[&flags[..], &more].concat()).assert().code(2);
+    assert_eq!(
+        std::fs::read_to_string(&kept).expect("text"),
+        "an earlier run"
+    );
+}
+
+#[test]
+fn cluster_that_does_not_answer_gives_an_unknown_verdict() {
+    let up = Up::start(&["--raft", "--nodes", "3"]);
+    up.signal("STOP");
+    let run = up.run(&["chaos", "-q", "--for", "1s"]).assert();
+    up.signal("CONT");
+    run.code(4).stdout("");
+}
+
+#[test]
+fn faults_target_existing_nodes_if_names_have_gaps() {
+    let up = Up::start(&["--raft", "--nodes", "4"]);
+    up.says(&["remove", "node-1"]);
+    let flags = words("--for 3s --seed 7 --faults pause,partition --target all");
+    let report = report(&up.home, &flags);
+    let faults = report["faults"].as_array().expect("faults");
+    assert!(!faults.is_empty(), "{report:#}");
+    for fault in faults {
+        assert_eq!(fault["took_effect"], true, "{fault:#}");
+        assert!(!fault.to_string().contains("node-1"), "{fault:#}");
+    }
+    assert_eq!(
+        faults[0]["whom"],
+        serde_json::json!(["node-2", "node-3", "node-4"])
+    );
+}
+
+#[test]
+fn second_run_on_the_same_data_uses_its_nodes_and_new_keys() {
+    let home = TempDir::new().expect("a directory");
+    let data = home.path().join("data");
+    let first = format!("--raft --nodes 5 --data-dir {}", data.display());
+    let again = format!("--data-dir {}", data.display());
+    for up in [&first, &again] {
+        let flags = words("--for 3s --seed 7 --faults crash --target leader --up");
+        let report = report(&home, &[&flags[..], &[up], &GENTLE].concat());
+        assert_eq!(report["verdict"], "kept", "{up}: {report:#}");
+        assert_eq!(report["nodes"], 5, "{up}: {report:#}");
+    }
+}
+
+#[test]
+fn number_of_nodes_is_restored_after_membership_changes() {
+    let up = Up::start(&["--raft", "--nodes", "3"]);
+    // With this seed two nodes are removed and none is added.
+    let flags = words("chaos --for 3s --seed 1 --faults member");
+    let stderr = up.run(&[&flags[..], &GENTLE].concat()).output();
+    let stderr = stderr.expect("the binary").stderr;
+    let stderr = String::from_utf8_lossy(&stderr).into_owned();
+    assert!(
+        stderr.contains("they were node-1, node-2, node-3"),
+        "{stderr}"
+    );
+    let status = up.json(&["status", "--json"]);
+    assert_eq!(status["total"], 3, "{status:#}");
+    assert_eq!(status["up"], 3, "{status:#}");
+}
+
+#[test]
+fn taking_the_cluster_down_ends_the_run() {
+    let up = Up::start(&["--nodes", "3"]);
+    let mut process = Process::new(BINARY);
+    clean(&mut process, up.home.path());
+    let mut child = process
+        .args(["chaos", "--for", "20s", "--seed", "7", "--faults", "crash"])
+        .args(GENTLE)
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
+        .spawn()
+        .expect("the binary");
+    await_that("a node dies", || {
+        up.json(&["status", "--json"])["up"].as_u64() < Some(3)
+    });
+    up.says(&["down"]);
+    let stderr = child.stderr.take().expect("it is piped");
+    let stderr_lines: Vec<String> = BufReader::new(stderr)
+        .lines()
+        .map_while(Result::ok)
+        .collect();
+    assert_eq!(child.wait().expect("our child").code(), Some(4));
+    let stderr = stderr_lines.join("\n");
+    assert!(
+        stderr.contains("the cluster was taken down during the run"),
+        "{stderr}"
+    );
+    assert!(
+        !stderr.contains("waiting until the cluster settles"),
+        "{stderr}"
+    );
+}

@@ -1,0 +1,16 @@
+//! Runs real engines: `scripts/test` installs them.
+
+mod attach;
+mod client_programs;
+mod descendants;
+mod dump;
+mod links;
+mod postgres;
+mod processes;
+mod recipes;
+mod redis;
+mod scenarios;
+mod startup;
+mod verdicts;
+mod watching;
+mod workload;

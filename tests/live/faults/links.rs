@@ -1,0 +1,242 @@
+//! Links with delay, loss, duplicates, reordering or limited bandwidth, and the same for clients.
+
+use std::time::{Duration, Instant};
+
+use super::api::call;
+use super::{active_faults, await_held, holds, logged, median, status_of, time_to_put};
+use crate::support::{Up, ask, await_that, curl};
+
+const SYNC: [&str; 4] = ["--replication", "sync", "--write-timeout", "30s"];
+
+#[test]
+fn delayed_replication_makes_a_follower_stale_without_an_election() {
+    let up = Up::start(&[]);
+    up.says(&[
+        "link",
+        "from",
+        "leader",
+        "--only",
+        "replicate",
+        "--delay",
+        "1s",
+    ]);
+    let begun = Instant::now();
+    up.says(&["put", "k", "1"]);
+    // The read is stale, unless this machine was suspended for a second.
+    let is_stale = !holds(&up, 2, "k");
+    assert!(is_stale || begun.elapsed() > Duration::from_secs(1));
+    await_held(&up, 2, "k");
+    assert!(begun.elapsed() >= Duration::from_secs(1));
+    assert_eq!(status_of(&up, 1)["term"], 1);
+    assert!(!logged(&up, "election"));
+}
+
+#[test]
+fn write_in_sync_mode_waits_for_the_delay_in_both_directions() {
+    let up = Up::start(&SYNC);
+    up.says(&["link", "node-1", "node-3", "--delay", "150ms"]);
+    let both = time_to_put(&up, 1, "a", "1");
+    assert!(both >= Duration::from_millis(300), "{both:?}");
+    up.says(&["heal", "delay-1"]);
+    // Delays only the responses of node-3.
+    up.says(&["link", "node-3", "node-1", "--one-way", "--delay", "150ms"]);
+    let back = time_to_put(&up, 1, "b", "1");
+    assert!(back >= Duration::from_millis(150), "{back:?}");
+}
+
+#[test]
+fn delayed_messages_do_not_delay_each_other() {
+    let up = Up::start(&["--heartbeat", "50ms", "--election-timeout", "10s"]);
+    up.says(&["link", "from", "node-1", "--delay", "1s"]);
+    // Twenty heartbeats are sent while the first one is delayed. If they waited for each other, the last would take 20
+    // seconds.
+    let received = || status_of(&up, 2)["received"].as_u64().expect("a number");
+    let (before, begun) = (received(), Instant::now());
+    await_that("twenty heartbeats", || received() >= before + 20);
+    assert!(
+        begun.elapsed() < Duration::from_secs(10),
+        "{:?}",
+        begun.elapsed()
+    );
+    assert_eq!(status_of(&up, 2)["leaderId"], "node-1");
+}
+
+#[test]
+fn jitter_delays_messages() {
+    let up = Up::start(&SYNC);
+    up.says(&["link", "node-1", "node-2", "--jitter", "200ms"]);
+    let put = |n| time_to_put(&up, 1, &format!("k{n}"), "1");
+    let took = median((0..9).map(put).collect());
+    assert!(took >= Duration::from_millis(40), "{took:?}");
+}
+
+#[test]
+fn reordered_message_is_delayed() {
+    let up = Up::start(&SYNC);
+    up.says(&["link", "node-1", "node-2", "--reorder", "100%"]);
+    let put = |n| time_to_put(&up, 1, &format!("k{n}"), "1");
+    let took = median((0..15).map(put).collect());
+    assert!(took >= Duration::from_millis(8), "{took:?}");
+}
+
+#[test]
+fn lost_message_does_not_arrive() {
+    let up = Up::start(&[]);
+    up.says(&[
+        "link",
+        "to",
+        "node-3",
+        "--loss",
+        "100%",
+        "--only",
+        "replicate",
+    ]);
+    up.says(&["put", "k", "1"]);
+    await_held(&up, 2, "k");
+    assert!(!holds(&up, 3, "k"));
+    up.says(&["heal"]);
+    await_held(&up, 3, "k");
+}
+
+#[test]
+fn burst_loses_consecutive_messages() {
+    let up = Up::start(&["--raft"]);
+    up.says(&["transfer", "node-1"]);
+    // With a loss of 2 %, six heartbeats in a row are hardly ever lost. A burst without end causes an election.
+    up.says(&["link", "from", "node-1", "--loss", "2%", "--burst", "100%"]);
+    await_that("another leader", || {
+        up.json(&["status", "--json"])["leader"] != "node-1"
+    });
+}
+
+#[test]
+fn duplicated_message_arrives_twice() {
+    let up = Up::start(&[]);
+    up.says(&[
+        "link",
+        "node-1",
+        "node-2",
+        "--duplicate",
+        "100%",
+        "--one-way",
+    ]);
+    let received = |n: usize| status_of(&up, n)["received"].as_u64().expect("a number");
+    let (two, three) = (received(2), received(3));
+    await_that("forty messages", || received(3) >= three + 40);
+    let (duplicated, single) = (received(2) - two, received(3) - three);
+    assert!(2 * duplicated > 3 * single, "{duplicated} beside {single}");
+}
+
+#[test]
+fn limited_bandwidth_delays_large_messages() {
+    let up = Up::start(&SYNC);
+    up.says(&["link", "node-1", "node-2", "--bandwidth", "100KiB/s"]);
+    let large = format!("\"{}\"", "x".repeat(60 * 1024));
+    let took = time_to_put(&up, 1, "k", &large);
+    assert!(took >= Duration::from_millis(600), "{took:?}");
+    // Heartbeats do not wait for the large message.
+    assert_eq!(status_of(&up, 2)["term"], 1);
+    assert_eq!(active_faults(&up), ["bandwidth-1"]);
+}
+
+#[test]
+fn loss_can_be_limited_to_votes() {
+    let up = Up::start(&["--raft"]);
+    up.says(&["link", "all", "--loss", "100%", "--only", "votes"]);
+    up.says(&["put", "k", "1"]);
+    up.says(&["kill", "leader"]);
+    // Heartbeats and entries have arrived, but no election can succeed.
+    await_that("an election without a winner", || logged(&up, "election"));
+    up.run(&["wait", "leader", "--timeout", "1s"])
+        .assert()
+        .code(1);
+    up.says(&["heal"]);
+    up.run(&["wait", "leader"]).assert().success();
+}
+
+#[test]
+fn loss_can_be_limited_to_heartbeats() {
+    let up = Up::start(&["--raft"]);
+    up.says(&["transfer", "node-1"]);
+    up.says(&[
+        "link",
+        "from",
+        "node-1",
+        "--loss",
+        "100%",
+        "--only",
+        "heartbeats",
+    ]);
+    await_that("another leader", || {
+        up.json(&["status", "--json"])["leader"] != "node-1"
+    });
+}
+
+#[test]
+fn client_delay_does_not_affect_peers() {
+    let up = Up::start(&[]);
+    up.says(&["client", "leader", "--delay", "300ms"]);
+    let took = time_to_put(&up, 1, "k", "1");
+    assert!(took >= Duration::from_millis(600), "{took:?}");
+    let begun = Instant::now();
+    up.says(&["status"]);
+    await_held(&up, 2, "k");
+    assert_eq!(status_of(&up, 2)["term"], 1);
+    assert!(begun.elapsed() < Duration::from_secs(20));
+}
+
+#[test]
+fn seed_determines_which_requests_are_lost() {
+    let up = Up::start(&[]);
+    let url = format!("{}/key/k", up.url(2));
+    let request = r#"{"kind":"client","nodes":["node-2"],"loss":40,"seed":7}"#;
+    let answered = || -> Vec<bool> {
+        assert_eq!(call(&up, "POST", "/api/faults", request, true).0, 200);
+        let is_answered = |_| !curl(&["--max-time", "0.5", &url]).is_empty();
+        let answered = (0..16).map(is_answered).collect();
+        up.says(&["heal"]);
+        answered
+    };
+    let first = answered();
+    assert!(first.contains(&true) && first.contains(&false), "{first:?}");
+    assert_eq!(first, answered());
+}
+
+#[test]
+fn leader_without_clients_continues_to_lead() {
+    let up = Up::start(&[]);
+    up.says(&["client", "leader", "--cut"]);
+    up.run(&["put", "k", "1", "--timeout", "500ms"])
+        .assert()
+        .code(1);
+    let status = up.says(&["status"]);
+    assert!(
+        status.contains("node-1 leads term 1, 3 of 3 up"),
+        "{status}"
+    );
+    up.says(&["heal", "client-1"]);
+    up.says(&["put", "k", "2"]);
+    up.says(&["client", "node-1", "--loss", "100%"]);
+    let url = format!("{}/key/k", up.url(1));
+    assert_eq!(curl(&["--max-time", "0.5", &url]), "");
+    assert_eq!(ask(&up.url(2), "GET", "/status", b"").0, 200);
+}
+
+#[test]
+fn waiting_messages_leave_when_limited_bandwidth_is_healed() {
+    let up = Up::start(&[]);
+    up.says(&[
+        "link",
+        "from",
+        "leader",
+        "--only",
+        "replicate",
+        "--bandwidth",
+        "1B/s",
+    ]);
+    up.says(&["put", "k", "1"]);
+    up.says(&["heal"]);
+    for n in 2..=3 {
+        await_held(&up, n, "k");
+    }
+}

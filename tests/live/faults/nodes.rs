@@ -1,0 +1,151 @@
+//! Paused nodes, and clocks that run wrong.
+
+use std::io::{Read, Write};
+use std::time::{Duration, Instant};
+
+use super::{active_faults, await_held, leader, logged, status_of};
+use crate::support::{TIMEOUT, Up, await_that, connect};
+
+#[test]
+fn paused_leader_accepts_connections_without_answering_and_is_replaced() {
+    let up = Up::start(&["--raft"]);
+    let old = leader(&up);
+    let output = up.says(&["pause", "leader", "--wait"]);
+    assert!(
+        output.contains("expect: the others consider it dead"),
+        "{output}"
+    );
+    let new = leader(&up);
+    assert_ne!(new, old);
+    let table = up.says(&["status"]);
+    assert!(
+        table.contains("paused") && table.contains("2 of 3 up"),
+        "{table}"
+    );
+    up.says(&["put", "k", "1", "--to", &format!("node-{new}")]);
+    // The port accepts connections, and the request waits.
+    let mut client = connect(&up.url(old));
+    let request = b"GET /status?keys=no HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
+    client.write_all(request).expect("to send");
+    let short = Some(Duration::from_millis(300));
+    client.set_read_timeout(short).expect("a timeout");
+    assert!(client.read(&mut [0; 64]).is_err(), "it answered");
+    // After the pause, the node answers the waiting request and follows the new leader.
+    let output = up.says(&["resume", &format!("node-{old}"), "--wait"]);
+    assert!(
+        output.starts_with(&format!("node-{old} resumed")),
+        "{output}"
+    );
+    client.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
+    let mut answer = String::new();
+    client.read_to_string(&mut answer).expect("an answer");
+    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    await_held(&up, old, "k");
+    assert!(active_faults(&up).is_empty());
+}
+
+#[test]
+fn reads_do_not_wait_for_a_paused_node() {
+    let up = Up::start(&[]);
+    up.says(&["put", "k", "1"]);
+    await_held(&up, 2, "k");
+    up.says(&["pause", "node-1", "--wait"]);
+    let start = Instant::now();
+    assert_eq!(up.says(&["get", "k"]), "1");
+    assert_eq!(up.says(&["keys"]), "k");
+    // If the nodes were asked one after another, each command would wait five seconds for node-1.
+    assert!(start.elapsed() < Duration::from_secs(5));
+}
+
+#[test]
+fn paused_node_can_be_killed_and_is_not_paused_when_revived() {
+    let up = Up::start(&[]);
+    up.says(&["pause", "node-2,node-3"]);
+    assert_eq!(active_faults(&up), ["pause-1", "pause-2"]);
+    up.says(&["kill", "node-2"]);
+    assert_eq!(active_faults(&up), ["pause-2"]);
+    assert!(logged(&up, "pause-1 is undone: it was killed"));
+    up.says(&["resume", "all"]);
+    up.run(&["revive", "node-2", "--wait"]).assert().success();
+    assert_eq!(up.says(&["resume", "node-2"]), "node-2 was not paused");
+}
+
+#[test]
+fn node_paused_by_role_can_be_resumed_by_the_same_role() {
+    let up = Up::start(&["--raft"]);
+    up.says(&["transfer", "node-2"]);
+    up.says(&["pause", "leader"]);
+    up.says(&["pause", "node-1"]);
+    // There is no leader now, so `leader` means the node that was paused as leader.
+    assert_eq!(up.says(&["resume", "leader"]), "node-2 resumed");
+    assert_eq!(active_faults(&up), ["pause-2"]);
+    let refused = up.run(&["resume", "leader"]).assert().code(1);
+    let output = String::from_utf8_lossy(&refused.get_output().stderr).into_owned();
+    assert!(
+        output.contains("no node is paused that was paused as leader"),
+        "{output}"
+    );
+    assert!(output.contains("cluster resume all"), "{output}");
+}
+
+#[test]
+fn follower_with_a_fast_clock_starts_an_election() {
+    let up = Up::start(&["--raft"]);
+    up.says(&["transfer", "node-1"]);
+    up.says(&["skew", "node-2", "--rate", "100"]);
+    await_that("node-2 starts an election", || {
+        logged(&up, "[node-2] hears no leader")
+    });
+    up.says(&["heal", "skew-1"]);
+    up.run(&["wait", "leader"]).assert().success();
+}
+
+#[test]
+fn leader_with_a_slow_clock_is_replaced() {
+    let up = Up::start(&["--raft"]);
+    let old = leader(&up);
+    up.says(&["skew", "leader", "--rate", "0.01"]);
+    await_that("another leader", || leader_or(&up, old) != old);
+    up.says(&["heal"]);
+}
+
+fn leader_or(up: &Up, other: usize) -> usize {
+    let status = up.json(&["status", "--json"]);
+    let leader = status["leader"].as_str().unwrap_or_default();
+    let number = leader.strip_prefix("node-").and_then(|n| n.parse().ok());
+    number.unwrap_or(other)
+}
+
+#[test]
+fn clock_jump_ends_a_long_timeout() {
+    let up = Up::start(&["--replication", "sync", "--write-timeout", "1h"]);
+    up.says(&["kill", "node-3"]);
+    std::thread::scope(|scope| {
+        let put = scope.spawn(|| {
+            let mut put = up.run(&["put", "k", "1", "--timeout", "50s"]);
+            let put = put.assert().code(1);
+            String::from_utf8_lossy(&put.get_output().stderr).into_owned()
+        });
+        await_held(&up, 1, "k");
+        let output = up.says(&["skew", "leader", "--jump", "2h"]);
+        assert!(output.contains("it cannot be undone"), "{output}");
+        let begun = Instant::now();
+        let output = put.join().expect("the client");
+        assert!(output.contains("missing: node-3"), "{output}");
+        assert!(begun.elapsed() < Duration::from_secs(40));
+    });
+    assert!(active_faults(&up).is_empty());
+    assert_eq!(status_of(&up, 2)["leaderId"], "node-1");
+}
+
+#[test]
+fn write_goes_to_the_new_leader_while_the_old_one_is_paused() {
+    let up = Up::start(&[]);
+    up.says(&["pause", "leader"]);
+    up.says(&["wait", "leader", "--timeout", "60s"]);
+    let output = up.says(&["put", "k", "1"]);
+    assert!(output.starts_with("k = 1  (node-2)"), "{output}");
+    // Paused nodes are not asked while other nodes answer, even if there is no leader.
+    let output = up.says(&["-v", "put", "k", "2"]);
+    assert!(output.contains("k = 2  (node-2)"), "{output}");
+}

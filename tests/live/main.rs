@@ -1,0 +1,33 @@
+//! Tests with real processes, ports and timers.
+//!
+//! They are one program, because each program costs a build of its own, and `cargo test` runs programs one after
+//! another. Most of them wait, so `scripts/test` runs more of them at a time than there are cores. To run one file:
+//! `cargo test --test live chaos::`.
+
+#[path = "../support/mod.rs"]
+mod support;
+
+mod api;
+mod board;
+mod chaos;
+mod cli_errors;
+mod clients;
+mod commands;
+mod compare;
+mod conditional_writes;
+mod control;
+mod dump;
+mod durability;
+mod engines;
+mod exercise;
+mod faults;
+mod interop;
+mod members;
+mod modes;
+mod multi_leader;
+mod readme;
+mod replay;
+mod scenarios;
+mod soak;
+mod stories;
+mod students;

@@ -1,0 +1,337 @@
+//! Adding and removing members, and transferring leadership, while clients write.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use crate::support::{Up, await_that};
+
+/// Returns the id of each member that the leader knows, and whether it votes.
+fn members(up: &Up) -> Vec<(String, bool)> {
+    // The leader may just have been removed.
+    up.run(&["wait", "leader"]).assert().success();
+    let status = up.json(&["status", "--json"]);
+    let leader = status["leader"].as_str().expect("a leader");
+    let rows = status["nodes"].as_array().expect("rows");
+    let row = rows.iter().find(|row| row["id"] == leader).expect("a row");
+    let members = row["answer"]["members"].as_array().expect("members");
+    members
+        .iter()
+        .map(|member| {
+            (
+                member["id"].as_str().expect("an id").to_owned(),
+                member["voter"] == true,
+            )
+        })
+        .collect()
+}
+
+/// Returns the number of messages that a node has received.
+fn received(up: &Up, id: &str) -> u64 {
+    let status = up.json(&["status", "--json"]);
+    let rows = status["nodes"].as_array().expect("rows");
+    let row = rows.iter().find(|row| row["id"] == id).expect("a row");
+    row["answer"]["received"].as_u64().expect("a number")
+}
+
+/// Returns the index of the last entry of a node.
+fn last_index(up: &Up, id: &str) -> u64 {
+    let status = up.json(&["status", "--json"]);
+    let rows = status["nodes"].as_array().expect("rows");
+    let row = rows.iter().find(|row| row["id"] == id).expect("a row");
+    row["answer"]["lastIndex"].as_u64().expect("a number")
+}
+
+/// Runs a command that must fail, and returns its error.
+fn fails(up: &Up, arguments: &[&str]) -> String {
+    let failed = up.run(arguments).assert().code(1);
+    String::from_utf8_lossy(&failed.get_output().stderr).into_owned()
+}
+
+fn voters(up: &Up) -> Vec<String> {
+    members(up)
+        .into_iter()
+        .filter(|(_, voter)| *voter)
+        .map(|(id, _)| id)
+        .collect()
+}
+
+#[test]
+fn added_node_catches_up_votes_and_counts_for_the_majority() {
+    let up = Up::start(&["--raft", "--snapshot-every", "10"]);
+    for n in 0..50 {
+        up.says(&["put", &format!("k{n}"), "v"]);
+    }
+    let added = up.json(&["add", "--json"]);
+    assert_eq!(added["id"], "node-4");
+    assert!(
+        added["url"]
+            .as_str()
+            .is_some_and(|url| url.starts_with("http://127.0.0.1:"))
+    );
+    assert_eq!(voters(&up), ["node-1", "node-2", "node-3", "node-4"]);
+    up.run(&["wait", "equal"]).assert().success();
+    assert_eq!(up.says(&["get", "k49", "--from", "node-4"]), "v");
+    // Three of five nodes are a majority, so the added nodes count.
+    assert_eq!(up.says(&["add"]).split(' ').next(), Some("node-5"));
+    up.says(&["kill", "node-1"]);
+    up.says(&["kill", "node-2"]);
+    up.run(&["wait", "leader"]).assert().success();
+    up.says(&["put", "of-five", "three"]);
+}
+
+#[test]
+fn removed_leader_frees_its_port() {
+    let up = Up::start(&["--raft"]);
+    up.says(&["put", "k", "v"]);
+    let leader = up.json(&["status", "--json"])["leader"]
+        .as_str()
+        .expect("a leader")
+        .to_owned();
+    let n: usize = leader[5..].parse().expect("a number");
+    let url = up.url(n);
+    assert_eq!(up.says(&["remove", &leader]), format!("{leader} removed"));
+    std::net::TcpListener::bind(url.trim_start_matches("http://")).expect("its port is free");
+    up.run(&["wait", "leader"]).assert().success();
+    assert!(!voters(&up).contains(&leader));
+    assert_eq!(voters(&up).len(), 2);
+    assert_eq!(up.says(&["get", "k"]), "v");
+    up.says(&["put", "k", "w"]);
+    let removed = up.run(&["kill", &leader]).assert();
+    let message = String::from_utf8_lossy(&removed.code(1).get_output().stderr).into_owned();
+    assert!(message.contains(&leader), "{message}");
+    // The name of a removed node is not reused.
+    assert_eq!(up.json(&["add", "--json"])["id"], "node-4");
+}
+
+#[test]
+fn last_node_cannot_be_removed() {
+    let up = Up::start(&["--raft", "--nodes", "2"]);
+    up.says(&["remove", "node-2"]);
+    let last = up.run(&["remove", "node-1"]).assert();
+    let message = String::from_utf8_lossy(&last.code(1).get_output().stderr).into_owned();
+    assert!(message.contains("last"), "{message}");
+    up.says(&["put", "k", "v"]);
+}
+
+#[test]
+fn leadership_is_transferred_while_clients_write() {
+    let up = Up::start(&["--raft"]);
+    let (stop, written) = (AtomicBool::new(false), AtomicU64::new(0));
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            while !stop.load(Ordering::Relaxed) {
+                let n = written.load(Ordering::Relaxed);
+                up.run(&["put", &format!("k{n}"), "v"]).assert().success();
+                written.fetch_add(1, Ordering::Relaxed);
+            }
+        });
+        for _ in 0..2 {
+            for node in ["node-1", "node-2", "node-3"] {
+                assert_eq!(up.says(&["transfer", node]), format!("{node} leads"));
+            }
+        }
+        up.says(&["transfer"]);
+        stop.store(true, Ordering::Relaxed);
+    });
+    up.run(&["wait", "equal"]).assert().success();
+    let keys = up.says(&["keys"]).lines().count() as u64;
+    assert_eq!(keys, written.load(Ordering::Relaxed));
+    assert_eq!(up.json(&["status", "--json"])["lost"]["count"], 0);
+}
+
+#[test]
+fn transfer_to_a_dead_node_fails_and_the_leader_continues() {
+    let up = Up::start(&["--raft"]);
+    let status = up.json(&["status", "--json"]);
+    let dead = if status["leader"] == "node-3" {
+        "node-2"
+    } else {
+        "node-3"
+    };
+    up.says(&["kill", dead]);
+    up.run(&["transfer", dead]).assert().code(1);
+    up.says(&["put", "k", "v"]);
+    up.run(&["transfer", "node-9"]).assert().code(1);
+}
+
+#[test]
+fn removal_is_refused_if_it_would_leave_no_majority() {
+    let up = Up::start(&["--raft"]);
+    up.says(&["transfer", "node-1"]);
+    up.says(&["kill", "node-3"]);
+    // Waits until the leader has not heard node-3 for an election timeout, which is six heartbeats. The heartbeats that
+    // node-2 receives measure this time.
+    let before = received(&up, "node-2");
+    await_that("an election timeout", || {
+        received(&up, "node-2") >= before + 10
+    });
+    let refused = up.run(&["remove", "node-2"]).assert();
+    let message = String::from_utf8_lossy(&refused.code(1).get_output().stderr).into_owned();
+    assert!(
+        message.contains("revive, resume or reconnect node-3 first"),
+        "{message}"
+    );
+    up.says(&["put", "k", "v"]);
+    // Without a leader, the commands fail instead of waiting forever.
+    up.says(&["kill", "node-2"]);
+    up.run(&["remove", "node-3"]).assert().code(1);
+    up.run(&["add"]).assert().code(1);
+}
+
+#[test]
+fn members_cannot_change_in_other_modes() {
+    let up = Up::start(&[]);
+    for arguments in [
+        &["add"][..],
+        &["remove", "node-3"],
+        &["transfer"],
+        &["transfer", "node-2"],
+    ] {
+        let refused = up.run(arguments).assert();
+        let message = String::from_utf8_lossy(&refused.code(1).get_output().stderr).into_owned();
+        assert!(
+            message.contains("lowest-id + async") && message.contains("--raft"),
+            "{message}"
+        );
+    }
+    assert_eq!(up.json(&["status", "--json"])["total"], 3);
+}
+
+/// Starts a change of members while node-1 leads, and kills the nodes that could confirm it. Returns the error of the
+/// command.
+fn with_unknown_outcome(up: &Up, change: &[&str]) -> String {
+    up.says(&["transfer", "node-1"]);
+    // A leader changes no members before it has committed an entry of its own term.
+    up.says(&["put", "before", "the change"]);
+    // Heartbeats of the leader arrive, but its entries do not.
+    up.says(&[
+        "link",
+        "from",
+        "node-1",
+        "--only",
+        "replicate",
+        "--loss",
+        "100%",
+    ]);
+    let before = last_index(up, "node-1");
+    std::thread::scope(|scope| {
+        let changing = scope.spawn(|| fails(up, change));
+        await_that("it is in the log", || last_index(up, "node-1") > before);
+        up.says(&["kill", "node-2"]);
+        up.says(&["kill", "node-1"]);
+        changing.join().expect("what it says")
+    })
+}
+
+#[test]
+fn node_stays_up_and_can_be_removed_if_the_outcome_of_its_addition_is_unknown() {
+    // The first node to return decides: node-2 does not have the change in its log, node-1 does.
+    for (first, role) in [("node-2", "not a member"), ("node-1", "learner")] {
+        let up = Up::start(&["--raft"]);
+        let message = with_unknown_outcome(&up, &["add"]);
+        for part in [
+            "outcome unknown",
+            "node-4 stays up",
+            "cluster remove node-4",
+        ] {
+            assert!(message.contains(part), "{message}");
+        }
+        up.says(&["heal"]);
+        up.says(&["revive", first]);
+        // A node that is no member follows no leader, and `wait` does not wait for it.
+        up.run(&["wait", "leader", "equal"]).assert().success();
+        let table = up.says(&["status"]);
+        let row = table
+            .lines()
+            .find(|line| line.contains("node-4"))
+            .expect("a row");
+        assert!(row.contains(" up ") && row.contains(role), "{table}");
+        assert_eq!(up.says(&["remove", "node-4"]), "node-4 removed");
+        up.run(&["revive", "all", "--wait"]).assert().success();
+        assert_eq!(voters(&up), ["node-1", "node-2", "node-3"]);
+        assert_eq!(members(&up).len(), 3);
+        up.says(&["put", "k", "v"]);
+    }
+}
+
+#[test]
+fn removal_with_unknown_outcome_can_be_repeated() {
+    for first in ["node-2", "node-1"] {
+        let up = Up::start(&["--raft"]);
+        let message = with_unknown_outcome(&up, &["remove", "node-3"]);
+        for part in ["outcome unknown", "cluster remove node-3 to try again"] {
+            assert!(message.contains(part), "{message}");
+        }
+        up.says(&["heal"]);
+        up.says(&["revive", first]);
+        up.run(&["revive", "all", "--wait"]).assert().success();
+        assert_eq!(up.says(&["remove", "node-3"]), "node-3 removed");
+        // Node-3 may have been the leader.
+        up.run(&["wait", "leader"]).assert().success();
+        assert_eq!(voters(&up), ["node-1", "node-2"]);
+        up.says(&["put", "k", "v"]);
+    }
+}
+
+#[test]
+fn transfer_times_out_if_the_leader_does_not_answer() {
+    let up = Up::start(&["--raft", "--nodes", "2"]);
+    up.says(&["transfer", "node-1"]);
+    // On this disk the leader cannot persist anything, so it neither accepts nor refuses the transfer.
+    up.says(&["disk", "node-1", "--slow", "10m"]);
+    let message = fails(&up, &["transfer", "node-2"]);
+    for part in [
+        "outcome unknown: the leader node-1",
+        "within 3s",
+        "cluster faults",
+        "cluster kill node-1",
+    ] {
+        assert!(message.contains(part), "{message}");
+    }
+    up.says(&["heal"]);
+    up.run(&["wait", "leader"]).assert().success();
+}
+
+#[test]
+fn deposed_leader_cannot_remove_a_member() {
+    let flags = ["--raft", "--nodes", "5"];
+    let up = Up::start(&[&flags[..], &["--no-check-quorum", "--no-pre-vote"]].concat());
+    up.says(&["transfer", "node-1"]);
+    up.says(&["isolate", "node-1"]);
+    let leader = || {
+        let status = up.json(&["status", "--json"]);
+        status["leader"].as_str().map(str::to_owned)
+    };
+    await_that("another leads", || {
+        leader().is_some_and(|id| id != "node-1")
+    });
+    let message = up.says(&["add"]);
+    assert!(message.contains("node-6"), "{message}");
+    // Now only node-1 believes that it leads, and it does not know node-6.
+    up.says(&["pause", &leader().expect("a leader"), "node-6"]);
+    let message = fails(&up, &["remove", "node-6"]);
+    assert!(
+        message.contains("no majority confirms that it leads"),
+        "{message}"
+    );
+    up.says(&["heal"]);
+    up.run(&["wait", "leader", "equal"]).assert().success();
+    assert_eq!(voters(&up).len(), 6);
+    assert_eq!(up.says(&["remove", "node-6"]), "node-6 removed");
+    assert_eq!(voters(&up).len(), 5);
+}
+
+#[test]
+fn members_do_not_change_if_a_dead_node_would_be_needed_for_the_majority() {
+    let up = Up::start(&["--raft"]);
+    up.says(&["wait", "equal"]);
+    up.says(&["kill", "node-3"]);
+    // The leader has heard node-3 a moment ago, so it may still count it.
+    for change in [&["remove", "node-2"][..], &["add"]] {
+        let message = fails(&up, change);
+        assert!(
+            message.contains("revive, resume or reconnect node-3 first"),
+            "{message}"
+        );
+    }
+    up.says(&["put", "k", "v", "--retry"]);
+}

@@ -1,0 +1,318 @@
+//! Tests that the READMEs are true: their commands print what is shown, and their links lead to files.
+
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+
+use crate::support::{self, BINARY, Home, await_that, clean};
+
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+}
+
+/// The README of the project and those of its modules and scripts.
+fn readmes() -> Vec<PathBuf> {
+    fn find(folder: &Path, found: &mut Vec<PathBuf>) {
+        for entry in std::fs::read_dir(folder).expect("a directory") {
+            let path = entry.expect("a directory entry").path();
+            // npm installs the READMEs of others there.
+            if path.ends_with("node_modules") {
+                continue;
+            }
+            if path.is_dir() {
+                find(&path, found);
+            } else if path.ends_with("README.md") {
+                found.push(path);
+            }
+        }
+    }
+    let mut found = vec![root().join("README.md")];
+    for folder in ["src", "scripts"] {
+        find(&root().join(folder), &mut found);
+    }
+    found.sort();
+    found
+}
+
+fn read(path: &Path) -> String {
+    std::fs::read_to_string(path).expect("a README")
+}
+
+/// A step that a README asks its reader to do.
+enum Step {
+    /// Save a block as a file. It follows the comment `<!-- file NAME -->`.
+    Save { name: String, text: String },
+    /// Leave a command running. It follows the comment `<!-- background -->`.
+    Start { command: String },
+    /// Run a command, and compare its output. `…` stands for any text.
+    Run { command: String, output: String },
+}
+
+fn steps(readme: &str) -> Vec<Step> {
+    let mut steps = Vec::new();
+    let mut lines = readme.lines();
+    let mut note = "";
+    while let Some(line) = lines.next() {
+        if let Some(comment) = line.strip_prefix("<!-- ") {
+            note = comment.trim_end_matches(" -->");
+        } else if let Some(language) = line.strip_prefix("```") {
+            let block: Vec<&str> = lines.by_ref().take_while(|line| *line != "```").collect();
+            if let Some(name) = note.strip_prefix("file ") {
+                let text = block.join("\n") + "\n";
+                steps.push(Step::Save {
+                    name: name.to_owned(),
+                    text,
+                });
+            } else if language == "console" {
+                let block = format!("\n{}", block.join("\n"));
+                steps.extend(block.split("\n$ ").skip(1).map(|shown| {
+                    let (command, output) = shown.split_once('\n').unwrap_or((shown, ""));
+                    let (command, output) = (command.to_owned(), output.to_owned());
+                    if note == "background" {
+                        Step::Start { command }
+                    } else {
+                        Step::Run { command, output }
+                    }
+                }));
+            }
+            note = "";
+        }
+    }
+    steps
+}
+
+/// Finds blocks of ten free ports. They are below the ports that the system assigns itself.
+fn ports(blocks: usize) -> Vec<u16> {
+    let is_free = |port: u16| std::net::TcpListener::bind(("127.0.0.1", port)).is_ok();
+    let start = 20_000 + (std::process::id() % 1000) as u16 * 10;
+    let candidates = (start..32_000).step_by(10);
+    let free = candidates.filter(|first| (0..10).all(|k| is_free(first + k)));
+    let ports: Vec<u16> = free.take(blocks).collect();
+    assert_eq!(ports.len(), blocks, "too few free ports");
+    ports
+}
+
+/// Replaces several spaces by one, because the width of columns depends on ports and durations.
+fn normalize_spaces(text: &str) -> String {
+    let lines = text.trim().lines();
+    let words = lines.map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
+    words.collect::<Vec<_>>().join("\n")
+}
+
+fn matches(shown: &str, printed: &str) -> bool {
+    let parts: Vec<&str> = shown.split('…').collect();
+    let [first, middle @ .., last] = parts.as_slice() else {
+        return shown == printed;
+    };
+    let Some(mut rest) = printed.strip_prefix(first) else {
+        return false;
+    };
+    for part in middle {
+        let Some(at) = rest.find(part) else {
+            return false;
+        };
+        rest = &rest[at + part.len()..];
+    }
+    rest.ends_with(last)
+}
+
+/// Runs the commands of one README, in its own directory and with its own ten ports.
+struct Reader {
+    home: Home,
+    first_port: u16,
+    started: Vec<Child>,
+}
+
+impl Reader {
+    fn new(first_port: u16) -> Reader {
+        let home = Home::new();
+        let link = |from: &Path, to: &str| {
+            std::os::unix::fs::symlink(from, home.path().join(to)).expect("a link");
+        };
+        std::fs::create_dir(home.path().join("bin")).expect("a directory");
+        link(Path::new(BINARY), "bin/cluster");
+        link(&root().join("scripts"), "scripts");
+        Reader {
+            home,
+            first_port,
+            started: Vec::new(),
+        }
+    }
+
+    /// Replaces the default ports in `text` by the ports of this reader.
+    fn adapt(&self, text: &str) -> String {
+        let first = self.first_port;
+        (0..10).fold(text.to_owned(), |text, k| {
+            text.replace(&format!(":{}", 4000 + k), &format!(":{}", first + k))
+        })
+    }
+
+    fn bash(&self, command: &str) -> Command {
+        let mut process = Command::new("bash");
+        clean(&mut process, self.home.path());
+        let path = std::env::var("PATH").unwrap_or_default();
+        let path = format!("{}:{path}", self.home.path().join("bin").display());
+        let first = self.first_port;
+        let up = format!("cluster up --port {} --control-port {first} ", first + 1);
+        // With a command of its own, `up` chooses free ports.
+        let up = if command.contains(" -- ") {
+            "cluster up "
+        } else {
+            &up
+        };
+        let script = self.adapt(command).replace("cluster up ", up);
+        process
+            .current_dir(self.home.path())
+            .env("PATH", path)
+            .args(["-euo", "pipefail", "-c", &script]);
+        process
+    }
+
+    /// Runs a command, and compares its output, or its error if the README shows one.
+    fn run(&self, command: &str, shown: &str) -> Result<(), String> {
+        let expected = normalize_spaces(&self.adapt(shown));
+        let is_expected_to_fail = expected.starts_with("cluster: ");
+        if command.starts_with("cluster status") {
+            // Followers may still be copying data. If they never finish, the comparison below fails.
+            let _ = self.bash("cluster wait equal").output();
+        }
+        let done = self.bash(command).output().expect("bash");
+        let printed = if done.status.success() {
+            done.stdout
+        } else {
+            done.stderr
+        };
+        let printed = String::from_utf8_lossy(&printed).into_owned();
+        let is_as_shown = matches(&expected, &normalize_spaces(&printed));
+        if done.status.success() != is_expected_to_fail && is_as_shown {
+            return Ok(());
+        }
+        Err(format!(
+            "$ {command}\nshown:\n{expected}\nprinted ({}):\n{printed}",
+            done.status
+        ))
+    }
+
+    fn follow(&mut self, step: &Step) -> Result<(), String> {
+        match step {
+            Step::Save { name, text } => {
+                std::fs::write(self.home.path().join(name), text).expect("a file");
+                Ok(())
+            }
+            Step::Start { command } => {
+                let mut process = self.bash(&format!("exec {command}"));
+                let process = process.stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+                self.started.push(process.expect("bash"));
+                let state = self.home.path().join("cluster/default.json");
+                await_that("it is up", || state.exists());
+                Ok(())
+            }
+            Step::Run { command, output } => self.run(command, output),
+        }
+    }
+}
+
+impl Drop for Reader {
+    fn drop(&mut self) {
+        for process in &mut self.started {
+            let _ = process.kill();
+            let _ = process.wait();
+        }
+    }
+}
+
+#[test]
+fn commands_in_readmes_print_what_is_shown() {
+    let readmes = readmes();
+    let mut failures = Vec::new();
+    for (path, first_port) in readmes.iter().zip(ports(readmes.len())) {
+        let mut reader = Reader::new(first_port);
+        let mut steps = steps(&read(path)).into_iter();
+        if let Err(failure) = steps.try_for_each(|step| reader.follow(&step)) {
+            failures.push(format!("{}\n{failure}", path.display()));
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+}
+
+/// Reads the table of weaknesses: the options of `cluster up`, a command that shows the weakness, and its output.
+fn weaknesses(guarantees: &str) -> Vec<(String, String, String)> {
+    let cells = |line: &str| match line.split('`').collect::<Vec<_>>()[..] {
+        ["| ", options, " | ", command, " | ", shown, " |"]
+            if options.starts_with("--election") =>
+        {
+            Some((options.to_owned(), command.to_owned(), shown.to_owned()))
+        }
+        _ => None,
+    };
+    guarantees.lines().filter_map(cells).collect()
+}
+
+#[test]
+fn every_mode_shows_the_weakness_that_its_guarantees_name() {
+    let weaknesses = weaknesses(&read(&root().join("src/protocol/README.md")));
+    assert_eq!(weaknesses.len(), 9);
+    std::thread::scope(|scope| {
+        for (options, command, shown) in &weaknesses {
+            scope.spawn(move || {
+                let options: Vec<&str> = options.split(' ').collect();
+                let up = support::Up::start(&options);
+                let bin = up.home.path().join("bin");
+                std::fs::create_dir(&bin).expect("a directory");
+                std::os::unix::fs::symlink(BINARY, bin.join("cluster")).expect("a link");
+                let mut process = Command::new("bash");
+                clean(&mut process, up.home.path());
+                let path = std::env::var("PATH").unwrap_or_default();
+                let path = format!("{}:{path}", bin.display());
+                let output = process.env("PATH", path).args(["-c", command]).output();
+                let output = output.expect("bash");
+                let printed = [output.stdout, output.stderr].concat();
+                let printed = String::from_utf8_lossy(&printed).into_owned();
+                assert!(printed.contains(shown), "{options:?}: {command}\n{printed}");
+            });
+        }
+    });
+}
+
+#[test]
+fn readme_lists_all_commands_and_no_other() {
+    let help = Command::new(BINARY)
+        .arg("--help")
+        .output()
+        .expect("the binary")
+        .stdout;
+    let help = String::from_utf8(help).expect("text");
+    // The commands are listed before the global options.
+    let (commands, _) = help.split_once("Global options:").expect("options");
+    let entries = commands.lines().filter_map(|line| line.strip_prefix("  "));
+    let names = entries
+        .filter(|entry| !entry.starts_with(' '))
+        .filter_map(|entry| entry.split(' ').next());
+    let mut commands: Vec<&str> = names.collect();
+    let readme = read(&root().join("README.md"));
+    let rows = readme
+        .lines()
+        .filter_map(|line| line.strip_prefix("| `cluster ")?.split('`').next());
+    let mut named: Vec<&str> = rows.collect();
+    commands.sort_unstable();
+    named.sort_unstable();
+    assert_eq!(named, commands);
+}
+
+#[test]
+fn links_in_readmes_lead_to_files() {
+    let mut broken = Vec::new();
+    for path in readmes() {
+        let text = read(&path);
+        let targets = text
+            .split("](")
+            .skip(1)
+            .filter_map(|rest| rest.split(')').next());
+        for target in targets.filter(|target| !target.contains("://")) {
+            let file = target.split('#').next().unwrap_or_default();
+            if !path.with_file_name(file).exists() {
+                broken.push(format!("{}: {target}", path.display()));
+            }
+        }
+    }
+    assert!(broken.is_empty(), "{}", broken.join("\n"));
+}

@@ -1,0 +1,421 @@
+//! `cluster grade` on correct and broken nodes.
+
+use std::fs;
+use std::path::Path;
+use std::process::{Command, Output, Stdio};
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::support::{BINARY, await_that, clean, signal};
+
+const ROOT: &str = env!("CARGO_MANIFEST_DIR");
+const CHAPTER_NODE: &str = r#"HEARTBEAT=0.2 python3 -B "$NODES/chapter.py""#;
+
+/// A student's working directory, and a temporary one.
+struct Student {
+    work: TempDir,
+    temporary: TempDir,
+}
+
+impl Student {
+    fn new() -> Student {
+        Student {
+            work: TempDir::new().unwrap(),
+            temporary: TempDir::new().unwrap(),
+        }
+    }
+
+    fn command(&self, arguments: &[&str]) -> Command {
+        let mut command = Command::new(BINARY);
+        clean(&mut command, self.temporary.path());
+        command.env("NODES", format!("{ROOT}/tests/live/students/nodes"));
+        command.current_dir(&self.work).arg("grade").args(arguments);
+        command
+    }
+
+    /// Returns stdout and stderr.
+    fn run(&self, arguments: &[&str], exit: i32) -> (String, String) {
+        printed(self.command(arguments).output().unwrap(), exit)
+    }
+
+    fn grade(&self, arguments: &[&str], exit: i32) -> Value {
+        serde_json::from_str(&self.run(&[arguments, &["--json"]].concat(), exit).0).unwrap()
+    }
+
+    fn write(&self, file: &str, text: &str) {
+        fs::write(self.work.path().join(file), text).unwrap();
+    }
+
+    fn read(&self, file: &str) -> String {
+        fs::read_to_string(self.work.path().join(file)).unwrap_or_default()
+    }
+
+    fn write_check(&self, id: &str, needs: &[&str], step: &str) {
+        let table = format!("id = {id:?}\nlevel = 'chapter'\nneeds = {needs:?}\ntitle = 'mine'");
+        self.write(
+            &format!("{id}.toml"),
+            &format!("name = 'mine'\n[check]\n{table}\n[[step]]\n{step}\n"),
+        );
+    }
+
+    /// Copies the built-in checks to `mine`, with a shorter wait in `file`.
+    fn shorten(&self, file: &str, seconds: u32) {
+        self.run(&["--write-checks", "mine"], 0);
+        let file = format!("mine/{file}");
+        let text = self.read(&file);
+        let lines: Vec<&str> = text
+            .lines()
+            .filter(|line| !line.starts_with("within"))
+            .collect();
+        self.write(
+            &file,
+            &format!("within = '{seconds}s'\n{}", lines.join("\n")),
+        );
+    }
+}
+
+fn printed(output: Output, exit: i32) -> (String, String) {
+    let [stdout, stderr] =
+        [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+    assert_eq!(output.status.code(), Some(exit), "{stdout}{stderr}");
+    (stdout, stderr)
+}
+
+fn ids<'a>(report: &'a Value, verdict: &str) -> Vec<&'a str> {
+    let checks = report["checks"].as_array().unwrap().iter();
+    checks
+        .filter(|check| check["verdict"] == verdict)
+        .map(|check| check["id"].as_str().unwrap())
+        .collect()
+}
+
+fn is_empty(directory: &TempDir) -> bool {
+    fs::read_dir(directory).unwrap().next().is_none()
+}
+
+fn assert_has(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "no {part:?} in:\n{text}");
+    }
+}
+
+#[test]
+fn correct_nodes_pass_the_chapter_and_leave_nothing() {
+    let all = "starts election api follower-refuses replication delete failover rejoin";
+    for program in [CHAPTER_NODE, "cluster node"] {
+        let student = Student::new();
+        let report = student.grade(&["--exec", program], 0);
+        assert_eq!(ids(&report, "passed").join(" "), all);
+        assert!(is_empty(&student.work) && is_empty(&student.temporary));
+    }
+}
+
+#[test]
+fn mistake_fails_at_its_check_and_the_printed_command_repeats_it() {
+    let student = Student::new();
+    let program = format!("MISTAKE='follower-accepts-writes' {CHAPTER_NODE}");
+    let report = student.grade(&["--exec", &program], 1);
+    assert_eq!(ids(&report, "failed")[0], "follower-refuses");
+    let words = shlex::split(report["checks"][3]["repeat"].as_str().unwrap()).unwrap();
+    let words: Vec<&str> = words.iter().skip(2).map(String::as_str).collect();
+    let again = student.grade(&words, 1);
+    assert_eq!(ids(&again, "failed"), ["follower-refuses"]);
+    assert!(again["checks"][1].is_null());
+    let pages =
+        [&report["checks"][3], &again["checks"][0]].map(|check| check["page"].as_str().unwrap());
+    assert_ne!(pages[0], pages[1]);
+    assert!(
+        pages
+            .iter()
+            .all(|page| student.read(page).starts_with("<!doctype html>"))
+    );
+    assert!(is_empty(&student.work));
+}
+
+#[test]
+fn key_that_survives_a_delete_is_explained_by_the_messages() {
+    let student = Student::new();
+    student.shorten("06-delete.toml", 4);
+    let program = format!("MISTAKE=merges-data {CHAPTER_NODE}");
+    let (text, _) = student.run(
+        &[
+            "--exec",
+            &program,
+            "--checks=mine",
+            "--check=delete",
+            "--lang=fr",
+        ],
+        1,
+    );
+    assert_has(
+        &text,
+        &[
+            "fait :",
+            "attendu :",
+            "observé :",
+            "conseil :",
+            "--checks mine --check delete --lang fr",
+        ],
+    );
+    assert_has(&text, &["a encore la clé", "POST /internal/replicate ×"]);
+}
+
+#[test]
+fn crash_at_boot_fails_starts_and_any_output_gives_valid_xml() {
+    let student = Student::new();
+    let program = r#"printf 'oops <a b="&"> ]]> \001\033[2J\377\357\277\277\n'; exit 3"#;
+    let report = student.grade(&["--exec", program, "--junit=out.xml", "--lang=fr"], 1);
+    assert_eq!(
+        (ids(&report, "failed"), ids(&report, "skipped").len()),
+        (vec!["starts"], 7)
+    );
+    let parse =
+        "import xml.etree.ElementTree as E; print(E.parse('out.xml').find('.//failure').text)";
+    let parsed = Command::new("python3")
+        .args(["-Xutf8", "-c", parse])
+        .current_dir(&student.work)
+        .output();
+    let (text, _) = printed(parsed.unwrap(), 0);
+    assert_has(
+        &text,
+        &[
+            "le programme s'est terminé avec le code 3",
+            r#"oops <a b="&"> ]]>"#,
+        ],
+    );
+}
+
+#[test]
+fn missing_temporary_directory_is_not_the_fault_of_the_program() {
+    let student = Student::new();
+    fs::remove_dir(&student.temporary).unwrap();
+    assert_eq!(
+        ids(&student.grade(&["--exec", CHAPTER_NODE], 4), "unknown"),
+        ["starts"]
+    );
+}
+
+#[test]
+fn teachers_checks_follow_their_needs() {
+    let student = Student::new();
+    let passes = "eventually = { leaders = 1 }";
+    student.write_check("a", &[], passes);
+    student.write_check("b", &["c"], passes);
+    student.write_check("c", &["a"], "eventually = { leaders = 3 }\nwithin = '1s'");
+    student.write_check("d", &["b"], "eventually = { leaders = 3 }\nwithin = '10m'");
+    student.write_check("e", &["a"], passes);
+    student.write("._a.toml", "\0");
+    let arguments = ["--exec", "cluster node", "--checks", "."];
+    let report = student.grade(&arguments, 1);
+    let verdicts = ["passed", "failed", "skipped"].map(|verdict| ids(&report, verdict).concat());
+    assert_eq!(verdicts, ["ae", "c", "bd"]);
+    for (need, error) in [
+        ("e", "form a cycle"),
+        ("z", "a.toml: it needs the unknown check"),
+    ] {
+        student.write_check("a", &[need], passes);
+        assert_has(&student.run(&arguments, 2).1, &[error]);
+    }
+}
+
+#[test]
+fn all_built_in_checks_are_written_out_and_overwrite_nothing() {
+    let student = Student::new();
+    student.run(&["--write-checks", "."], 0);
+    for file in fs::read_dir(format!("{ROOT}/src/grade/checks"))
+        .unwrap()
+        .flatten()
+    {
+        let name = file.file_name().into_string().unwrap();
+        assert!(
+            !name.ends_with(".toml") || !student.read(&name).is_empty(),
+            "{name} is not built in"
+        );
+    }
+    student.write("02-election.toml", "mine");
+    student.run(&["--write-checks", "."], 1);
+    assert_eq!(student.read("02-election.toml"), "mine");
+}
+
+#[test]
+fn interrupt_leaves_no_process_and_no_directory() {
+    for (program, started) in [("sleep 60", 3), ("cluster node", 9)] {
+        let student = Student::new();
+        let program = format!("echo $$ >> pids; exec {program}");
+        let grading = student
+            .command(&["--exec", &program, "-q"])
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        await_that("the nodes run", || {
+            student.read("pids").lines().count() >= started
+        });
+        signal(grading.id(), "INT");
+        assert_has(
+            &printed(grading.wait_with_output().unwrap(), 130).0,
+            &["UNKNOWN"],
+        );
+        await_that("the directories are gone", || is_empty(&student.temporary));
+        for pid in student.read("pids").lines() {
+            await_that("the node has ended", || {
+                let state = Command::new("ps")
+                    .args(["-o", "stat=", "-p", pid])
+                    .output()
+                    .unwrap()
+                    .stdout;
+                state.is_empty() || state.contains(&b'Z')
+            });
+        }
+    }
+}
+
+#[test]
+fn python_program_of_the_chapter_fails_first_at_election() {
+    let Ok(chapter) =
+        fs::read_to_string(Path::new(ROOT).join("../shared/course/06-replication.fr.md"))
+    else {
+        return eprintln!("skipped: the course chapter is not there");
+    };
+    let (_, rest) = chapter.split_once("```python").unwrap();
+    let student = Student::new();
+    let (program, _) = rest.split_once("\n```").unwrap();
+    student.write("node.py", &program.replace("('', ", "('127.0.0.1', "));
+    // Longer than its election timeout.
+    student.shorten("02-election.toml", 8);
+    let report = student.grade(
+        &["--exec", "python3 node.py", "--checks=mine", "--jobs=1"],
+        1,
+    );
+    assert_eq!(
+        [ids(&report, "passed"), ids(&report, "failed")],
+        [["starts"], ["election"]]
+    );
+    assert_has(report["checks"][1]["hint"].as_str().unwrap(), &["PEER_IDS"]);
+}
+
+/// Serves only its status. `GET /call` posts to a peer, `/crash` ends it, and `/bypass` connects past the proxy.
+const PUPPET: &str = r#"
+import http.client, http.server, json, os, pathlib, socket
+me, port, held = os.environ["NODE_ID"], os.environ["PORT"], []
+pathlib.Path(me).write_text(port)
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        if self.path == "/call":
+            peer = http.client.HTTPConnection(os.environ["PEERS"].split(",")[0][7:])
+            peer.request("POST", "/vote", "")
+            peer.getresponse().read()
+        if self.path == "/bypass":
+            held.append(socket.create_connection(("127.0.0.1", int(open("node-2").read()))))
+        if self.path == "/crash":
+            print("KeyError: term")
+            os._exit(7)
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(json.dumps({"nodeId": me, "role": "follower", "term": 0}).encode())
+http.server.ThreadingHTTPServer(("127.0.0.1", int(port)), Handler).serve_forever()
+"#;
+
+/// Sends `GET path` to node-1, plays the step `then`, and returns the report.
+fn grade_puppet(path: &str, then: &str, exit: i32) -> String {
+    let student = Student::new();
+    student.write("node.py", PUPPET);
+    let request = format!("http = {{ node = 'node-1', request = 'GET {path}', status = 200 }}");
+    student.write_check("a", &[], &format!("{request}\n[[step]]\n{then}"));
+    student
+        .run(&["--exec", "python3 node.py", "--checks=."], exit)
+        .0
+}
+
+#[test]
+fn failure_names_error_answers_and_silent_nodes() {
+    let text = grade_puppet("/call", "eventually = 'leader'\nwithin = '300ms'", 1);
+    assert_has(
+        &text,
+        &[
+            "POST /vote: node-1→node-2 ×1",
+            "node-2 answered 501 to POST /vote",
+            "nothing came from node-2, node-3",
+        ],
+    );
+}
+
+#[test]
+fn failure_quotes_a_node_that_crashes_later() {
+    assert_has(
+        &grade_puppet("/crash", "eventually = 'leader'", 1),
+        &["KeyError: term"],
+    );
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn bypass_gives_no_verdict() {
+    assert_has(
+        &grade_puppet("/bypass", "isolate = 'node-1'", 4),
+        &["faults cannot reach", "is connected straight to"],
+    );
+}
+
+#[test]
+fn correct_raft_node_passes_majority_write_with_three_services() {
+    let student = Student::new();
+    let service = |own: usize| {
+        let peers: Vec<String> = (1..=3)
+            .filter(|n| *n != own)
+            .map(|n| format!("http://node{n}:4000"))
+            .collect();
+        format!(
+            "  node{own}:\n    build: .\n    environment: [NODE_ID=node-{own}, PORT=4000, 'PEERS={}']\n",
+            peers.join(",")
+        )
+    };
+    student.write(
+        "compose.yml",
+        &format!("services:\n{}", (1..=3).map(service).collect::<String>()),
+    );
+    student.write(
+        "Dockerfile",
+        "FROM python\nCMD python3 -B \"$NODES/raft.py\"\n",
+    );
+    let report = student.grade(
+        &[
+            "--compose=compose.yml",
+            "--level=raft",
+            "--check=majority-write",
+        ],
+        0,
+    );
+    assert_eq!(ids(&report, "passed"), ["majority-write"]);
+}
+
+#[test]
+fn follower_with_a_higher_term_is_named_as_the_cause_and_no_write_is_claimed() {
+    let student = Student::new();
+    student.shorten("08-rejoin.toml", 1);
+    student.write(
+        "node.py",
+        r#"
+import http.server, json, os
+own = os.environ["NODE_ID"]
+leads = own == "node-1"
+status = {"nodeId": own, "role": "leader" if leads else "follower", "term": 1 if leads else 6, "leaderId": "node-1"}
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(json.dumps(status).encode())
+http.server.HTTPServer(("127.0.0.1", int(os.environ["PORT"])), Handler).serve_forever()
+"#,
+    );
+    let report = student.grade(
+        &["--exec=python3 node.py", "--checks=mine", "--check=rejoin"],
+        1,
+    );
+    let check = &report["checks"][0];
+    assert_has(
+        check["hint"].as_str().unwrap(),
+        &["has a higher term than its leader node-1"],
+    );
+    assert_eq!(check["done"], serde_json::json!([]));
+}

@@ -1,0 +1,7 @@
+//! Runs and grades nodes as students write them.
+
+mod compose;
+mod exec;
+mod grade;
+mod init;
+mod links;

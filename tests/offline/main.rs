@@ -1,0 +1,13 @@
+//! Tests without a live cluster: the protocol, the simulator, the checker, disks, and the rules of the code.
+//!
+//! They keep a core busy, so they are a program of their own, and do not delay the timers of the tests in `live`. To
+//! run one folder: `cargo test --test offline sim::`.
+
+mod architecture;
+mod check;
+mod corpus;
+mod disk;
+mod protocol;
+mod regressions;
+mod sim;
+mod story;

@@ -1,0 +1,156 @@
+//! Late messages around restarts and first elections, after which every node must take part again.
+
+use std::time::Duration;
+
+use cluster::protocol::{Body, Input, WriteOp};
+use cluster::types::{Mode, NodeId, Replication};
+use cluster::value::Value;
+
+use super::world::{Envelope, World};
+
+fn n(k: usize) -> NodeId {
+    NodeId::nth(k)
+}
+
+fn ms(k: u64) -> Duration {
+    Duration::from_millis(k)
+}
+
+fn put(world: &mut World, at: usize, key: &str) {
+    world.write(&n(at), key, WriteOp::Put(Value::string("v")));
+}
+
+/// Lets time pass. Delivers what `pass` allows, and returns the other messages.
+fn run(world: &mut World, millis: u64, pass: impl Fn(&Envelope) -> bool) -> Vec<Envelope> {
+    let mut held = Vec::new();
+    for _ in 0..millis {
+        world.advance(ms(1));
+        while let Some(e) = world.wire.pop_front() {
+            if pass(&e) {
+                world.deliver(e)
+            } else {
+                held.push(e)
+            }
+        }
+    }
+    held
+}
+
+fn restart(world: &mut World, k: usize) {
+    world.kill(&n(k));
+    world.members.get_mut(&n(k)).unwrap().seed += 100;
+    world.start(&n(k), false);
+}
+
+fn leads(world: &World, k: usize) -> bool {
+    world.members[&n(k)]
+        .node
+        .as_ref()
+        .is_some_and(|node| node.is_leader())
+}
+
+fn within(e: &Envelope, set: &[usize]) -> bool {
+    [&e.from, &e.to]
+        .iter()
+        .all(|id| set.iter().any(|k| n(*k) == **id))
+}
+
+fn is_vote(e: &Envelope) -> bool {
+    matches!(
+        e.message.body,
+        Body::PreVote { .. } | Body::RequestVote { .. } | Body::VoteResponse { .. }
+    )
+}
+
+/// Ends all faults, and checks that a new write reaches every node.
+fn assert_all_take_part(world: &mut World, case: &str) {
+    world.holding = false;
+    world.advance(ms(3000));
+    let leader = (1..=world.members.len())
+        .find(|k| leads(world, *k))
+        .expect("a leader");
+    put(world, leader, "last");
+    world.advance(ms(500));
+    for (id, node) in world.alive() {
+        assert!(node.store().get("last").is_some(), "{id}: {case}");
+    }
+}
+
+#[test]
+fn leader_hears_the_live_incarnation_in_any_order_of_heartbeats_and_responses() {
+    let orders = [
+        [0, 1, 2],
+        [0, 2, 1],
+        [1, 0, 2],
+        [1, 2, 0],
+        [2, 0, 1],
+        [2, 1, 0],
+    ];
+    for (sent, answered) in orders.iter().flat_map(|a| orders.map(|b| (a, b))) {
+        let mut world = World::new(3, |config| {
+            config.mode = Mode::RAFT;
+            config.mode.replication = Replication::Sync
+        });
+        world.holding = true;
+        world.start_all();
+        let held = run(&mut world, 170, |e| e.to != n(3) || is_vote(e));
+        let mut heartbeats: Vec<_> = held.into_iter().map(Some).collect();
+        let mut responses = sent.map(|at| {
+            restart(&mut world, 3);
+            world.deliver(heartbeats[at].take().expect("a heartbeat"));
+            world.wire.pop_back()
+        });
+        for at in answered {
+            world.deliver(responses[at].take().expect("a response"));
+        }
+        assert_all_take_part(&mut world, &format!("{sent:?}, {answered:?}"));
+    }
+}
+
+#[test]
+fn stale_leader_that_committed_nothing_founds_no_cluster() {
+    let mut world = World::new(5, |config| config.mode = Mode::RAFT);
+    world.holding = true;
+    world.start_all();
+    // node-1 leads term 1, takes a write that it cannot commit, and is elected again.
+    let early = |e: &Envelope| {
+        within(e, &[1, 2]) && !(e.from == n(2) && matches!(e.message.body, Body::PreVote { .. }))
+            || is_vote(e) && (e.from == n(1) || matches!(e.message.body, Body::VoteResponse { .. }))
+    };
+    run(&mut world, 5, early);
+    put(&mut world, 1, "a");
+    while leads(&world, 1) {
+        run(&mut world, 1, early);
+    }
+    while !leads(&world, 1) {
+        run(&mut world, 1, early);
+    }
+    // Its heartbeats arrive everywhere, its entries only at node-2.
+    run(&mut world, 60, |e| {
+        early(e) || !matches!(e.message.body, Body::Append { .. })
+    });
+    // node-1 and node-2 pause. The others elect a leader and commit a write.
+    world.pause(&n(1));
+    world.pause(&n(2));
+    run(&mut world, 3000, |e| within(e, &[3, 4, 5]));
+    let leader = (3..=5).find(|k| leads(&world, *k)).unwrap();
+    put(&mut world, leader, "b");
+    run(&mut world, 200, |e| within(e, &[3, 4, 5]));
+    // They lose touch for a moment, and a pre-vote reaches node-2 when it resumes.
+    let held = run(&mut world, 700, |_| false);
+    let pre = held
+        .into_iter()
+        .rfind(|e| e.to == n(2) && matches!(e.message.body, Body::PreVote { .. }))
+        .unwrap();
+    world.step(&n(1), Input::Suspended);
+    world.step(&n(2), Input::Suspended);
+    world.deliver(pre);
+    world.resume(&n(1));
+    world.resume(&n(2));
+    run(&mut world, 60, |e| within(e, &[1, 2]));
+    assert_all_take_part(&mut world, "after the stale leader resumed");
+    for (id, node) in world.alive() {
+        let keys: Vec<&str> = node.store().keys().map(|key| key.as_str()).collect();
+        assert_eq!(keys, ["b", "last"], "{id}");
+    }
+}
