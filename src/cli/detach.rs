@@ -7,25 +7,24 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::Instant;
 
+use crate::base::shell;
+use crate::base::text::clean;
 use crate::cli::args::GlobalArgs;
 use crate::cli::command_line::CommandLine;
 use crate::cli::error::CliError;
-use crate::cli::launch::{is_ready, own_failover, poll_interval, repeat_notices};
+use crate::cli::launch::{is_ready, own_failover, repeat_notices};
 use crate::cli::report::INTERRUPTED;
 use crate::cli::shutdown_signal::ShutdownSignal;
 use crate::cli::target::RunningCluster;
-use crate::cli::up::{
-    BOOT_TIMEOUT, DETACHED, Up, WithControl, addresses, control_address, registry_error,
-};
+use crate::cli::up::{DETACHED, Up, WithControl, addresses, control_address, registry_error};
 use crate::cli::{out, target};
-use crate::engines::ELECTION_HINT;
-use crate::harness::cluster_observation::ClusterObservation;
-use crate::registry::NewLog;
-use crate::shell;
-use crate::text::clean;
-use crate::views::table::site_leaders;
-use crate::wire::control::{ClusterStatus, ErrorBody, NodeRow, NodeState};
-use crate::wire::store::StoreInfo;
+use crate::front::views::table::site_leaders;
+use crate::hosts::engines::ELECTION_HINT;
+use crate::hosts::registry::NewLog;
+use crate::model::wire::control::{ClusterStatus, ErrorBody, NodeRow, NodeState};
+use crate::model::wire::store::StoreInfo;
+use crate::trials::harness::cluster_observation::ClusterObservation;
+use crate::trials::harness::temporary_cluster::{BOOT_TIMEOUT, poll_interval};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// After this time the user learns what the command waits for.

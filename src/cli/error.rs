@@ -6,11 +6,11 @@ use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 
+use crate::base::text::{clean, for_terminal, safe_json};
 use crate::cli::args::GlobalArgs;
 use crate::cli::command_line::CommandLine;
 use crate::cli::report::UNKNOWN;
-use crate::text::{clean, for_terminal, safe_json};
-use crate::wire::control::{ErrorBody, ErrorDetail};
+use crate::model::wire::control::{ErrorBody, ErrorDetail};
 
 /// The error code for a closed stdout.
 const BROKEN_PIPE: &str = "broken-pipe";
@@ -43,6 +43,12 @@ impl Advice {
             "revive" => Advice::Text(format!("{purpose}, repeat its command: cluster node …")),
             _ => Advice::Command(purpose, command.option("peers", peers.join(","))),
         }
+    }
+}
+
+impl From<CliError> for String {
+    fn from(error: CliError) -> String {
+        error.into_message()
     }
 }
 

@@ -14,6 +14,10 @@ use futures_util::future::LocalBoxFuture;
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
+use crate::base::event::Event;
+use crate::base::shell::quote_path;
+use crate::base::task;
+use crate::base::types::Mode;
 use crate::cli::args::{GlobalArgs, Timing, bytes, recording_size};
 use crate::cli::command_line::CommandLine;
 use crate::cli::error::CliError;
@@ -23,24 +27,20 @@ use crate::cli::out;
 use crate::cli::own_program::OwnProgram;
 use crate::cli::shutdown_signal::ShutdownSignal;
 use crate::cli::site_args::SiteArgs;
-use crate::control;
-use crate::engines::EngineSpec;
-use crate::event::Event;
-use crate::recording::Recorder;
-use crate::registry::{self, RegistryError, StateFile, StateFileLock, UnsafeReason};
-use crate::runtime::boot::{self, random_seed};
-use crate::runtime::descriptors::{self, ClientLimit};
-use crate::runtime::host::NodeHost;
-use crate::runtime::layout::ClusterLayout;
-use crate::runtime::{BootError, ClusterOptions};
-use crate::shell::quote_path;
-use crate::storage::DiskError;
-use crate::task;
-use crate::types::Mode;
-use crate::views::lines::{EventFormatter, event_line};
-use crate::views::table::describe_sites;
-use crate::wire::control::NodeAddress;
-use crate::wire::store::StoreInfo;
+use crate::front::control;
+use crate::front::views::lines::{EventFormatter, event_line};
+use crate::front::views::table::describe_sites;
+use crate::hosts::cluster::boot::{self, random_seed};
+use crate::hosts::cluster::descriptors::{self, ClientLimit};
+use crate::hosts::cluster::host::NodeHost;
+use crate::hosts::cluster::{BootError, ClusterOptions};
+use crate::hosts::engines::EngineSpec;
+use crate::hosts::registry::{self, RegistryError, StateFile, StateFileLock, UnsafeReason};
+use crate::hosts::tasks::layout::ClusterLayout;
+use crate::model::recording::Recorder;
+use crate::model::wire::control::NodeAddress;
+use crate::model::wire::store::StoreInfo;
+use crate::replica::disk::DiskError;
 
 /// Environment variable that `up --detach` sets for the background process: the name of its log file.
 pub(super) const DETACHED: &str = "CLUSTER_DETACHED";
@@ -712,6 +712,3 @@ pub(super) fn disk_failure(error: &DiskError) -> CliError {
             .hint("check that you may write to the directory, and that the disk has free space"),
     }
 }
-
-/// How long a new cluster may take to elect a leader.
-pub(super) const BOOT_TIMEOUT: Duration = Duration::from_secs(60);

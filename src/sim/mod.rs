@@ -1,13 +1,14 @@
 //! The simulator runs the protocol in virtual time, under random faults, and checks its invariants after every event.
+//! This folder imports `model` and the folders below it, and nothing that opens a port.
 //!
 //! # Simulated parts
 //!
-//! - **Nodes** (`replica`) are the [`Node`](crate::protocol::Node)s of a live cluster, with a simulated driver. Inputs
+//! - **Nodes** (`replica`) are the [`Node`](crate::replica::protocol::Node)s of a live cluster, with a simulated driver. Inputs
 //!   that arrive during a disk write or a pause wait.
-//! - **Disks** (`disk`) implement the [`Disk`](crate::storage::Disk) of real nodes. They lose unsynced writes, tear
+//! - **Disks** (`disk`) implement the [`Disk`](crate::replica::disk::Disk) of real nodes. They lose unsynced writes, tear
 //!   writes at any byte, fail to sync, and flip bits. After a restart, the code for real logs reads the bytes that were
 //!   written.
-//! - **Links** (`network`) use the same [`faults`](crate::faults) as ports. They may have a limited rate, and sometimes
+//! - **Links** (`network`) use the same [`faults`](crate::model::faults) as ports. They may have a limited rate, and sometimes
 //!   deliver a message very late.
 //! - **Clocks** run fast or slow, and jump ahead.
 //! - **Clients** (`clients`) follow hints to the leader. They retry a request only if it surely had no effect, or has
@@ -42,7 +43,6 @@
 //! - At most a minority of the disks is lost at a time. No mode promises anything beyond that.
 //! - An empty disk that is not marked as lost occurs only after the faults, at one follower.
 //! - The messages of the course chapter's own programs are not simulated: bare heartbeats and whole maps.
-#![doc = include_str!("README.md")]
 
 mod clients;
 mod compound_faults;
@@ -73,7 +73,7 @@ mod verdict;
 pub mod words;
 mod world;
 
-pub use crate::plan::{self, Expect, FaultKind, Plan, history_check};
+pub use crate::model::plan::{self, Expect, FaultKind, Plan, history_check};
 pub use generate::{Options, generate_plan};
 pub use invariants::Violation;
 pub use runner::{RunResult, SeedViolation, Tally, is_liveness_violation, run, run_seeds};

@@ -1,0 +1,71 @@
+//! The protocol: elections and replication as a deterministic state machine.
+//!
+//! A host calls [`Node::step`] with the time and an [`Input`], and carries out the [`Output`]. There is no Tokio, no
+//! clock, no randomness except from a seed, and no unordered iteration here. So live nodes run the same code that the
+//! simulator and the model checker test.
+//!
+//! # Where to start
+//!
+//! Read the files in this order, each from top to bottom:
+//!
+//! | file | contents |
+//! |---|---|
+//! | `api.rs` | what goes into a node and what comes out |
+//! | `message.rs` | the messages between nodes |
+//! | `node.rs` | the node: its state, the dispatch of inputs, and the rules for terms |
+//! | `election/mod.rs`, then `election/raft.rs`, `election/lowest_id.rs`, `election/bully.rs` | how a node becomes leader |
+//! | `log.rs` | the log, and who wrote which part of it |
+//! | `progress.rs` | what a leader knows of each follower |
+//! | `leader.rs`, `follower.rs` | replication, from both sides; why a leader without a majority steps down |
+//! | `writes.rs` | a write from the request to the reply: append, commit, apply, acknowledge |
+//! | `read_index.rs` | linearizable reads |
+//! | `membership.rs` | adding and removing nodes, and transferring leadership |
+//! | `identity.rs` | which cluster a node belongs to |
+//! | `stall.rs` | what a leader does that hears a majority, but whose entries do not arrive there |
+//! | `sync_acks.rs` | when a write is on every disk, in `lowest-id` and `bully` |
+//! | `rejoin.rs` | nodes that restart, with their disks or without, and lost writes |
+//!
+//! The others serve these: `durable_state.rs` (what is on disk), `flow.rs` (how much to send at a time), `timers.rs`,
+//! `peers.rs` (a map) and `status.rs`.
+//!
+//! # Raft, and the two other elections
+//!
+//! `raft` implements Ongaro's dissertation ("Consensus: Bridging Theory and Practice", 2014). All § and figures refer
+//! to it. Its chapter 3 is the Raft paper: §3.3 is the paper's §5.1, §3.4 its §5.2, and so on. `lowest-id` and `bully`
+//! use the same log, messages and replication, but elect their leaders by id. They can therefore lose acknowledged
+//! writes, which Raft cannot, and much of the code that is not in the dissertation finds and reports such losses.
+//!
+//! `is_active(Mutant::…)` is always false in normal builds. It marks a place where the tests insert a bug, to see that
+//! it is found.
+
+pub mod api;
+pub mod durable_state;
+pub mod log;
+pub mod message;
+pub mod status;
+
+mod identity;
+mod membership;
+mod peers;
+mod read_index;
+mod rejoin;
+
+// The model checker compares the states of nodes, so it sees all of their fields.
+pub(crate) mod election;
+pub(crate) mod flow;
+pub(crate) mod follower;
+pub(crate) mod leader;
+pub(crate) mod node;
+pub(crate) mod progress;
+pub(crate) mod stall;
+pub(crate) mod sync_acks;
+pub(crate) mod timers;
+pub(crate) mod writes;
+
+pub use api::{Input, MemberChange, Output, Rejection, Reply, RequestId, WriteOp};
+pub use durable_state::{DurableState, HardState, KnownCluster, Snapshot, WalOp};
+pub use log::{Entry, LeaderEpoch};
+pub use message::{Body, Header, Message, MessageKind};
+pub use node::Node;
+pub(crate) use rejoin::find_lost_writes;
+pub use status::{FollowerStatus, Status};

@@ -1,0 +1,222 @@
+//! Plays one check on a cluster of its own.
+
+use std::cell::{OnceCell, RefCell};
+use std::collections::BTreeSet;
+use std::time::Instant;
+
+use futures_util::future::LocalBoxFuture;
+use tokio::sync::{RwLock, Semaphore};
+use tokio_util::sync::CancellationToken;
+
+use crate::base::event::event_text::Lang;
+use crate::base::text::clean;
+use crate::hosts::engines::{ELECTION_HINT, EngineSpec};
+use crate::model::recording::Recorder;
+use crate::trials::grade::causes::{blames_program, translate};
+use crate::trials::grade::finding::Finding;
+use crate::trials::grade::overload::{self, Overload, measure_stalls};
+use crate::trials::grade::suite::under_contract;
+use crate::trials::grade::{Check, Graded, Verdict, say};
+use crate::trials::harness::temporary_cluster::TemporaryCluster;
+use crate::trials::scenario::Setup;
+use crate::trials::scenario::check::Level;
+use crate::trials::scenario::check::{CheckVerdict, PlayedCheck, play_check};
+
+const RECORDING_BYTES: usize = 16 << 20;
+
+/// Starts a cluster of the program, which need not have a leader yet. An error says why it did not start.
+type StartCluster<'a> = dyn Fn(&Setup, EngineSpec, Recorder) -> LocalBoxFuture<'a, Result<TemporaryCluster, String>>
+    + 'a;
+
+/// What is graded, and how.
+pub(crate) struct GradeSetup<'a> {
+    pub(crate) program: EngineSpec,
+    pub(crate) level: Level,
+    pub(crate) seed: u64,
+    pub(crate) lang: Lang,
+    /// How many checks run side by side.
+    pub(crate) jobs: usize,
+    pub(crate) start: &'a StartCluster<'a>,
+    /// Gets the steps of the checks as they happen.
+    pub(crate) log: &'a (dyn Fn(&str) + Sync),
+    /// Makes the page of a run from its recording.
+    pub(crate) draw: &'a dyn Fn(&Graded, &PlayedCheck, String) -> String,
+}
+
+pub(crate) struct Grader<'a> {
+    setup: GradeSetup<'a>,
+    /// Programs that compile at each start would time out if all clusters booted at once.
+    boots: Semaphore,
+    /// A check that runs alone holds this lock for writing.
+    machine: RwLock<()>,
+    /// The sizes of the clusters that have booted.
+    booted: RefCell<BTreeSet<usize>>,
+    /// The clusters repeat each other's warnings, so only the first ones are kept.
+    warnings: OnceCell<Vec<String>>,
+}
+
+impl<'a> Grader<'a> {
+    pub(crate) fn new(setup: GradeSetup<'a>) -> Grader<'a> {
+        Grader {
+            setup,
+            boots: Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from)),
+            machine: RwLock::default(),
+            booted: RefCell::default(),
+            warnings: OnceCell::new(),
+        }
+    }
+
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let warnings = self.warnings.get();
+        warnings.cloned().unwrap_or_default()
+    }
+
+    /// Adds a broken status to the finding, and keeps the warnings about the program as a whole.
+    async fn collect_warnings(&self, cluster: &TemporaryCluster, graded: &mut Graded<'_>) {
+        let Ok(Some(store)) = cluster.control.store().await else {
+            return;
+        };
+        let mut general = Vec::new();
+        for warning in store.program_warnings() {
+            let translated = translate(warning, self.setup.lang);
+            if warning.contains("GET /status:") {
+                graded
+                    .finding
+                    .seen
+                    .iter_mut()
+                    .for_each(|seen| *seen += &format!("\n{translated}"));
+            } else if !warning.contains(ELECTION_HINT) {
+                general.push(translated);
+            }
+        }
+        if !general.is_empty() {
+            self.warnings.get_or_init(|| general);
+        }
+    }
+
+    pub(crate) async fn grade(&self, check: &'a Check, stop: &CancellationToken) -> Graded<'a> {
+        let shared = self.machine.read().await;
+        let first = self.grade_once(check, stop).await;
+        drop(shared);
+        if first.overload == Overload::None {
+            return first;
+        }
+        (self.setup.log)(&format!(
+            "{}: the machine stalled, so the check runs again, alone",
+            check.table.id
+        ));
+        let _alone = stop.run_until_cancelled(self.machine.write()).await;
+        let mut second = self.grade_once(check, stop).await;
+        if second.overload == Overload::Likely {
+            second.verdict = Verdict::Unknown;
+            second.finding.hint = Some(say!(
+                self.setup.lang,
+                "The machine was so busy that heartbeats came late. Close other programs, or use longer timers.",
+                "La machine était si chargée que les heartbeats ont pris du retard. Fermez d'autres programmes, ou allongez les timers."
+            ));
+        }
+        second
+    }
+
+    async fn grade_once(&self, check: &'a Check, stop: &CancellationToken) -> Graded<'a> {
+        let began = Instant::now();
+        let graded = match stop.run_until_cancelled(self.boot(check)).await {
+            None => None,
+            Some(Err(error)) => Some(self.not_booted(check, error)),
+            Some(Ok(cluster)) => {
+                let graded = stop.run_until_cancelled(self.play(check, &cluster)).await;
+                cluster.stop().await;
+                graded
+            }
+        };
+        let graded = graded.unwrap_or_else(|| interrupted(check, self.setup.lang));
+        Graded {
+            took: began.elapsed(),
+            ..graded
+        }
+    }
+
+    async fn boot(&self, check: &Check) -> Result<TemporaryCluster, String> {
+        let setup = &check.script.scenario.setup;
+        let recorder = match self.setup.lang {
+            Lang::En => Recorder::new(RECORDING_BYTES, |event| Lang::En.sentence(event)),
+            Lang::Fr => Recorder::new(RECORDING_BYTES, |event| Lang::Fr.sentence(event)),
+        };
+        let engine = under_contract(&self.setup.program, check.table.level.max(self.setup.level));
+        let _turn = self.boots.acquire().await;
+        let cluster = (self.setup.start)(setup, engine, recorder).await?;
+        self.booted.borrow_mut().insert(setup.nodes);
+        Ok(cluster)
+    }
+
+    fn not_booted(&self, check: &'a Check, cause: String) -> Graded<'a> {
+        if !blames_program(&cause) {
+            return Graded::unknown(check, cause);
+        }
+        let mut finding = Finding::of_boot(&cause, self.setup.lang);
+        if self.setup.jobs == 1
+            || !self
+                .booted
+                .borrow()
+                .contains(&check.script.scenario.setup.nodes)
+        {
+            return Graded::new(check, Verdict::Failed, finding);
+        }
+        finding.hint = Some(say!(
+            self.setup.lang,
+            "The program started before. The machine may be busy, or the clusters share a port or a file outside DATA_DIR: try --jobs 1.",
+            "Le programme a déjà démarré. La machine est peut-être chargée, ou les clusters partagent un port ou un fichier hors de DATA_DIR : essayez --jobs 1."
+        ));
+        Graded::new(check, Verdict::Unknown, finding)
+    }
+
+    async fn play(&self, check: &'a Check, cluster: &TemporaryCluster) -> Graded<'a> {
+        let (control, lang) = (&cluster.control, self.setup.lang);
+        let log = self.setup.log;
+        let log = |line: &str| log(&format!("{}: {}", check.table.id, clean(line.trim())));
+        // The caller drops this future instead: a cluster that is about to end need not settle.
+        let never = CancellationToken::new();
+        let playing = play_check(
+            &check.script,
+            control.clone(),
+            self.setup.seed,
+            &log,
+            &never,
+        );
+        let (played, stalled) = measure_stalls(playing).await;
+        let played = match played {
+            Ok(played) => played,
+            Err(why) => return Graded::unknown(check, why),
+        };
+        let mut graded = match &played.verdict {
+            CheckVerdict::Passed => Graded::new(check, Verdict::Passed, Finding::default()),
+            CheckVerdict::Unknown(why) => Graded::unknown(check, translate(why, lang)),
+            CheckVerdict::Failed(failure) => {
+                let finding = Finding::of_failure(failure, &played.played.run, control, lang).await;
+                Graded {
+                    overload: overload::assess(
+                        &failure.mismatch.subject,
+                        &played.played.run,
+                        stalled,
+                    ),
+                    ..Graded::new(check, Verdict::Failed, finding)
+                }
+            }
+        };
+        self.collect_warnings(cluster, &mut graded).await;
+        let recording = cluster.recording(graded.verdict != Verdict::Passed).await;
+        graded.page = recording.map(|recording| (self.setup.draw)(&graded, &played, recording));
+        graded
+    }
+}
+
+pub(crate) fn interrupted(check: &Check, lang: Lang) -> Graded<'_> {
+    Graded::unknown(
+        check,
+        say!(
+            lang,
+            "the grading was interrupted",
+            "l'évaluation a été interrompue"
+        ),
+    )
+}
