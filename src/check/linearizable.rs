@@ -23,7 +23,7 @@
 //!    does not hold if a failed `cas` observed that a value was not there, or if an `append` or `add` depends on the
 //!    type of the value.
 //!
-//! `tests/check` compares the verdicts with those of an exhaustive search on thousands of small histories.
+//! `tests/offline/check` compares the verdicts with those of an exhaustive search on thousands of small histories.
 
 use crate::check::history::{History, Operation};
 use crate::check::model::{ABSENT, Effect, KeyHistory, State, UNOBSERVED};

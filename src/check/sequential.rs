@@ -19,7 +19,7 @@
 //! An indeterminate operation may take effect at any time after the operations that its client completed before, or
 //! never. It need not precede what the client does later.
 //!
-//! `tests/check` compares the verdicts with those of an exhaustive search on thousands of small histories.
+//! `tests/offline/check` compares the verdicts with those of an exhaustive search on thousands of small histories.
 
 use crate::check::history::History;
 use crate::check::linearizable::{Verdict, linearizable, operations_by_key};

@@ -6,7 +6,7 @@
 //! name:
 //!
 //! ```text
-//! PLANTED=two-votes-in-a-term cargo test --features planted --test protocol
+//! PLANTED=two-votes-in-a-term cargo test --features planted --test offline protocol::
 //! cargo build --release --features planted && PLANTED=two-votes-in-a-term target/release/cluster …
 //! ```
 //!
