@@ -183,7 +183,8 @@ fn write_that_a_split_brain_lost_stays_in_its_log_and_has_a_cure() {
 
 #[test]
 fn raft_experiments_lose_no_acknowledged_write() {
-    let (up, page) = still(&["--raft", "--write-timeout", "1s"]);
+    // An experiment names its leader when it begins. By default, a stall of 300 ms would elect another one.
+    let (up, page) = still(&["--raft", "--election-timeout=2s", "--write-timeout=2s"]);
     let steps = ["Isolate the leader", "Write on each side", "Heal"];
     experiment(&page, "Split brain", &steps);
     page.await_text("Only the side with a majority acknowledged a write");

@@ -26,10 +26,16 @@ const ELEMENT: &str = "element-6066-11e4-a52e-4f735466cecf";
 
 /// Returns the only element that has a role, and a name that begins with the given one. Live regions have a text in
 /// place of a name.
+///
+/// Chromium builds its accessibility tree anew for each computed role and name. To ask for those of all elements in each
+/// frame would leave a busy page no time for its events, so `mayHaveName` first looks at where a name can come from.
 const FIND: &str = r#"
 const [role, name] = arguments;
+const bare = (text) => (text ?? "").replace(/\s/g, "");
+const sources = (one) => [one, ...(one.labels ?? [])].flatMap(({ ariaLabel, title, textContent }) => [ariaLabel, title, textContent]);
+const mayHaveName = (one) => one.hasAttribute("aria-labelledby") || sources(one).some((text) => bare(text).includes(bare(name)));
 const isFound = (one) => one.computedRole === role && (one.computedName || one.textContent).startsWith(name);
-const found = [...document.querySelectorAll("button, select, h1, h2, [role]")].filter(isFound);
+const found = [...document.querySelectorAll("button, select, h1, h2, [role]")].filter(mayHaveName).filter(isFound);
 return found.length === 1 ? found[0] : null;
 "#;
 
