@@ -4,6 +4,20 @@ use serde_json::Value as Json;
 
 use crate::support::{Home, Up, cluster_in};
 
+const ETCD: &str = include_str!("../../../src/hosts/engines/recipes/etcd.toml");
+const REDIS: &str = include_str!("../../../src/hosts/engines/recipes/redis.toml");
+
+/// Writes a recipe with other timers into `home`, and returns its path.
+fn with_timers(home: &Home, recipe: &str, changes: &[(&str, &str)]) -> String {
+    let changed = changes.iter().fold(recipe.to_owned(), |text, (old, new)| {
+        assert!(text.contains(old), "the recipe has no {old}");
+        text.replace(old, new)
+    });
+    let file = home.path().join("recipe.toml");
+    std::fs::write(&file, changed).unwrap();
+    file.display().to_string()
+}
+
 /// Runs chaos with `flags`, asserts its exit code, and returns its report and its page.
 fn chaos(engine: &str, flags: &str, exit: i32) -> (Json, String) {
     let home = Home::new();
@@ -45,9 +59,17 @@ fn etcd_keeps_its_promise_although_local_reads_are_stale() {
 
 #[test]
 fn local_reads_of_etcd_are_not_linearizable() {
+    // The fault must outlast an election, a write and a read. With the recipe's timers it takes 2.4 s, which a busy
+    // machine can spend on elections alone.
+    let timers = [
+        ("heartbeat-interval=20", "heartbeat-interval=100"),
+        ("election-timeout=200", "election-timeout=1000"),
+        (r#"failover = "600ms""#, r#"failover = "5s""#),
+    ];
+    let home = Home::new();
     let (report, _) = chaos(
-        "etcd",
-        "--for 4s --consistency local --expect linearizable",
+        &with_timers(&home, ETCD, &timers),
+        "--for 14s --consistency local --expect linearizable",
         1,
     );
     assert_eq!(report["broken"]["invariant"], "linearizability");
@@ -56,9 +78,16 @@ fn local_reads_of_etcd_are_not_linearizable() {
 
 #[test]
 fn isolated_redis_master_loses_acknowledged_writes() {
+    // With the recipe's timers, a stall of a second causes a failover before the fault. And sentinels that split their
+    // votes try again only after 6 s, when the fault is all but over.
+    let timers = [
+        ("milliseconds mymaster 1000", "milliseconds mymaster 3000"),
+        (r#"failover = "2500ms""#, r#"failover = "10s""#),
+    ];
+    let home = Home::new();
     let (report, page) = chaos(
-        "redis",
-        "--for 10s --faults partition --target leader --expect no-lost-acks",
+        &with_timers(&home, REDIS, &timers),
+        "--for 24s --faults partition --target leader --expect no-lost-acks",
         1,
     );
     assert_eq!(report["broken"]["operations"].as_array().unwrap().len(), 2);
@@ -83,21 +112,10 @@ fn engine_is_not_simulated() {
     assert!(String::from_utf8_lossy(&refused.get_output().stderr).contains("leave out --sim"));
 }
 
-/// Returns a home with a recipe of Redis that gives its nodes little time to settle.
-fn impatient_redis() -> Home {
-    let (home, recipe) = (
-        Home::new(),
-        include_str!("../../../src/hosts/engines/recipes/redis.toml"),
-    );
-    let recipe = recipe.replace("settle = \"90s\"", "settle = \"3s\"");
-    std::fs::write(home.path().join("redis.toml"), recipe).unwrap();
-    home
-}
-
 #[test]
 fn command_is_judged_by_what_the_nodes_show_of_its_keys() {
-    let home = impatient_redis();
-    let recipe = home.path().join("redis.toml").display().to_string();
+    let home = Home::new();
+    let recipe = with_timers(&home, REDIS, &[(r#"settle = "90s""#, r#"settle = "3s""#)]);
     let up = Up::spawn(home, &["--engine", &recipe, "--nodes", "2"]);
     up.await_state();
     let replica = format!("redis-cli -u {}", up.url(2));

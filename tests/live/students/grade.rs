@@ -202,7 +202,9 @@ fn teachers_checks_follow_their_needs() {
     let passes = "eventually = { leaders = 1 }";
     student.write_check("a", &[], passes);
     student.write_check("b", &["c"], passes);
-    student.write_check("c", &["a"], "eventually = { leaders = 3 }\nwithin = '1s'");
+    // A wrong answer fails on any machine. After a timeout, the grader rightly says unknown on a busy one.
+    let fails = "http = { node = 'node-1', request = 'GET /status', status = 404 }";
+    student.write_check("c", &["a"], fails);
     student.write_check("d", &["b"], "eventually = { leaders = 3 }\nwithin = '10m'");
     student.write_check("e", &["a"], passes);
     student.write("._a.toml", "\0");
