@@ -34,7 +34,7 @@
 // # Folders
 //
 // A folder imports only from the rows below it. Its own comment says what lives there, and in which order its modules may
-// import each other. `tests/architecture.rs` reads these tables and checks both.
+// import each other. `tests/offline/architecture.rs` reads these tables and checks both.
 //
 // | folder | contents |
 // |---|---|
@@ -98,6 +98,8 @@
 //   paragraph in the manual.
 // - **A page of the manual**: a file in `manual`, its topic in `cli/manual.rs`, and a row in the README.
 
+#![cfg_attr(feature = "simulator-only", allow(unused))]
+
 #[cfg(windows)]
 compile_error!(
     "cluster runs on Linux and macOS: it kills nodes by resetting \
@@ -107,16 +109,21 @@ compile_error!(
 mod base;
 #[doc(hidden)]
 pub mod check;
+#[cfg(not(feature = "simulator-only"))]
 #[doc(hidden)]
 pub mod cli;
+#[cfg(not(feature = "simulator-only"))]
 mod front;
+#[cfg(not(feature = "simulator-only"))]
 mod hosts;
 mod model;
 mod released;
 mod replica;
 #[doc(hidden)]
 pub mod sim;
+#[cfg(not(feature = "simulator-only"))]
 mod trials;
 
+#[cfg(not(feature = "simulator-only"))]
 pub use front::testing::{TestCluster, TestClusterBuilder, TestClusterError};
 pub use released::*;

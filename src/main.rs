@@ -6,6 +6,12 @@ use std::process::ExitCode;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+#[cfg(not(feature = "simulator-only"))]
 fn main() -> ExitCode {
     cluster::cli::main()
+}
+
+#[cfg(feature = "simulator-only")]
+fn main() -> ExitCode {
+    ExitCode::FAILURE
 }

@@ -1,18 +1,23 @@
 //! The paths under which earlier versions released their modules. Other people's code uses them, so they stay.
 //!
-//! `lib.rs` exports them at the root. Our own code names each module by its folder, and `tests/architecture.rs` checks
+//! `lib.rs` exports them at the root. Our own code names each module by its folder, and `tests/offline/architecture.rs` checks
 //! that.
 
 #[doc(hidden)]
 pub use crate::{
     base::{event, mutants, rng, server, task, text, types, value},
-    front::{control, views},
-    hosts::{client, registry},
     model::{engine, faults, plan, recording, wire},
     replica::{disk as storage, driver, kv as store, protocol},
+};
+#[cfg(not(feature = "simulator-only"))]
+#[doc(hidden)]
+pub use crate::{
+    front::{control, views},
+    hosts::{client, registry},
     trials::{chaos, compare, harness, scenario},
 };
 
+#[cfg(not(feature = "simulator-only"))]
 #[doc(hidden)]
 pub mod runtime {
     pub use crate::hosts::cluster::{

@@ -6,6 +6,10 @@ pub mod disk;
 mod draw;
 #[path = "../../offline/check/exhaustive.rs"]
 #[expect(dead_code, reason = "other tests use the rest of it")]
+#[allow(
+    clippy::duplicate_mod,
+    reason = "the fuzzers are a package of their own"
+)]
 mod exhaustive;
 pub mod history;
 pub mod http;
