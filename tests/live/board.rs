@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use portable_pty::{Child, CommandBuilder, MasterPty, PtySize, native_pty_system};
 use vt100::Parser;
 
-use crate::support::{BINARY, Up, await_that, signal};
+use crate::support::{BINARY, Up, await_that, descendants, kill, signal};
 
 /// A terminal in which a shell runs.
 struct Terminal {
@@ -104,6 +104,9 @@ impl fmt::Display for Terminal {
 
 impl Drop for Terminal {
     fn drop(&mut self) {
+        // The shell would only ask its jobs to end, and not wait for them.
+        let jobs = self.shell.process_id().map(descendants).unwrap_or_default();
+        jobs.into_iter().for_each(kill);
         let _ = self.shell.kill();
         let _ = self.shell.wait();
     }

@@ -94,11 +94,7 @@ impl Deref for Home {
 
 impl Drop for Home {
     fn drop(&mut self) {
-        for pid in self.running_clusters() {
-            let _ = Process::new("kill")
-                .args(["-KILL", &pid.to_string()])
-                .status();
-        }
+        self.running_clusters().into_iter().for_each(kill);
     }
 }
 
@@ -323,6 +319,13 @@ impl Drop for Up {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
+}
+
+/// Kills a process, which may have ended already.
+pub fn kill(pid: u32) {
+    let _ = Process::new("kill")
+        .args(["-KILL", &pid.to_string()])
+        .output();
 }
 
 pub fn signal(pid: u32, name: &str) {

@@ -15,6 +15,8 @@ use crossterm::terminal::{
 use ratatui_core::buffer::{Buffer, Cell};
 use ratatui_core::layout::Rect;
 use ratatui_core::style::Color;
+use rustix::process::getpgrp;
+use rustix::termios::tcgetpgrp;
 
 use crate::front::views::board::without_colours;
 
@@ -80,8 +82,15 @@ impl Output {
         if self.write(bytes, Some(written)).is_ok() {
             let _ = is_written.recv_timeout(LEAVE_TIMEOUT);
         }
-        let _ = disable_raw_mode();
+        // A shell that hangs up takes the terminal back first. To set its modes then would stop this process for good.
+        if !is_in_background() {
+            let _ = disable_raw_mode();
+        }
     }
+}
+
+fn is_in_background() -> bool {
+    tcgetpgrp(io::stdout()).is_ok_and(|foreground| foreground != getpgrp())
 }
 
 impl Screen {
