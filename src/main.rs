@@ -13,5 +13,8 @@ fn main() -> ExitCode {
 
 #[cfg(feature = "simulator-only")]
 fn main() -> ExitCode {
+    eprintln!(
+        "cluster: this build has the feature simulator-only, and no commands; build it without that feature"
+    );
     ExitCode::FAILURE
 }

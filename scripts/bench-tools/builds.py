@@ -1,12 +1,14 @@
 """The rows that compare this build with another one of `cluster`, such as that of the commit before a change."""
 
 import argparse
+import glob
 import os
 import shutil
 import statistics
 import subprocess
 import tempfile
 import time
+import venv
 from collections.abc import Callable
 from functools import partial
 
@@ -64,6 +66,27 @@ def build_time(checkout: str) -> h2load.Load:
         began = time.perf_counter()
         subprocess.run(["cargo", "build", "--release", "--locked", "-q", "--target-dir", target], cwd=checkout, check=True)
         return time.perf_counter() - began, {}
+
+
+def wheel(options: argparse.Namespace) -> None:
+    """Packages the program, and installs it as a student without Rust would."""
+    with tempfile.TemporaryDirectory() as folder:
+        subprocess.run([os.path.join(kit.ROOT, "scripts/package"), folder], check=True, stdout=subprocess.DEVNULL)
+        [file] = glob.glob(os.path.join(folder, "*.whl"))
+        times = [install_time(file) for _ in range(options.pairs)]
+        value = f"{statistics.median(times):.1f} s; worst {max(times):.1f} s; {os.path.getsize(file) / 2**20:.1f} MiB"
+    report("wheel", "from `pip install` to the first acknowledged write", value, "10 s", max(times) < 10)
+
+
+def install_time(wheel: str) -> float:
+    with tempfile.TemporaryDirectory() as home:
+        venv.create(home, with_pip=True)
+        run = partial(subprocess.run, check=True, stdout=subprocess.DEVNULL)
+        environment = {"PATH": os.path.join(home, "bin"), "HOME": home, "XDG_RUNTIME_DIR": home}
+        began = time.perf_counter()
+        run(["pip", "install", "--no-index", "--disable-pip-version-check", wheel], env=environment)
+        run(["cluster", "up", "--nodes", "3", "--", "cluster", "put", "name", "Alice"], env=environment)
+        return time.perf_counter() - began
 
 
 def compare(row: str, what: str, measure: Measure, other: str | None, count: int) -> None:
