@@ -1,7 +1,7 @@
 //! The built-in store, without sockets or clocks. A node is a state machine: `protocol` takes the time and an input,
-//! applies committed entries to `kv`, and returns what to store and to send. Whoever runs the node carries that out in
-//! the order of `driver`, and stores it on a `disk`. So live and simulated nodes run the same code. This folder imports
-//! only `base`, and each module imports only those below it.
+//! applies committed entries to `kv`, and returns what to store and to send. A host or the simulator carries that out
+//! in the order of `driver`, and stores it on a `disk`. So live and simulated nodes run the same code. This folder
+//! imports only `base`, and each module imports only those below it.
 //!
 //! | module | contents |
 //! |---|---|
