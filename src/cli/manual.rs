@@ -63,7 +63,9 @@ pub(super) fn run(args: &Manual, global: &GlobalArgs) -> Result<(), CliError> {
     };
     // Pages link to each other as faults.md or check.md#limits, and readers copy that.
     let name = wanted.split('#').next().unwrap_or_default().to_lowercase();
-    let name = name.trim_end_matches(".md");
+    let name = name
+        .trim_start_matches("src/manual/")
+        .trim_end_matches(".md");
     let found = PAGES.iter().find(|(topic, _)| *topic == name);
     let &(topic, text) = found.ok_or_else(|| no_page(wanted))?;
     if global.json {
@@ -98,12 +100,18 @@ fn list(global: &GlobalArgs) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Names the pages that use the word most often.
+/// Names a topic that is spelled alike, or else the pages that use the word most often.
 fn no_page(wanted: &str) -> CliError {
     let word = wanted.trim().to_lowercase();
+    let error = CliError::usage(format!("the manual has no page {wanted:?}"));
+    let is_alike = |topic: &&str| word.len() > 3 && strsim::osa_distance(topic, &word) == 1;
+    if let Some(topic) = PAGES.iter().map(|(topic, _)| *topic).find(is_alike) {
+        return error.hint(format!("try: cluster manual {topic}"));
+    }
+    let count = |text: &str| text.to_lowercase().matches(&format!(" {word}")).count();
     let mut mentions: Vec<(usize, &str)> = PAGES
         .iter()
-        .map(|(topic, text)| (text.to_lowercase().matches(&word).count(), *topic))
+        .map(|(topic, text)| (count(text), *topic))
         .filter(|(count, _)| *count > 0 && !word.is_empty())
         .collect();
     mentions.sort();
@@ -120,5 +128,5 @@ fn no_page(wanted: &str) -> CliError {
             most.join(", ")
         ),
     };
-    CliError::usage(format!("the manual has no page {wanted:?}")).hint(hint)
+    error.hint(hint)
 }

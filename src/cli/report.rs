@@ -48,7 +48,11 @@ pub(super) fn run_name(plan: &Plan, is_simulated: bool) -> String {
 /// Counts the writes of a run by their outcome.
 pub(super) fn write_facts(measures: &Measures, losses: &Losses) -> [String; 3] {
     [
-        format!("{} acknowledged writes", measures.acknowledged),
+        format_count(
+            measures.acknowledged,
+            "acknowledged write",
+            "acknowledged writes",
+        ),
         format!("{} lost", losses.lost.len()),
         format!("{} with unknown outcome", measures.ambiguous),
     ]

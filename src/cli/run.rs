@@ -55,8 +55,8 @@ use crate::trials::scenario::{self, ParseError, PlayedScenario, Scenario};
 /// interrupted.
 #[derive(Args)]
 #[command(after_help = "Examples:
-  cluster run scripts/scenarios/split-brain.toml
-  cluster run scripts/scenarios/split-brain.toml --sim --seed 7
+  cluster run mine.toml                     for a first file: cluster manual scenarios
+  cluster run mine.toml --sim --seed 7      plays it in virtual time
   cluster run mine.toml --engine etcd       plays it on real etcd processes
   cluster run mine.toml --exec './node'     plays it on your own program
   cluster run --check mine.toml             checks the file without playing it
@@ -349,16 +349,19 @@ impl ScenarioReport<'_> {
         self.played.run.final_state.is_interrupted
     }
 
+    fn promise(&self) -> String {
+        match self.store {
+            Some(store) if self.plan.expect == Expect::Promised => store.engine.clone(),
+            _ => promise(self.plan),
+        }
+    }
+
     /// Returns a headline about lost writes if the scenario does not mention them, but went as written. This happens
     /// with weak modes, which keep their promise although writes are lost.
     fn unexpected_losses(&self) -> Option<String> {
         let is_unexpected = self.scenario.verdict == ExpectedVerdict::Kept;
-        let promise = match self.store {
-            Some(store) if self.plan.expect == Expect::Promised => store.engine.clone(),
-            _ => promise(self.plan),
-        };
         let headline = self.outcome.losses.headline(
-            &promise,
+            &self.promise(),
             "promise = \"no-lost-acks\"; to expect it: verdict = \"lost\"",
         );
         headline.filter(|_| is_unexpected && self.outcome.is_as_expected() == Some(true))
@@ -417,7 +420,7 @@ impl ScenarioReport<'_> {
         };
         lines.push(match self.unexpected_losses() {
             Some(_) => format!("  all steps went as written: {facts}"),
-            None => format!("  the promise is {verdict}: {facts}"),
+            None => format!("  the promise of {} is {verdict}: {facts}", self.promise()),
         });
         lines.extend(self.reasons().into_iter().map(|why| format!("  {why}")));
         lines.push(repeat_line(&self.repeat_command()));

@@ -345,6 +345,14 @@ fn manual_takes_a_link_as_a_topic_and_helps_with_another_word() {
     let (code, printed, error) = cluster(&["manual", "Dockerfile"]);
     assert_eq!((code, printed.as_str()), (Some(2), ""));
     assert!(error.contains("these mention it: compose"), "{error}");
+    assert_eq!(
+        cluster(&["manual", "src/manual/check.md"]),
+        cluster(&["manual", "check"])
+    );
+    for word in ["fault", "fualts"] {
+        let (_, _, error) = cluster(&["manual", word]);
+        assert!(error.contains("try: cluster manual faults"), "{error}");
+    }
     for word in ["", "../README", "zzz"] {
         let (code, _, error) = cluster(&["manual", word]);
         assert_eq!(code, Some(2));

@@ -34,7 +34,8 @@ const MIN_NODES: usize = 3;
 /// Check a node that you wrote, and say what is wrong with it
 ///
 /// Each check starts a new cluster of your program on free ports, with NODE_ID, PORT, PEERS, PEER_IDS and DATA_DIR.
-/// The program runs with your rights and without a sandbox. Checks that rest on a failed one are skipped.
+/// The program runs with your rights and without a sandbox. Checks that rest on a failed one are skipped. For what
+/// each level demands: cluster manual student.
 ///
 /// Exit code 0: all checks passed; 1: one failed; 2: the command line or a file is wrong; 4: unknown; 130: interrupted.
 #[derive(Args)]

@@ -16,7 +16,7 @@ use crate::cli::out;
 /// Write a starting point for a node of your own
 ///
 /// The node is one file without dependencies. It serves the chapter's API on 127.0.0.1, and leaves election and
-/// replication to you. This command never overwrites a file.
+/// replication to you. This command never overwrites a file. For what a node must do: cluster manual student.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster init python

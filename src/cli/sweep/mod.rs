@@ -39,7 +39,7 @@ const JOBS_PER_CORE: usize = 4;
 ///
 /// The command first runs without faults, and finds the cluster in CLUSTER_URLS. Then it runs on a fresh cluster for each
 /// point: a request, a moment of that request, and a fault. It must check its own results, and fail if they are wrong.
-/// Several copies of it run side by side in this directory.
+/// Several copies of it run side by side in this directory. For a first test: cluster manual sweep.
 ///
 /// Exit code 0: the command succeeded at all points; 1: it failed at one; 4: unknown, because it fails without any fault,
 /// sends no request, or did not reach a point; 130: interrupted.

@@ -22,8 +22,8 @@ pub(crate) use files::{Entry, Files};
 pub(super) const START_HINT: &str = "the program must keep running, listen on 127.0.0.1 at the port in the variable PORT, and answer \
     GET /status with JSON; for a node to start from, type: cluster init python";
 
-pub(crate) const ELECTION_HINT: &str = "the addresses in PEERS are opaque, so a node cannot derive ids from them or sort them among \
-    ids: read the ids from PEER_IDS (in the same order), or from GET /status of each peer";
+pub(crate) const ELECTION_HINT: &str = "`cluster grade` says what the election lacks; the addresses in PEERS are opaque, so \
+    read the ids from PEER_IDS (in the same order), or from GET /status of each peer";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct StudentNode {
