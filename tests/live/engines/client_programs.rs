@@ -3,7 +3,7 @@
 use predicates::str::contains;
 
 use super::redis::error_of;
-use crate::support::{Home, Up, cluster_in};
+use crate::support::{Home, Up, await_that, cluster_in};
 
 const NATS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/engines/nats.toml");
 
@@ -98,7 +98,10 @@ fn faulty_program_gives_unknown_outcomes_with_their_reasons() {
             code == "outcome-unknown" && message.contains(reason),
             "{code}: {message}"
         );
-        up.says(&["put", "pass", "1"]);
+        // Requests are refused while the next program starts.
+        await_that("a new program", || {
+            up.run(&["put", "pass", "1"]).ok().is_ok()
+        });
     }
     assert!(
         error_of(&up, &["get", "pass"])

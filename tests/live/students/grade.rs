@@ -203,7 +203,9 @@ fn teachers_checks_follow_their_needs() {
     student.write_check("a", &[], passes);
     student.write_check("b", &["c"], passes);
     // A wrong answer fails on any machine. After a timeout, the grader rightly says unknown on a busy one.
-    let fails = "http = { node = 'node-1', request = 'GET /status', status = 404 }";
+    // With several nodes, extra elections could make it repeat the check alone, and so wait for d.
+    let fails =
+        "http = { node = 'node-1', request = 'GET /status', status = 404 }\n[cluster]\nnodes = 1";
     student.write_check("c", &["a"], fails);
     student.write_check("d", &["b"], "eventually = { leaders = 3 }\nwithin = '10m'");
     student.write_check("e", &["a"], passes);
