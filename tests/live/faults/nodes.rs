@@ -15,6 +15,8 @@ fn paused_leader_accepts_connections_without_answering_and_is_replaced() {
         output.contains("expect: the others consider it dead"),
         "{output}"
     );
+    // On a busy machine, the quiet time of --wait can pass before the election.
+    up.says(&["wait", "leader"]);
     let new = leader(&up);
     assert_ne!(new, old);
     let table = up.says(&["status"]);

@@ -202,11 +202,11 @@ fn teachers_checks_follow_their_needs() {
     let passes = "eventually = { leaders = 1 }";
     student.write_check("a", &[], passes);
     student.write_check("b", &["c"], passes);
-    // A wrong answer fails on any machine. After a timeout, the grader rightly says unknown on a busy one.
-    // With several nodes, extra elections could make it repeat the check alone, and so wait for d.
-    let fails =
-        "http = { node = 'node-1', request = 'GET /status', status = 404 }\n[cluster]\nnodes = 1";
-    student.write_check("c", &["a"], fails);
+    student.write_check("c", &["a"], passes);
+    // No busy machine excuses a wrong verdict. After another failure, the grader may repeat the check alone, and would
+    // wait for d.
+    let fails = format!("verdict = 'broken'\n{}", student.read("c.toml"));
+    student.write("c.toml", &fails);
     student.write_check("d", &["b"], "eventually = { leaders = 3 }\nwithin = '10m'");
     student.write_check("e", &["a"], passes);
     student.write("._a.toml", "\0");
