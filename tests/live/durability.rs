@@ -620,6 +620,14 @@ fn node_with_the_directory_of_another_cluster_is_refused() {
             });
         }
         run(&["wait", "equal"]).assert().success();
+        // A follower may get the data one heartbeat before the identity. Without it, it joins any cluster.
+        for url in &urls {
+            await_that(format!("the identity at {url}"), || {
+                let status = support::ask(url, "GET", "/status", b"").2;
+                serde_json::from_str::<serde_json::Value>(&status)
+                    .is_ok_and(|status| status["cluster"].is_u64())
+            });
+        }
         drop(nodes);
     }
     let nodes = start(["ours", "ours", "theirs"]);

@@ -35,12 +35,13 @@
 //! leader tells all nodes, which store that and name it in each message ([`Header::expects_data`]). A voter without
 //! data that receives such a message has lost its disk, and recovers as [`rejoin`](crate::replica::protocol::rejoin) describes.
 //!
-//! **What this does not protect:** data of a cluster (other than by rule 3) whose members were never all up together,
-//! and data from versions without identities until its nodes have met once. Such nodes have no identity and take the
-//! one that they meet. What they discard is reported as lost, as after a partition. The same is true in `raft` with
-//! `async` if a majority restarts without its data. A log that has forgotten its first leader (after 4,096 others)
-//! yields no identity, because other nodes may still remember it. A node that runs by itself does not notice that it was
-//! started with an older copy of its disk, and without `--lost-disk` can elect a leader that lacks committed entries.
+//! **What this does not protect:** data of a cluster (other than by rule 3) whose members were never all up together, a
+//! follower that stops between the leader's choice and its next message, and data from versions without identities
+//! until its nodes have met once. Such nodes have no identity and take the one that they meet. What they discard is
+//! reported as lost, as after a partition. The same is true in `raft` with `async` if a majority restarts without its
+//! data. A log that has forgotten its first leader (after 4,096 others) yields no identity, because other nodes may
+//! still remember it. A node that runs by itself does not notice that it was started with an older copy of its disk,
+//! and without `--lost-disk` can elect a leader that lacks committed entries.
 
 use crate::base::event::Event;
 use crate::base::types::{ClusterId, Index, NodeId, Time};
