@@ -59,10 +59,11 @@ fn each_mistake_is_found_at_its_point() {
             "--timeout",
             "8s",
         ];
+        let timeout = format!("TIMEOUT={}", mistake["timeout"].as_f64().unwrap_or(0.5));
         let text = sweep(
             &Home::new(),
             &flags,
-            &[&format!("MISTAKE={name}"), "PATIENCE=4"],
+            &[&format!("MISTAKE={name}"), "PATIENCE=4", &timeout],
             1,
         );
         assert_has(&text, "FAILED: the command failed at 1 of 1 point");
