@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anstream::ColorChoice;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum};
 
 use crate::cli::error::CliError;
@@ -160,4 +161,12 @@ impl Timing {
             crate::base::event::event_text::Lang::Fr => "fr".to_owned(),
         }
     }
+}
+
+/// Parses some of the values of an enum.
+pub(super) fn one_of<T: ValueEnum + Send + Sync + 'static>(
+    values: &[T],
+) -> impl TypedValueParser<Value = T> {
+    PossibleValuesParser::new(values.iter().filter_map(T::to_possible_value))
+        .try_map(|name| T::from_str(&name, false))
 }

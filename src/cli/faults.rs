@@ -8,7 +8,7 @@ use clap_complete::engine::{ArgValueCandidates, CompletionCandidate};
 use tokio::time::{Instant, sleep};
 
 use crate::base::event::Event;
-use crate::base::text::clean;
+use crate::base::text::{clean, format_count};
 use crate::base::types::{NodeId, Role};
 use crate::cli::args::{GlobalArgs, duration, percent};
 use crate::cli::command_line::{CommandLine, add_cluster_name};
@@ -22,10 +22,12 @@ use crate::front::views;
 use crate::hosts::client::control::ControlError;
 use crate::model::faults::fault_text::parse_bandwidth;
 use crate::model::faults::target::{Target, parse_targets};
-use crate::model::faults::{Direction, Fault, LinkFault, MessageClass, MessageSelector, Permille};
+use crate::model::faults::{
+    Direction, Fault, Hold, LinkExtras, LinkFault, MessageClass, MessageSelector, Permille,
+};
 use crate::model::wire::control::{ClusterStatus, NodeState};
 use crate::model::wire::faults::{
-    ActiveFault, FaultList, FaultRequest, HealRequest, Healed, InjectedFaults,
+    ActiveFault, FaultList, FaultRequest, HealRequest, Healed, HoldList, HoldState, InjectedFaults,
 };
 use crate::model::wire::visible::Visible;
 use crate::trials::harness::condition::{NO_ROLES, POLL_INTERVAL};
@@ -118,7 +120,15 @@ impl Partition {
 
 pub(super) async fn partition(args: &Partition, global: &GlobalArgs) -> Result<(), CliError> {
     let (fault, note) = (args.fault()?, args.note(global));
-    inject_with(fault, &[], "partition", note, &args.duration, global).await
+    inject_with(
+        fault,
+        &LinkExtras::default(),
+        "partition",
+        note,
+        &args.duration,
+        global,
+    )
+    .await
 }
 
 /// Isolate nodes from all other nodes
@@ -181,7 +191,7 @@ pub(super) async fn cut(args: &Cut, global: &GlobalArgs) -> Result<(), CliError>
     inject(fault, "cut", &args.duration, global).await
 }
 
-/// Make links between nodes slow, lossy or narrow
+/// Make links between nodes slow, lossy or narrow, or hold messages
 ///
 /// LINK is `A B`, `all`, `from A` or `to A`. With `A B`, the fault applies in both directions: a request is delayed,
 /// and its answer, too. With `from` and `to`, it applies in one direction.
@@ -190,7 +200,9 @@ pub(super) async fn cut(args: &Cut, global: &GlobalArgs) -> Result<(), CliError>
   cluster link from leader --only replicate --delay 100ms     exercise 2 of the course chapter
   cluster link node-1 node-2 --loss 10% --burst 75%
   cluster link all --delay 20ms --jitter 10ms --for 30s
-  cluster link to node-3 --bandwidth 1MiB/s")]
+  cluster link to node-3 --bandwidth 1MiB/s
+  cluster link to leader --delay 2s --grow 4s                 no node notices a failure
+  cluster link to leader --hold answers                       they arrive when you heal it")]
 pub(super) struct Link {
     /// Two nodes, or all, from NODE, to NODE
     #[arg(required = true, num_args = 1..=2, value_name = "LINK", add = ArgValueCandidates::new(target::candidates))]
@@ -206,6 +218,12 @@ pub(super) struct Link {
     /// Limit each link to this rate, such as 1MiB/s
     #[arg(long, value_name = "RATE", value_parser = parse_bandwidth)]
     bandwidth: Option<u64>,
+    /// Let the delay grow evenly from zero during this time
+    #[arg(long, value_name = "DURATION", value_parser = duration, requires = "delay")]
+    grow: Option<Duration>,
+    /// Hold these messages, and deliver them when the fault is healed
+    #[arg(long, value_name = "MESSAGES", num_args = 0..=1, default_missing_value = "all")]
+    hold: Option<Hold>,
     /// Apply the fault only to messages from A to B
     #[arg(long)]
     one_way: bool,
@@ -216,7 +234,7 @@ pub(super) struct Link {
     duration: DurationArgs,
 }
 
-fn class_candidates() -> Vec<CompletionCandidate> {
+pub(super) fn class_candidates() -> Vec<CompletionCandidate> {
     MessageClass::ALL
         .map(|class| CompletionCandidate::new(class.as_str()))
         .into()
@@ -246,9 +264,9 @@ pub(super) async fn link(args: &Link, global: &GlobalArgs) -> Result<(), CliErro
         bandwidth: args.bandwidth.unwrap_or_default(),
         ..args.link_fault.fault()
     };
-    if fault == LinkFault::default() {
+    if fault == LinkFault::default() && args.hold.is_none() {
         return Err(CliError::usage("no fault given")
-            .hint("use --delay, --jitter, --loss, --duplicate, --reorder or --bandwidth"));
+            .hint("use --delay, --jitter, --loss, --duplicate, --reorder, --bandwidth or --hold"));
     }
     let (only, paths) = MessageSelector::split(&args.only);
     let fault = Fault::Links {
@@ -258,7 +276,12 @@ pub(super) async fn link(args: &Link, global: &GlobalArgs) -> Result<(), CliErro
         only,
         one_way,
     };
-    inject_with(fault, &paths, "link", None, &args.duration, global).await
+    let extras = LinkExtras {
+        paths,
+        grow: args.grow,
+        hold: args.hold,
+    };
+    inject_with(fault, &extras, "link", None, &args.duration, global).await
 }
 
 /// Make connections between clients and nodes slow or lossy
@@ -499,10 +522,36 @@ pub(super) async fn list(_: &Faults, global: &GlobalArgs) -> Result<(), CliError
         true => out::print("no fault is active")?,
         false => out::print(&views::faults::table(&faults, out::width()))?,
     }
+    if faults.iter().any(|fault| fault.name.starts_with("hold-")) {
+        let holds = running
+            .control
+            .holds()
+            .await
+            .map_err(|error| running.to_error(error))?;
+        for hold in holds
+            .iter()
+            .filter(|hold| faults.iter().any(|fault| fault.name == hold.name))
+        {
+            print_hold(hold)?;
+        }
+    }
     let triggers = trigger::waiting(&running).await?;
     triggers
         .iter()
         .try_for_each(|trigger| out::print(&clean(&trigger.to_string())))
+}
+
+fn print_hold(hold: &HoldState) -> Result<(), CliError> {
+    let (name, count) = (
+        &hold.name,
+        format_count(hold.waiting, "message", "messages"),
+    );
+    let later = if hold.lets_pass {
+        ", and lets later ones pass"
+    } else {
+        ""
+    };
+    out::print(&format!("{name} keeps {count}{later}"))
 }
 
 /// Heal faults: all, by name, or between two nodes
@@ -512,11 +561,15 @@ pub(super) async fn list(_: &Faults, global: &GlobalArgs) -> Result<(), CliError
 #[command(after_help = "Examples:
   cluster heal --wait                       returns once all nodes have the same leader and data
   cluster heal delay-1 pause-2              heals these faults
-  cluster heal node-1 node-2                heals all faults between these nodes")]
+  cluster heal node-1 node-2                heals all faults between these nodes
+  cluster heal hold-1 --keep-held           later messages pass; the next heal delivers the held ones")]
 pub(super) struct Heal {
     /// Names of faults, or two nodes [default: all active faults]
     #[arg(value_name = "NAME", add = ArgValueCandidates::new(target::candidates))]
     names: Vec<String>,
+    /// Only let later messages pass these holds; the held ones wait for the next heal
+    #[arg(long, requires = "names", conflicts_with = "wait")]
+    keep_held: bool,
     #[command(flatten)]
     waiting: WaitArgs,
 }
@@ -557,6 +610,17 @@ impl Heal {
 
 pub(super) async fn heal(args: &Heal, global: &GlobalArgs) -> Result<(), CliError> {
     let running = target::find_running(global)?;
+    if args.keep_held {
+        let mut holds = Vec::new();
+        for name in &args.names {
+            let hold = running.control.let_pass(name).await;
+            holds.push(hold.map_err(|error| request_error(&running, error))?);
+        }
+        return match global.json {
+            true => out::print_json(&HoldList { holds }),
+            false => holds.iter().try_for_each(print_hold),
+        };
+    }
     let active = running.control.faults().await;
     let active = active.map_err(|error| running.to_error(error))?;
     let triggers = trigger::waiting(&running).await?;
@@ -664,7 +728,7 @@ fn chance(text: &str) -> Result<Permille, String> {
 }
 
 /// Parses one argument, such as `node-1,node-2`.
-fn parse_names(text: &str) -> Result<Vec<Target>, CliError> {
+pub(super) fn parse_names(text: &str) -> Result<Vec<Target>, CliError> {
     parse_targets(text).map_err(|error| CliError::usage(error.to_string()))
 }
 
@@ -674,13 +738,21 @@ async fn inject(
     duration: &DurationArgs,
     global: &GlobalArgs,
 ) -> Result<(), CliError> {
-    inject_with(fault, &[], command, None, duration, global).await
+    inject_with(
+        fault,
+        &LinkExtras::default(),
+        command,
+        None,
+        duration,
+        global,
+    )
+    .await
 }
 
 /// Injects a fault, prints which nodes it affects and what to expect, and waits if `--wait` was given.
 async fn inject_with(
     fault: Fault,
-    paths: &[String],
+    extras: &LinkExtras,
     command: &str,
     note: Option<String>,
     duration: &DurationArgs,
@@ -689,7 +761,7 @@ async fn inject_with(
     let running = target::find_running(global)?;
     let request =
         FaultRequest::new(fault, &format!("cluster {command}")).with_duration(duration.time);
-    let injected = running.control.inject_on_paths(&request, paths).await;
+    let injected = running.control.inject_with(&request, extras).await;
     let mut injected = injected.map_err(|error| request_error(&running, error))?;
     match global.json {
         true => out::print_json(&InjectedFaults { set: injected })?,

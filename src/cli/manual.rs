@@ -29,7 +29,7 @@ macro_rules! pages {
 
 /// Each topic and its text, in the order of the list.
 const PAGES: &[(&str, &str)] = pages![
-    "glossary" "commands" "exercises" "modes" "compare" "sites" "disk" "faults" "chaos" "scenarios" "recordings"
+    "glossary" "commands" "exercises" "modes" "compare" "sites" "disk" "faults" "chaos" "hunt" "scenarios" "recordings"
     "student" "compose" "grade" "sweep" "engines" "recipes" "proxy" "attach" "export" "check" "sim" "api" "control"
     "speed" "evidence"
 ];

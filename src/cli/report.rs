@@ -1,11 +1,14 @@
 //! What the reports of `chaos`, `run`, `check`, `sim` and `compare` have in common.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde::Serialize;
 
 use crate::base::text::format_count;
+use crate::base::types::NodeId;
 use crate::check::Explanation;
+use crate::check::history::Operation;
 use crate::cli::args::GlobalArgs;
 use crate::cli::command_line::name_of;
 use crate::cli::error::CliError;
@@ -105,6 +108,20 @@ pub(super) fn broken_promise(verdict: &Verdict) -> Option<&BrokenPromise> {
         Verdict::Broken(broken) => Some(broken),
         Verdict::Kept | Verdict::Unknown(_) => None,
     }
+}
+
+/// Draws the operations that show a violation, each with the node in `asked` that it went to.
+pub(super) fn operations(verdict: &Verdict, asked: &BTreeMap<usize, NodeId>) -> Option<String> {
+    let place = |operation: &Operation| {
+        asked
+            .get(&operation.invoked)
+            .map(|node| format!(", at {node}"))
+            .unwrap_or_default()
+    };
+    Some(intervals::explanation_with(
+        broken_promise(verdict)?.explanation.as_ref()?,
+        &place,
+    ))
 }
 
 /// Explains in sentences why a few operations contradict each other.

@@ -39,7 +39,7 @@ use crate::trials::harness::observer::describe_error;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
 use crate::trials::scenario::engine::ScenarioSource;
 use crate::trials::scenario::extras::Script;
-use crate::trials::scenario::failure::Failure;
+use crate::trials::scenario::findings::{Findings, ScheduleOutcome};
 use crate::trials::scenario::format::ExpectedVerdict;
 use crate::trials::scenario::verdict::{ScenarioOutcome, judge, judge_on_store};
 use crate::trials::scenario::{self, ParseError, PlayedScenario, Scenario};
@@ -115,11 +115,11 @@ pub(super) async fn run(args: &Run, global: &GlobalArgs) -> Result<(), CliError>
     };
     announce(&scenario, &name, global);
     let log = |line: &str| out::note(global, line);
-    let ((played, failure), recorded, store) = match args.sim {
+    let ((played, findings), recorded, store) = match args.sim {
         true => {
             let words = |event: &Event| Lang::En.sentence(event);
             let (played, recorded) = scenario::record_simulated(&scenario, seed, &log, words);
-            ((played, None), Some(recorded), None)
+            ((played, Findings::default()), Some(recorded), None)
         }
         false => {
             play_live(
@@ -137,15 +137,14 @@ pub(super) async fn run(args: &Run, global: &GlobalArgs) -> Result<(), CliError>
         Some(store) => judge_on_store(&scenario, &plan, &played, store),
         None => (judge(&scenario, &plan, &played), Vec::new()),
     };
-    if let Some(failure) = &failure {
-        outcome.excuse(failure, &scenario);
-    }
+    outcome.excuse(&findings, &scenario);
     let report = ScenarioReport {
         args,
         scenario: &scenario,
         plan: &plan,
         played: &played,
         outcome: &outcome,
+        findings: &findings,
         seed,
         recorded,
         store: store.as_ref(),
@@ -265,7 +264,7 @@ fn announce(scenario: &Scenario, run: &str, global: &GlobalArgs) {
     }
 }
 
-type Played = (PlayedScenario, Option<Failure>);
+type Played = (PlayedScenario, Findings);
 
 /// Returns the run, its recording, and the description of the engine after the run.
 async fn play_live(
@@ -319,6 +318,7 @@ struct ScenarioReport<'a> {
     plan: &'a Arc<Plan>,
     played: &'a PlayedScenario,
     outcome: &'a ScenarioOutcome,
+    findings: &'a Findings,
     seed: u64,
     /// The text of the cluster's recording, if there is one.
     recorded: Option<String>,
@@ -380,6 +380,12 @@ impl ScenarioReport<'_> {
                 _ => format!("lost: a delete of {key} was acknowledged, and is undone"),
             });
         }
+        for schedule in &self.findings.schedules {
+            if schedule.outcome == ScheduleOutcome::Abandoned {
+                let line = schedule.line;
+                reasons.push(format!("note: in the schedule of line {line}, the nodes always closed their connections before the held messages arrived"));
+            }
+        }
         reasons.extend(self.not_checked.iter().map(NotChecked::to_string));
         // A reason can quote values that clients read, so control characters are escaped.
         reasons.iter().map(|why| clean(why)).collect()
@@ -423,6 +429,10 @@ impl ScenarioReport<'_> {
             None => format!("  the promise of {} is {verdict}: {facts}", self.promise()),
         });
         lines.extend(self.reasons().into_iter().map(|why| format!("  {why}")));
+        lines.extend(report::operations(
+            &self.outcome.verdict,
+            &self.findings.asked,
+        ));
         lines.push(repeat_line(&self.repeat_command()));
         lines.join("\n")
     }
@@ -510,6 +520,7 @@ impl ScenarioReport<'_> {
             "seed": self.seed,
             "sim": self.args.sim,
             "steps": self.played.steps,
+            "schedules": self.findings.schedules,
         })
     }
 }

@@ -41,6 +41,10 @@ struct Flags {
 
 /// Parses flags of `up`, quoted as for a shell. The cluster uses free ports unless the flags contain `--port`.
 pub(super) fn options(flags: &str, global: &GlobalArgs) -> Result<Launch, CliError> {
+    parse_flags(flags)?.launch(global)
+}
+
+pub(super) fn parse_flags(flags: &str) -> Result<Up, CliError> {
     let invalid = |why: &str| CliError::usage(format!("--up '{flags}': {why}"));
     let words = shlex::split(flags).ok_or_else(|| invalid("a closing quote is missing"))?;
     let parsed = Flags::command().try_get_matches_from(words);
@@ -60,7 +64,7 @@ pub(super) fn options(flags: &str, global: &GlobalArgs) -> Result<Launch, CliErr
         return Err(invalid("these are only flags")
             .hint("put the command after the last --, outside the quotes"));
     }
-    parsed.up.on_free_ports().launch(global)
+    Ok(parsed.up.on_free_ports())
 }
 
 /// Returns the options of a cluster with this `setup`, on free ports.

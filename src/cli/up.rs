@@ -109,12 +109,12 @@ pub(super) struct Up {
     control_host: Option<IpAddr>,
     /// Run another store as processes: etcd, redis, valkey, or a recipe FILE.toml (see: cluster engines)
     #[arg(long, value_name = "NAME|FILE", conflicts_with_all = BUILT_IN_ONLY)]
-    engine: Option<String>,
+    pub(super) engine: Option<String>,
     #[command(flatten)]
-    program: OwnProgram,
+    pub(super) program: OwnProgram,
     /// Pass a setting to the engine; PROCESS.NAME=VALUE goes to another process than its first
     #[arg(long = "set", value_name = "NAME=VALUE", requires = "engine")]
-    settings: Vec<String>,
+    pub(super) settings: Vec<String>,
     #[command(flatten)]
     rules: ProtocolArgs,
     #[command(flatten)]

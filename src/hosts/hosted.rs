@@ -89,7 +89,8 @@ macro_rules! engine_of_host {
                 request: FaultRequest,
             ) -> Result<Vec<ActiveFault>, EngineError> {
                 let core = self.host().core();
-                core.inject_faults(caller, request, Vec::new()).await
+                core.inject_faults(caller, request, Default::default())
+                    .await
             }
 
             async fn heal(

@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `sweep` | runs a user's client once for each fault at each moment of each request |
 //! | `grade` | plays checks on a student's node side by side, and explains their failures |
+//! | `hunt` | plays short schedules until one breaks the promise, and writes it as a scenario |
 //! | `compare` | measures all modes side by side |
 //! | `scenario` | plays faults and expectations from a file |
 //! | `chaos` | injects random faults under load, and judges the history |
@@ -15,5 +16,6 @@ pub mod chaos;
 pub mod compare;
 pub(crate) mod grade;
 pub mod harness;
+pub(crate) mod hunt;
 pub mod scenario;
 pub(crate) mod sweep;

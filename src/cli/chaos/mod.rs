@@ -2,6 +2,7 @@
 
 mod command;
 mod evidence;
+mod hunt;
 mod planning;
 mod report;
 
@@ -66,6 +67,9 @@ fn role(name: &str) -> Result<Target, String> {
 /// The same seed gives the same schedule. Ctrl-C ends the run early: the command heals the faults and checks the
 /// operations so far. A second Ctrl-C stops at once.
 ///
+/// --hunt plays short schedules instead, in which old messages arrive late and faults follow events. Each gets a new
+/// cluster. It writes the first that breaks the promise into a scenario file. For more: cluster manual hunt.
+///
 /// A COMMAND after -- runs during the faults, with the variables of `up -- COMMAND`, and must succeed. The run ends with
 /// it. If it takes longer than --for, it goes on without faults.
 ///
@@ -76,6 +80,7 @@ fn role(name: &str) -> Result<Target, String> {
   cluster chaos                                       tests the running cluster for a minute
   cluster chaos --up '--raft --nodes 5' --for 20s --seed 7   tests a temporary cluster
   cluster chaos --up '--nodes 3' --faults crash --target leader --expect no-lost-acks
+  cluster chaos --hunt --up '--engine etcd' --for 2m   looks for a bug, and writes a file that shows it
   cluster chaos --up '--raft' --history out.jsonl; cluster check out.jsonl
   cluster chaos --up '--engine etcd' --consistency local --expect linearizable
   cluster chaos --up '--raft' --clients 0 -- python3 load.py  only your command sends requests
@@ -129,6 +134,12 @@ pub(super) struct Chaos {
     /// Run the schedule in the simulator, in virtual time
     #[arg(long)]
     sim: bool,
+    /// Play short compound schedules on new clusters, until one breaks the promise or --for ends
+    #[arg(long, conflicts_with_all = ["faults", "target", "clients", "rate", "keys", "consistency", "min_availability", "sim", "command"])]
+    hunt: bool,
+    /// Write the schedule that the hunt finds to this file [default: hunt-SEED.toml]
+    #[arg(long, value_name = "FILE", requires = "hunt", value_hint = clap::ValueHint::FilePath)]
+    scenario: Option<PathBuf>,
     /// Run this command with its arguments during the faults
     #[arg(last = true, value_name = "COMMAND", conflicts_with = "sim")]
     command: Vec<OsString>,
@@ -160,7 +171,10 @@ impl Chaos {
 }
 
 pub(super) async fn run(args: &Chaos, global: &GlobalArgs) -> Result<(), CliError> {
-    let result = run_chaos(args, global).await;
+    let result = match args.hunt {
+        true => hunt::run(args, global).await,
+        false => run_chaos(args, global).await,
+    };
     result.map_err(CliError::before_verdict)
 }
 

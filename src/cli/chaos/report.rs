@@ -311,6 +311,15 @@ impl ChaosReport<'_> {
         }
         lines.extend(self.gaps().iter().map(|gap| format!("  {gap}")));
         lines.extend(self.measured());
+        let can_hunt = !self.planned.is_attached()
+            && !self
+                .planned
+                .store
+                .as_ref()
+                .is_some_and(|store| store.has_sites());
+        if self.verdict() == "kept" && can_hunt && self.args.command.is_empty() {
+            lines.push("  random faults seldom make messages old; for schedules that do: cluster chaos --hunt --up '…'".to_owned());
+        }
         lines.push(repeat_line(&self.repeat_command()));
         lines.join("\n")
     }

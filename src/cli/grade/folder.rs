@@ -16,7 +16,11 @@ use crate::trials::grade::Check;
 use crate::trials::grade::suite::{self, BUILT_IN};
 
 /// Loads the checks of `directory`, or the built-in ones.
-pub(super) fn load(directory: Option<&Path>, program: &EngineSpec) -> Result<Vec<Check>, CliError> {
+pub(super) fn load(
+    directory: Option<&Path>,
+    program: &EngineSpec,
+    seed: u64,
+) -> Result<Vec<Check>, CliError> {
     let files = match directory {
         Some(directory) => read(directory)?,
         None => BUILT_IN
@@ -24,7 +28,7 @@ pub(super) fn load(directory: Option<&Path>, program: &EngineSpec) -> Result<Vec
             .map(|&(name, text)| (name.to_owned(), text.to_owned()))
             .collect(),
     };
-    suite::parse(&files, program).map_err(invalid)
+    suite::parse(&files, program, seed).map_err(invalid)
 }
 
 fn invalid(why: String) -> CliError {

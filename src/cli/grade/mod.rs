@@ -91,7 +91,7 @@ pub(super) async fn run(args: &Grade, global: &GlobalArgs) -> Result<(), CliErro
 
 async fn grade(args: &Grade, global: &GlobalArgs) -> Result<(), CliError> {
     let program = args.program(global)?;
-    let checks = args.select(folder::load(args.checks.as_deref(), &program)?)?;
+    let checks = args.select(folder::load(args.checks.as_deref(), &program, args.seed)?)?;
     out::check_writable(args.junit.as_ref())?;
     let stop = ShutdownSignal::new()?.into_token();
     let progress = Progress::new(global);

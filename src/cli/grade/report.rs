@@ -250,7 +250,11 @@ impl Entry<'_> {
             (say!(lang, "again:", "relancer :"), self.repeat.as_slice()),
             (say!(lang, "page:", "page :"), self.page.as_slice()),
         ];
-        rows(self.finding.parts(lang), width) + &rows(unbroken, None)
+        let passed = [
+            (say!(lang, "played:", "joué :"), &self.finding.schedules[..]),
+            (say!(lang, "note:", "note :"), &self.finding.notes[..]),
+        ];
+        rows(self.finding.parts(lang).into_iter().chain(passed), width) + &rows(unbroken, None)
     }
 
     fn test_case(&self, lang: Lang) -> TestCase {

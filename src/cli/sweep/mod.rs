@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::base::rng::Rng;
 use crate::base::text::format_count;
+use crate::cli::args::one_of;
 use crate::cli::args::{GlobalArgs, duration};
 use crate::cli::client_command::ClientCommand;
 use crate::cli::command_line::{CommandLine, format_duration};
@@ -54,10 +55,10 @@ pub(super) struct Sweep {
     #[arg(long, value_name = "FLAGS", allow_hyphen_values = true, default_value = DEFAULT_UP)]
     up: String,
     /// Try only these faults [default: all]
-    #[arg(long, value_enum, value_name = "FAULTS", value_delimiter = ',')]
+    #[arg(long, value_parser = one_of(&RequestFault::OF_REQUESTS), value_name = "FAULTS", value_delimiter = ',')]
     faults: Vec<RequestFault>,
     /// Try only these moments [default: all]
-    #[arg(long, value_enum, value_name = "MOMENTS", value_delimiter = ',')]
+    #[arg(long, value_parser = one_of(&Moment::OF_REQUESTS), value_name = "MOMENTS", value_delimiter = ',')]
     at: Vec<Moment>,
     /// Try only this point, written as REQUEST:MOMENT:FAULT
     #[arg(long, conflicts_with_all = ["faults", "at", "sample"])]

@@ -10,10 +10,12 @@ use http::StatusCode;
 use crate::base::types::NodeId;
 use crate::front::control::{ControlState, change_node, error_response, json, roles, run_change};
 use crate::model::engine::{Engine, EngineError};
-use crate::model::faults::Fault;
 use crate::model::faults::target::Target;
+use crate::model::faults::{Fault, LinkExtras};
 use crate::model::wire::control::{NodeChanged, NodeState};
-use crate::model::wire::faults::{FaultList, FaultRequest, HealRequest, InjectedFaults, NO_PATHS};
+use crate::model::wire::faults::{
+    FaultList, FaultRequest, HealRequest, HoldList, InjectedFaults, NO_PATHS,
+};
 
 pub(super) async fn list<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
     let faults = shared.engine.faults();
@@ -24,17 +26,49 @@ pub(super) async fn inject<E: Engine>(
     State(shared): State<Arc<ControlState<E>>>,
     body: Bytes,
 ) -> Response {
-    let (request, paths) = match FaultRequest::parse_with_paths(&body) {
+    let (request, extras) = match FaultRequest::parse_with_extras(&body) {
         Ok(parsed) => parsed,
         Err(error) => return invalid_json(&error),
     };
     run_change(&shared, "a fault".to_owned(), |shared, caller| async move {
         let injected = match &shared.host {
-            _ if paths.is_empty() => shared.engine.inject(&caller, request).await?,
-            Some(host) => host.core().inject_faults(&caller, request, paths).await?,
-            None => return Err(EngineError::InvalidRequest(NO_PATHS.to_owned())),
+            _ if extras == LinkExtras::default() => shared.engine.inject(&caller, request).await?,
+            Some(host) => host.core().inject_faults(&caller, request, extras).await?,
+            None if !extras.paths.is_empty() => {
+                return Err(EngineError::InvalidRequest(NO_PATHS.to_owned()));
+            }
+            None => return Err(no_holds()),
         };
         Ok(InjectedFaults { set: injected })
+    })
+    .await
+}
+
+fn no_holds() -> EngineError {
+    EngineError::Unsupported("this cluster has no holds and no growing delays".to_owned())
+}
+
+pub(super) async fn holds<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
+    let holds = shared
+        .host
+        .iter()
+        .flat_map(|host| host.core().holds())
+        .collect();
+    json(StatusCode::OK, &HoldList { holds })
+}
+
+pub(super) async fn let_pass<E: Engine>(
+    State(shared): State<Arc<ControlState<E>>>,
+    Path(name): Path<String>,
+) -> Response {
+    run_change(&shared, "pass".to_owned(), |shared, _| async move {
+        shared
+            .host
+            .as_ref()
+            .ok_or_else(no_holds)?
+            .core()
+            .let_pass(&name)
+            .await
     })
     .await
 }

@@ -210,6 +210,8 @@ fn router<E: Engine>(shared: Arc<ControlState<E>>) -> Router {
             "/api/triggers",
             get(triggers::list::<E>).post(triggers::arm::<E>),
         )
+        .route("/api/holds", get(faults::holds::<E>))
+        .route("/api/holds/{name}/pass", post(faults::let_pass::<E>))
         .route("/api/wait", get(wait::wait::<E>))
         .route("/metrics", get(metrics::serve::<E>))
         .route("/openapi.json", get(openapi))

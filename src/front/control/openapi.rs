@@ -19,6 +19,7 @@ use crate::model::wire::data::{
 };
 use crate::model::wire::dump::{Entry, EntryPage};
 use crate::model::wire::faults::{FaultList, FaultRequest, HealRequest, Healed, InjectedFaults};
+use crate::model::wire::faults::{HoldList, HoldState};
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
 use crate::model::wire::store::{HttpMessage, OutputLine, StoreInfo};
 use crate::model::wire::triggers::{Trigger, TriggerList, TriggerState};
@@ -359,10 +360,22 @@ fn fault_routes(api: &mut Document) {
     api.control(
         "arm",
         "POST /api/triggers",
-        "Let a fault wait for a request",
+        "Let a fault wait for a request or an event",
     )
     .body::<Trigger>()
     .ok::<TriggerState>();
+    api.control(
+        "holds",
+        "GET /api/holds",
+        "What has become of held messages",
+    )
+    .ok::<HoldList>();
+    api.control(
+        "letPass",
+        "POST /api/holds/{name}/pass",
+        "Let later messages pass a hold",
+    )
+    .ok::<HoldState>();
     api.control("heal", "POST /api/heal", "Heal faults")
         .body::<HealRequest>()
         .ok::<Healed>();

@@ -34,7 +34,7 @@ pub(super) async fn arm<E: Engine>(
         Err(error) => return invalid_json(&error),
     };
     let armed = match &shared.host {
-        Some(host) => host.core().arm(trigger),
+        Some(host) => host.core().arm(trigger).await,
         None => Err(EngineError::Refused(
             "this cluster does not show the requests of its clients".to_owned(),
         )),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
-use crate::base::types::NodeId;
+use crate::base::types::{NodeId, Term};
 use crate::hosts::client::store::StoreClients;
 use crate::hosts::cluster::core::ClusterCore;
 use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
@@ -25,6 +25,11 @@ pub(crate) trait NodeHost: Send + Sync + 'static {
 
     /// Returns the running node that leads the highest term.
     async fn find_leader(&self) -> Option<NodeId>;
+
+    /// Asks a running node for its term.
+    async fn term_of(&self, _node: &NodeId) -> Option<Term> {
+        None
+    }
 
     async fn kill(
         &self,

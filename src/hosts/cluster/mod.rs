@@ -1,7 +1,8 @@
 //! What every running cluster has, whatever runs its nodes.
 //!
 //! A [`ClusterCore`](core::ClusterCore) holds the active [`faults`], the log of [`events`], the links ([`net`]) and the
-//! triggers that wait for [`requests`]. It carries out faults of links itself, and passes those of nodes to its
+//! triggers that wait for [`requests`] or [`terms`]. Messages wait in [`holds`].
+//! It carries out faults of links itself, and passes those of nodes to its
 //! [`NodeHost`](host::NodeHost). [`acknowledged`] and [`loss_causes`] find and explain lost writes.
 
 pub mod acknowledged;
@@ -11,12 +12,14 @@ pub(crate) mod core;
 pub mod descriptors;
 pub mod events;
 pub(super) mod faults;
+pub(crate) mod holds;
 pub(crate) mod host;
 pub mod loss_causes;
 pub mod net;
 pub mod observer;
 pub(crate) mod requests;
 pub mod sockets;
+mod terms;
 
 pub use boot::{BootError, ClusterOptions};
 pub use observer::{StepObserver, StepRecord};

@@ -8,6 +8,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::base::types::{NodeId, Time};
+use crate::hosts::cluster::holds::Holds;
 use crate::hosts::cluster::requests::RequestWatch;
 use crate::model::faults::{
     Delivery, DeliveryRules, MessageClass, MessageMeta, Subject, UNBREAKABLE,
@@ -32,6 +33,7 @@ struct NetworkState {
     start: Instant,
     clients: NodeId,
     requests: Arc<RequestWatch>,
+    holds: Holds,
     /// How many messages the nodes sent: heartbeats with their responses, and others.
     heartbeats: AtomicU64,
     other_messages: AtomicU64,
@@ -64,6 +66,7 @@ impl Default for Network {
             start: Instant::now(),
             clients: NodeId::new(CLIENTS).expect("a name without white space, commas or controls"),
             requests: Arc::default(),
+            holds: Holds::default(),
             heartbeats: AtomicU64::new(0),
             other_messages: AtomicU64::new(0),
             streams: AtomicU64::new(0),
@@ -179,18 +182,20 @@ impl Network {
             // Traffic without a class shares the bandwidth with large messages.
             traffic: subject.class.unwrap_or(MessageClass::Replicate),
             bytes,
-            now: Time::after(self.0.start.elapsed()),
+            now: self.now(),
         };
-        self.with_faults(|faults| match faults.delivery_for(from, to, subject) {
-            Delivery::Drop => Transmission {
-                queue_time: Duration::ZERO,
-                delivery: Delivery::Drop,
+        self.with_faults(
+            |faults| match faults.delivery_for(from, to, subject, Some(meta.now)) {
+                Delivery::Drop => Transmission {
+                    queue_time: Duration::ZERO,
+                    delivery: Delivery::Drop,
+                },
+                delivery => Transmission {
+                    queue_time: faults.bandwidth_delay_for(from, to, subject, meta),
+                    delivery,
+                },
             },
-            delivery => Transmission {
-                queue_time: faults.bandwidth_delay_for(from, to, subject, meta),
-                delivery,
-            },
-        })
+        )
     }
 
     /// Whether no message gets from `from` to `to`.
@@ -227,7 +232,15 @@ impl Network {
         &self.0.requests
     }
 
-    fn with_faults<T>(&self, look: impl FnOnce(&DeliveryRules) -> T) -> T {
+    pub(super) fn holds(&self) -> &Holds {
+        &self.0.holds
+    }
+
+    pub(super) fn now(&self) -> Time {
+        Time::after(self.0.start.elapsed())
+    }
+
+    pub(super) fn with_faults<T>(&self, look: impl FnOnce(&DeliveryRules) -> T) -> T {
         let faults = &self.0.faults;
         look(&faults.read().unwrap_or_else(PoisonError::into_inner))
     }

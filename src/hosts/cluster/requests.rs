@@ -1,11 +1,12 @@
 //! Watches the requests of clients: logs them for a sweep, and fires the triggers that wait for them.
 //!
 //! A node, or the proxy in front of it, reports each [`Moment`] of a request. If a trigger fires, the request stays at
-//! that moment until the fault is in place.
+//! that moment until the fault is in place. Acknowledgements, messages between nodes and new terms are reported in the
+//! same way, as events that no client waits for.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use tokio::sync::watch;
 
@@ -20,6 +21,8 @@ use crate::model::wire::triggers::{
 
 pub(super) const MAX_TRIGGERS: usize = 100;
 pub(crate) const MAX_LOGGED_REQUESTS: usize = 100_000;
+/// Lets an answer leave before the fault that follows it can reset its connection.
+const HEAD_START: Duration = Duration::from_millis(1);
 
 #[derive(Debug, Default)]
 pub(crate) struct RequestWatch {
@@ -29,6 +32,10 @@ pub(crate) struct RequestWatch {
     contacts: AtomicU64,
     last_connection: AtomicU64,
     state: Mutex<State>,
+    /// How many triggers wait for a term, or are injecting their fault.
+    pub(super) term_watches: AtomicUsize,
+    /// Held while a new term fires triggers.
+    pub(super) firing: tokio::sync::Mutex<()>,
 }
 
 #[derive(Debug, Default)]
@@ -265,6 +272,7 @@ impl RequestWatch {
                 what: trigger.to_string(),
                 trigger,
                 fired: None,
+                injected: None,
                 error: None,
                 passed: None,
             };
@@ -289,15 +297,116 @@ impl RequestWatch {
         self.change(|state| state.triggers.retain(|armed| !armed.waits()));
     }
 
-    fn set_error(&self, name: &str, error: String) {
+    fn any_waiting<T>(&self, find: impl FnMut(&Armed) -> Option<T>) -> Option<T> {
+        self.lock()
+            .triggers
+            .iter()
+            .filter(|armed| armed.waits())
+            .find_map(find)
+    }
+
+    pub(super) fn waits(&self, name: &str) -> bool {
+        self.any_waiting(|armed| (armed.state.name == name).then_some(()))
+            .is_some()
+    }
+
+    pub(super) fn host_that_awaits_term(&self, node: &NodeId) -> Option<Arc<dyn NodeHost>> {
+        self.any_waiting(|armed| {
+            let trigger = &armed.state.trigger;
+            (trigger.at == Moment::Term && trigger.selects_node(node))
+                .then(|| armed.host.upgrade())?
+        })
+    }
+
+    /// Reports that a node has sent an answer. The faults of triggers follow it.
+    pub(crate) fn after_answer(
+        self: &Arc<Self>,
+        moment: Moment,
+        request: impl FnOnce() -> ClientRequest,
+    ) {
+        if self.is_active()
+            && self
+                .any_waiting(|armed| (armed.state.trigger.at == moment).then_some(()))
+                .is_some()
+        {
+            let (watch, request) = (self.clone(), request());
+            let fired = self.change(|state| state.count(moment, &request));
+            if !fired.is_empty() {
+                task::spawn(async move {
+                    tokio::time::sleep(HEAD_START).await;
+                    watch.inject(fired, &request).await;
+                });
+            }
+        }
+    }
+
+    /// Returns once the faults that the event fires are in place.
+    pub(super) async fn pass_event(self: &Arc<Self>, moment: Moment, event: &ClientRequest) {
+        let fired = self.change(|state| state.count(moment, event));
+        self.inject(fired, event).await;
+    }
+
+    /// Injects the faults of fired triggers, and returns what they do to the client of `request`.
+    async fn inject(
+        self: &Arc<Self>,
+        fired: Vec<Fired>,
+        request: &ClientRequest,
+    ) -> Option<Interruption> {
+        let mut interruption = None;
+        for (fired, host) in fired {
+            let (fault, request, watch) = (fired.trigger.fault, request.clone(), self.clone());
+            // A kill drops this future, so the injection needs a task of its own.
+            let injection = task::spawn(async move {
+                let injected = host.upgrade()?.core().fire(&fired, &request).await;
+                watch.set_result(
+                    &fired.name,
+                    injected.as_ref().cloned().map_err(ToString::to_string),
+                );
+                injected.ok()
+            });
+            interruption = interruption.or(match (injection.await, fault) {
+                (Ok(Some(_)), RequestFault::Drop) => Some(Interruption::Silence),
+                (Ok(Some(_)), RequestFault::Reset | RequestFault::Kill) => {
+                    Some(Interruption::Reset)
+                }
+                _ => None,
+            });
+        }
+        interruption
+    }
+
+    fn set_result(&self, name: &str, result: Result<Vec<String>, String>) {
         let mut state = self.lock();
         if let Some(armed) = state
             .triggers
             .iter_mut()
             .find(|armed| armed.state.name == name)
         {
-            armed.state.error = Some(error);
+            (armed.state.injected, armed.state.error) = (result.clone().ok(), result.err());
         }
+    }
+}
+
+type Fired = (TriggerState, Weak<dyn NodeHost>);
+
+impl State {
+    /// Returns the triggers that fire.
+    fn count(&mut self, moment: Moment, request: &ClientRequest) -> Vec<Fired> {
+        let mut fired = Vec::new();
+        for armed in self.triggers.iter_mut().filter(|armed| armed.waits()) {
+            let trigger = &armed.state.trigger;
+            armed.matched += u64::from(trigger.at == moment && trigger.matches(request));
+            if armed.matched == trigger.nth {
+                armed.state.fired = Some(request.clone());
+                fired.push((armed.state.clone(), armed.host.clone()));
+            } else if !moment.is_between_nodes() && !trigger.at.is_between_nodes() {
+                armed.state.passed = Some(PassedRequest {
+                    request: request.clone(),
+                    at: moment,
+                });
+            }
+        }
+        fired
     }
 }
 
@@ -345,7 +454,11 @@ impl WatchedRequest {
             outcome: Some(answer.outcome),
             ..self.request.clone()
         };
-        self.pass(answer.moment, &request, answer.size).await
+        self.pass(answer.moment, &request, answer.size).await?;
+        if request.outcome.as_deref() == Some(TOOK_EFFECT) {
+            self.watch.after_answer(Moment::Acknowledged, || request);
+        }
+        Ok(())
     }
 
     /// Whether a trigger would fire if the request reached `moment` now.
@@ -364,26 +477,10 @@ impl WatchedRequest {
         request: &ClientRequest,
         size: Option<usize>,
     ) -> Result<(), Interruption> {
-        let mut interruption = None;
-        for (fired, host) in self.count(moment, request, size) {
-            let (name, fault, request) = (fired.name.clone(), fired.trigger.fault, request.clone());
-            let watch = self.watch.clone();
-            // A kill drops this future, so the injection needs a task of its own.
-            let injection = task::spawn(async move {
-                let host = host.upgrade()?;
-                let injected = host.core().fire(&fired, &request).await;
-                injected
-                    .map_err(|error| watch.set_error(&name, error.to_string()))
-                    .ok()
-            });
-            interruption = interruption.or(match (injection.await, fault) {
-                (Ok(Some(())), RequestFault::Drop) => Some(Interruption::Silence),
-                (Ok(Some(())), RequestFault::Reset | RequestFault::Kill) => {
-                    Some(Interruption::Reset)
-                }
-                _ => None,
-            });
-        }
+        let interruption = self
+            .watch
+            .inject(self.count(moment, request, size), request)
+            .await;
         interruption.map_or(Ok(()), |interruption| {
             self.interruption.send_replace(Some(interruption));
             Err(interruption)
@@ -391,27 +488,9 @@ impl WatchedRequest {
     }
 
     /// Returns the triggers that fire.
-    fn count(
-        &self,
-        moment: Moment,
-        request: &ClientRequest,
-        size: Option<usize>,
-    ) -> Vec<(TriggerState, Weak<dyn NodeHost>)> {
+    fn count(&self, moment: Moment, request: &ClientRequest, size: Option<usize>) -> Vec<Fired> {
         self.watch.change(|state| {
-            let mut fired = Vec::new();
-            for armed in state.triggers.iter_mut().filter(|armed| armed.waits()) {
-                let trigger = &armed.state.trigger;
-                armed.matched += u64::from(trigger.at == moment && trigger.matches(request));
-                if armed.matched == trigger.nth {
-                    armed.state.fired = Some(request.clone());
-                    fired.push((armed.state.clone(), armed.host.clone()));
-                } else {
-                    armed.state.passed = Some(PassedRequest {
-                        request: request.clone(),
-                        at: moment,
-                    });
-                }
-            }
+            let fired = state.count(moment, request);
             let length = state.log.as_ref().map(Vec::len);
             let logged = state.log.as_mut().zip(self.log_position);
             if let Some(logged) = logged.and_then(|(log, position)| log.get_mut(position)) {

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use crate::base::event::Event;
 use crate::base::rng::Rng;
 use crate::base::task;
-use crate::base::types::NodeId;
+use crate::base::types::{NodeId, Term};
 use crate::hosts::client::store::StoreClients;
 use crate::hosts::cluster::boot::random_seed;
 use crate::hosts::cluster::clock::rfc3339;
@@ -308,6 +308,10 @@ impl NodeHost for ProcessHost {
 
     async fn find_leader(&self) -> Option<NodeId> {
         self.monitor.get()?.find_leader().await
+    }
+
+    async fn term_of(&self, node: &NodeId) -> Option<Term> {
+        self.monitor.get()?.term_of(node).await
     }
 
     async fn kill(

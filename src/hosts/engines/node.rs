@@ -270,8 +270,13 @@ impl NodeProcesses {
             return Ok(());
         }
         for (name, pair) in ports {
-            self.fronts.remove(name);
             if *name == link_port(self.position) && self.shared_front(self.position).is_none() {
+                self.fronts.remove(name);
+                continue;
+            }
+            // A front may keep held messages for this start.
+            if let Some(front) = self.fronts.get(name) {
+                front.lead_to(backend);
                 continue;
             }
             let port = ReservedPort::rebind(loopback(pair.front)).await?;

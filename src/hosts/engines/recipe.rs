@@ -14,6 +14,9 @@ pub(crate) struct Recipe {
     pub(crate) name: String,
     #[serde(default)]
     pub(crate) description: String,
+    /// A command whose first line of output names the version.
+    #[serde(default)]
+    pub(super) version: Vec<String>,
     /// The scheme of the URLs that `up` prints.
     #[serde(default = "tcp")]
     pub(super) scheme: String,

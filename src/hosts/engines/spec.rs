@@ -4,16 +4,21 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
 
+use crate::base::text::cut;
 use crate::hosts::engines::StartError;
 use crate::hosts::engines::recipe::{Client, Recipe};
 use crate::hosts::engines::student::Students;
 use crate::hosts::engines::template::{self, NodePorts, PortPair, Variables};
+use crate::hosts::process::find_program;
 
 pub(crate) const BUILT_IN: [&str; 3] = ["etcd", "redis", "valkey"];
 
 /// The longest recipe, in bytes.
 const MAX_RECIPE: u64 = 1 << 20;
+const VERSION_TIMEOUT: Duration = Duration::from_secs(5);
 const EXAMPLE_HINT: &str = "for a recipe to start from, type: cluster engines etcd";
 
 /// A checked recipe with its settings.
@@ -54,6 +59,31 @@ impl EngineSpec {
             })?;
         }
         Ok(spec)
+    }
+
+    /// Returns the version that the program reports, if the recipe says how to ask.
+    pub(crate) async fn version(&self) -> Option<String> {
+        let (program, arguments) = self.recipe.version.split_first()?;
+        let program = match program.contains('/') {
+            true => self.directory.join(program),
+            false => find_program(program)?,
+        };
+        let mut command = tokio::process::Command::new(program);
+        let running = command
+            .args(arguments)
+            .stdin(Stdio::null())
+            .kill_on_drop(true)
+            .output();
+        let output = tokio::time::timeout(VERSION_TIMEOUT, running)
+            .await
+            .ok()?
+            .ok()?;
+        let printed = String::from_utf8_lossy(&output.stdout);
+        printed
+            .lines()
+            .next()
+            .filter(|_| output.status.success())
+            .map(|line| cut(line.trim(), 200))
     }
 
     /// Fills in every template for the second of two nodes, which no list leaves empty.

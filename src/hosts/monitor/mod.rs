@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::base::task;
-use crate::base::types::NodeId;
+use crate::base::types::{NodeId, Term};
 use crate::hosts::client::data::RequestError;
 use crate::hosts::client::store::{StoreClient, StoreClients};
 use crate::hosts::cluster::core::ClusterCore;
@@ -98,6 +98,10 @@ impl Monitor {
     /// Asks the running nodes, and returns the one that leads the highest term.
     pub(crate) async fn find_leader(&self) -> Option<NodeId> {
         leader_of(&self.shared.probe_all().await)
+    }
+
+    pub(crate) async fn term_of(&self, node: &NodeId) -> Option<Term> {
+        Some(self.shared.probe(node).await?.term)
     }
 
     /// Transfers the leadership to `to`, or to the first follower. Returns once that node leads.

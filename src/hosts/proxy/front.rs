@@ -4,9 +4,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::mem::MaybeUninit;
 use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures_util::future::{BoxFuture, join_all};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use socket2::SockRef;
@@ -14,6 +18,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, JoinSet};
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::link::Link;
 use super::requests;
@@ -37,6 +42,7 @@ pub(crate) struct Front {
     address: SocketAddr,
     route: Arc<Route>,
     state: tokio::sync::Mutex<State>,
+    _gone: DropGuard,
 }
 
 enum State {
@@ -50,9 +56,25 @@ pub(super) struct Route {
     /// `None` if all senders share the front.
     sender: Option<Sender>,
     pub(super) node: NodeId,
-    pub(super) backend: SocketAddr,
+    backend: Mutex<SocketAddr>,
     /// The connections that were opened during a cut, oldest first. Dropping an entry resets its connection.
     held: Mutex<BTreeMap<Sender, VecDeque<oneshot::Sender<()>>>>,
+    /// Cancelled when the front is dropped. From then on, another program may have the port of the node.
+    pub(super) gone: CancellationToken,
+}
+
+/// A connection on which the front reads HTTP.
+struct HttpConnection {
+    serving: BoxFuture<'static, ()>,
+    is_held: Arc<AtomicBool>,
+}
+
+impl Future for HttpConnection {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context) -> Poll<()> {
+        self.serving.poll_unpin(context)
+    }
 }
 
 impl Front {
@@ -63,14 +85,17 @@ impl Front {
         port: ReservedPort,
         backend: SocketAddr,
     ) -> io::Result<Front> {
+        let gone = CancellationToken::new();
         Ok(Front {
+            _gone: gone.clone().drop_guard(),
             address: port.address()?,
             route: Arc::new(Route {
                 proxy,
                 sender,
                 node,
-                backend,
+                backend: Mutex::new(backend),
                 held: Mutex::default(),
+                gone,
             }),
             state: State::Closed(port.keep_if_refusing()).into(),
         })
@@ -78,6 +103,15 @@ impl Front {
 
     pub(crate) fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// Passes later connections on to another private port.
+    pub(crate) fn lead_to(&self, backend: SocketAddr) {
+        *self
+            .route
+            .backend
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = backend;
     }
 
     /// Accepts connections from now on. An open front stays as it is.
@@ -102,7 +136,7 @@ impl Front {
         Ok(())
     }
 
-    /// Resets all connections and refuses new ones, but keeps the port.
+    /// Resets all connections but those with a held message, and refuses new ones. Keeps the port.
     pub(crate) async fn close(&self) {
         let mut state = self.state.lock().await;
         *state = match std::mem::replace(&mut *state, State::Closed(None)) {
@@ -122,6 +156,10 @@ impl Front {
 }
 
 impl Route {
+    pub(super) fn backend(&self) -> SocketAddr {
+        *self.backend.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     async fn accept(self: Arc<Self>, listener: TcpListener, mut stopped: oneshot::Receiver<()>) {
         let mut connections = JoinSet::new();
         // These share one task. With a task for each, the scheduler would reorder the requests on a healthy link.
@@ -135,7 +173,9 @@ impl Route {
                     Ok((stream, source)) => {
                         prepare(&stream);
                         if let Some(sender) = self.sender.clone() {
-                            in_order.push(http::serve(self.clone(), sender, stream).boxed());
+                            let is_held = Arc::<AtomicBool>::default();
+                            let serving = http::serve(self.clone(), sender, stream, is_held.clone()).boxed();
+                            in_order.push(HttpConnection { serving, is_held });
                         } else {
                             connections.spawn(self.clone().serve(stream, source).boxed());
                         }
@@ -144,6 +184,11 @@ impl Route {
                 },
             }
         }
+        // A held message is on its link, not in the node. So it outlives a kill, and can reach the next process.
+        let held = in_order
+            .into_iter()
+            .filter(|it| it.is_held.load(Ordering::Relaxed));
+        task::spawn(self.gone.clone().run_until_cancelled_owned(join_all(held)));
         connections.shutdown().await;
     }
 
@@ -173,7 +218,7 @@ impl Route {
         let outward = inward.reversed();
         let mut relay = std::pin::pin!(async {
             inward.wait_while_cut().await;
-            match own_connections::connect(self.backend).await {
+            match own_connections::connect(self.backend()).await {
                 Ok(inner) => self.splice(&sender, http, read, stream, inner).await,
                 Err(_) => outward.wait_while_cut().await,
             }

@@ -1,8 +1,8 @@
 //! Carries the bytes of one direction of a connection, under the faults of its link.
 //!
 //! ```text
-//! source ─▶ read ─▶ cut? ─▶ bandwidth ─▶ queue (delay) ─▶ cut? ─▶ write ─▶ sink
-//!             └────── no fault, and the queue is empty ────▲
+//! source ─▶ read ─▶ cut? ─▶ bandwidth ─▶ queue (delay, hold) ─▶ cut? ─▶ write ─▶ sink
+//!             └───────── no fault, and the queue is empty ───────▲
 //! ```
 
 use std::io;
@@ -16,8 +16,9 @@ use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
 use tokio::time::{Instant, timeout};
 
 use crate::base::types::NodeId;
+use crate::hosts::cluster::holds::Held;
 use crate::hosts::cluster::net::Network;
-use crate::model::faults::{Delivery, Subject};
+use crate::model::faults::{Cargo, Delivery, Subject};
 
 const READ_BYTES: usize = 32 << 10;
 /// The most bytes that wait for their delay. Beyond that, TCP slows the sender down.
@@ -49,6 +50,7 @@ struct Segment<'a> {
     content: Content,
     sent: Instant,
     transit_time: Duration,
+    held: Option<Held>,
     _room: SemaphorePermit<'a>,
 }
 
@@ -148,8 +150,14 @@ impl Link {
             .await;
         self.wait_while_cut().await;
         let (busy_time, delay) = self.schedule(length);
+        let catch = |(from, to): &(NodeId, NodeId)| {
+            self.net
+                .catch([from, to], Subject::of_class(None), Cargo::Bytes)
+                .ok()?
+        };
         let _ = queue.segments.send(Segment {
             content,
+            held: self.ends.iter().find_map(catch),
             sent: Instant::now(),
             transit_time: busy_time.saturating_add(delay),
             _room: room.expect("the semaphore is never closed"),
@@ -185,12 +193,18 @@ impl Link {
         while let Some(segment) = queued.recv().await {
             self.wait(segment.transit_time.saturating_sub(segment.sent.elapsed()))
                 .await;
+            if let Some(held) = &segment.held {
+                held.released().await;
+            }
             self.wait_while_cut().await;
             let written = match &segment.content {
                 Content::Bytes(bytes) => self.write(bytes, sink).await,
                 Content::End => SockRef::from(sink).shutdown(Shutdown::Write),
                 Content::Reset => return Err(Reset),
             };
+            if let Some(held) = segment.held {
+                held.arrive(written.is_ok());
+            }
             if written.is_err() {
                 break;
             }

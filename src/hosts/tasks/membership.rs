@@ -386,7 +386,7 @@ impl Cluster {
 }
 
 /// Returns the role and the term of a running node.
-async fn role_and_term(slot: &Slot) -> Option<(Role, Term)> {
+pub(super) async fn role_and_term(slot: &Slot) -> Option<(Role, Term)> {
     let role_and_term = |node: &RunningNode| {
         let view = node.view();
         view.read(|view| (view.status.role, view.status.term))

@@ -2,7 +2,7 @@
 //!
 //! Faults decide the delivery of a message when it is sent. The requester applies the faults of the response too, when
 //! it has received it. A delayed message waits in a separate queue, so that it does not delay later ones. Only a
-//! limited bandwidth makes them wait, as on a real link.
+//! limited bandwidth makes them wait, as on a real link. A held message waits in a task of its own.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -18,15 +18,17 @@ use tokio_util::sync::CancellationToken;
 use crate::base::task;
 use crate::base::types::{Mode, NodeId, Role};
 use crate::hosts::cluster::clock::Clock;
+use crate::hosts::cluster::holds::Held;
 use crate::hosts::cluster::net::{Network, Transmission};
 use crate::hosts::tasks::node_task::TaskInput;
 use crate::hosts::tasks::pause::PauseGate;
 use crate::hosts::tasks::peer_connection::{NoResponse, PeerConnection};
-use crate::model::faults::Delivery;
+use crate::model::faults::{Cargo, Delivery, MessageClass, Subject};
 use crate::model::recording::{MessageInFlight, Recorder};
 use crate::model::wire::data::NodeStatus;
 use crate::model::wire::messages::DeliveryStatus;
 use crate::model::wire::peer;
+use crate::model::wire::triggers::{ClientRequest, Moment};
 use crate::replica::protocol::{Body, Header, Message, MessageKind};
 
 /// How long an idle connection stays open. After an election, most connections are not needed any more.
@@ -158,8 +160,9 @@ impl PeerSender {
         let (from, mode) = (&self.context.from, self.context.mode);
         let body = peer::encode(from, mode, &message, Clock::unix_millis());
         let net = &self.context.net;
-        let transmission = net.transmission(from, &self.to, kind, body.len());
         let ends = [from, &self.to];
+        net.requests().before_message(from).await;
+        let (transmission, held) = self.transmission(ends, kind, Cargo::Request, body.len());
         let encoded = EncodedMessage {
             kind,
             body,
@@ -180,11 +183,91 @@ impl PeerSender {
             };
             self.delayed_requests.send(self, delay + later, duplicate);
         }
+        if let Some(held) = held {
+            if !held.is_copy {
+                return drop(task::spawn(
+                    self.with_new_connection().deliver_held(held, encoded),
+                ));
+            }
+            let copy = EncodedMessage {
+                record: encoded.record.as_ref().map(MessageInFlight::duplicate),
+                ..encoded.clone()
+            };
+            task::spawn(self.with_new_connection().deliver_held(held, copy));
+        }
         if delay.is_zero() {
-            self.deliver(encoded).await
+            self.deliver(encoded).await;
         } else {
             self.delayed_requests.send(self, delay, encoded)
         }
+    }
+
+    /// Decides what happens to a message of this kind, or to the response to it.
+    fn transmission(
+        &self,
+        [from, to]: [&NodeId; 2],
+        kind: MessageKind,
+        cargo: Cargo,
+        bytes: usize,
+    ) -> (Transmission, Option<Held>) {
+        let net = &self.context.net;
+        let transmission = net.transmission(from, to, kind, bytes);
+        if transmission.delivery == Delivery::Drop {
+            return (transmission, None);
+        }
+        match net.catch(
+            [from, to],
+            Subject::of_class(Some(MessageClass::of(kind))),
+            cargo,
+        ) {
+            Ok(held) => (transmission, held),
+            Err(_) => (
+                Transmission {
+                    delivery: Delivery::Drop,
+                    ..transmission
+                },
+                None,
+            ),
+        }
+    }
+
+    /// The message arrives even if its node ends meanwhile.
+    async fn deliver_held(mut self, held: Held, message: EncodedMessage) {
+        let stop = self.context.stop.clone();
+        if stop.run_until_cancelled(held.released()).await.is_none() {
+            self = self.without_node();
+            held.released().await;
+        }
+        if self.deliver(message).await {
+            held.arrive(true);
+        }
+    }
+
+    /// Passes a response to the node's task once its hold is healed.
+    fn deliver_held_response(
+        &self,
+        held: Held,
+        record: Option<MessageInFlight>,
+        response: TaskInput,
+    ) {
+        let context = self.context.clone();
+        task::spawn(async move {
+            let is_heard = context
+                .stop
+                .run_until_cancelled(held.released())
+                .await
+                .is_some()
+                && context.inbox.send(response).await.is_ok();
+            if let Some(record) = record {
+                let status = if is_heard {
+                    DeliveryStatus::Delivered
+                } else {
+                    DeliveryStatus::Unreachable
+                };
+                record.end(Instant::now().into_std(), status);
+            }
+            held.arrive(is_heard);
+        });
     }
 
     /// Waits until the messages before this one have left the narrow link, or until the fault is healed.
@@ -209,8 +292,8 @@ impl PeerSender {
         }
     }
 
-    /// Posts the message and handles the response.
-    pub(super) async fn deliver(&mut self, message: EncodedMessage) {
+    /// Posts the message and handles the response. Returns whether the peer answered.
+    pub(super) async fn deliver(&mut self, message: EncodedMessage) -> bool {
         let EncodedMessage { kind, body, record } = message;
         let arrives = Instant::now().into_std();
         let posted = self.connection.post(kind, body).await;
@@ -222,8 +305,17 @@ impl PeerSender {
             };
             record.end(arrives, status);
         }
+        let has_arrived = posted.is_ok();
         match posted {
-            Ok((StatusCode::OK, body)) => self.handle_response(kind, &body).await,
+            Ok((StatusCode::OK, body)) => {
+                self.handle_response(kind, &body).await;
+                let (ends, class) = ([&self.context.from, &self.to], MessageClass::of(kind));
+                let describe = || ClientRequest::of_peer(ends, class.as_str(), None);
+                self.context
+                    .net
+                    .requests()
+                    .after_answer(Moment::Delivered, describe);
+            }
             Ok((StatusCode::NOT_FOUND, _)) if kind == MessageKind::Ping => {
                 self.query_chapter_program().await;
             }
@@ -237,14 +329,16 @@ impl PeerSender {
             }
             Ok(_) | Err(NoResponse::Refused | NoResponse::Broken | NoResponse::Other) => {}
         }
+        has_arrived
     }
 
     async fn handle_response(&mut self, kind: MessageKind, body: &[u8]) {
         let Some((from, message)) = peer::decode_response(kind, body) else {
             return;
         };
-        let transmission = self.response_transmission(kind, body.len());
         let ends = [&self.to, &self.context.from];
+        self.context.net.requests().before_message(&self.to).await;
+        let (transmission, held) = self.transmission(ends, kind, Cargo::Answer, body.len());
         let record = self.context.record(ends, &message, transmission.delivery);
         let Delivery::Deliver {
             delay,
@@ -267,6 +361,13 @@ impl PeerSender {
             }
             None => self.to.clone(),
         };
+        if let Some(held) = held {
+            return self.deliver_held_response(
+                held,
+                record,
+                TaskInput::PeerResponse { from, message },
+            );
+        }
         let delay = delay + transmission.queue_time;
         let arrives = Instant::now().into_std() + delay;
         if let Some(record) = &record {
@@ -285,12 +386,6 @@ impl PeerSender {
         } else {
             self.deliver_response_after(delay, from, message)
         }
-    }
-
-    /// Decides what happens to the response to a message of this kind.
-    fn response_transmission(&self, kind: MessageKind, bytes: usize) -> Transmission {
-        let net = &self.context.net;
-        net.transmission(&self.to, &self.context.from, kind, bytes)
     }
 
     /// Passes a response to the node's task after a delay. Drops it if too many are delayed.

@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
-use crate::base::types::NodeId;
+use crate::base::types::{NodeId, Term};
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::cluster::faults::nodes::invalid_request;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::tasks::cluster::Cluster;
+use crate::hosts::tasks::membership::role_and_term;
 use crate::hosts::tasks::slot::{Slot, SlotState};
 use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::model::faults::{DiskDamage, Fault, of_links, of_nodes};
@@ -82,6 +83,11 @@ impl NodeHost for Cluster {
 
     async fn find_leader(&self) -> Option<NodeId> {
         self.leader().await.map(|(id, _)| id)
+    }
+
+    async fn term_of(&self, node: &NodeId) -> Option<Term> {
+        let (_, slot) = self.slots().into_iter().find(|(id, _)| id == node)?;
+        Some(role_and_term(&slot).await?.1)
     }
 
     async fn kill(

@@ -1,5 +1,5 @@
 //! Rules that decide the delivery of each message when it is sent. Nothing is scheduled, so healing a fault only
-//! removes its rule; messages already on their way are not affected.
+//! removes its rule; messages already on their way are not affected. Only the messages in a hold wait for that moment.
 //!
 //! Several faults may affect one link: it can be slow by one and lossy by another, and each is healed alone. Each fault
 //! draws from a random stream of its own, so that the same messages in the same order get the same deliveries.
@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::rng::{STEP, mix};
 use crate::base::types::{NodeId, Time};
 use crate::model::faults::selector::is_within;
+use crate::model::faults::{Cargo, Hold, LinkExtras};
 use crate::replica::protocol::MessageKind;
 
 /// Whether this build ignores faults on live nodes: messages, clocks, pauses and disks in memory. Benchmarks use such a
@@ -118,7 +119,7 @@ pub struct MessageMeta {
 pub(crate) struct Subject<'a> {
     pub(crate) class: Option<MessageClass>,
     /// Empty for anything but HTTP.
-    path: &'a str,
+    pub(crate) path: &'a str,
 }
 
 impl<'a> Subject<'a> {
@@ -224,15 +225,22 @@ impl<N: PartialEq + Clone> DeliveryRules<N> {
 
     /// Like [`delivery`](DeliveryRules::delivery), for faults that depend on the message's class or size.
     pub fn delivery_of(&self, from: &N, to: &N, meta: Option<MessageMeta>) -> Delivery {
-        self.delivery_for(from, to, Subject::of_class(meta.map(|meta| meta.traffic)))
+        let subject = Subject::of_class(meta.map(|meta| meta.traffic));
+        self.delivery_for(from, to, subject, meta.map(|meta| meta.now))
     }
 
-    pub(crate) fn delivery_for(&self, from: &N, to: &N, subject: Subject) -> Delivery {
+    pub(crate) fn delivery_for(
+        &self,
+        from: &N,
+        to: &N,
+        subject: Subject,
+        now: Option<Time>,
+    ) -> Delivery {
         // Without faults this loop is empty. It runs for every message, so it must cost nothing.
         let mut delivery = Delivery::IMMEDIATE;
         for rule in &self.rules {
             if rule.applies_to(from, to, subject) {
-                delivery = rule.apply(delivery);
+                delivery = rule.apply(delivery, now);
             }
         }
         delivery
@@ -267,11 +275,38 @@ impl<N: PartialEq + Clone> DeliveryRules<N> {
         lossy.any(|rule| rule.applies_to(from, to, subject))
     }
 
-    /// Limits the fault `number` to `paths` and its classes.
-    pub(crate) fn select_paths(&mut self, number: u32, paths: &[String]) {
+    /// Completes the fault `number`, which begins `now`.
+    pub(crate) fn extend(&mut self, number: u32, extras: &LinkExtras, now: Time) {
         for rule in self.rules.iter_mut().filter(|rule| rule.number == number) {
-            rule.paths = paths.to_vec();
+            (rule.extras, rule.since) = (extras.clone(), now.elapsed_nanos());
         }
+    }
+
+    /// Returns the oldest hold that catches such a message, with its number.
+    pub(crate) fn holder(
+        &self,
+        from: &N,
+        to: &N,
+        subject: Subject,
+        cargo: Cargo,
+    ) -> Option<(u32, Hold)> {
+        self.rules.iter().find_map(|rule| {
+            let hold = rule.extras.hold.filter(|hold| hold.catches(cargo))?;
+            rule.applies_to(from, to, subject)
+                .then_some((rule.number, hold))
+        })
+    }
+
+    /// Lets later messages pass the hold `number`. Its rule stays, and so do the messages that it has caught.
+    pub(crate) fn let_pass(&mut self, number: u32) {
+        for rule in self.rules.iter_mut().filter(|rule| rule.number == number) {
+            rule.extras.hold = None;
+        }
+    }
+
+    pub(crate) fn is_active_on(&self, number: u32, from: &N, to: &N) -> bool {
+        let mut rules = self.rules.iter();
+        rules.any(|rule| rule.number == number && rule.is_on(from, to))
     }
 
     /// Whether the link has any fault.
@@ -374,9 +409,11 @@ struct Rule<N> {
     from: Vec<N>,
     to: Vec<N>,
     fault: LinkFault,
-    /// The affected classes and paths; both empty: all messages.
+    /// The affected classes. Without these and without paths, all messages are affected.
     only: Vec<MessageClass>,
-    paths: Vec<String>,
+    extras: LinkExtras,
+    /// When the fault began, in nanoseconds.
+    since: u64,
     /// The state of its random stream.
     stream: AtomicU64,
     /// Whether the last message was lost.
@@ -404,7 +441,8 @@ impl<N: PartialEq + Clone> Rule<N> {
             to: to.to_vec(),
             fault,
             only: only.to_vec(),
-            paths: Vec::new(),
+            extras: LinkExtras::default(),
+            since: 0,
             stream: AtomicU64::new(seed),
             lost_last: AtomicBool::new(false),
             free_at: (0..links).map(|_| AtomicU64::new(0)).collect(),
@@ -425,7 +463,7 @@ impl<N: PartialEq + Clone> Rule<N> {
     }
 
     fn selects_all(&self) -> bool {
-        self.only.is_empty() && self.paths.is_empty()
+        self.only.is_empty() && self.extras.paths.is_empty()
     }
 
     fn applies_to(&self, from: &N, to: &N, subject: Subject) -> bool {
@@ -434,11 +472,15 @@ impl<N: PartialEq + Clone> Rule<N> {
                 || subject
                     .class
                     .is_some_and(|class| self.only.contains(&class))
-                || self.paths.iter().any(|path| is_within(subject.path, path)))
+                || self
+                    .extras
+                    .paths
+                    .iter()
+                    .any(|path| is_within(subject.path, path)))
     }
 
     /// Applies the fault to a message for which the other faults decided `delivery`.
-    fn apply(&self, delivery: Delivery) -> Delivery {
+    fn apply(&self, delivery: Delivery, now: Option<Time>) -> Delivery {
         let Delivery::Deliver {
             mut delay,
             mut duplicate_after,
@@ -450,7 +492,13 @@ impl<N: PartialEq + Clone> Rule<N> {
         if fault.cut || self.loses() {
             return Delivery::Drop;
         }
-        delay += fault.delay;
+        delay += match self.extras.grow.zip(now) {
+            Some((grow, now)) => {
+                let age = Duration::from_nanos(now.elapsed_nanos().saturating_sub(self.since));
+                fault.delay.mul_f64(age.div_duration_f64(grow).min(1.0))
+            }
+            None => fault.delay,
+        };
         if fault.jitter > Duration::ZERO {
             delay += self.random_delay(fault.jitter);
         }
@@ -495,7 +543,8 @@ impl<N: PartialEq + Clone> Rule<N> {
         };
         let seed = self.stream.load(Ordering::Relaxed);
         let rule = |from: &[N], to: &[N], salt: u64| Rule {
-            paths: self.paths.clone(),
+            extras: self.extras.clone(),
+            since: self.since,
             ..Rule::new(
                 self.number,
                 from,

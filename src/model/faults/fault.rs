@@ -14,19 +14,18 @@ use crate::model::faults::{DiskDamage, LinkFault, MessageClass, json};
 ///
 /// # To add a fault of messages
 ///
-/// Such a fault, like `duplicate`, is a field of [`LinkFault`], which [`Fault::Links`] applies to messages. Change:
+/// The first ones, like `duplicate`, are fields of [`LinkFault`], which [`Fault::Links`] applies to messages. That type is
+/// released and can gain no field, so a new fault is a field of `LinkExtras`, like a growing delay or a hold. Change:
 ///
-/// - **its effect**: `src/model/faults/delivery.rs` has the field, and `Rule::apply` decides the
-///   [`Delivery`](crate::model::faults::Delivery) of each message. If that needs more than a delay, a loss or a duplicate,
-///   extend `Delivery`. Live nodes carry it out in `src/hosts/tasks/peer_sender.rs`: `send` for messages, `handle_response`
-///   for responses. Simulated nodes do so in `src/sim/network.rs`. For example, a fault that corrupts messages changes
-///   the encoded bytes of a live message; the simulator does not encode messages, so there it changes a
-///   [`Message`](crate::replica::protocol::Message);
-/// - **its JSON**: `src/model/faults/json.rs`, and both lists of allowed fields in `src/model/wire/faults.rs` (`links`, `client`);
-/// - **its words**: `src/model/faults/fault_text.rs` has its name, description and expected effect;
+/// - **its effect**: `src/model/faults/extras.rs` has the field and its words, and `Rule` in
+///   `src/model/faults/delivery.rs` decides what happens to each message. Built-in nodes carry that out in
+///   `src/hosts/tasks/peer_sender.rs`, and the proxy in `src/hosts/proxy/link.rs` and `src/hosts/proxy/http/exchange.rs`.
+///   The simulator (`src/sim/network.rs`) knows no extras;
+/// - **its JSON** and the lists of allowed fields: `src/model/wire/faults.rs`;
+/// - **the stores that cannot have it**: `Capabilities` in `src/model/wire/store.rs`;
 /// - **faults of clients**: `check_client` in `src/hosts/cluster/faults/nodes.rs`, if it does not work between clients and
 ///   nodes;
-/// - **how users inject it**: `src/cli/faults.rs` for `cluster link`, and for scenarios `src/trials/scenario/format.rs`,
+/// - **how users inject it**: `src/cli/faults.rs` for `cluster link`, and for scenarios `src/trials/scenario/extras.rs`,
 ///   `src/trials/scenario/script.rs` and `scripts/scenarios/scenario.schema.json`;
 /// - **random faults**, if `sim` and `chaos` should inject it: a `FaultKind` in `src/model/plan/mod.rs`, which
 ///   `src/sim/generate.rs` and `src/trials/chaos/plan_generator.rs` turn into faults;

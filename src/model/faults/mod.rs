@@ -6,6 +6,7 @@
 
 pub mod clock;
 mod delivery;
+mod extras;
 mod fault;
 pub mod fault_text;
 mod json;
@@ -18,6 +19,7 @@ pub use delivery::{
     Delivery, DeliveryRules, DiskDamage, LinkFault, MessageClass, MessageMeta, Permille,
     UNBREAKABLE,
 };
+pub(crate) use extras::{Cargo, Hold, LinkExtras};
 pub use fault::{AffectedLinks, Direction, Fault, Link, endpoints, list_links};
 pub(crate) use selector::MessageSelector;
 

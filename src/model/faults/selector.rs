@@ -2,15 +2,15 @@
 
 use std::str::FromStr;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
-use crate::model::faults::MessageClass;
+use crate::model::faults::{MessageClass, Subject};
 
 const MAX_PATH_BYTES: usize = 256;
 
 /// One item of `--only`.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "String")]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
 pub(crate) enum MessageSelector {
     Class(MessageClass),
     Path(String),
@@ -27,6 +27,22 @@ impl MessageSelector {
             }
         }
         (classes, paths)
+    }
+
+    pub(crate) fn selects(&self, subject: Subject) -> bool {
+        match self {
+            MessageSelector::Class(class) => subject.class == Some(*class),
+            MessageSelector::Path(path) => is_within(subject.path, path),
+        }
+    }
+}
+
+impl From<MessageSelector> for String {
+    fn from(selector: MessageSelector) -> String {
+        match selector {
+            MessageSelector::Class(class) => class.as_str().to_owned(),
+            MessageSelector::Path(path) => path,
+        }
     }
 }
 

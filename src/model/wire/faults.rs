@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 
 use crate::base::types::NodeId;
 use crate::model::faults::target::{ResolvedRole, Target};
-use crate::model::faults::{Fault, Link, MessageSelector, fault_text};
+use crate::model::faults::{Fault, Link, LinkExtras, MessageSelector, fault_text};
 
 /// Why a cluster takes no path in `only`.
 pub(crate) const NO_PATHS: &str = "a path selects messages only between nodes of `up --exec` or `up --compose`; \
@@ -38,27 +38,39 @@ impl FaultRequest {
         FaultRequest::from_object(serde_json::from_slice(json)?)
     }
 
-    /// Also accepts paths in `only`, and returns them apart, because a [`Fault`] holds only classes.
-    pub(crate) fn parse_with_paths(
+    /// Also accepts what a [`Fault`] cannot hold, and returns it apart.
+    pub(crate) fn parse_with_extras(
         json: &[u8],
-    ) -> Result<(FaultRequest, Vec<String>), serde_json::Error> {
+    ) -> Result<(FaultRequest, LinkExtras), serde_json::Error> {
         let mut request: Map<String, Value> = serde_json::from_slice(json)?;
-        let Some(only) = request.get_mut("only") else {
-            return Ok((FaultRequest::from_object(request)?, Vec::new()));
-        };
-        let (classes, paths) = MessageSelector::split(&Vec::deserialize(&*only)?);
-        *only = json!(classes);
-        Ok((FaultRequest::from_object(request)?, paths))
+        let mut extras = LinkExtras::default();
+        if let Some(only) = request.get_mut("only") {
+            let (classes, paths) = MessageSelector::split(&Vec::deserialize(&*only)?);
+            (*only, extras.paths) = (json!(classes), paths);
+        }
+        if request.get("kind") == Some(&json!("links")) {
+            let mut take = |field| request.remove(field).unwrap_or_default();
+            let grow_ms = Option::<std::num::NonZeroU32>::deserialize(take("growMs"))?;
+            extras.grow = grow_ms.map(|time| Duration::from_millis(time.get().into()));
+            extras.hold = Option::deserialize(take("hold"))?;
+        }
+        Ok((FaultRequest::from_object(request)?, extras))
     }
 
-    /// Returns what [`parse_with_paths`](FaultRequest::parse_with_paths) reads.
-    pub(crate) fn to_json_with(&self, paths: &[String]) -> Value {
+    /// Returns what [`parse_with_extras`](FaultRequest::parse_with_extras) reads.
+    pub(crate) fn to_json_with(&self, extras: &LinkExtras) -> Value {
         let mut request = json!(self);
         if let Fault::Links { only, .. } = &self.fault {
             let classes = only.iter().map(|class| json!(class));
             request["only"] = classes
-                .chain(paths.iter().map(|path| json!(path)))
+                .chain(extras.paths.iter().map(|path| json!(path)))
                 .collect();
+        }
+        if let Some(time) = extras.grow {
+            request["growMs"] = json!((time.as_millis() as u64).max(1));
+        }
+        if let Some(hold) = extras.hold {
+            request["hold"] = json!(hold);
         }
         request
     }
@@ -193,6 +205,30 @@ pub struct InjectedFaults {
 pub struct FaultList {
     /// From the oldest to the newest.
     pub faults: Vec<ActiveFault>,
+}
+
+/// What has become of the messages of a hold.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct HoldState {
+    /// The name of the fault, such as `hold-1`.
+    pub(crate) name: String,
+    /// Whether it catches no further messages.
+    pub(crate) lets_pass: bool,
+    /// The messages, or the pieces of a stream, that have not arrived yet.
+    pub(crate) waiting: u64,
+    pub(crate) delivered: u64,
+    /// The answers and bytes whose receiver had closed its connection. A request needs no open connection.
+    pub(crate) abandoned: u64,
+}
+
+/// The answer to `GET /api/holds`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct HoldList {
+    /// The active holds and the latest healed ones, from the oldest to the newest.
+    pub(crate) holds: Vec<HoldState>,
 }
 
 /// `POST /api/heal`. Without `names` and `between` it heals all faults. It does not revive killed nodes.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::base::types::NodeId;
-use crate::model::faults::{DiskDamage, Fault, LinkFault};
+use crate::model::faults::{DiskDamage, Fault, Hold, LinkFault};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::triggers::Moment;
 
@@ -190,12 +190,31 @@ impl Capabilities {
         }
     }
 
+    /// Returns why the store cannot hold these messages; `None` if it can.
+    pub(crate) fn hold_refusal(&self, hold: Hold) -> Option<&'static str> {
+        if self.in_process {
+            Some("the links between sites hold no messages; use a delay")
+        } else {
+            (self.links != LinkControl::Messages && hold != Hold::All).then_some(
+                "the links carry byte streams, in which the proxy sees no requests or answers; hold all",
+            )
+        }
+    }
+
     /// Returns why no trigger can fire at this moment; `None` if one can.
     pub(crate) fn trigger_refusal(&self, at: Moment) -> Option<&str> {
         if self.attached {
             Some("the clients of an attached cluster do not pass the proxy")
         } else if self.links == LinkControl::None {
             Some("triggers need Linux: only there can the proxy tell clients from nodes")
+        } else if at == Moment::Delivered
+            && (self.in_process || self.links != LinkControl::Messages)
+        {
+            Some("cluster does not read the messages between these nodes")
+        } else if at == Moment::Term
+            && (self.in_process || !self.client.as_ref().is_some_and(|it| it.terms))
+        {
+            Some("its nodes report no terms")
         } else if self.in_process {
             (at == Moment::Logged)
                 .then_some("these nodes log and apply a write in one step; use the moment applied")

@@ -1,4 +1,4 @@
-//! `/api/triggers`: faults that wait for a request of a client.
+//! `/api/triggers`: faults that wait for a request of a client, or for an event between nodes.
 
 use std::fmt;
 
@@ -6,7 +6,11 @@ use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
 use crate::base::text::cut;
-use crate::base::types::NodeId;
+use crate::base::types::{NodeId, Term};
+use crate::model::faults::target::{Target, join};
+use crate::model::faults::{
+    Direction, DiskDamage, Fault, LinkFault, MessageClass, MessageSelector, Subject,
+};
 
 /// The most characters of a key or a path that a description quotes.
 const QUOTED_CHARACTERS: usize = 80;
@@ -30,7 +34,7 @@ pub(crate) const TOOK_EFFECT: &str = "took effect";
 pub(crate) const CHANGED_NOTHING: &str = "changed nothing";
 pub(crate) const WAS_EXECUTED: &str = "was executed";
 
-/// A moment in the life of a request.
+/// A moment in the life of a request, or an event between nodes.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ValueEnum,
 )]
@@ -46,6 +50,26 @@ pub(crate) enum Moment {
     Applied,
     /// The node has answered with an error, a redirect or bytes of an unknown meaning, and the client has no answer yet
     Answered,
+    /// The node has sent the client the acknowledgement of a write
+    Acknowledged,
+    /// The node has got a message of another node, and has answered it
+    Delivered,
+    /// The node has entered a new term
+    Term,
+}
+
+impl Moment {
+    /// The moments at which a request still waits for its answer.
+    pub(crate) const OF_REQUESTS: [Moment; 4] = [
+        Moment::Before,
+        Moment::Logged,
+        Moment::Applied,
+        Moment::Answered,
+    ];
+
+    pub(crate) fn is_between_nodes(self) -> bool {
+        matches!(self, Moment::Delivered | Moment::Term)
+    }
 }
 
 /// What happens to a request, or to the node that received it.
@@ -63,9 +87,13 @@ pub(crate) enum RequestFault {
     Pause,
     /// The node is cut off from the other nodes
     Isolate,
+    /// The messages of the node to other nodes are held
+    Hold,
+    /// Nothing: the trigger only tells that its event has happened
+    None,
 }
 
-/// A fault, and the request that it waits for.
+/// A fault, and the request or the event that it waits for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -85,6 +113,19 @@ pub(crate) struct Trigger {
     /// The node returns after this time.
     #[serde(default)]
     pub(crate) for_ms: Option<u64>,
+    /// The nodes at which the request or the event counts; empty: all. Roles are resolved when the trigger is armed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) node: Vec<Target>,
+    /// At `delivered`: the senders; empty: all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) from: Vec<Target>,
+    /// At `delivered`: kinds of messages, or paths; empty: all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(test, schemars(with = "Vec<String>"))]
+    pub(crate) only: Vec<MessageSelector>,
+    /// At `term`: the highest term of the nodes when the trigger was armed.
+    #[serde(skip)]
+    pub(crate) old_term: Term,
     /// Lets a sweep count only the requests that are the same as this one.
     #[serde(skip)]
     pub(crate) same_as: Option<ClientRequest>,
@@ -105,6 +146,9 @@ pub(crate) struct TriggerState {
     pub(crate) trigger: Trigger,
     /// The request that fired the trigger; null while it waits.
     pub(crate) fired: Option<ClientRequest>,
+    /// The names of the faults that it has injected; null until they are in place.
+    #[serde(default)]
+    pub(crate) injected: Option<Vec<String>>,
     /// Why the fault could not be injected.
     pub(crate) error: Option<String>,
     /// The latest request that has not fired the trigger, and the last moment that it reached.
@@ -126,7 +170,7 @@ pub(crate) struct TriggerList {
     pub(crate) triggers: Vec<TriggerState>,
 }
 
-/// A request of a client, as a node receives it.
+/// A request as a node receives it, or the beginning of a term.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ClientRequest {
@@ -147,6 +191,12 @@ pub(crate) struct ClientRequest {
     /// What the answer shows, such as "took effect"; null without an answer.
     #[serde(default)]
     pub(crate) outcome: Option<String>,
+    /// The node that sent the request, unless a client did. For a built-in node, `method` is the kind of its message.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) from: Option<NodeId>,
+    /// The term that the node has entered, if this is no request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) term: Option<Term>,
 }
 
 /// The proxy reads HTTP/1 and Redis's protocol, and takes turns in the others.
@@ -173,13 +223,91 @@ pub(crate) struct Turn {
 }
 
 impl RequestFault {
+    /// The faults that a client can notice.
+    pub(crate) const OF_REQUESTS: [RequestFault; 5] = [
+        RequestFault::Drop,
+        RequestFault::Reset,
+        RequestFault::Kill,
+        RequestFault::Pause,
+        RequestFault::Isolate,
+    ];
+
+    /// Returns the fault of `node`, if this is one. That of a hold needs its extras, too.
+    pub(crate) fn on(self, node: &NodeId) -> Option<Fault> {
+        let nodes = vec![Target::from(node.clone())];
+        Some(match self {
+            RequestFault::Drop | RequestFault::Reset | RequestFault::None => return None,
+            RequestFault::Hold => {
+                Fault::links(nodes, vec![Target::All], LinkFault::default(), true)
+            }
+            RequestFault::Kill => Fault::Kill {
+                nodes,
+                disk: DiskDamage::None,
+            },
+            RequestFault::Pause => Fault::Pause { nodes },
+            RequestFault::Isolate => Fault::Isolate {
+                nodes,
+                direction: Direction::Both,
+            },
+        })
+    }
+
+    fn effect_on(self, node: &str) -> Option<String> {
+        Some(match self {
+            RequestFault::Kill => format!("{node} is killed"),
+            RequestFault::Pause => format!("{node} is paused"),
+            RequestFault::Isolate => format!("{node} is isolated"),
+            RequestFault::Hold => format!("the messages of {node} are held"),
+            RequestFault::Drop | RequestFault::Reset | RequestFault::None => return None,
+        })
+    }
+
     pub(crate) fn affects_node(self) -> bool {
-        !matches!(self, RequestFault::Drop | RequestFault::Reset)
+        !matches!(
+            self,
+            RequestFault::Drop | RequestFault::Reset | RequestFault::None
+        )
     }
 }
 
+fn selects(nodes: &[Target], node: &NodeId) -> bool {
+    nodes.is_empty() || nodes.iter().any(|target| target.node() == Some(node))
+}
+
 impl Trigger {
+    /// Returns a trigger that fires at the first request or event of this moment.
+    pub(crate) fn new(fault: RequestFault, at: Moment) -> Trigger {
+        Trigger {
+            fault,
+            at,
+            method: None,
+            key: None,
+            nth: 1,
+            for_ms: None,
+            node: Vec::new(),
+            from: Vec::new(),
+            only: Vec::new(),
+            old_term: 0,
+            same_as: None,
+        }
+    }
+
+    pub(crate) fn selects_node(&self, node: &NodeId) -> bool {
+        selects(&self.node, node)
+    }
+
     pub(crate) fn matches(&self, request: &ClientRequest) -> bool {
+        if !self.selects_node(&request.node) {
+            return false;
+        }
+        if let Some(term) = request.term {
+            return term > self.old_term;
+        }
+        if let Some(from) = &request.from {
+            let is_selected = |selector: &MessageSelector| selector.selects(request.subject());
+            return selects(&self.from, from)
+                && (self.only.is_empty() || self.only.iter().any(is_selected));
+        }
         if let Some(same) = &self.same_as {
             return same.is_same(request);
         }
@@ -195,7 +323,8 @@ impl Trigger {
             }
             // Clients ask for the status, or greet, before they get to their keys.
             None => {
-                let counts = request.key.is_some() || request.is_turn();
+                let counts =
+                    request.key.is_some() || request.is_turn() || self.at == Moment::Acknowledged;
                 self.method.as_ref().map_or(counts, has_method)
             }
         }
@@ -218,7 +347,23 @@ impl Trigger {
         if self.nth == 0 {
             Err("nth counts from 1")
         } else if self.for_ms.is_some() && !self.fault.affects_node() {
-            Err("only kill, pause and isolate have a duration")
+            Err("only kill, pause, isolate and hold have a duration")
+        } else if matches!(self.fault, RequestFault::Drop | RequestFault::Reset)
+            && !Moment::OF_REQUESTS.contains(&self.at)
+        {
+            Err(
+                "no request waits for an answer at this moment: use kill, pause, isolate, hold or none",
+            )
+        } else if self.at.is_between_nodes() && (self.method.is_some() || self.key.is_some()) {
+            Err(
+                "only the requests of clients have a method and a key; select messages of nodes with from and only",
+            )
+        } else if self.at != Moment::Delivered && !(self.from.is_empty() && self.only.is_empty()) {
+            Err("from and only select messages of nodes: use them at the moment delivered")
+        } else if self.at == Moment::Term && self.nth > 1 {
+            Err("a trigger waits only for the next term: leave nth out")
+        } else if self.at == Moment::Acknowledged && self.has_method_among(&["GET", "HEAD"]) {
+            Err("only a write is acknowledged: use the moment applied")
         } else if self.method.as_ref().is_some_and(is_no_word) {
             Err("a method is one word, such as PUT or SET; give what follows it as the key")
         } else if self.at == Moment::Logged && self.has_method_among(&["GET", "HEAD"]) {
@@ -237,22 +382,52 @@ impl Trigger {
 
 impl fmt::Display for Trigger {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let method = self.method.as_ref().map_or("request".to_owned(), |method| {
+        let noun = match self.at {
+            Moment::Acknowledged => "write",
+            Moment::Delivered => "message",
+            _ => "request",
+        };
+        let method = self.method.as_ref().map_or(noun.to_owned(), |method| {
             cut(&method.to_uppercase(), QUOTED_CHARACTERS)
         });
         let key = self.key.as_ref().map_or(String::new(), |key| {
             format!(" for {}", cut(key, QUOTED_CHARACTERS))
         });
-        let request = match self.nth {
+        let mut request = match self.nth {
             1 => format!("the next {method}{key}"),
             nth => format!("{method} number {nth}{key}"),
         };
+        let only: Vec<String> = self.only.iter().cloned().map(String::from).collect();
+        let (from, node) = (join(&self.from, " or "), join(&self.node, " or "));
+        for (word, names) in [("for", &only.join(" or ")), ("from", &from), ("to", &node)] {
+            if !names.is_empty() {
+                request += &format!(" {word} {names}");
+            }
+        }
+        if self.at.is_between_nodes() {
+            let event = match (self.at, node.as_str()) {
+                (Moment::Term, "") => "a node enters a new term".to_owned(),
+                (Moment::Term, node) => format!("{node} enters a new term"),
+                _ => format!("{request} is delivered"),
+            };
+            let whom = if self.at == Moment::Term {
+                "that node"
+            } else {
+                "its receiver"
+            };
+            return match self.fault.effect_on(whom) {
+                Some(effect) => write!(f, "once {event}, {effect}"),
+                None => write!(f, "until {event}"),
+            };
+        }
         let fault = match self.fault {
             RequestFault::Drop => "its client gets no answer",
             RequestFault::Reset => "its connection is reset",
             RequestFault::Kill => "its node is killed",
             RequestFault::Pause => "its node is paused",
             RequestFault::Isolate => "its node is isolated",
+            RequestFault::Hold => "the messages of its node are held",
+            RequestFault::None => "nothing happens",
         };
         match self.at {
             Moment::Before => write!(f, "before {request} is executed, {fault}"),
@@ -262,6 +437,7 @@ impl fmt::Display for Trigger {
                 f,
                 "once {request} has an answer that shows no success, {fault}"
             ),
+            _ => write!(f, "once {request} is acknowledged, {fault}"),
         }
     }
 }
@@ -277,6 +453,39 @@ impl ClientRequest {
             protocol,
             turn: None,
             outcome: None,
+            from: None,
+            term: None,
+        }
+    }
+
+    pub(crate) fn of_term(node: &NodeId, term: Term) -> ClientRequest {
+        ClientRequest {
+            term: Some(term),
+            ..ClientRequest::new(node, Protocol::Http1, "TERM")
+        }
+    }
+
+    /// `method` is that of HTTP if there is a `path`, and otherwise the name of a [`MessageClass`].
+    pub(crate) fn of_peer(
+        [from, to]: [&NodeId; 2],
+        method: &str,
+        path: Option<&str>,
+    ) -> ClientRequest {
+        ClientRequest {
+            from: Some(from.clone()),
+            path: path.map(str::to_owned),
+            ..ClientRequest::new(to, Protocol::Http1, method)
+        }
+    }
+
+    fn subject(&self) -> Subject<'_> {
+        match &self.path {
+            Some(path) => Subject::of_path(path),
+            None => Subject::of_class(
+                MessageClass::ALL
+                    .into_iter()
+                    .find(|class| class.as_str() == self.method),
+            ),
         }
     }
 
@@ -306,8 +515,13 @@ impl ClientRequest {
             RequestFault::Kill => format!("{node} was killed"),
             RequestFault::Pause => format!("{node} was paused"),
             RequestFault::Isolate => format!("{node} was cut off from the other nodes"),
+            RequestFault::Hold => format!("the messages of {node} were held"),
+            RequestFault::None => "the trigger fired".to_owned(),
         };
         match (at, &self.outcome) {
+            (Moment::Acknowledged, _) => format!("was acknowledged and {event}"),
+            (Moment::Delivered, _) => format!("reached {node} and {event}"),
+            (Moment::Term, _) => format!("began at {node} and {event}"),
             (Moment::Before, _) if self.turn.is_some() => format!("was on its way when {event}"),
             (Moment::Before, _) => format!("was not yet executed when {event}"),
             (Moment::Logged, _) => format!("was logged but not committed when {event}"),
@@ -331,6 +545,16 @@ impl fmt::Display for Protocol {
 
 impl fmt::Display for ClientRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(term) = self.term {
+            return write!(f, "term {term}");
+        }
+        if let Some(from) = &self.from {
+            let name = cut(
+                self.path.as_ref().unwrap_or(&self.method),
+                QUOTED_CHARACTERS,
+            );
+            return write!(f, "a message ({name}) from {from}");
+        }
         if let Some(Turn { connection, number }) = self.turn {
             let (protocol, after) = (
                 self.protocol,

@@ -2,6 +2,7 @@
 
 use crate::base::event::event_text::Lang;
 use crate::trials::chaos::reach::NO_PEER_TRAFFIC;
+use crate::trials::scenario::findings::MISSED;
 
 /// The host speaks English, like all commands. Longer phrases come before their parts.
 const FRENCH: &[(&str, &str)] = &[
@@ -84,6 +85,7 @@ const FRENCH: &[(&str, &str)] = &[
         "the condition could not be observed:",
         "la condition n'a pas pu être observée :",
     ),
+    (MISSED, "le scénario ne s'est pas produit"),
     ("gives no status", "ne donne pas son statut"),
 ];
 

@@ -1,4 +1,4 @@
-//! Explains a check that did not pass.
+//! Explains a check that did not pass, and lists the schedules of one that did.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -13,6 +13,7 @@ use crate::trials::grade::causes::translate;
 use crate::trials::grade::{say, traffic};
 use crate::trials::harness::recorded_run::RecordedRun;
 use crate::trials::scenario::failure::{Failure, Subject};
+use crate::trials::scenario::findings::{PlayedSchedule, ScheduleOutcome};
 use crate::trials::scenario::script::Narration;
 
 /// A node can answer with megabytes.
@@ -33,9 +34,46 @@ pub(crate) struct Finding {
     pub(crate) messages: Vec<String>,
     pub(crate) output: Vec<String>,
     pub(crate) hint: Option<String>,
+    /// The schedules of a passed check that came about.
+    pub(crate) schedules: Vec<String>,
+    /// Those that the nodes made impossible, each with the reason.
+    pub(crate) notes: Vec<String>,
+}
+
+fn paragraph(text: &Narration, lang: Lang) -> String {
+    let words: Vec<&str> = text.text(lang).split_whitespace().collect();
+    words.join(" ")
 }
 
 impl Finding {
+    pub(crate) fn of_pass(schedules: &[PlayedSchedule], lang: Lang) -> Finding {
+        let mut finding = Finding::default();
+        for PlayedSchedule { line, say, outcome } in schedules {
+            let said = say.as_ref().map(|text| paragraph(text, lang));
+            let said = said.unwrap_or_else(|| {
+                say!(
+                    lang,
+                    "The schedule of line {line}.",
+                    "Le scénario de la ligne {line}."
+                )
+            });
+            match outcome {
+                ScheduleOutcome::CameAbout => finding.schedules.push(said),
+                ScheduleOutcome::Abandoned => finding.notes.push(say!(
+                    lang,
+                    "Your nodes always closed the connection before the held message arrived, so it cannot harm them. With longer timeouts, grade again. The schedule: {said}",
+                    "Vos nœuds ont toujours fermé la connexion avant l'arrivée du message retenu, donc il ne peut pas leur nuire. Avec des timeouts plus longs, relancez l'évaluation. Le scénario : {said}"
+                )),
+                ScheduleOutcome::Missed(_) => finding.notes.push(say!(
+                    lang,
+                    "This schedule did not come about: {said}",
+                    "Ce scénario ne s'est pas produit : {said}"
+                )),
+            }
+        }
+        finding
+    }
+
     pub(crate) fn of_cause(cause: String) -> Finding {
         Finding {
             seen: Some(cause),
@@ -71,12 +109,7 @@ impl Finding {
         control: &ControlClient,
         lang: Lang,
     ) -> Finding {
-        let paragraph = |text: &Narration| {
-            text.text(lang)
-                .split_whitespace()
-                .collect::<Vec<_>>()
-                .join(" ")
-        };
+        let paragraph = |text| paragraph(text, lang);
         let seen = cut(failure.mismatch.seen.text(lang), MAX_SEEN_CHARACTERS);
         let subject = &failure.mismatch.subject;
         let time = |micros| UNIX_EPOCH + Duration::from_micros(run.started_at + micros);
@@ -102,6 +135,7 @@ impl Finding {
                 )),
                 _ => failure.hint.as_ref().map(paragraph),
             },
+            ..Finding::default()
         }
     }
 

@@ -21,6 +21,7 @@ use crate::trials::harness::temporary_cluster::TemporaryCluster;
 use crate::trials::scenario::Setup;
 use crate::trials::scenario::check::Level;
 use crate::trials::scenario::check::{CheckVerdict, PlayedCheck, play_check};
+use crate::trials::scenario::findings::MISSED;
 
 const RECORDING_BYTES: usize = 16 << 20;
 
@@ -189,8 +190,15 @@ impl<'a> Grader<'a> {
             Err(why) => return Graded::unknown(check, why),
         };
         let mut graded = match &played.verdict {
-            CheckVerdict::Passed => Graded::new(check, Verdict::Passed, Finding::default()),
-            CheckVerdict::Unknown(why) => Graded::unknown(check, translate(why, lang)),
+            CheckVerdict::Passed => Graded::new(
+                check,
+                Verdict::Passed,
+                Finding::of_pass(&played.schedules, lang),
+            ),
+            CheckVerdict::Unknown(why) => Graded {
+                is_missed: why.starts_with(MISSED),
+                ..Graded::unknown(check, translate(why, lang))
+            },
             CheckVerdict::Failed(failure) => {
                 let finding = Finding::of_failure(failure, &played.played.run, control, lang).await;
                 Graded {

@@ -64,6 +64,8 @@ pub(crate) struct Graded<'a> {
     /// The HTML of a run that did not pass.
     pub(crate) page: Option<String>,
     pub(crate) overload: Overload,
+    /// It is unknown only because a schedule did not come about, which says nothing against the checks that need it.
+    pub(crate) is_missed: bool,
 }
 
 impl<'a> Graded<'a> {
@@ -76,6 +78,7 @@ impl<'a> Graded<'a> {
             blocked_by: None,
             page: None,
             overload: Overload::None,
+            is_missed: false,
         }
     }
 

@@ -35,7 +35,7 @@ pub(crate) async fn play_all<'a>(
         if tokens[index].is_cancelled() {
             continue;
         }
-        if graded.verdict != Verdict::Passed {
+        if graded.verdict != Verdict::Passed && !graded.is_missed {
             for dependent in dependents(checks, index) {
                 tokens[dependent].cancel();
                 results[dependent] = Some(Graded::skipped(&checks[dependent], graded.check));

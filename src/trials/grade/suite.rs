@@ -2,6 +2,7 @@
 
 use crate::hosts::engines::EngineSpec;
 use crate::trials::grade::Check;
+use crate::trials::hunt::shapes;
 use crate::trials::scenario::check::{CheckTable, Level};
 use crate::trials::scenario::engine::ScenarioSource;
 
@@ -33,6 +34,18 @@ pub(crate) const BUILT_IN: &[(&str, &str)] = embedded![
     "25-log-conflict.toml",
     "26-unreliable-network.toml",
     "27-linearizable.toml",
+    "28-old-term.toml",
+    "29-late-answer.toml",
+    "30-late-append.toml",
+    "31-stray-entries.toml",
+    "32-repaired-log.toml",
+    "33-old-entry.toml",
+    "34-late-vote.toml",
+    "35-vote-restart.toml",
+    "36-late-candidate.toml",
+    "37-late-confirmation.toml",
+    "38-old-match.toml",
+    "40-hunt.toml",
 ];
 
 /// An id becomes the name of a file.
@@ -50,10 +63,11 @@ pub(crate) fn under_contract(program: &EngineSpec, level: Level) -> EngineSpec {
 pub(crate) fn parse(
     files: &[(String, String)],
     program: &EngineSpec,
+    seed: u64,
 ) -> Result<Vec<Check>, String> {
     let mut checks = Vec::new();
     for (file, text) in files {
-        checks.push(parse_one(file, text, program).map_err(|why| format!("{file}: {why}"))?);
+        checks.push(parse_one(file, text, program, seed).map_err(|why| format!("{file}: {why}"))?);
     }
     checks.sort_by(|a, b| (a.table.level, &a.file).cmp(&(b.table.level, &b.file)));
     for check in &checks {
@@ -62,12 +76,19 @@ pub(crate) fn parse(
     order_by_needs(checks)
 }
 
-fn parse_one(file: &str, text: &str, program: &EngineSpec) -> Result<Check, String> {
-    let mut source = ScenarioSource::parse(text).map_err(|error| error.to_string())?;
-    let table = source
+fn parse_one(file: &str, text: &str, program: &EngineSpec, seed: u64) -> Result<Check, String> {
+    let parse = |text| ScenarioSource::parse(text).map_err(|error| error.to_string());
+    let table = parse(text)?
         .check()
         .cloned()
         .ok_or("it needs a table [check] with id, level and title")?;
+    let hunt = if table.hunt {
+        shapes::one_of_each(seed)
+    } else {
+        String::new()
+    };
+    let text = format!("{text}{hunt}");
+    let mut source = parse(&text)?;
     if source.engine().is_some() {
         return Err("a check runs the student's program, so [cluster] takes no engine".to_owned());
     }

@@ -12,7 +12,7 @@ use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::hosts::client::control::{ControlClient, ControlError};
 use crate::hosts::client::data::{DataClient, RequestError, WriteOptions, WriteOutcome};
-use crate::model::faults::{DiskDamage, Fault};
+use crate::model::faults::{DiskDamage, Fault, LinkExtras};
 use crate::model::plan::{AdminOperation, Micros};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::faults::{FaultRequest, HealRequest};
@@ -101,11 +101,11 @@ impl LiveDriver {
         })
     }
 
-    /// Injects a fault. With `paths`, a fault of links affects the HTTP requests for these.
-    pub(crate) async fn inject_on_paths(
+    /// Injects a fault, with what a fault of links does besides.
+    pub(crate) async fn inject_with(
         &self,
         fault: &Fault,
-        paths: &[String],
+        extras: &LinkExtras,
         seed: u64,
         duration: Option<Micros>,
     ) -> Result<FaultHandle, String> {
@@ -115,7 +115,7 @@ impl LiveDriver {
             seed: Some(seed >> 11),
             ..request.with_duration(duration.map(Duration::from_micros))
         };
-        let injected = self.observer.control.inject_on_paths(&request, paths).await;
+        let injected = self.observer.control.inject_with(&request, extras).await;
         let injected = injected.map_err(describe_error)?;
         let descriptions = injected.iter().map(|fault| fault.description.clone());
         let description = descriptions.collect::<Vec<String>>().join("; ");
@@ -246,7 +246,8 @@ impl ClusterDriver for LiveDriver {
         seed: u64,
         duration: Option<Micros>,
     ) -> Result<FaultHandle, String> {
-        self.inject_on_paths(fault, &[], seed, duration).await
+        self.inject_with(fault, &LinkExtras::default(), seed, duration)
+            .await
     }
 
     async fn heal(&self, names: &[String]) -> Result<(), String> {

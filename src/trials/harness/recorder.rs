@@ -1,7 +1,9 @@
 //! Records the operations and faults of a run, live or simulated.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use crate::base::types::NodeId;
 use crate::check::history::{Call, Completion};
 use crate::model::plan::Micros;
 use crate::trials::harness::cluster_driver::OperationResult;
@@ -13,6 +15,8 @@ pub(crate) struct OperationRecorder {
     pub(crate) run: RecordedRun,
     /// The number of invocations and completions so far.
     events: usize,
+    /// The node that an operation of a scenario went to, by the number of its invocation.
+    pub(crate) asked: BTreeMap<usize, NodeId>,
 }
 
 /// A recorder for clients and a nemesis that run at the same time.
@@ -37,7 +41,10 @@ impl SharedRecorder {
 impl OperationRecorder {
     /// Continues a run that has no operations yet.
     pub(crate) fn new(run: RecordedRun) -> OperationRecorder {
-        OperationRecorder { run, events: 0 }
+        OperationRecorder {
+            run,
+            ..OperationRecorder::default()
+        }
     }
 
     /// Returns the index of a key, and adds the key if it is new.

@@ -9,6 +9,7 @@ use crate::trials::chaos::verdict::Verdict;
 use crate::trials::harness::observer::describe_error;
 use crate::trials::scenario::extras::Script;
 use crate::trials::scenario::failure::{Failure, Mismatch, Subject, both};
+use crate::trials::scenario::findings::{Findings, PlayedSchedule, ScheduleOutcome};
 use crate::trials::scenario::script::Narration;
 use crate::trials::scenario::verdict::{ScenarioOutcome, judge_on_store};
 use crate::trials::scenario::{LogFn, PlayedScenario, plan, play_script};
@@ -38,6 +39,9 @@ pub(crate) struct CheckTable {
     /// What a failure usually means, unless its step has a hint.
     pub(crate) hint: Option<String>,
     pub(crate) hint_fr: Option<String>,
+    /// One schedule of each shape of the hunt follows the steps.
+    #[serde(default)]
+    pub(crate) hunt: bool,
 }
 
 impl CheckTable {
@@ -55,6 +59,7 @@ pub(crate) enum CheckVerdict {
 
 pub(crate) struct PlayedCheck {
     pub(crate) verdict: CheckVerdict,
+    pub(crate) schedules: Vec<PlayedSchedule>,
     /// This and `outcome` serve the page of the run.
     pub(crate) played: PlayedScenario,
     pub(crate) outcome: ScenarioOutcome,
@@ -68,7 +73,7 @@ pub(crate) async fn play_check(
     log: LogFn<'_>,
     stop: &CancellationToken,
 ) -> Result<PlayedCheck, String> {
-    let (played, failure) = play_script(script, control.clone(), seed, log, stop).await?;
+    let (played, mut findings) = play_script(script, control.clone(), seed, log, stop).await?;
     let store = store_after(&control, &played.run)
         .await
         .map_err(describe_error)?;
@@ -81,7 +86,7 @@ pub(crate) async fn play_check(
         (played, outcome)
     });
     let (played, outcome) = judging.await.map_err(|error| error.to_string())?;
-    let verdict = match failure {
+    let verdict = match findings.failure.take() {
         _ if bypass.is_some() || played.run.final_state.is_interrupted => {
             CheckVerdict::Unknown(outcome.undecided.clone().unwrap_or_default())
         }
@@ -89,11 +94,20 @@ pub(crate) async fn play_check(
             CheckVerdict::Unknown(failure.mismatch.what)
         }
         Some(failure) => CheckVerdict::Failed(Box::new(failure)),
-        None if script.is_judged() => judge_history(script, &played, &outcome),
+        None if script.is_judged() => judge_history(script, &played, &outcome, &findings),
         None => CheckVerdict::Passed,
+    };
+    // The shapes of a hunt are not made for one mistake each, so some may fail to come about.
+    let is_hunt = script.check.as_ref().is_some_and(|check| check.hunt);
+    let has_enough =
+        is_hunt && 2 * findings.count(&ScheduleOutcome::CameAbout) >= findings.schedules.len();
+    let verdict = match (verdict, findings.why_missed()) {
+        (CheckVerdict::Passed, Some(why)) if !has_enough => CheckVerdict::Unknown(why),
+        (verdict, _) => verdict,
     };
     Ok(PlayedCheck {
         verdict,
+        schedules: findings.schedules,
         played,
         outcome,
     })
@@ -103,6 +117,7 @@ fn judge_history(
     script: &Script,
     played: &PlayedScenario,
     outcome: &ScenarioOutcome,
+    findings: &Findings,
 ) -> CheckVerdict {
     let Some(failed) = &outcome.failed else {
         return outcome
@@ -111,7 +126,7 @@ fn judge_history(
             .map_or(CheckVerdict::Passed, CheckVerdict::Unknown);
     };
     let cited = match &outcome.verdict {
-        Verdict::Broken(broken) => Mismatch::history(&played.run, broken),
+        Verdict::Broken(broken) => Mismatch::history(&played.run, broken, &findings.asked),
         _ => None,
     };
     let mismatch = cited.unwrap_or_else(|| {
@@ -121,13 +136,24 @@ fn judge_history(
         );
         Mismatch::new(Subject::History, expected, both(&failed.what, &failed.what))
     });
-    let said = script
-        .steps
-        .iter()
-        .filter_map(|step| step.narration.clone());
+    // The violation belongs to the section of its last operation. A final read only shows what happened earlier.
+    let events = match &outcome.verdict {
+        Verdict::Broken(broken) => &broken.events[..],
+        _ => &[],
+    };
+    let last = played
+        .run
+        .scheduled()
+        .filter(|it| events.contains(&it.invoked))
+        .last();
+    let time = last.map_or(u64::MAX, |operation| operation.invoked_at);
+    let begun = findings.sections.iter().rfind(|(began, _)| *began <= time);
+    let section = script
+        .sections()
+        .find(|(_, steps)| begun.is_some_and(|(_, first)| *first == steps.start));
     CheckVerdict::Failed(Box::new(Failure {
         line: 0,
-        done: said.collect(),
+        done: script.said_before(section.map_or(script.steps.len(), |(_, steps)| steps.end)),
         hint: script.check.as_ref().and_then(CheckTable::hint),
         mismatch,
         since: 0,

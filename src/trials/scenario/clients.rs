@@ -21,6 +21,7 @@ use crate::trials::scenario::format::{NodeNames, Span};
 use crate::trials::scenario::script::Call;
 
 pub(super) const MAX_CLIENTS: usize = 32;
+pub(super) const MAX_READERS: usize = 8;
 const MAX_OPERATIONS: usize = 10_000;
 /// A later write hides the loss of an earlier one, so each client also writes keys that nothing overwrites.
 const MAX_OWN_KEYS: usize = 12;
@@ -37,6 +38,28 @@ pub(super) struct ClientsTable {
     /// The mean pause between two operations of a client.
     pub(super) every: Option<Span>,
     only: Option<Only>,
+    /// Further clients for each node, which only read there.
+    #[serde(default)]
+    pub(super) readers: usize,
+    /// Each client ends after so many operations, and the step waits for that.
+    pub(super) operations: Option<usize>,
+}
+
+impl ClientsTable {
+    /// Returns the table and the nodes of each client.
+    pub(super) fn each_client(&self, nodes: &[NodeId]) -> Vec<(ClientsTable, Vec<NodeId>)> {
+        let reader = ClientsTable {
+            only: Some(Only::Get),
+            ..self.clone()
+        };
+        let readers = nodes
+            .iter()
+            .flat_map(|node| vec![(reader.clone(), vec![node.clone()]); self.readers]);
+        vec![(self.clone(), nodes.to_vec()); self.count]
+            .into_iter()
+            .chain(readers)
+            .collect()
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Deserialize)]
@@ -81,7 +104,7 @@ impl Client {
     pub(super) async fn run(mut self, stop: CancellationToken) -> bool {
         let (mut process, mut node) = (self.processes.next(), self.any_node());
         let (name, mut own_keys, mut was_served) = (process, 0, false);
-        for count in 0..MAX_OPERATIONS {
+        for count in 0..MAX_OPERATIONS.min(self.table.operations.unwrap_or(usize::MAX)) {
             let is_read = self
                 .table
                 .only
@@ -92,7 +115,8 @@ impl Client {
             } else {
                 self.any_key()
             };
-            let value = Value::stored(&format!("\"client-{name}-{count}\"")).filter(|_| !is_read);
+            let value =
+                Value::stored(&format!("\"client-{process}-{count}\"")).filter(|_| !is_read);
             let outcome = self.execute(process, &node, &key, value, &stop).await;
             was_served |= outcome == Outcome::Done;
             own_keys += usize::from(is_own && outcome != Outcome::NotDone);
@@ -119,25 +143,16 @@ impl Client {
         value: Option<Value>,
         stop: &CancellationToken,
     ) -> Outcome {
-        let (call, kind) = match value {
-            Some(value) => (Call::Put(value.clone()), OperationKind::Put(value, None)),
-            None => (Call::Read(self.reads), OperationKind::Read(self.reads)),
-        };
-        let (call, reading) = call_and_reading(&call, node);
-        let index = self.recorder.lock().key_index(key);
-        let number = self.recorder.lock().invoke(RecordedOperation {
-            asked_one_node: true,
-            ..RecordedOperation::new(process, index, call, reading, self.driver.now())
-        });
-        let result = stop
-            .run_until_cancelled(self.driver.execute(node, &Key::new(key), &kind))
-            .await;
-        let result =
-            result.unwrap_or_else(|| OperationResult::Unknown("the client stopped".to_owned()));
-        self.recorder
-            .lock()
-            .complete_with(number, &result, self.driver.now());
-        result.outcome()
+        let call = value.map_or(Call::Read(self.reads), Call::Put);
+        execute_until(
+            stop,
+            (&self.driver, &self.recorder),
+            process,
+            node,
+            key,
+            call,
+        )
+        .await
     }
 
     fn any_node(&mut self) -> NodeId {
@@ -149,10 +164,53 @@ impl Client {
     }
 }
 
-pub(super) fn call_and_reading(
-    call: &Call,
+/// Performs and records a read or a plain write. After `stop`, its outcome is unknown.
+pub(super) async fn execute_until(
+    stop: &CancellationToken,
+    (driver, recorder): (&LiveDriver, &SharedRecorder),
+    process: usize,
     node: &NodeId,
-) -> (history::Call, Option<ReadConsistency>) {
+    key: &str,
+    call: Call,
+) -> Outcome {
+    let kind = match &call {
+        Call::Read(consistency) => OperationKind::Read(*consistency),
+        Call::Put(value) => OperationKind::Put(value.clone(), None),
+        Call::Cas(..) | Call::Delete => {
+            unreachable!("only reads and plain writes run concurrently")
+        }
+    };
+    let number = invoke(recorder, process, node, key, &call, driver.now());
+    let result = stop
+        .run_until_cancelled(driver.execute(node, &Key::new(key), &kind))
+        .await;
+    let result =
+        result.unwrap_or_else(|| OperationResult::Unknown("the client stopped".to_owned()));
+    recorder.lock().complete_with(number, &result, driver.now());
+    result.outcome()
+}
+
+/// Records an invocation and returns the number of the operation.
+pub(super) fn invoke(
+    recorder: &SharedRecorder,
+    process: usize,
+    node: &NodeId,
+    key: &str,
+    call: &Call,
+    now: Micros,
+) -> usize {
+    let ((call, reading), mut recorder) = (call_and_reading(call, node), recorder.lock());
+    let key = recorder.key_index(key);
+    let number = recorder.invoke(RecordedOperation {
+        asked_one_node: true,
+        ..RecordedOperation::new(process, key, call, reading, now)
+    });
+    let invoked = recorder.run.operations[number].invoked;
+    recorder.asked.insert(invoked, node.clone());
+    number
+}
+
+fn call_and_reading(call: &Call, node: &NodeId) -> (history::Call, Option<ReadConsistency>) {
     let text = |value: &Value| JsonText::from(value.as_str());
     let index = node.number().map_or(0, |number| number - 1) as NodeIndex;
     match call {

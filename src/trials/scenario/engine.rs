@@ -321,11 +321,16 @@ impl Offer<'_> {
                     Err("its links carry no HTTP messages".to_owned())
                 }
                 "clients" => self.check_client(),
-                "trigger" => {
-                    let refusal = extras
+                "trigger" | "hold" => {
+                    let offer = &self.store.capabilities;
+                    let refusal = (extras
                         .trigger
                         .as_ref()
-                        .and_then(|table| self.store.capabilities.trigger_refusal(table.at));
+                        .and_then(|table| offer.trigger_refusal(table.at)))
+                    .or(extras
+                        .hold
+                        .as_ref()
+                        .and_then(|table| offer.hold_refusal(table.messages)));
                     refusal.map_or(Ok(()), |why| Err(why.to_owned()))
                 }
                 "bind" | "elects" => self.check_leaders(),

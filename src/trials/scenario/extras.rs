@@ -5,13 +5,17 @@ use std::ops::{Deref, Range};
 
 use serde::Deserialize;
 
+use crate::model::faults::target::Target;
+use crate::model::faults::{Fault, Hold, LinkExtras, LinkFault, MessageClass, MessageSelector};
 use crate::model::plan::Expect;
 use crate::model::wire::triggers::{self, Moment, RequestFault, Trigger};
 use crate::trials::scenario::check::{CheckTable, Level};
 use crate::trials::scenario::clients::ClientsTable;
-use crate::trials::scenario::format::{ExpectedVerdict, NodeNames, Span};
+use crate::trials::scenario::format::{
+    ExpectedVerdict, FromShorthand, NodeNames, Shorthand, Span, either,
+};
 use crate::trials::scenario::http::HttpTable;
-use crate::trials::scenario::script::{ParseError, Scenario, Step};
+use crate::trials::scenario::script::{Narration, ParseError, Scenario, Step};
 use crate::trials::scenario::selectors::BoundRole;
 
 /// All that a scenario file says.
@@ -43,31 +47,91 @@ pub(super) struct StepExtras {
     pub(super) http: Option<HttpTable>,
     pub(super) clients: Option<ClientsTable>,
     pub(super) trigger: Option<TriggerTable>,
+    pub(super) grow: Option<Span>,
+    pub(super) hold: Option<HoldTable>,
+    pub(super) pass: Option<String>,
+    pub(super) release: Option<String>,
+    #[serde(rename = "await", deserialize_with = "either")]
+    pub(super) awaits: Option<AwaitTable>,
+    pub(super) background: bool,
+    /// Whether the step has a `within` of its own.
+    #[serde(skip)]
+    pub(super) has_within: bool,
+}
+
+/// `hold = { from = "follower", to = "leader", messages = "answers" }`
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+#[serde(expecting = "a table, such as {{ to = \"leader\", messages = \"answers\" }}")]
+pub(super) struct HoldTable {
+    from: Option<NodeNames>,
+    to: Option<NodeNames>,
+    pub(super) messages: Hold,
+    only: Vec<MessageClass>,
+}
+
+impl HoldTable {
+    pub(super) fn fault(&self) -> Fault {
+        let nodes =
+            |names: &Option<NodeNames>| names.clone().map_or(vec![Target::All], |names| names.0);
+        Fault::Links {
+            from: nodes(&self.from),
+            to: nodes(&self.to),
+            fault: LinkFault::default(),
+            only: self.only.clone(),
+            one_way: true,
+        }
+    }
+}
+
+/// `await = "its name"`
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct AwaitTable {
+    pub(super) name: String,
+    /// The trigger must fire at one of these nodes.
+    pub(super) node: Option<NodeNames>,
+}
+
+impl FromShorthand for AwaitTable {
+    const EXPECTED: &'static str = "the name of a trigger or a hold, or a table";
+
+    fn from_shorthand(shorthand: Shorthand) -> Result<AwaitTable, String> {
+        match shorthand {
+            Shorthand::Text(name) => Ok(AwaitTable { name, node: None }),
+            _ => Err(format!("expected {}", Self::EXPECTED)),
+        }
+    }
 }
 
 /// A [`Trigger`] whose duration is that of its step.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct TriggerTable {
-    fault: RequestFault,
+    fault: Option<RequestFault>,
     #[serde(default)]
     pub(super) at: Moment,
     method: Option<String>,
-    key: Option<String>,
+    pub(super) key: Option<String>,
     #[serde(default = "triggers::first")]
     nth: u64,
+    node: Option<NodeNames>,
+    from: Option<NodeNames>,
+    #[serde(default)]
+    only: Vec<MessageSelector>,
 }
 
 impl TriggerTable {
     pub(super) fn trigger(&self, step: &Step) -> Trigger {
         Trigger {
-            fault: self.fault,
-            at: self.at,
+            node: self.node.clone().unwrap_or_default().0,
+            from: self.from.clone().unwrap_or_default().0,
+            only: self.only.clone(),
             method: self.method.clone(),
             key: self.key.clone(),
             nth: self.nth,
             for_ms: step.duration.map(|time| time.div_ceil(1000)),
-            same_as: None,
+            ..Trigger::new(self.fault.unwrap_or(RequestFault::None), self.at)
         }
     }
 }
@@ -78,7 +142,12 @@ impl TriggerTable {
 pub(super) struct Section {
     pub(super) rounds: usize,
     /// How often a round may begin, if it fails after the remembered leader or term has changed.
+    /// For a schedule, how often it may begin in all.
     pub(super) attempts: usize,
+    /// A step that does not go as written ends only the attempt.
+    pub(super) schedule: bool,
+    /// The schedule is played only if the one before it did not come about.
+    pub(super) otherwise: bool,
 }
 
 impl Default for Section {
@@ -86,12 +155,14 @@ impl Default for Section {
         Section {
             rounds: 1,
             attempts: 1,
+            schedule: false,
+            otherwise: false,
         }
     }
 }
 
 impl StepExtras {
-    pub(super) const KEYS: [&str; 14] = [
+    pub(super) const KEYS: [&str; 20] = [
         "hint",
         "hint-fr",
         "section",
@@ -106,6 +177,12 @@ impl StepExtras {
         "http",
         "clients",
         "trigger",
+        "grow",
+        "hold",
+        "pass",
+        "release",
+        "await",
+        "background",
     ];
 
     /// Returns the keys that take the place of the step's action.
@@ -113,11 +190,22 @@ impl StepExtras {
         self.keys
             .iter()
             .copied()
-            .filter(|key| ["elects", "http", "clients", "trigger"].contains(key))
+            .filter(|key| ["elects", "http", "clients", "trigger", "pass", "release"].contains(key))
     }
 
     pub(super) fn prepares(&self) -> bool {
-        self.wait.is_some() || !self.bind.is_empty() || self.one_leader_per_term
+        self.wait.is_some()
+            || !self.bind.is_empty()
+            || self.one_leader_per_term
+            || self.awaits.is_some()
+    }
+
+    pub(super) fn of_links(&self) -> LinkExtras {
+        LinkExtras {
+            paths: self.paths.clone(),
+            grow: self.grow.map(|time| time.0),
+            hold: self.hold.as_ref().map(|table| table.messages),
+        }
     }
 }
 
@@ -165,6 +253,22 @@ impl Script {
             .as_ref()
             .is_none_or(|check| check.level == Level::Raft)
             || (self.promise, self.verdict) != (Expect::Promised, ExpectedVerdict::Kept)
+    }
+
+    /// Returns what the steps before the position `end` say, back to the last section that says anything.
+    pub(super) fn said_before(&self, end: usize) -> Vec<Narration> {
+        let said = |steps: Range<usize>| -> Vec<Narration> {
+            let played = &self.steps[steps.start.min(end)..steps.end.min(end)];
+            played
+                .iter()
+                .filter_map(|step| step.narration.clone())
+                .collect()
+        };
+        let sections = self.sections().map(|(_, steps)| said(steps));
+        sections
+            .filter(|said| !said.is_empty())
+            .last()
+            .unwrap_or_default()
     }
 
     /// Returns each section with the positions of its steps.

@@ -1,5 +1,7 @@
 //! Why a step failed: what it expected and what it saw, in English and French.
 
+use std::collections::BTreeMap;
+
 use crate::base::event::event_text::Lang;
 use crate::base::types::NodeId;
 use crate::check::history::{Call, Completion};
@@ -15,7 +17,7 @@ use crate::trials::scenario::script::Narration;
 pub(crate) struct Failure {
     /// The line of the step, or 0 if the history is wrong.
     pub(crate) line: usize,
-    /// What the steps said, up to the one that failed.
+    /// What the steps of the section said, up to the one that failed.
     pub(crate) done: Vec<Narration>,
     pub(crate) hint: Option<Narration>,
     pub(crate) mismatch: Mismatch,
@@ -184,7 +186,11 @@ impl Mismatch {
     }
 
     /// Lists the operations that show a violation, if there are any.
-    pub(super) fn history(run: &RecordedRun, broken: &BrokenPromise) -> Option<Mismatch> {
+    pub(super) fn history(
+        run: &RecordedRun,
+        broken: &BrokenPromise,
+        asked: &BTreeMap<usize, NodeId>,
+    ) -> Option<Mismatch> {
         let all = || run.operations.iter();
         let mut cited: Vec<_> = all()
             .filter(|it| broken.events.contains(&it.invoked))
@@ -203,7 +209,10 @@ impl Mismatch {
                 .iter()
                 .any(|other| other.invoked == it.invoked || is_source(it, other))
         });
-        let shown: Vec<Narration> = shown.take(8).map(|it| operation(run, it)).collect();
+        let shown: Vec<Narration> = shown
+            .take(8)
+            .map(|it| operation(run, it, asked.get(&it.invoked)))
+            .collect();
         let expected = both(
             "each read to return the latest acknowledged write, and never a refused one",
             "chaque lecture renvoie la dernière écriture confirmée, et jamais une écriture refusée",
@@ -240,7 +249,7 @@ fn role(node: &NodeObservation) -> Narration {
     }
 }
 
-fn operation(run: &RecordedRun, operation: &RecordedOperation) -> Narration {
+fn operation(run: &RecordedRun, operation: &RecordedOperation, node: Option<&NodeId>) -> Narration {
     let key = &run.keys[operation.key];
     let call = match &operation.call {
         Call::Read => format!("GET {key}"),
@@ -250,7 +259,8 @@ fn operation(run: &RecordedRun, operation: &RecordedOperation) -> Narration {
         }
     };
     let [from, to] = [operation.invoked_at, operation.returned_at].map(|at| at as f64 / 1e6);
-    let call = format!("{call} ({from:.3}–{to:.3} s)");
+    let node = node.map(|node| format!("{node}, ")).unwrap_or_default();
+    let call = format!("{call} ({node}{from:.3}–{to:.3} s)");
     match &operation.end {
         Completion::Ok(Some(value)) if &**value == "null" => {
             words!("{call} found no key", "{call} n'a pas trouvé la clé")

@@ -7,6 +7,7 @@ mod conditions;
 pub(crate) mod engine;
 pub(crate) mod extras;
 pub(crate) mod failure;
+pub(crate) mod findings;
 pub mod format;
 mod http;
 mod leaders;
@@ -33,7 +34,7 @@ use crate::model::plan::{Expect, Plan, Scale};
 use crate::trials::harness::live::LiveDriver;
 use crate::trials::harness::simulated::SimulatedDriver;
 use crate::trials::scenario::extras::Script;
-use crate::trials::scenario::failure::Failure;
+use crate::trials::scenario::findings::Findings;
 use crate::trials::scenario::listener::Listener;
 
 /// Connects to a cluster that was started with this `setup`.
@@ -57,21 +58,21 @@ pub async fn play_live(
     Ok(played)
 }
 
-/// Does the same as [`play_live`] with all keys of a file, and returns the details of a failed step.
+/// Does the same as [`play_live`] with all keys of a file, and returns what the player learns besides.
 pub(crate) async fn play_script(
     script: &Script,
     control: ControlClient,
     seed: u64,
     log: LogFn<'_>,
     stop: &CancellationToken,
-) -> Result<(PlayedScenario, Option<Failure>), String> {
+) -> Result<(PlayedScenario, Findings), String> {
     let mut driver = connect(control, &script.setup).await?;
     if script.check.is_some() {
         driver = driver.with_linearizable_reads_only();
     }
-    let (mut played, failure, driver) = player::play(script, driver, seed, log, stop).await;
+    let (mut played, findings, driver) = player::play(script, driver, seed, log, stop).await;
     played.run.started_at = driver.observer.clock.started_at();
-    Ok((played, failure))
+    Ok((played, findings))
 }
 
 /// Plays only the steps of a scenario on a live cluster, and leaves the cluster as it is then. Returns

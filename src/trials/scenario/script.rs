@@ -173,7 +173,8 @@ impl Script {
             });
         let (mut steps, mut extras) = (Vec::new(), Vec::new());
         let line_ends: Vec<usize> = text.match_indices('\n').map(|(at, _)| at).collect();
-        for (step, step_extras) in played {
+        for (step, mut step_extras) in played {
+            step_extras.has_within = step.get_ref().within.is_some();
             let source = StepSource {
                 text,
                 first_line: line_ends.partition_point(|end| *end < step.span().start) + 1,
@@ -358,8 +359,13 @@ fn parse_action(
     .collect::<Result<Vec<_>, KeyError>>()
     .map_err(to_parse_error)?
     .concat();
+    let hold = extras
+        .hold
+        .iter()
+        .map(|hold| ("hold", StepAction::Fault(hold.fault())));
     let mut found = found
         .into_iter()
+        .chain(hold)
         .chain(extras.actions().map(|key| (key, StepAction::Nothing)));
     match (found.next(), found.next()) {
         (None, _)

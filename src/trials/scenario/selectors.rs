@@ -31,6 +31,8 @@ pub(super) enum BoundRole {
 
 pub(super) struct Selectors {
     pub(super) bound: BTreeMap<String, Vec<NodeId>>,
+    /// The nodes that got a name of their own in this attempt of a schedule. Later names prefer other nodes.
+    pub(super) named_alone: Vec<NodeId>,
     /// The leader and the term that a step remembered.
     pub(super) remembered_leader: Option<(NodeId, Term)>,
     /// Decides which nodes roles select. It is the same for all steps, so that `follower` stays the same node while the
@@ -43,6 +45,7 @@ impl Selectors {
         &mut self,
         names: &BTreeMap<String, BoundRole>,
         observed: &ClusterObservation,
+        is_schedule: bool,
     ) -> Result<(), String> {
         let leader = self.resolve_one(&Target::Leader, observed)?;
         let running = observed
@@ -52,6 +55,7 @@ impl Selectors {
             .map(|node| node.id.clone());
         let mut free: Vec<NodeId> = running.filter(|id| *id != leader).collect();
         Rng::new(self.seed).shuffle(&mut free);
+        free.sort_by_key(|node| is_schedule && self.named_alone.contains(node));
         let mut names: Vec<_> = names.iter().collect();
         names.sort_by_key(|(_, role)| **role);
         for (name, role) in names {
@@ -71,6 +75,9 @@ impl Selectors {
                     ));
                 }
             };
+            if is_schedule && matches!(role, BoundRole::Leader | BoundRole::Follower) {
+                self.named_alone.extend(nodes.clone());
+            }
             self.bound.insert(name.clone(), nodes);
         }
         Ok(())

@@ -8,8 +8,9 @@ use crate::model::faults::Fault;
 use crate::model::faults::MessageSelector;
 use crate::model::faults::target::Target;
 use crate::model::wire::data::Consistency;
-use crate::trials::scenario::clients::MAX_CLIENTS;
-use crate::trials::scenario::extras::{Script, StepExtras};
+use crate::model::wire::triggers::RequestFault;
+use crate::trials::scenario::clients::{MAX_CLIENTS, MAX_READERS};
+use crate::trials::scenario::extras::{AwaitTable, Script, Section, StepExtras};
 use crate::trials::scenario::format::{ConditionTable, ExpectedTerm};
 use crate::trials::scenario::script::{Call, ParseError, Step, StepAction, StepSource};
 use crate::trials::scenario::selectors::OLD_LEADER;
@@ -22,6 +23,10 @@ struct ValidationState {
     bound: BTreeSet<String>,
     at: u64,
     faults: BTreeSet<String>,
+    /// The names among `faults` that belong to holds, and to triggers.
+    holds: BTreeSet<String>,
+    triggers: BTreeSet<String>,
+    has_schedule: bool,
     written: BTreeSet<(String, String)>,
 }
 
@@ -33,6 +38,9 @@ pub(super) fn check(text: &str, scenario: &Script) -> Result<(), ParseError> {
         bound: BTreeSet::new(),
         at: 0,
         faults: BTreeSet::new(),
+        holds: BTreeSet::new(),
+        triggers: BTreeSet::new(),
+        has_schedule: false,
         written: BTreeSet::new(),
     };
     for (step, extras) in scenario.steps_with_extras() {
@@ -62,8 +70,109 @@ fn is_fixed_node(target: &Target) -> bool {
     *target != Target::Random && !target.is_group()
 }
 
+fn is_free_name(name: &str) -> bool {
+    name != OLD_LEADER && matches!(name.parse(), Ok(Target::Node(id)) if id.number().is_none())
+}
+
 impl ValidationState {
+    fn check_section(&mut self, section: Section) -> Result<(), &'static str> {
+        if !(1..=100).contains(&section.rounds) || !(1..=100).contains(&section.attempts) {
+            return Err("expected 1 to 100 rounds and attempts");
+        }
+        if section.otherwise && !(section.schedule && self.has_schedule) {
+            return Err("otherwise is for a schedule that follows another one");
+        }
+        // A later schedule has keys of its own, and finds all faults healed.
+        if section.schedule && std::mem::replace(&mut self.has_schedule, true) {
+            for names in [&mut self.faults, &mut self.holds, &mut self.triggers] {
+                names.clear();
+            }
+            self.written.clear();
+        }
+        Ok(())
+    }
+
+    /// Checks the keys about triggers, holds and growing delays.
+    fn check_events(&mut self, step: &Step, extras: &StepExtras) -> Result<(), KeyError> {
+        if let Some(AwaitTable { name, node }) = &extras.awaits {
+            match (self.triggers.contains(name), node) {
+                (true, _) => self.bound.extend([name.clone()]),
+                (false, None) if self.holds.contains(name) => {}
+                (false, None) => {
+                    return Err((
+                        "await",
+                        format!("no earlier trigger or hold is called {name}"),
+                    ));
+                }
+                (false, Some(_)) => {
+                    return Err(("await", format!("no earlier trigger is called {name}")));
+                }
+            }
+            node.iter()
+                .try_for_each(|nodes| self.check_nodes("await", &nodes.0))?;
+        }
+        for (key, name) in [("pass", &extras.pass), ("release", &extras.release)] {
+            if let Some(name) = name.as_ref().filter(|name| !self.holds.contains(*name)) {
+                return Err((
+                    key,
+                    format!("no earlier hold is called {name}, or it has ended"),
+                ));
+            }
+            if let Some(name) = name
+                .as_ref()
+                .filter(|name| self.triggers.contains(*name) && !self.bound.contains(*name))
+            {
+                return Err((
+                    key,
+                    format!(
+                        "the trigger may not have fired yet: expected await = \"{name}\" first"
+                    ),
+                ));
+            }
+        }
+        if let (StepAction::Heal(Some(name)), _) | (_, Some(name)) = (&step.action, &extras.release)
+        {
+            self.holds.remove(name);
+        }
+        let is_read_or_write = matches!(&step.action, StepAction::Operation(it) if matches!(it.call, Call::Read(_) | Call::Put(_)));
+        if extras.background && !is_read_or_write {
+            return Err((
+                "background",
+                "only put and get can run in the background".to_owned(),
+            ));
+        }
+        match &step.action {
+            StepAction::Fault(fault) => extras
+                .of_links()
+                .check(fault)
+                .map_err(|why| ("grow", why.to_owned()))?,
+            _ if extras.grow.is_some() => {
+                return Err(("grow", "expected link with a delay, too".to_owned()));
+            }
+            _ => {}
+        }
+        let trigger = extras.trigger.as_ref().map(|table| table.trigger(step));
+        if let Some(trigger) = &trigger {
+            self.check_nodes("trigger", &[&trigger.node[..], &trigger.from].concat())?;
+            if let Some(name) = step.name.as_ref().filter(|name| !is_free_name(name)) {
+                return Err((
+                    "name",
+                    format!("expected a word that names no node or role, not {name}"),
+                ));
+            }
+            self.triggers.extend(step.name.clone());
+        }
+        if extras.hold.is_some() || trigger.is_some_and(|it| it.fault == RequestFault::Hold) {
+            self.holds.extend(step.name.clone());
+        }
+        Ok(())
+    }
+
     fn check_step(&mut self, step: &Step, extras: &StepExtras) -> Result<(), KeyError> {
+        if let Some(section) = extras.section {
+            self.check_section(section)
+                .map_err(|what| ("section", what.to_owned()))?;
+        }
         if let Some(at) = step.at {
             if at < self.at {
                 return Err((
@@ -78,6 +187,7 @@ impl ValidationState {
         }
         self.is_remembered |= step.remember;
         self.check_extras(extras)?;
+        self.check_events(step, extras)?;
         check_paths(step, &extras.paths).map_err(|what| ("paths", what))?;
         if step.at_least.is_some()
             && step.action == StepAction::Nothing
@@ -105,8 +215,8 @@ impl ValidationState {
             ));
         }
         if let Some(name) = &step.name {
-            if !is_fault {
-                return Err(("name", "only a fault has a name".to_owned()));
+            if !is_fault && extras.trigger.is_none() {
+                return Err(("name", "only a fault or a trigger has a name".to_owned()));
             }
             if !self.faults.insert(name.clone()) {
                 return Err(("name", format!("an earlier fault is already called {name}")));
@@ -119,17 +229,8 @@ impl ValidationState {
         if extras.hint_fr.is_some() && extras.hint.is_none() {
             return Err(("hint-fr", "expected hint, too".to_owned()));
         }
-        let section = extras.section.unwrap_or_default();
-        if !(1..=100).contains(&section.rounds) || !(1..=100).contains(&section.attempts) {
-            return Err((
-                "section",
-                "expected 1 to 100 rounds and attempts".to_owned(),
-            ));
-        }
         for name in extras.bind.keys() {
-            if name == OLD_LEADER
-                || !matches!(name.parse(), Ok(Target::Node(id)) if id.number().is_none())
-            {
+            if !is_free_name(name) {
                 return Err((
                     "bind",
                     format!("expected a word that names no node or role, not {name}"),
@@ -154,6 +255,9 @@ impl ValidationState {
                 "clients",
                 format!("expected a count from 0 to {MAX_CLIENTS}"),
             ));
+        }
+        if clients.readers > MAX_READERS {
+            return Err(("clients", format!("expected 0 to {MAX_READERS} readers")));
         }
         if clients.keys.is_empty() || clients.keys.contains(&String::new()) {
             return Err((
@@ -325,8 +429,9 @@ impl ValidationState {
             _ => Err((
                 key,
                 format!(
-                    "no node is called {id}: expected node-1 to node-{}, {OLD_LEADER}, or {}",
+                    "no node is called {id}: expected node-1 to node-{}, {}{OLD_LEADER}, or {}",
                     self.nodes,
+                    String::from_iter(self.bound.iter().map(|name| format!("{name}, "))),
                     Target::ROLES.each_ref().map(Target::as_str).join(", ")
                 ),
             )),
@@ -375,7 +480,7 @@ impl ValidationState {
 
 fn check_paths(step: &Step, paths: &[String]) -> Result<(), String> {
     if !paths.is_empty() && !matches!(step.action, StepAction::Fault(Fault::Links { .. })) {
-        return Err("only link and cut select messages by path".to_owned());
+        return Err("only link, cut and hold select messages by path".to_owned());
     }
     paths.iter().try_for_each(|path| match path.parse()? {
         MessageSelector::Path(_) => Ok(()),
@@ -402,7 +507,8 @@ fn check_groups(groups: &[Vec<Target>], nodes: usize) -> Result<(), String> {
         Target::Majority => nodes / 2 + 1,
         // The leader may also be one of the named nodes, so it does not count as another node.
         Target::Leader => 0,
-        Target::Node(id) if id.as_str() == OLD_LEADER => 0,
+        // So may a node that a step has named, and such a name may stand for no node.
+        Target::Node(id) if id.number().is_none() => 0,
         _ => 1,
     };
     let count_named: usize = groups.iter().flatten().map(count).sum();

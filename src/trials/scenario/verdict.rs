@@ -13,6 +13,7 @@ use crate::trials::chaos::not_checked::{Check, NotChecked};
 use crate::trials::chaos::verdict::{Judge, Verdict};
 use crate::trials::harness::recorded_run::RecordedRun;
 use crate::trials::scenario::failure::Failure;
+use crate::trials::scenario::findings::Findings;
 use crate::trials::scenario::format::{ConditionTable, ExpectedVerdict};
 use crate::trials::scenario::script::{Step, StepAction};
 use crate::trials::scenario::{PlayedScenario, Scenario, StepFailure};
@@ -38,13 +39,20 @@ impl ScenarioOutcome {
         }
     }
 
-    /// Takes back the failure of a step that could not see the nodes. The history until then still counts.
-    pub(crate) fn excuse(&mut self, failure: &Failure, scenario: &Scenario) {
-        let Failure { line, mismatch, .. } = failure;
-        if mismatch.is_unobserved && self.failed.is_some() {
+    /// Takes back a failure that may come from a step that could not see the nodes, or from a schedule that did not come
+    /// about. The history still counts.
+    pub(crate) fn excuse(&mut self, findings: &Findings, scenario: &Scenario) {
+        let why = match &findings.failure {
+            Some(Failure { line, mismatch, .. }) => (mismatch.is_unobserved
+                && self.failed.is_some())
+            .then(|| format!("line {line}: {}", mismatch.what)),
+            None if matches!(self.verdict, Verdict::Broken(_)) => None,
+            None => findings.why_missed(),
+        };
+        if why.is_some() {
             let what = early_mismatch(scenario.verdict, &self.verdict);
             self.failed = what.map(|what| StepFailure { line: 0, what });
-            self.undecided = Some(format!("line {line}: {}", mismatch.what));
+            self.undecided = why;
         }
     }
 }

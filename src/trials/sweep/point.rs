@@ -19,7 +19,7 @@ pub(crate) struct Point {
 
 /// Returns all points of `requests` on so many nodes, in order.
 pub(crate) fn all(requests: &[LoggedRequest], nodes: usize) -> Vec<Point> {
-    let faults = RequestFault::value_variants().iter();
+    let faults = RequestFault::OF_REQUESTS.iter();
     let faults = faults.filter(|fault| **fault != RequestFault::Isolate || nodes > 1);
     let mut points = Vec::new();
     for (logged, request) in requests.iter().zip(1..) {
@@ -44,16 +44,13 @@ impl Point {
     ) -> Trigger {
         let request = &requests[self.request - 1].request;
         let trigger = Trigger {
-            fault: self.fault,
-            at: self.at,
             method: Some(request.method.clone()),
-            key: None,
-            nth: 1,
             same_as: is_exact.then(|| request.clone()),
             for_ms: self
                 .fault
                 .affects_node()
                 .then_some((absence.as_millis() as u64).max(1)),
+            ..Trigger::new(self.fault, self.at)
         };
         let is_counted = |logged: &&LoggedRequest| {
             trigger.matches(&logged.request) && logged.reached.contains(&self.at)

@@ -63,6 +63,8 @@ fn schema_has_the_same_keys_as_the_parser() {
         "http",
         "clients",
         "trigger",
+        "hold",
+        "await",
     ] {
         let text = format!("name = \"x\"\n[[step]]\n{name} = {{ zzz = 1 }}");
         assert_eq!(

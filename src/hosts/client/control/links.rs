@@ -1,9 +1,12 @@
-//! The requests about links that carry HTTP messages.
+//! The requests about the messages on links.
 
 use reqwest::Method;
 
+use crate::base::value::Key;
 use crate::hosts::client::control::{ControlClient, ControlError};
-use crate::model::wire::faults::{ActiveFault, FaultRequest, InjectedFaults};
+use crate::hosts::client::data::encode_key;
+use crate::model::faults::LinkExtras;
+use crate::model::wire::faults::{ActiveFault, FaultRequest, HoldList, HoldState, InjectedFaults};
 use crate::model::wire::store::HttpMessage;
 
 impl ControlClient {
@@ -12,15 +15,28 @@ impl ControlClient {
         self.call(Method::GET, "/api/messages/http").await
     }
 
-    /// Like [`inject`](ControlClient::inject), with `paths` as further items of the fault's `only`.
-    pub(crate) async fn inject_on_paths(
+    /// Like [`inject`](ControlClient::inject), with what a fault of links does besides.
+    pub(crate) async fn inject_with(
         &self,
         request: &FaultRequest,
-        paths: &[String],
+        extras: &LinkExtras,
     ) -> Result<Vec<ActiveFault>, ControlError> {
         let injected: InjectedFaults = self
-            .post_json("/api/faults", &request.to_json_with(paths))
+            .post_json("/api/faults", &request.to_json_with(extras))
             .await?;
         Ok(injected.set)
+    }
+
+    pub(crate) async fn holds(&self) -> Result<Vec<HoldState>, ControlError> {
+        Ok(self
+            .call::<HoldList>(Method::GET, "/api/holds")
+            .await?
+            .holds)
+    }
+
+    /// Lets later messages pass a hold.
+    pub(crate) async fn let_pass(&self, hold: &str) -> Result<HoldState, ControlError> {
+        let path = format!("/api/holds/{}/pass", encode_key(&Key::new(hold)));
+        self.call(Method::POST, &path).await
     }
 }

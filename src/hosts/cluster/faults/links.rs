@@ -8,8 +8,12 @@ use crate::hosts::cluster::faults::{FaultContext, NewFault};
 use crate::model::engine::EngineError;
 use crate::model::faults::partitions::BlockedLinks;
 use crate::model::faults::target::Target;
-use crate::model::faults::{self, DeliveryRules, Fault, Link, LinkFault, fault_text, of_nodes};
-use crate::model::wire::faults::{ActiveFault, Healed};
+use crate::model::faults::{
+    self, DeliveryRules, Fault, Hold, Link, LinkFault, fault_text, of_nodes,
+};
+use crate::model::wire::faults::{ActiveFault, Healed, HoldState};
+
+const LATER_PASS: &str = "; later messages pass";
 
 /// Groups `links` by sender, for one rule each. A fault with bursts gets a rule for each link, because each link has
 /// its own bursts.
@@ -53,7 +57,7 @@ impl ClusterCore {
             };
             return Err(EngineError::InvalidRequest(why.to_owned()));
         }
-        if effect == LinkFault::default() {
+        if effect == LinkFault::default() && context.extras.hold.is_none() {
             return Err(EngineError::InvalidRequest(
                 "no fault given: set cut, delay, jitter, loss, …".to_owned(),
             ));
@@ -66,14 +70,57 @@ impl ClusterCore {
                 let seed = mix(context.seed ^ mix(position as u64));
                 faults.inject_seeded(number, seed, from, to, effect, &only);
             }
-            faults.select_paths(number, &context.paths);
+            faults.extend(number, &context.extras, self.net.now());
         });
         let entry = NewFault {
             fault,
             affected_nodes: faults::endpoints(&links),
             links,
         };
-        Ok(self.fault_registry.add(number, entry, context))
+        let active = self.fault_registry.add(number, entry, context);
+        if context.extras.hold.is_some() {
+            let numbers: Vec<u32> = self
+                .fault_registry
+                .all()
+                .iter()
+                .map(|it| it.number)
+                .collect();
+            self.net.holds().add(number, &active.name, &numbers);
+        }
+        Ok(active)
+    }
+
+    pub(super) fn check_hold(&self, hold: Hold) -> Result<(), EngineError> {
+        let refusal = self.host()?.store().and_then(|store| {
+            let why = store.capabilities.hold_refusal(hold)?;
+            Some(format!("{} cannot have this fault: {why}", store.engine))
+        });
+        refusal.map_or(Ok(()), |why| Err(EngineError::Unsupported(why)))
+    }
+
+    pub(crate) fn holds(&self) -> Vec<HoldState> {
+        self.net.holds().list()
+    }
+
+    /// Lets later messages pass the hold `name`, which keeps those that it has.
+    pub(crate) async fn let_pass(&self, name: &str) -> Result<HoldState, EngineError> {
+        let _change_lock = self.fault_registry.change_lock.lock().await;
+        let registered = self.fault_registry.find(name);
+        let Some(((number, state), mut registered)) =
+            registered.and_then(|it| Some((self.net.holds().open(name)?, it)))
+        else {
+            let faults = self.command("faults");
+            return Err(EngineError::InvalidRequest(format!(
+                "no active hold is called {name}; see: {faults}"
+            )));
+        };
+        self.net.change(|faults| faults.let_pass(number));
+        if !registered.active.description.ends_with(LATER_PASS) {
+            registered.active.description += LATER_PASS;
+            self.fault_registry.update(&registered);
+            self.report_injected(&registered.active);
+        }
+        Ok(state)
     }
 
     /// Adapts partitions to the present nodes after one was added or removed. The caller holds `change_lock`.

@@ -14,8 +14,8 @@ use crate::base::types::NodeId;
 use crate::hosts::cluster::clock::rfc3339;
 use crate::hosts::cluster::core::ClusterCore;
 use crate::model::engine::{Caller, DesiredState, EngineError};
-use crate::model::faults::target::{ResolvedRole, Resolver};
-use crate::model::faults::{Fault, Link, fault_text};
+use crate::model::faults::target::{ResolvedRole, Resolver, Target};
+use crate::model::faults::{Fault, Link, LinkExtras, fault_text};
 use crate::model::wire::faults::{ActiveFault, FaultRequest, HealRequest, Healed, NO_PATHS};
 use crate::model::wire::store::{LinkControl, StoreInfo};
 
@@ -58,8 +58,7 @@ struct NewFault {
 struct FaultContext {
     /// `None` for the built-in store.
     store: Option<StoreInfo>,
-    /// Paths that select messages, besides the classes of the fault.
-    paths: Vec<String>,
+    extras: LinkExtras,
     roles: Vec<ResolvedRole>,
     duration: Option<Duration>,
     by: String,
@@ -98,7 +97,10 @@ impl FaultRegistry {
     /// Registers a fault under a new name. Does not keep a fault that happens only once.
     fn add(&self, number: u32, entry: NewFault, context: &FaultContext) -> ActiveFault {
         let mut state = self.lock();
-        let prefix = fault_text::name_prefix(&entry.fault);
+        let prefix = match context.extras.hold {
+            Some(_) => HOLD,
+            None => fault_text::name_prefix(&entry.fault),
+        };
         let count = state.counts.entry(prefix).or_default();
         *count += 1;
         let name = format!("{prefix}-{count}");
@@ -129,7 +131,10 @@ impl FaultRegistry {
                 store.promise.no_lost_acks,
             );
         }
-        active.description += &fault_text::describe_paths(&entry.fault, &context.paths);
+        active.description = context.extras.describe(&entry.fault, &active.description);
+        if let Some(effect) = context.extras.expected_effect() {
+            effect.clone_into(&mut active.expect);
+        }
         if active.lasts {
             state.faults.push(RegisteredFault {
                 number,
@@ -166,6 +171,9 @@ impl FaultRegistry {
         }
     }
 }
+
+/// Begins the name of a hold.
+const HOLD: &str = "hold";
 
 /// The longest duration of a fault, in milliseconds: a day.
 const MAX_DURATION_MS: u64 = 86_400_000;
@@ -210,6 +218,10 @@ impl ClusterCore {
 
     /// Returns the nodes that targets select now.
     async fn resolver(&self, seed: u64) -> Result<Resolver, EngineError> {
+        self.resolver_with(self.host()?.find_leader().await, seed)
+    }
+
+    fn resolver_with(&self, leader: Option<NodeId>, seed: u64) -> Result<Resolver, EngineError> {
         let host = self.host()?;
         let desired = host.desired_states();
         let is_running =
@@ -218,7 +230,7 @@ impl ClusterCore {
         Ok(Resolver::new(
             desired.iter().map(|node| node.id.clone()).collect(),
             running.map(|node| node.id.clone()).collect(),
-            host.find_leader().await,
+            leader,
             seed,
         ))
     }
@@ -228,16 +240,20 @@ impl ClusterCore {
         &self,
         caller: &Caller,
         mut request: FaultRequest,
-        paths: Vec<String>,
+        extras: LinkExtras,
     ) -> Result<Vec<ActiveFault>, EngineError> {
         let _change_lock = caller
             .wait_for(self.fault_registry.change_lock.lock())
             .await?;
         check_duration(request.for_ms)?;
         self.check_supported(&request.fault)?;
+        extras
+            .check(&request.fault)
+            .map_err(nodes::invalid_request)?;
+        extras.hold.map_or(Ok(()), |hold| self.check_hold(hold))?;
         let store = self.host()?.store();
         if let Fault::Links { fault, .. } = &mut request.fault
-            && !paths.is_empty()
+            && !extras.paths.is_empty()
         {
             if !store.as_ref().is_some_and(carries_messages) {
                 return Err(EngineError::InvalidRequest(NO_PATHS.to_owned()));
@@ -248,10 +264,18 @@ impl ClusterCore {
             }
         }
         let seed = request.seed.unwrap_or_else(|| self.seeds().draw());
-        let (fault, roles) = self.resolver(seed).await?.fault(request.fault)?;
+        // The search for the leader asks all nodes, while a trigger may hold up a message.
+        let is_named = |target: &&mut Target| matches!(target, Target::Node(_) | Target::All);
+        let resolver = match matches!(request.fault, Fault::Links { .. })
+            && request.fault.targets_mut().iter().all(is_named)
+        {
+            true => self.resolver_with(None, seed)?,
+            false => self.resolver(seed).await?,
+        };
+        let (fault, roles) = resolver.fault(request.fault)?;
         let context = FaultContext {
             store,
-            paths,
+            extras,
             roles,
             duration: request.for_ms.map(Duration::from_millis),
             by: request.by,
@@ -259,7 +283,9 @@ impl ClusterCore {
             nodes: self.ids(),
         };
         let injected = if fault.affects_links() {
-            self.host()?.check_links().await?;
+            if !self.is_urgent() {
+                self.host()?.check_links().await?;
+            }
             vec![self.inject_on_links(fault, &context)?]
         } else {
             self.inject_on_nodes(fault, &context).await?
@@ -272,6 +298,15 @@ impl ClusterCore {
             self.heal_after(time, lasting.map(|fault| fault.name.clone()).collect());
         }
         Ok(injected)
+    }
+
+    /// Whether messages wait for faults, in a hold or before a trigger. A search for bypasses can take longer than their
+    /// senders wait, and there was one when that hold or that trigger began.
+    fn is_urgent(&self) -> bool {
+        self.net.requests().awaits_term()
+            || self
+                .fault_registry
+                .has_any(|fault| fault.name.starts_with(HOLD))
     }
 
     fn report_injected(&self, fault: &ActiveFault) {
@@ -325,16 +360,18 @@ impl ClusterCore {
         if let Some((a, b)) = &request.between {
             return self.heal_between(a, b, &request.by).await;
         }
+        let is_all = request.names.is_none();
+        if is_all {
+            self.net.requests().remove_waiting();
+            // A new term may just have fired a trigger, whose fault would otherwise outlast this call.
+            drop(self.net.requests().firing.lock().await);
+        }
         let active: Vec<String> = self
             .fault_registry
             .list()
             .into_iter()
             .map(|fault| fault.name)
             .collect();
-        let is_all = request.names.is_none();
-        if is_all {
-            self.net.requests().remove_waiting();
-        }
         let names = request.names.unwrap_or_else(|| active.clone());
         let is_unknown = |name: &&String| !active.contains(name);
         let unknown: Vec<String> = names.iter().filter(is_unknown).cloned().collect();

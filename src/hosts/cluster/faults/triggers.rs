@@ -1,7 +1,9 @@
-//! Arms triggers, and turns one that fires into an ordinary fault of the node that received the request.
+//! Arms triggers, and turns one that fires into an ordinary fault of the node at which it fired.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
+
+use futures_util::future::join_all;
 
 use crate::base::event::Event;
 use crate::base::task;
@@ -11,9 +13,9 @@ use crate::hosts::cluster::faults::check_duration;
 use crate::hosts::cluster::faults::nodes::invalid_request;
 use crate::hosts::cluster::requests::MAX_TRIGGERS;
 use crate::model::engine::{Caller, EngineError};
-use crate::model::faults::target::Target;
-use crate::model::faults::{Direction, DiskDamage, Fault};
-use crate::model::wire::faults::FaultRequest;
+use crate::model::faults::target::targets;
+use crate::model::faults::{Hold, LinkExtras, MessageSelector};
+use crate::model::wire::faults::{FaultRequest, NO_PATHS};
 use crate::model::wire::triggers::{
     ClientRequest, Moment, RequestFault, TURN, Trigger, TriggerState,
 };
@@ -39,30 +41,47 @@ const UNREAD_SCHEMES: [&str; 12] = [
     "smtp",
 ];
 
-fn node_fault(fault: RequestFault, node: &NodeId) -> Option<Fault> {
-    let nodes = vec![Target::from(node.clone())];
-    Some(match fault {
-        RequestFault::Drop | RequestFault::Reset => return None,
-        RequestFault::Kill => Fault::Kill {
-            nodes,
-            disk: DiskDamage::None,
-        },
-        RequestFault::Pause => Fault::Pause { nodes },
-        RequestFault::Isolate => Fault::Isolate {
-            nodes,
-            direction: Direction::Both,
-        },
-    })
-}
-
 impl ClusterCore {
-    pub(crate) fn arm(&self, trigger: Trigger) -> Result<TriggerState, EngineError> {
+    pub(crate) async fn arm(&self, mut trigger: Trigger) -> Result<TriggerState, EngineError> {
         trigger.check().map_err(invalid_request)?;
         self.check_moment(&trigger)?;
         if let Some(why) = self.why_never(&trigger)? {
             return Err(invalid_request(&why));
         }
-        self.arm_for_seen_request(trigger)
+        if trigger.fault == RequestFault::Hold {
+            self.check_hold(Hold::All)?;
+        }
+        for names in [&mut trigger.node, &mut trigger.from] {
+            if !names.is_empty() {
+                let seed = self.seeds().draw();
+                *names = targets(&self.resolver(seed).await?.nodes(names)?);
+            }
+        }
+        if trigger.from.len() == 1 && trigger.from == trigger.node {
+            return Err(invalid_request(
+                "a node sends no message to itself: name another receiver",
+            ));
+        }
+        if trigger.at != Moment::Term {
+            return self.arm_for_seen_request(trigger);
+        }
+        let (host, mut nodes) = (self.host()?, self.ids());
+        nodes.retain(|node| trigger.selects_node(node));
+        if !self.is_urgent() {
+            host.check_links().await?;
+        }
+        let terms = join_all(nodes.iter().map(|node| host.term_of(node))).await;
+        trigger.old_term = terms.into_iter().flatten().max().ok_or_else(|| {
+            EngineError::Refused(
+                "none of these nodes tells its term; arm the trigger while one of them runs"
+                    .to_owned(),
+            )
+        })?;
+        let armed = self.arm_for_seen_request(trigger)?;
+        self.net
+            .requests()
+            .follow_terms(armed.name.clone(), nodes, self.host.clone());
+        Ok(armed)
     }
 
     fn check_moment(&self, trigger: &Trigger) -> Result<(), EngineError> {
@@ -104,6 +123,20 @@ impl ClusterCore {
                 "a single node cannot be isolated; use pause or kill".to_owned(),
             ));
         }
+        if nodes.len() < 2
+            && (trigger.fault == RequestFault::Hold || trigger.at == Moment::Delivered)
+        {
+            return Ok(Some(
+                "a single node sends no messages to other nodes".to_owned(),
+            ));
+        }
+        if trigger.at.is_between_nodes() {
+            let has_path = trigger
+                .only
+                .iter()
+                .any(|it| matches!(it, MessageSelector::Path(_)));
+            return Ok((has_path && store.is_none()).then(|| NO_PATHS.to_owned()));
+        }
         let lacks =
             |methods: &[&str]| trigger.method.is_some() && !trigger.has_method_among(methods);
         let Some(store) = store.filter(|store| !store.capabilities.in_process) else {
@@ -141,19 +174,22 @@ impl ClusterCore {
         Ok(Some(why))
     }
 
-    /// Returns when `request` may go on.
+    /// Returns the names of the injected faults when `request` may go on.
     pub(in crate::hosts) async fn fire(
         &self,
         fired: &TriggerState,
         request: &ClientRequest,
-    ) -> Result<(), EngineError> {
+    ) -> Result<Vec<String>, EngineError> {
         let (
             Trigger {
                 fault, at, for_ms, ..
             },
             node,
         ) = (fired.trigger.clone(), &request.node);
-        let Some(injected) = node_fault(fault, node) else {
+        if fault == RequestFault::None {
+            return Ok(Vec::new());
+        }
+        let Some(injected) = fault.on(node) else {
             let fate = request.fate(at, fault);
             let event = Event::FaultInjected {
                 name: fired.name.clone(),
@@ -166,24 +202,31 @@ impl ClusterCore {
                 by: String::new(),
             };
             self.report(None, event);
-            return Ok(());
+            return Ok(Vec::new());
         };
         let by = format!("{}, at {request}", fired.name);
         let injected = FaultRequest {
             for_ms,
             ..FaultRequest::new(injected, &by)
         };
-        self.inject_faults(&Caller::default(), injected, Vec::new())
+        let extras = match fault {
+            RequestFault::Hold => LinkExtras::of_hold(Hold::All),
+            _ => LinkExtras::default(),
+        };
+        let injected = self
+            .inject_faults(&Caller::default(), injected, extras)
             .await?;
         match (fault, for_ms) {
             (RequestFault::Kill, Some(time)) => {
                 self.revive_after(Duration::from_millis(time), node.clone())
             }
             // The proxy holds the answer of an engine, and would otherwise deliver it during the pause.
-            (RequestFault::Pause, _) if at >= Moment::Applied => self.resumed(node).await,
+            (RequestFault::Pause, _) if matches!(at, Moment::Applied | Moment::Answered) => {
+                self.resumed(node).await
+            }
             _ => {}
         }
-        Ok(())
+        Ok(injected.into_iter().map(|fault| fault.name).collect())
     }
 
     fn revive_after(&self, time: Duration, node: NodeId) {

@@ -2,8 +2,10 @@
 
 use std::future::pending;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use futures_util::FutureExt;
 use tokio::io::{AsyncRead, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
@@ -12,12 +14,14 @@ use super::framing::{Frame, Framing, Reader, RequestHead, Stop};
 use crate::base::own_connections;
 use crate::base::task;
 use crate::base::types::NodeId;
+use crate::hosts::cluster::holds::Held;
 use crate::hosts::proxy::Proxy;
 use crate::hosts::proxy::front::Route;
 use crate::hosts::proxy::sender::Sender;
-use crate::model::faults::{Delivery, MessageClass};
+use crate::model::faults::{Cargo, Delivery, MessageClass, Subject};
 use crate::model::recording::http_messages::{HttpExchange, HttpPart, HttpRecord};
 use crate::model::wire::messages::DeliveryStatus;
+use crate::model::wire::triggers::{ClientRequest, Moment};
 
 /// How long a node may take to answer a duplicate, or a sender that has closed its side.
 const ABANDONED_TIMEOUT: Duration = Duration::from_secs(5);
@@ -35,6 +39,14 @@ pub(super) enum Way {
 }
 
 pub(super) struct Lost(pub(super) Way);
+
+/// What a link has done to a message, besides delaying it.
+#[derive(Default)]
+struct Passage {
+    /// How much later a duplicate arrives.
+    duplicate_after: Option<Duration>,
+    held: Option<Held>,
+}
 
 pub(super) struct Response {
     /// `None` if the node sent nothing.
@@ -98,23 +110,58 @@ impl Exchange {
         self: &Arc<Self>,
         request: Frame,
         outer: &mut Reader<TcpStream>,
+        is_held: &AtomicBool,
     ) -> Result<Response, Lost> {
-        let duplicate_after = self.travel(HttpPart::Request, &request, self.began).await?;
+        let Passage {
+            duplicate_after,
+            mut held,
+        } = self
+            .travel(HttpPart::Request, &request, self.began, is_held)
+            .await?;
         let request = Arc::new(request);
         // TCP would hide a duplicate from a client, which also has no protocol to cope with one.
         if let Some(delay) = duplicate_after.filter(|_| self.is_between_nodes) {
             task::spawn(self.clone().duplicate(request.clone(), delay));
         }
+        if let Some(copy) = held.take_if(|held| held.is_copy) {
+            task::spawn(self.clone().deliver_copy(request.clone(), copy));
+        }
         let response = tokio::select! {
             response = self.call(HttpPart::Request, request) => response,
             () = async { outer.closed().await; sleep(ABANDONED_TIMEOUT).await } => Response::RESET,
         };
+        if let Some(held) = held.filter(|_| response.frame.is_some()) {
+            held.arrive(true);
+        }
         let (from, to) = self.ends(Way::Response);
         match &response.frame {
             Some(frame) => {
                 let (part, sent) = (HttpPart::Response(response.status), Instant::now());
-                self.travel(part, frame, sent).await?;
-                self.record(part, frame, sent, DeliveryStatus::Delivered);
+                if self.is_between_nodes {
+                    let describe = || {
+                        ClientRequest::of_peer(
+                            [to, from],
+                            &self.head.method,
+                            Some(self.head.path()),
+                        )
+                    };
+                    self.route
+                        .proxy
+                        .net
+                        .requests()
+                        .after_answer(Moment::Delivered, describe);
+                }
+                let mut fate = DeliveryStatus::Delivered;
+                if let Some(held) = self.travel(part, frame, sent, is_held).await?.held {
+                    let is_heard = outer.closed().now_or_never().is_none();
+                    held.arrive(is_heard);
+                    fate = if is_heard {
+                        fate
+                    } else {
+                        DeliveryStatus::Unreachable
+                    };
+                }
+                self.record(part, frame, sent, fate);
             }
             None if !self.is_exempt() && self.route.proxy.net.is_cut(from, to) => {
                 return Err(Lost(Way::Response));
@@ -144,21 +191,22 @@ impl Exchange {
         self.head.is_observer && !self.is_between_nodes || self.summary.from == self.summary.to
     }
 
-    /// Waits while a message is on its link. Returns how much later a duplicate arrives, if there is one.
+    /// Waits while a message is on its link. `is_held` tells the front whether it waits in a hold.
     async fn travel(
         &self,
         part: HttpPart,
         frame: &Frame,
         sent: Instant,
-    ) -> Result<Option<Duration>, Lost> {
-        let way = if part == HttpPart::Request {
-            Way::Request
+        is_held: &AtomicBool,
+    ) -> Result<Passage, Lost> {
+        let (way, cargo) = if part == HttpPart::Request {
+            (Way::Request, Cargo::Request)
         } else {
-            Way::Response
+            (Way::Response, Cargo::Answer)
         };
         let (net, (from, to)) = (&self.route.proxy.net, self.ends(way));
         if self.is_exempt() {
-            return Ok(None);
+            return Ok(Passage::default());
         }
         // Where senders are unknown, a told address ends all verdicts. An error that only names the leader must not.
         let may_lead_client = matches!(part, HttpPart::Response(status)
@@ -169,12 +217,20 @@ impl Exchange {
         }
         if self.is_between_nodes {
             net.count(self.summary.class == Some(MessageClass::Heartbeats));
+            net.requests().before_message(from).await;
         }
         let transmission = net.http_transmission(from, to, self.head.path(), frame.bytes.len());
-        let Delivery::Deliver {
-            delay,
-            duplicate_after,
-        } = transmission.delivery
+        let caught = match transmission.delivery {
+            Delivery::Drop => Ok(None),
+            _ => net.catch([from, to], Subject::of_path(self.head.path()), cargo),
+        };
+        let (
+            Delivery::Deliver {
+                delay,
+                duplicate_after,
+            },
+            Ok(held),
+        ) = (transmission.delivery, caught)
         else {
             self.record(part, frame, sent, DeliveryStatus::Dropped);
             return Err(Lost(way));
@@ -187,7 +243,31 @@ impl Exchange {
             };
             let _ = timeout(time, long_healed).await;
         }
-        Ok(duplicate_after)
+        if let Some(held) = held.as_ref().filter(|held| !held.is_copy) {
+            is_held.store(true, Ordering::Relaxed);
+            held.released().await;
+            is_held.store(false, Ordering::Relaxed);
+        }
+        Ok(Passage {
+            duplicate_after,
+            held,
+        })
+    }
+
+    async fn deliver_copy(self: Arc<Self>, request: Arc<Frame>, copy: Held) {
+        if self
+            .route
+            .gone
+            .run_until_cancelled(copy.released())
+            .await
+            .is_some()
+        {
+            let response =
+                timeout(ABANDONED_TIMEOUT, self.call(HttpPart::Duplicate, request)).await;
+            if response.is_ok_and(|response| response.frame.is_some()) {
+                copy.arrive(true);
+            }
+        }
     }
 
     /// HTTP has one response for a request, so the second one goes nowhere.
@@ -198,7 +278,7 @@ impl Exchange {
 
     /// Opens a connection for this request alone: a server with one thread serves no other while one is open.
     async fn call(&self, part: HttpPart, request: Arc<Frame>) -> Response {
-        let Ok(mut inner) = own_connections::connect(self.route.backend).await else {
+        let Ok(mut inner) = own_connections::connect(self.route.backend()).await else {
             self.record(part, &request, self.began, DeliveryStatus::Unreachable);
             return Response::RESET;
         };

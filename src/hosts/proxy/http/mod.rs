@@ -11,6 +11,7 @@ pub(super) mod framing;
 mod tests;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
@@ -22,7 +23,13 @@ use crate::model::wire::triggers::ClientRequest;
 use exchange::{Ending, Exchange, Lost, Response};
 use framing::{Reader, RequestHead, Stop};
 
-pub(super) async fn serve(route: Arc<Route>, sender: Sender, mut stream: TcpStream) {
+/// Sets `is_held` while a message of the connection waits in a hold.
+pub(super) async fn serve(
+    route: Arc<Route>,
+    sender: Sender,
+    mut stream: TcpStream,
+    is_held: Arc<AtomicBool>,
+) {
     let sender = route.true_sender(sender, &stream).await;
     if sender == Sender::Unknown {
         return route.pass_bytes(sender, None, &[], &mut stream).await;
@@ -50,7 +57,7 @@ pub(super) async fn serve(route: Arc<Route>, sender: Sender, mut stream: TcpStre
         let describe = || ClientRequest::http(&route.node, &head.method, head.path());
         let watched = is_counted.then(|| route.proxy.net.requests().begin(connection, describe));
         let exchange = Exchange::new(route.clone(), &sender, front, head);
-        let running = exchange.run(outer.take(), &mut outer);
+        let running = exchange.run(outer.take(), &mut outer, &is_held);
         let result = match watched.flatten() {
             Some(watched) => {
                 let read = |result: &Result<Response, Lost>| match result.as_ref().ok()? {

@@ -10,11 +10,11 @@ use tokio::time::timeout;
 
 use super::framing::MAX_MESSAGE_BYTES;
 use super::*;
-use crate::base::types::NodeId;
+use crate::base::types::{NodeId, Time};
 use crate::hosts::cluster::net::Network;
 use crate::hosts::cluster::sockets::ReservedPort;
 use crate::hosts::proxy::{Front, MESSAGE_MEMORY_BYTES, Proxy};
-use crate::model::faults::{LinkFault, MessageClass};
+use crate::model::faults::{LinkExtras, LinkFault, MessageClass};
 use crate::model::recording::Recorder;
 
 const POST: &str = "POST /internal/replicate?n=1 HTTP/1.1\r\ncOntent-LENGTH: 2\r\n\r\n{}";
@@ -268,7 +268,11 @@ async fn other_requests_overtake_those_that_a_path_or_a_class_selects() {
                 delay(3_600_000),
                 &classes,
             );
-            rules.select_paths(1, &paths);
+            let extras = LinkExtras {
+                paths: paths.clone(),
+                ..LinkExtras::default()
+            };
+            rules.extend(1, &extras, Time::ZERO);
             rules.exempt_link(1, &id("a"), &id("c"));
         });
         let _senders = (setup.send(POST).await, setup.send(GET).await);

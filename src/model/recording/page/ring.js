@@ -18,8 +18,8 @@ function linkFault(faults, from, to) {
 /** Describes each faulty link. @param {Fault[]} faults @returns {Map<string, string>} */
 function describeLinks(faults) {
   const all = new Map();
-  for (const { kind, cut, delayMs, jitterMs, loss, links = [] } of faults) {
-    const words = [];
+  for (const { name, kind, cut, delayMs, jitterMs, loss, links = [] } of faults) {
+    const words = name.startsWith("hold-") ? ["held"] : [];
     if (delayMs || jitterMs) words.push(`+${delayMs || jitterMs} ms`);
     if (loss) words.push(`${loss} % lost`);
     const text = kind !== "links" || cut ? "cut" : words.join(", ") || "disturbed";

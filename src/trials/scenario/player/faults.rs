@@ -7,8 +7,9 @@ use futures_util::future::try_join_all;
 use crate::base::rng::mix;
 use crate::base::types::NodeId;
 use crate::model::faults::target::Target;
-use crate::model::faults::{DiskDamage, Fault, of_links};
+use crate::model::faults::{DiskDamage, Fault, LinkExtras, of_links};
 use crate::model::plan::Micros;
+use crate::model::wire::triggers::TriggerState;
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::{Liveness, NodeObservation};
 use crate::trials::harness::recorded_run::RecordedFault;
@@ -36,9 +37,15 @@ impl<D: ClusterDriver> Player<'_, D> {
         &mut self,
         fault: &Fault,
         step: &Step,
-        paths: &[String],
+        extras: &LinkExtras,
     ) -> Result<String, StepError> {
-        let observed = self.observe().await?;
+        let targets: Vec<Target> = fault
+            .clone()
+            .targets_mut()
+            .into_iter()
+            .map(|it| it.clone())
+            .collect();
+        let observed = self.observe_for(&targets).await?;
         let fault = self.selectors.resolve_fault(fault, &observed)?;
         let mut descriptions = Vec::new();
         for node_fault in split_by_node(fault) {
@@ -46,7 +53,7 @@ impl<D: ClusterDriver> Player<'_, D> {
             let (seed, from) = (mix(self.seed ^ mix(number)), self.driver.now());
             let injected = match self.driver.live() {
                 Some(live) => {
-                    live.inject_on_paths(&node_fault, paths, seed, step.duration)
+                    live.inject_with(&node_fault, extras, seed, step.duration)
                         .await?
                 }
                 None => self.driver.inject(&node_fault, seed, step.duration).await?,
@@ -74,6 +81,40 @@ impl<D: ClusterDriver> Player<'_, D> {
             });
         }
         Ok(descriptions.join("; "))
+    }
+
+    /// Takes over the fault of a trigger that has fired at `node`, so that later steps can heal it.
+    pub(super) fn adopt_fault(
+        &mut self,
+        label: &str,
+        names: Vec<String>,
+        state: &TriggerState,
+        node: &NodeId,
+    ) {
+        let is_known = self.active_faults.iter().any(|fault| fault.names == names);
+        let Some(fault) = state.trigger.fault.on(node).filter(|_| !is_known) else {
+            return;
+        };
+        let (now, lasts) = (self.driver.now(), fault.lasts());
+        let paused_node = matches!(fault, Fault::Pause { .. }).then(|| node.clone());
+        let record = self.begin_fault(fault, &state.to_string(), now);
+        self.active_faults.extend(lasts.then(|| StepFault {
+            label: Some(label.to_owned()),
+            names,
+            ends: state.trigger.for_ms.map(|time| now + 1000 * time),
+            record,
+            paused_node,
+        }));
+    }
+
+    /// Returns the cluster's name of the active fault that the file calls `label`.
+    pub(super) fn fault_name(&self, label: &str) -> Result<String, String> {
+        let fault = self
+            .active_faults
+            .iter()
+            .rfind(|fault| fault.label.as_deref() == Some(label));
+        let name = fault.and_then(|fault| fault.names.first().cloned());
+        name.ok_or_else(|| format!("{label} is healed already"))
     }
 
     /// Records the start of a fault and returns its index.
@@ -160,7 +201,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         nodes: &[Target],
         damage: DiskDamage,
     ) -> Result<String, StepError> {
-        let observed = self.observe().await?;
+        let observed = self.observe_for(nodes).await?;
         let nodes = self.selectors.resolve_all(nodes, &observed)?;
         let effect = match damage {
             DiskDamage::None => "is killed",

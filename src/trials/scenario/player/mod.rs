@@ -4,6 +4,7 @@ mod always;
 mod faults;
 mod operations;
 mod pace;
+mod schedules;
 mod triggers;
 
 use std::ops::Range;
@@ -12,10 +13,11 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::base::types::NodeId;
+use crate::base::types::{NodeId, Term};
 use crate::model::faults::Fault;
 use crate::model::faults::target::{self, Target, join};
 use crate::model::plan::{AdminOperation, Micros};
+use crate::model::wire::outcome::Outcome;
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::{ClusterObservation, Liveness, NodeObservation};
 use crate::trials::harness::recorded_run::RecordedRun;
@@ -26,17 +28,22 @@ use crate::trials::scenario::clients::Processes;
 use crate::trials::scenario::conditions::find_unmet;
 use crate::trials::scenario::extras::{Script, StepExtras};
 use crate::trials::scenario::failure::{Failure, Mismatch, Subject, words};
-use crate::trials::scenario::format::ConditionTable;
+use crate::trials::scenario::findings::{Findings, ScheduleOutcome};
+use crate::trials::scenario::format::{ConditionTable, Span};
 use crate::trials::scenario::leaders::TermLeaders;
 use crate::trials::scenario::listener::Listener;
 use crate::trials::scenario::player::always::Always;
 use crate::trials::scenario::player::faults::StepFault;
 use crate::trials::scenario::player::pace::{POLL_INTERVAL, Pace};
+use crate::trials::scenario::player::schedules::Attempt;
+use crate::trials::scenario::player::triggers::ArmedTrigger;
 use crate::trials::scenario::script::{Narration, Scenario, Setup, Step, StepAction};
 use crate::trials::scenario::selectors::Selectors;
 
 /// A shorter measurement says little, because the election may have begun before the fault.
 const MIN_FAILOVER: Micros = 250_000;
+/// In a schedule, a shorter wait does not look at the nodes, which could make it several times as long.
+const BRIEF_WAIT: Micros = 50_000;
 /// Programs with slow timers still give a request only about a second.
 const MAX_SCALED_DELAY: Duration = Duration::from_millis(200);
 
@@ -87,8 +94,16 @@ struct Player<'l, D> {
     process: usize,
     selectors: Selectors,
     active_faults: Vec<StepFault>,
-    /// The line and the name of each trigger.
-    triggers: Vec<(usize, String)>,
+    triggers: Vec<ArmedTrigger>,
+    /// The operations that no step waits for.
+    background: Vec<(DropGuard, JoinHandle<Outcome>)>,
+    /// `None` outside schedules.
+    attempt: Option<Attempt>,
+    attempts: usize,
+    /// The highest term in which a node was seen to lead.
+    led_term: Term,
+    findings: Findings,
+    latest: Option<ClusterObservation>,
     seed: u64,
     listener: &'l mut dyn Listener,
     /// The `always` conditions that currently apply.
@@ -138,7 +153,7 @@ pub(super) async fn play<D: ClusterDriver>(
     seed: u64,
     mut listener: impl Listener,
     stop: &CancellationToken,
-) -> (PlayedScenario, Option<Failure>, D) {
+) -> (PlayedScenario, Findings, D) {
     let mut player = Player::new(scenario, driver, seed, &mut listener);
     if let Ok(observed) = player.driver.observe().await {
         let run = &mut player.recorder.lock().run;
@@ -149,6 +164,7 @@ pub(super) async fn play<D: ClusterDriver>(
     // Interrupting a step is safe, because all of its faults are healed below.
     let failed = stop.run_until_cancelled(player.steps(scenario)).await;
     player.stop_clients().await;
+    player.stop_background().await;
     let schedule_end = player.driver.now();
     let is_complete = matches!(failed, Some(None));
     let mut recorder = if !player.is_check || (is_complete && scenario.is_judged()) {
@@ -165,7 +181,12 @@ pub(super) async fn play<D: ClusterDriver>(
         steps: player.steps,
         failed: failure.as_ref().map(summary),
     };
-    (played, failure, player.driver)
+    let findings = Findings {
+        failure,
+        asked: recorder.asked,
+        ..player.findings
+    };
+    (played, findings, player.driver)
 }
 
 /// Plays the steps of a scenario and leaves the cluster as it is then. Returns the step that did not
@@ -206,11 +227,18 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
             process: 0,
             selectors: Selectors {
                 bound: Default::default(),
+                named_alone: Vec::new(),
                 remembered_leader: None,
                 seed,
             },
             active_faults: Vec::new(),
             triggers: Vec::new(),
+            background: Vec::new(),
+            attempt: None,
+            attempts: 0,
+            led_term: 0,
+            findings: Findings::default(),
+            latest: None,
             seed,
             listener,
             always: Vec::new(),
@@ -222,6 +250,22 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
     /// Plays all steps, or those up to the first one that does not go as written.
     async fn steps(&mut self, script: &Script) -> Option<Failure> {
         for (section, steps) in script.sections() {
+            let latest = self.findings.schedules.last();
+            if section.otherwise
+                && latest.is_some_and(|it| it.outcome == ScheduleOutcome::CameAbout)
+            {
+                continue;
+            }
+            self.findings
+                .sections
+                .push((self.driver.now(), steps.start));
+            if section.schedule {
+                match self.schedule(script, section, steps).await {
+                    Ok(true) => continue,
+                    Ok(false) => return None,
+                    Err((position, error)) => return Some(self.failure(script, position, error)),
+                }
+            }
             for _ in 0..section.rounds {
                 if let Err((position, error)) =
                     self.round(script, steps.clone(), section.attempts).await
@@ -308,10 +352,9 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
         let hint = hint.or_else(|| script.check.as_ref().and_then(CheckTable::hint));
         let hints: Vec<Narration> = error.mismatch.cause.iter().cloned().chain(hint).collect();
         let hint = (!hints.is_empty()).then(|| Narration::join(&hints, " "));
-        let played = script.steps[..position + usize::from(!error.is_before_action)].iter();
         Failure {
             line,
-            done: played.filter_map(|step| step.narration.clone()).collect(),
+            done: script.said_before(position + usize::from(!error.is_before_action)),
             hint: hint.filter(|_| !matches!(error.mismatch.subject, Subject::Crash(_))),
             mismatch: *error.mismatch,
             since: self.acted_at,
@@ -356,13 +399,18 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
         time.saturating_mul(self.failover()) / 1_000_000
     }
 
-    fn scale_step(&self, step: &mut Step) {
+    fn scale_step(&self, step: &mut Step, extras: &mut StepExtras) {
+        let scale = |time: Duration| {
+            Duration::from_millis(self.scale(time.as_micros() as Micros).div_ceil(1000))
+        };
         step.duration = step.duration.map(|time| self.scale(time));
+        extras.grow = extras.grow.map(|time| Span(scale(time.0)));
         if let StepAction::Fault(Fault::Links { fault, .. }) = &mut step.action {
             for time in [&mut fault.delay, &mut fault.jitter] {
-                let scaled =
-                    Duration::from_millis(self.scale(time.as_micros() as Micros).div_ceil(1000));
-                *time = scaled.min(MAX_SCALED_DELAY.max(*time));
+                *time = match extras.grow {
+                    Some(_) => scale(*time),
+                    None => scale(*time).min(MAX_SCALED_DELAY.max(*time)),
+                };
             }
         }
     }
@@ -375,9 +423,10 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
     }
 
     async fn wait_until(&mut self, at: Micros) -> Result<(), StepError> {
+        let is_brief = self.attempt.is_some() && at < self.driver.now() + BRIEF_WAIT;
         while self.driver.now() < at {
             self.poll(at.saturating_sub(self.driver.now())).await?;
-            if self.term_leaders.is_some() {
+            if self.term_leaders.is_some() && !is_brief {
                 self.observe().await?;
             }
         }
@@ -391,6 +440,9 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
                 .get_or_insert((step.line, TermLeaders::default()));
         }
         self.wait_until(step.at.unwrap_or(0)).await?;
+        if let Some(table) = &extras.awaits {
+            self.await_named(table, step.timeout).await?;
+        }
         if let Some(wait) = extras.wait.map(|wait| wait.micros()) {
             let wait = if extras.scaled {
                 self.scale(wait)
@@ -416,16 +468,18 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
             if step.remember {
                 self.remember(&observed)?;
             }
-            self.selectors.bind(&extras.bind, &observed)?;
+            self.selectors
+                .bind(&extras.bind, &observed, self.attempt.is_some())?;
         }
         Ok(())
     }
 
     async fn step(&mut self, step: &Step, extras: &StepExtras) -> Result<(), StepError> {
-        let step = &mut step.clone();
+        let (step, extras) = (&mut step.clone(), &mut extras.clone());
         if extras.scaled {
-            self.scale_step(step);
+            self.scale_step(step, extras);
         }
+        self.adapt_to_attempt(step, extras);
         self.listener.narrate(step).await;
         self.prepare(step, extras)
             .await
@@ -569,7 +623,8 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
         }
     }
 
-    /// Waits until one of some nodes leads, whatever the others believe.
+    /// Waits until one of some nodes leads, whatever the others believe. In a schedule, a deposed leader does not count,
+    /// and the wait ends if another node wins.
     async fn wait_for_election(
         &mut self,
         targets: &[Target],
@@ -580,10 +635,24 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
         let nodes = self.selectors.resolve_all(targets, &observed)?;
         let names = join(&target::targets(&nodes), ", ");
         let (first_term, end) = (observed.term(), self.driver.now() + within);
+        let client = self
+            .driver
+            .store()
+            .map(|store| store.capabilities.client.as_ref());
+        let has_terms = client.is_none_or(|client| client.is_some_and(|it| it.terms));
+        let old_term = (self.attempt.is_some() && has_terms).then_some(self.led_term);
         loop {
             let candidates = || observed.nodes.iter().filter(|it| nodes.contains(&it.id));
-            if candidates().any(|node| node.is_leader) {
+            if candidates()
+                .any(|node| node.is_leader && (old_term.is_none() || node.term >= self.led_term))
+            {
                 return Ok(observed);
+            }
+            if old_term.is_some_and(|term| self.led_term > term)
+                && observed.leader().is_some_and(|it| it.term == self.led_term)
+            {
+                let expected = words!("a leader among {names}", "un leader parmi {names}");
+                return Err(Mismatch::roles(expected, &observed).into());
             }
             let term = candidates().map(|node| node.term).max().unwrap_or(0);
             if let Some(max) = max_terms.filter(|max| term.saturating_sub(first_term) > *max) {
@@ -613,6 +682,12 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
         if let Some(table) = &extras.trigger {
             return self.arm(table, step).await.map(Some);
         }
+        if let Some(label) = &extras.pass {
+            return self.let_pass(label).await.map(Some);
+        }
+        if let Some(label) = &extras.release {
+            return self.release(label, step.timeout).await.map(Some);
+        }
         Ok(match &step.action {
             StepAction::Nothing => match (&extras.elects, &extras.http, &extras.clients) {
                 (Some(nodes), ..) => Some(
@@ -621,11 +696,16 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
                         .describe(),
                 ),
                 (_, Some(http), _) => Some(self.run_http(http, step.timeout).await?),
-                (.., Some(clients)) => Some(self.start_clients(clients, extras.scaled).await?),
+                (.., Some(clients)) => Some(
+                    self.start_clients(clients, extras.scaled, step.timeout)
+                        .await?,
+                ),
                 _ => None,
             },
             StepAction::Fault(Fault::Kill { nodes, disk }) => Some(self.kill(nodes, *disk).await?),
-            StepAction::Fault(fault) => Some(self.inject_fault(fault, step, &extras.paths).await?),
+            StepAction::Fault(fault) => {
+                Some(self.inject_fault(fault, step, &extras.of_links()).await?)
+            }
             StepAction::Resume(nodes) => Some(self.resume(nodes).await?),
             StepAction::Heal(name) => Some(self.heal(name.as_deref()).await?),
             StepAction::Revive(nodes, force_voter) => Some(self.revive(nodes, *force_voter).await?),
@@ -647,6 +727,9 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
                     .await?;
                 Some(format!("leadership is handed over to {node}"))
             }
+            StepAction::Operation(operation) if extras.background => {
+                Some(self.start_operation(operation).await?)
+            }
             StepAction::Operation(operation) => {
                 Some(self.run_operation(operation, step.timeout).await?)
             }
@@ -663,6 +746,10 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
         let observed = self.driver.observe().await;
         let observed = observed.map_err(|why| Mismatch::from(why).unobserved())?;
         self.pace.observation = self.driver.now() - began;
+        self.led_term = observed
+            .leader()
+            .map_or(0, |leader| leader.term)
+            .max(self.led_term);
         if let (Some(has_changed), Some((leader, term))) = (
             &mut self.has_leader_changed,
             &self.selectors.remembered_leader,
@@ -697,11 +784,28 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
                 ..Mismatch::new(Subject::Crash(id.clone()), expected, seen).into()
             });
         }
+        self.latest = self.attempt.map(|_| observed.clone());
         Ok(observed)
     }
 
+    /// Returns an observation that can resolve `targets`. The steps of a schedule must follow each other quickly, and
+    /// only roles need a new one.
+    async fn observe_for(&mut self, targets: &[Target]) -> Result<ClusterObservation, StepError> {
+        let is_named = |target: &Target| matches!(target, Target::Node(_) | Target::All);
+        match self.latest.clone() {
+            Some(latest)
+                if self.attempt.is_some()
+                    && !targets.is_empty()
+                    && targets.iter().all(is_named) =>
+            {
+                Ok(latest)
+            }
+            _ => self.observe().await,
+        }
+    }
+
     async fn resolve_one(&mut self, target: &Target) -> Result<NodeId, StepError> {
-        let observed = self.observe().await?;
+        let observed = self.observe_for(std::slice::from_ref(target)).await?;
         Ok(self.selectors.resolve_one(target, &observed)?)
     }
 }

@@ -16,8 +16,7 @@ use crate::trials::harness::cluster_driver::{
     ClusterDriver, OperationKind, OperationResult, Precondition,
 };
 use crate::trials::harness::final_reads::strongest_read;
-use crate::trials::harness::recorded_run::RecordedOperation;
-use crate::trials::scenario::clients::{Client, ClientsTable, call_and_reading};
+use crate::trials::scenario::clients::{Client, ClientsTable, execute_until, invoke};
 use crate::trials::scenario::conditions::has_linearizable_reads_only;
 use crate::trials::scenario::failure::{
     Mismatch, Subject, describe_expected, describe_result, words,
@@ -106,6 +105,53 @@ impl<D: ClusterDriver> Player<'_, D> {
         }
     }
 
+    /// Sends an operation, and does not wait for its answer.
+    pub(super) async fn start_operation(
+        &mut self,
+        operation: &ExpectedOperation,
+    ) -> Result<String, StepError> {
+        let node = self.resolve_one(&operation.node).await?;
+        let driver = self.driver.live().ok_or(NEEDS_PORTS.to_owned())?.clone();
+        let call = match operation.call {
+            Call::Read(_) if has_linearizable_reads_only(&driver) => {
+                Call::Read(Consistency::Linearizable)
+            }
+            ref call => call.clone(),
+        };
+        let description = format!(
+            "{} at {node}, in the background",
+            describe_call(&operation.key, &call)
+        );
+        let (recorder, process, key) = (
+            self.recorder.clone(),
+            self.processes.next(),
+            operation.key.clone(),
+        );
+        let stop = CancellationToken::new();
+        self.background.push((
+            stop.clone().drop_guard(),
+            task::spawn(async move {
+                execute_until(
+                    &stop,
+                    (&driver, &recorder),
+                    process,
+                    &node,
+                    key.as_str(),
+                    call,
+                )
+                .await
+            }),
+        ));
+        Ok(description)
+    }
+
+    pub(super) async fn stop_background(&mut self) {
+        for (stop, operation) in std::mem::take(&mut self.background) {
+            drop(stop);
+            operation.await.expect("an operation does not panic");
+        }
+    }
+
     pub(super) async fn run_http(
         &mut self,
         http: &HttpTable,
@@ -161,6 +207,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         &mut self,
         table: &ClientsTable,
         is_scaled: bool,
+        within: Micros,
     ) -> Result<String, StepError> {
         self.stop_clients().await;
         let observed = self.observe().await?;
@@ -179,15 +226,17 @@ impl<D: ClusterDriver> Player<'_, D> {
         let pause = table.every.map_or(50_000, |every| every.micros());
         // A client that waits for an isolated node must come back in time for the next leader.
         let timeout = Duration::from_micros(2 * self.failover()).max(Duration::from_secs(1));
-        for number in 0..table.count {
+        let clients = table.each_client(&nodes);
+        let count = clients.len();
+        for (number, (table, nodes)) in clients.into_iter().enumerate() {
             let client = Client {
                 driver: driver
                     .for_another_client(timeout)
                     .map_err(|error| error.to_string())?,
                 recorder: self.recorder.clone(),
                 processes: self.processes.clone(),
-                table: table.clone(),
-                nodes: nodes.clone(),
+                table,
+                nodes,
                 reads: strongest_read(self.driver.store(), self.setup.mode),
                 pause: if is_scaled { self.scale(pause) } else { pause },
                 rng: Rng::new(mix(self.seed ^ mix(number as u64))),
@@ -196,10 +245,16 @@ impl<D: ClusterDriver> Player<'_, D> {
             self.clients
                 .push((stop.clone().drop_guard(), task::spawn(client.run(stop))));
         }
-        Ok(format!(
-            "{} from now on",
-            format_count(table.count, "concurrent client", "concurrent clients")
-        ))
+        let count = format_count(count, "concurrent client", "concurrent clients");
+        let Some(operations) = table.operations else {
+            return Ok(format!("{count} from now on"));
+        };
+        let end = self.driver.now() + within;
+        while self.driver.now() < end && !self.clients.iter().all(|(_, it)| it.is_finished()) {
+            self.poll(Micros::MAX).await?;
+        }
+        self.stop_clients().await;
+        Ok(format!("{count} sent up to {operations} operations each"))
     }
 
     pub(super) async fn stop_clients(&mut self) {
@@ -270,13 +325,15 @@ impl<D: ClusterDriver> Player<'_, D> {
 
     /// Records an invocation and returns the number of the operation.
     fn invoke(&mut self, operation: &ExpectedOperation, node: &NodeId) -> usize {
-        let key = self.recorder.lock().key_index(operation.key.as_str());
-        let (call, reading) = call_and_reading(&operation.call, node);
-        let now = self.driver.now();
-        self.recorder.lock().invoke(RecordedOperation {
-            asked_one_node: true,
-            ..RecordedOperation::new(self.process, key, call, reading, now)
-        })
+        let (key, now) = (operation.key.as_str(), self.driver.now());
+        invoke(
+            &self.recorder,
+            self.process,
+            node,
+            key,
+            &operation.call,
+            now,
+        )
     }
 }
 

@@ -1,0 +1,128 @@
+//! Keeps the messages that a hold has caught, and counts what becomes of them.
+//!
+//! A hold is a rule of the [`Network`]. The task that carries a message gets a [`Held`] from it, and waits until the
+//! rule has left that link. So no queue owns the messages, and each kind of link delivers them in its own way.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use crate::base::types::NodeId;
+use crate::hosts::cluster::net::Network;
+use crate::model::faults::{Cargo, Hold, Subject};
+use crate::model::wire::faults::HoldState;
+
+/// The most messages that wait in one hold. Further ones are lost. A stream has the limit of its queue instead.
+const MAX_HELD: u64 = 1024;
+/// How many healed holds stay listed.
+const MAX_LISTED: usize = 100;
+
+/// The holds by the numbers of their faults.
+#[derive(Debug, Default)]
+pub(super) struct Holds(Mutex<BTreeMap<u32, HoldState>>);
+
+/// A message that waits in a hold.
+pub(crate) struct Held {
+    net: Network,
+    number: u32,
+    ends: (NodeId, NodeId),
+    /// The message itself passes, and a copy waits.
+    pub(crate) is_copy: bool,
+}
+
+/// The hold has no room, so the message is lost.
+pub(crate) struct Full;
+
+impl Holds {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u32, HoldState>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn change<T>(&self, number: u32, change: impl FnOnce(&mut HoldState) -> T) -> T {
+        change(self.lock().entry(number).or_default())
+    }
+
+    pub(super) fn add(&self, number: u32, name: &str, active: &[u32]) {
+        self.change(number, |hold| name.clone_into(&mut hold.name));
+        let mut holds = self.lock();
+        let is_over =
+            |(number, hold): &(&u32, &HoldState)| hold.waiting == 0 && !active.contains(number);
+        let over: Vec<u32> = holds
+            .iter()
+            .filter(is_over)
+            .map(|(number, _)| *number)
+            .collect();
+        for number in over.iter().rev().skip(MAX_LISTED) {
+            holds.remove(number);
+        }
+    }
+
+    pub(super) fn list(&self) -> Vec<HoldState> {
+        self.lock().values().cloned().collect()
+    }
+
+    /// Marks the hold `name` as one that lets later messages pass. Returns its number and its state.
+    pub(super) fn open(&self, name: &str) -> Option<(u32, HoldState)> {
+        let mut holds = self.lock();
+        let (number, hold) = holds.iter_mut().find(|(_, hold)| hold.name == name)?;
+        hold.lets_pass = true;
+        Some((*number, hold.clone()))
+    }
+}
+
+impl Network {
+    /// Asks the holds about a message that is sent now, and that no other fault has lost.
+    pub(crate) fn catch(
+        &self,
+        [from, to]: [&NodeId; 2],
+        subject: Subject,
+        cargo: Cargo,
+    ) -> Result<Option<Held>, Full> {
+        if self.is_fault_free() {
+            return Ok(None);
+        }
+        let Some((number, hold)) =
+            self.with_faults(|faults| faults.holder(from, to, subject, cargo))
+        else {
+            return Ok(None);
+        };
+        let fits = self.holds().change(number, |hold| {
+            let fits = hold.waiting < MAX_HELD || cargo == Cargo::Bytes;
+            hold.waiting += u64::from(fits);
+            fits
+        });
+        match (fits, hold) {
+            (false, Hold::Copies) => Ok(None),
+            (false, _) => Err(Full),
+            (true, _) => Ok(Some(Held {
+                net: self.clone(),
+                number,
+                ends: (from.clone(), to.clone()),
+                is_copy: hold == Hold::Copies,
+            })),
+        }
+    }
+}
+
+impl Held {
+    pub(crate) async fn released(&self) {
+        let (net, (from, to)) = (&self.net, &self.ends);
+        net.until(|| !net.with_faults(|faults| faults.is_active_on(self.number, from, to)))
+            .await;
+    }
+
+    /// Counts a message at the end of its link. `is_heard`: its receiver took it.
+    pub(crate) fn arrive(self, is_heard: bool) {
+        self.net.holds().change(self.number, |hold| match is_heard {
+            true => hold.delivered += 1,
+            false => hold.abandoned += 1,
+        });
+    }
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        self.net
+            .holds()
+            .change(self.number, |hold| hold.waiting -= 1);
+    }
+}

@@ -1,0 +1,307 @@
+//! Plays short schedules, one after another, until one breaks the promise.
+//!
+//! A schedule is the text of a scenario, drawn from one of the [`shapes`]. Each gets a new cluster, and goes through the
+//! same parser, player and judge as a file of `cluster run`. So the file that the hunt writes is what it has played.
+//! After a violation, `shrink` removes steps and counts how often the rest shows it again.
+
+pub(crate) mod shapes;
+pub(crate) mod shrink;
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use futures_util::future::LocalBoxFuture;
+use serde::Serialize;
+use tokio_util::sync::CancellationToken;
+
+use crate::base::event::Event;
+use crate::base::rng::Rng;
+use crate::model::wire::store::StoreInfo;
+use crate::trials::chaos::not_checked::{Check, NotChecked};
+use crate::trials::chaos::reach::store_after;
+use crate::trials::chaos::verdict::Verdict;
+use crate::trials::harness::observer::describe_error;
+use crate::trials::harness::temporary_cluster::TemporaryCluster;
+use crate::trials::hunt::shapes::{SHAPES, Schedule, Shape, UNGUIDED};
+use crate::trials::scenario::engine::ScenarioSource;
+use crate::trials::scenario::extras::Script;
+use crate::trials::scenario::findings::{Findings, ScheduleOutcome};
+use crate::trials::scenario::verdict::{ScenarioOutcome, judge, judge_on_store};
+use crate::trials::scenario::{PlayedScenario, Setup, plan, play_script};
+
+/// Boots a recorded cluster that has a leader. An error says why it did not start.
+type BootCluster<'a> = dyn Fn(&Setup) -> LocalBoxFuture<'a, Result<TemporaryCluster, String>> + 'a;
+
+pub(crate) struct Hunt<'a> {
+    /// The keys of a scenario that describe the promise and the cluster.
+    pub(crate) head: String,
+    /// `None`: the built-in store.
+    pub(crate) store: Option<StoreInfo>,
+    pub(crate) nodes: usize,
+    pub(crate) failover: Duration,
+    pub(crate) seed: u64,
+    pub(crate) boot: &'a BootCluster<'a>,
+    /// Gets a line after each run.
+    pub(crate) progress: &'a dyn Fn(&str),
+    /// Gets the steps as they happen.
+    pub(crate) log: &'a (dyn Fn(&str) + Sync),
+    pub(crate) stop: &'a CancellationToken,
+}
+
+/// A schedule that was played and judged.
+pub(crate) struct Run {
+    pub(crate) played: PlayedScenario,
+    pub(crate) findings: Findings,
+    pub(crate) outcome: ScenarioOutcome,
+    /// The text of the cluster's recording, if the promise is broken.
+    pub(crate) recording: Option<String>,
+    not_checked: Vec<NotChecked>,
+    took: Duration,
+}
+
+/// What became of the schedules of one shape.
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Tally {
+    pub(crate) played: usize,
+    pub(crate) came_about: usize,
+    /// The leader changed, and the new one acknowledged a write.
+    pub(crate) failovers: usize,
+    pub(crate) acknowledged: usize,
+    /// Why schedules have no verdict.
+    pub(crate) unknown: Vec<String>,
+}
+
+#[derive(Default)]
+pub(crate) struct Search {
+    pub(crate) tallies: BTreeMap<&'static str, Tally>,
+    pub(crate) found: Option<(Schedule, Run)>,
+    /// Why the search could not go on.
+    pub(crate) error: Option<String>,
+    /// The parts of the promise that no schedule with a verdict could observe; `None` before the first.
+    pub(crate) not_checked: Option<Vec<NotChecked>>,
+    first_crash: Option<String>,
+}
+
+impl Hunt<'_> {
+    /// Returns a whole scenario file.
+    pub(crate) fn text(&self, schedule: &Schedule, rounds: usize) -> String {
+        let name = format!(
+            "{}, from the hunt with seed {}",
+            schedule.shape.name, self.seed
+        );
+        format!("name = \"{name}\"\n{}{}", self.head, schedule.text(rounds))
+    }
+
+    fn parse(&self, text: &str) -> Result<Script, String> {
+        let script = ScenarioSource::parse(text).and_then(|source| match &self.store {
+            Some(store) => source.for_store(store),
+            None => source.for_built_in(None),
+        });
+        script.map_err(|error| error.message)
+    }
+
+    /// Returns why this cluster cannot have the schedules of `shape`.
+    pub(crate) fn refusal(&self, shape: &'static Shape) -> Option<String> {
+        if self.nodes < shape.min_nodes {
+            return Some(format!("needs {} nodes", shape.min_nodes));
+        }
+        let schedule = shape.draw(&mut Rng::new(self.seed), Some(self.failover));
+        self.parse(&self.text(&schedule, 1)).err()
+    }
+
+    /// Plays the shapes in turns, and begins no schedule after `time`.
+    pub(crate) async fn search(&self, time: Duration) -> Search {
+        let (mut search, mut rng, began) = (Search::default(), Rng::new(self.seed), Instant::now());
+        let mut shapes: Vec<&Shape> = SHAPES
+            .iter()
+            .filter(|shape| self.refusal(shape).is_none())
+            .collect();
+        search
+            .tallies
+            .extend(shapes.iter().map(|shape| (shape.name, Tally::default())));
+        shapes.extend(shapes.iter().copied().find(|shape| shape.name == UNGUIDED));
+        rng.shuffle(&mut shapes);
+        for (number, shape) in (1..).zip(shapes.iter().cycle()) {
+            if (number > 1 && began.elapsed() >= time) || self.stop.is_cancelled() {
+                break;
+            }
+            let schedule = shape.draw(&mut rng, Some(self.failover));
+            let run = match self.play(&schedule, 1, rng.draw()).await {
+                Ok(run) => run,
+                Err(why) => {
+                    return Search {
+                        error: Some(why),
+                        ..search
+                    };
+                }
+            };
+            if run.played.run.final_state.is_interrupted && !run.is_broken() {
+                break;
+            }
+            let seconds = began.elapsed().as_secs();
+            (self.progress)(&format!(
+                "{seconds:4} s  schedule {number}, {}: {}",
+                shape.name,
+                run.summary()
+            ));
+            search.add(shape, &run);
+            if run.is_broken() {
+                return Search {
+                    found: Some((schedule, run)),
+                    ..search
+                };
+            }
+        }
+        search
+    }
+
+    /// An error means that no schedule can get a verdict on this cluster.
+    async fn play(&self, schedule: &Schedule, rounds: usize, seed: u64) -> Result<Run, String> {
+        let (began, script) = (Instant::now(), self.parse(&self.text(schedule, rounds))?);
+        let cluster = (self.boot)(&script.setup).await?;
+        let run = self.play_on(&cluster, &script, seed).await;
+        cluster.stop().await;
+        Ok(Run {
+            took: began.elapsed(),
+            ..run?
+        })
+    }
+
+    async fn play_on(
+        &self,
+        cluster: &TemporaryCluster,
+        script: &Script,
+        seed: u64,
+    ) -> Result<Run, String> {
+        let (played, findings) =
+            play_script(script, cluster.control.clone(), seed, self.log, self.stop).await?;
+        let plan = plan(script, seed);
+        let (outcome, not_checked) = match store_after(&cluster.control, &played.run)
+            .await
+            .map_err(describe_error)?
+        {
+            Some(store) if !store.bypasses.is_empty() => {
+                return Err(format!(
+                    "faults cannot reach the whole cluster: {}",
+                    store.bypasses.join("; ")
+                ));
+            }
+            Some(store) => judge_on_store(script, &plan, &played, &store),
+            None => (judge(script, &plan, &played), Vec::new()),
+        };
+        Ok(Run {
+            recording: cluster
+                .recording(matches!(outcome.verdict, Verdict::Broken(_)))
+                .await,
+            played,
+            findings,
+            outcome,
+            not_checked,
+            took: Duration::ZERO,
+        })
+    }
+}
+
+impl Run {
+    fn is_broken(&self) -> bool {
+        matches!(self.outcome.verdict, Verdict::Broken(_))
+    }
+
+    fn came_about(&self) -> bool {
+        self.findings.count(&ScheduleOutcome::CameAbout) > 0
+    }
+
+    /// Whether another node took over, and a write began afterwards that the first leader did not acknowledge.
+    fn has_failover(&self) -> bool {
+        let run = &self.played.run;
+        let mut events = run.events.iter();
+        let change = events
+            .find(|it| matches!(it.event, Event::Leader { .. }) && it.node != run.first_leader);
+        change.is_some_and(|change| {
+            run.scheduled().any(|it| {
+                it.is_acknowledged()
+                    && it.invoked_at > change.at
+                    && self.findings.asked.get(&it.invoked) != run.first_leader.as_ref()
+            })
+        })
+    }
+
+    fn crash(&self) -> Option<String> {
+        let mut events = self.played.run.events.iter();
+        events.find_map(|timed| match (&timed.node, &timed.event) {
+            (Some(node), Event::Crashed { why }) => Some(format!("{node} crashed: {why}")),
+            _ => None,
+        })
+    }
+
+    fn why_unknown(&self) -> Option<String> {
+        let Verdict::Unknown(why) = &self.outcome.verdict else {
+            return None;
+        };
+        Some(self.crash().unwrap_or_else(|| why.clone()))
+    }
+
+    fn summary(&self) -> String {
+        match self.why_unknown() {
+            Some(why) => format!("unknown: {why}"),
+            None if self.is_broken() => "BROKEN".to_owned(),
+            None if self.came_about() => "kept".to_owned(),
+            None => "kept, but it did not come about".to_owned(),
+        }
+    }
+}
+
+impl Tally {
+    fn add(&mut self, run: &Run) {
+        self.played += 1;
+        match run.why_unknown() {
+            Some(why) => self.unknown.push(why),
+            None => {
+                self.came_about += usize::from(run.came_about());
+                self.failovers += usize::from(run.has_failover());
+                self.acknowledged += run.outcome.measures.acknowledged;
+            }
+        }
+    }
+}
+
+impl Search {
+    fn add(&mut self, shape: &Shape, run: &Run) {
+        self.tallies.entry(shape.name).or_default().add(run);
+        self.first_crash = self.first_crash.take().or_else(|| run.crash());
+        if run.why_unknown().is_none() {
+            let never = self
+                .not_checked
+                .get_or_insert_with(|| run.not_checked.clone());
+            // Each client also writes keys of its own, so overwritten keys do not leave losses unchecked.
+            never.retain(|it| it.what != Check::LostWrites);
+            never.retain(|it| run.not_checked.iter().any(|other| other.what == it.what));
+        }
+    }
+
+    pub(crate) fn total(&self, count: impl Fn(&Tally) -> usize) -> usize {
+        self.tallies.values().map(count).sum()
+    }
+
+    /// Returns why a search without a violation shows too little. `expects_failover`: the cluster can change its leader.
+    pub(crate) fn why_unknown(&self, expects_failover: bool) -> Option<String> {
+        let (played, came_about) = (self.total(|it| it.played), self.total(|it| it.came_about));
+        if let Some(why) = self.error.as_ref().or(self.first_crash.as_ref()) {
+            Some(why.clone())
+        } else if came_about == 0 || 2 * came_about < played {
+            Some(format!(
+                "only {came_about} of {played} schedules came about and got a verdict; -v shows the steps that ended them"
+            ))
+        } else if self.total(|it| it.acknowledged) == 0 {
+            Some("no write was acknowledged: none could be lost".to_owned())
+        } else if expects_failover && self.total(|it| it.failovers) == 0 {
+            Some(
+                "in no schedule did a new leader acknowledge a write; give a longer --for"
+                    .to_owned(),
+            )
+        } else {
+            None
+        }
+    }
+}
