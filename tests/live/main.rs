@@ -21,6 +21,7 @@ mod durability;
 mod engines;
 mod exercise;
 mod faults;
+mod hunt;
 mod interop;
 mod members;
 mod modes;

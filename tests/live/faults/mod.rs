@@ -6,6 +6,7 @@ mod healing;
 mod links;
 mod losses;
 mod nodes;
+mod old_messages;
 mod outcomes;
 mod partitions;
 mod refusals;

@@ -423,3 +423,45 @@ http.server.HTTPServer(("127.0.0.1", int(os.environ["PORT"])), Handler).serve_fo
     );
     assert_eq!(check["done"], serde_json::json!([]));
 }
+
+fn grade_replica(settings: &str, check: &str, exit: i32) -> Value {
+    let program = format!(r#"{settings} python3 -B "$NODES/replica.py""#);
+    Student::new().grade(
+        &["--exec", &program, "--level=raft", "--check", check],
+        exit,
+    )["checks"][0]
+        .clone()
+}
+
+#[test]
+fn late_append_that_cuts_the_log_is_shown_with_its_schedule_and_its_nodes() {
+    let failed = grade_replica("MISTAKE=always-truncates", "late-append", 1);
+    assert_eq!(failed["done"].as_array().unwrap().len(), 1);
+    assert_has(
+        failed["done"][0].as_str().unwrap(),
+        &["An append reached a follower again"],
+    );
+    assert_has(
+        failed["seen"].as_str().unwrap(),
+        &["PUT second", "(node-", "found no key"],
+    );
+}
+
+#[test]
+fn correct_node_passes_with_the_schedule_that_came_about() {
+    let passed = grade_replica("VARIANT=blocking", "late-append", 0);
+    assert_has(
+        passed["schedules"][0].as_str().unwrap(),
+        &["An append reached a follower again"],
+    );
+}
+
+#[test]
+fn node_that_closes_its_connections_early_passes_with_a_note() {
+    let passed = grade_replica("VARIANT=short", "late-confirmation", 0);
+    assert_eq!(passed["schedules"], serde_json::json!([]));
+    assert_has(
+        passed["notes"][0].as_str().unwrap(),
+        &["always closed the connection"],
+    );
+}
