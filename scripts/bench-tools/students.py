@@ -32,6 +32,7 @@ class Case:
     expected: str = "passed"
     check: str | None = None
     seed: int = 1
+    checks: str | None = None
 
 
 @dataclass(frozen=True)
@@ -67,6 +68,7 @@ def grade(case: Case) -> Run:
     """Grades a node once, and keeps all files of a surprising run."""
     command = [CLUSTER, "grade", "--exec", case.command, "--level", case.level, "--seed", str(case.seed), "--json"]
     command += ["--check", case.check] if case.check else []
+    command += ["--checks", case.checks] if case.checks else []
     SURPRISES.mkdir(parents=True, exist_ok=True)
     directory = Path(tempfile.mkdtemp(prefix=case.name.replace(" ", "-") + "-", dir=SURPRISES))
     started = time.perf_counter()
@@ -144,3 +146,19 @@ def mistakes(options: Namespace) -> None:
         report("mistakes", f"grade {case.name} at {case.level}", value, f"{case.expected}; 9 of 10", met)
     what = "mistakes that fail at the right check, and again"
     report("mistakes", what, f"{caught} of {len(cases)}", "19 of 20", 20 * caught >= 19 * len(cases))
+
+
+def variants(options: Namespace) -> None:
+    """The check no-disruption demands a pre-vote, so these gradings leave it out."""
+    count = options.seeds or (1 if options.quick else 7)
+    with tempfile.TemporaryDirectory() as checks, busy_cores():
+        subprocess.run([CLUSTER, "grade", "--write-checks", checks], check=True, stdout=subprocess.DEVNULL)
+        Path(checks, "13-no-disruption.toml").unlink()
+        for variant in ["", "no-pre-vote", "no-entry", "short", "blocking", "one-way"]:
+            case = Case(variant or "default", f"VARIANT={variant} {python('replica.py')}", "raft", checks=checks)
+            runs = grade_all(options, [replace(case, seed=seed) for seed in range(1, count + 1)])
+            others = [run.outcome for run in runs if not run.is_expected]
+            seconds = f"median {median(run.seconds for run in runs):.0f} s"
+            value = "; ".join([f"{len(runs) - len(others)} of {len(runs)} passed", seconds, *others])
+            met = not any(outcome.startswith("failed") for outcome in others)
+            report("variants", f"grade {case.name} at raft, all cores busy", value, "no false failure", met)
