@@ -216,7 +216,10 @@ impl ValidationState {
         }
         if let Some(name) = &step.name {
             if !is_fault && extras.trigger.is_none() {
-                return Err(("name", "only a fault or a trigger has a name".to_owned()));
+                return Err((
+                    "name",
+                    "only a fault has a name, and so may a trigger".to_owned(),
+                ));
             }
             if !self.faults.insert(name.clone()) {
                 return Err(("name", format!("an earlier fault is already called {name}")));
@@ -480,7 +483,7 @@ impl ValidationState {
 
 fn check_paths(step: &Step, paths: &[String]) -> Result<(), String> {
     if !paths.is_empty() && !matches!(step.action, StepAction::Fault(Fault::Links { .. })) {
-        return Err("only link, cut and hold select messages by path".to_owned());
+        return Err("only link and cut select messages by path, and so does hold".to_owned());
     }
     paths.iter().try_for_each(|path| match path.parse()? {
         MessageSelector::Path(_) => Ok(()),
