@@ -19,7 +19,7 @@ pub(crate) struct Shape {
 
 macro_rules! shapes {
     ($($name:literal: $min_nodes:literal),* $(,)?) => {
-        &[$(Shape { name: $name, min_nodes: $min_nodes, text: include_str!(concat!("shapes/", $name, ".toml")) }),*]
+        &[$(Shape { name: $name, min_nodes: $min_nodes, text: include_str!(concat!($name, ".toml")) }),*]
     };
 }
 
