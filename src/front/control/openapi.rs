@@ -24,6 +24,19 @@ use crate::model::wire::lost::{LostWrites, UncheckedWrites};
 use crate::model::wire::store::{HttpMessage, OutputLine, StoreInfo};
 use crate::model::wire::triggers::{Trigger, TriggerList, TriggerState};
 
+/// `POST /api/faults`: a fault to inject.
+#[derive(schemars::JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[expect(dead_code, reason = "it only describes what `parse_with_extras` reads")]
+struct FaultWithExtras {
+    #[serde(flatten)]
+    request: FaultRequest,
+    /// With the kind `links`: the delay rises evenly from zero during this time.
+    grow_ms: Option<std::num::NonZeroU32>,
+    /// With the kind `links`: these messages wait until the fault is healed.
+    hold: Option<crate::model::faults::Hold>,
+}
+
 struct Document {
     /// For answers. Requests have other required fields, so their schemas stand inline.
     schemas: SchemaGenerator,
@@ -349,7 +362,7 @@ fn fault_routes(api: &mut Document) {
     api.control("faults", "GET /api/faults", "The active faults")
         .ok::<FaultList>();
     api.control("inject", "POST /api/faults", "Inject a fault")
-        .body::<FaultRequest>()
+        .body::<FaultWithExtras>()
         .ok::<InjectedFaults>();
     api.control(
         "triggers",
