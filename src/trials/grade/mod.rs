@@ -59,7 +59,7 @@ pub(crate) struct Graded<'a> {
     pub(crate) verdict: Verdict,
     pub(crate) took: Duration,
     pub(crate) finding: Finding,
-    /// The id of the check because of which this one is skipped.
+    /// The id of the check whose result skips this one.
     pub(crate) blocked_by: Option<&'a str>,
     /// The HTML of a run that did not pass.
     pub(crate) page: Option<String>,

@@ -82,7 +82,7 @@ class Disk:
         with open(self.log_path) as file:
             *lines, torn = file.read().split("\n")
         log = [json.loads(line) for line in lines]
-        if torn:  # A kill cut the last line, so nobody was told about that entry.
+        if torn:  # A kill cut the last line, so the node never acknowledged that entry.
             self.save_log(log)
         return log
 
@@ -124,7 +124,7 @@ class Peer:
 
 
 class Node:
-    """One lock guards all state. Nobody holds it while waiting for the network. Log indexes start at 1."""
+    """One lock guards all state. No thread holds it during a network call. Log indexes start at 1."""
 
     def __init__(self, node_id: str, peers: dict[str, Peer], disk: Disk) -> None:
         self.id = node_id
