@@ -9,6 +9,7 @@
 //! | `own_connections` | tells the connections of this process from those of other programs |
 //! | `event` | events that nodes and clusters report, and their description |
 //! | `shell` | builds the commands that hints suggest, and quotes them |
+//! | `secrets` | masks passwords |
 //! | `text` | escapes text for terminals; formats numbers and lists |
 //! | `types` | node ids, terms, log positions, modes, configuration |
 //! | `value` | keys and values |
@@ -19,6 +20,7 @@ pub mod event;
 pub mod mutants;
 pub(crate) mod own_connections;
 pub mod rng;
+pub(crate) mod secrets;
 pub mod server;
 pub(crate) mod shell;
 pub mod task;

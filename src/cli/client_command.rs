@@ -16,7 +16,9 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use crate::cli::error::CliError;
+use crate::cli::launch::Launch;
 use crate::cli::shutdown_signal::IGNORES_HANGUP;
+use crate::hosts::engines::OTHER_WAYS_OF_LIBPQ;
 use crate::hosts::process::{Process, STOP_GRACE, find_program};
 use crate::hosts::registry::StateFile;
 use crate::model::wire::store::StoreInfo;
@@ -32,7 +34,10 @@ const TIMED_OUT: [i32; 3] = [124, 128 + 9, 128 + 15];
 const FROM_TERMINAL: i32 = 0x80;
 
 #[derive(Clone, Copy)]
-pub(super) struct ClientCommand<'a>(&'a [OsString]);
+pub(super) struct ClientCommand<'a> {
+    words: &'a [OsString],
+    launch: Option<&'a Launch>,
+}
 
 impl<'a> ClientCommand<'a> {
     /// Returns `None` without words. Fails if the program does not exist, so that no cluster boots for it.
@@ -52,8 +57,34 @@ impl<'a> ClientCommand<'a> {
                 ))
                 .hint(hint))
             }
-            _ => Ok(Some(ClientCommand(words))),
+            _ => Ok(Some(ClientCommand {
+                words,
+                launch: None,
+            })),
         }
+    }
+
+    /// Gives the command the variables that `launch` asks for.
+    pub(super) fn on(self, launch: &'a Launch) -> ClientCommand<'a> {
+        ClientCommand {
+            launch: Some(launch),
+            ..self
+        }
+    }
+
+    fn set_variables(self, command: &mut Command, state: &StateFile, store: Option<&StoreInfo>) {
+        command.envs(environment(state, store));
+        let engine = self.launch.and_then(|launch| launch.engine.as_ref());
+        if engine.is_some_and(|engine| engine.recipe.reads_postgres()) {
+            for name in OTHER_WAYS_OF_LIBPQ {
+                command.env_remove(name);
+            }
+        }
+        command.envs(
+            self.launch
+                .iter()
+                .flat_map(|launch| launch.variables(&state.nodes)),
+        );
     }
 
     /// Returns the exit code of a shell for `words` that did not start.
@@ -65,8 +96,8 @@ impl<'a> ClientCommand<'a> {
     }
 
     pub(super) fn direct(self, state: &StateFile, store: Option<&StoreInfo>) -> ForegroundCommand {
-        let mut command = Command::new(&self.0[0]);
-        command.args(&self.0[1..]).envs(environment(state, store));
+        let mut command = Command::new(&self.words[0]);
+        self.set_variables(command.args(&self.words[1..]), state, store);
         ForegroundCommand {
             command,
             prints_to_stderr: false,
@@ -82,8 +113,8 @@ impl<'a> ClientCommand<'a> {
                 "exec </dev/null 2>/dev/null; \"$@\" 2>&1; exit $?",
                 "sh",
             ])
-            .args(self.0);
-        command.envs(environment(state, store));
+            .args(self.words);
+        self.set_variables(&mut command, state, store);
         command
     }
 }

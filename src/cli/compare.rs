@@ -167,6 +167,8 @@ async fn measure_sites(
         let setup = compare::setup(mode, sites::NODES);
         let options = temporary_cluster::setup_options(&setup, global)?;
         let measured = match TemporaryCluster::boot(Launch {
+            servers: None,
+            variables: Vec::new(),
             options,
             engine: None,
             sites: topology,

@@ -16,7 +16,9 @@ use crate::cli::launch::{is_ready, own_failover, repeat_notices};
 use crate::cli::report::INTERRUPTED;
 use crate::cli::shutdown_signal::ShutdownSignal;
 use crate::cli::target::RunningCluster;
-use crate::cli::up::{DETACHED, Up, WithControl, addresses, control_address, registry_error};
+use crate::cli::up::{
+    CLIENTS_REACH, DETACHED, USE_PROXY, Up, WithControl, addresses, control_address, registry_error,
+};
 use crate::cli::{out, target};
 use crate::front::views::table::site_leaders;
 use crate::hosts::engines::ELECTION_HINT;
@@ -32,7 +34,9 @@ const NOTE_DELAY: Duration = Duration::from_secs(3);
 
 pub(super) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     // This checks the options before anything starts.
-    let engine = up.launch(global)?.engine;
+    let launch = up.launch(global)?;
+    launch.announce_servers(CLIENTS_REACH);
+    let engine = launch.engine;
     let is_own = (engine.as_ref()).is_some_and(|spec| spec.store().programs.is_some());
     // The boot of an engine has limits of its own, and its error names what it waited for.
     let boot_limit = BOOT_TIMEOUT
@@ -140,9 +144,10 @@ pub(super) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     }
     out::print(&format!("  {}", control_address(state)))?;
     let data = match &up.data_dir {
-        Some(directory) => format!("in {}", directory.display()),
-        None if store.is_some() => "in a temporary directory".to_owned(),
-        None => "in memory".to_owned(),
+        Some(directory) => format!("its data is in {}", directory.display()),
+        None if launch.servers.is_some() => USE_PROXY.to_owned(),
+        None if store.is_some() => "its data is in a temporary directory".to_owned(),
+        None => "its data is in memory".to_owned(),
     };
     if let Some(store) = &store {
         out::print(&clean(&format!("{}: {}", store.engine, store.promise.text)))?;
@@ -151,7 +156,7 @@ pub(super) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
         out::print(&format!("{}: {}", mode.mode(), mode.promise))?;
     }
     out::print(&format!(
-        "its data is {data}; to see its events: {}; to stop it: {}",
+        "{data}; to see its events: {}; to stop it: {}",
         CommandLine::for_cluster(global, "logs").arg("-f"),
         CommandLine::for_cluster(global, "down")
     ))

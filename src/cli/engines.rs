@@ -8,7 +8,7 @@ use crate::cli::args::GlobalArgs;
 use crate::cli::error::CliError;
 use crate::cli::launch::start_error;
 use crate::cli::out;
-use crate::hosts::engines::{self, BUILT_IN, EngineSpec};
+use crate::hosts::engines::{BUILT_IN, EngineSpec};
 
 /// List the other stores that `up --engine` runs, or print a recipe
 #[derive(Args)]
@@ -38,7 +38,7 @@ fn row(source: &str) -> Result<Row, CliError> {
         .recipe
         .processes
         .iter()
-        .find(|process| engines::program(&spec, process).is_err());
+        .find(|process| spec.check_programs(process).is_err());
     Ok(Row {
         installed: missing.is_none(),
         install: missing.and_then(|process| process.install.clone()),

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 
+use crate::base::secrets::mask_passwords;
 use crate::base::text::{clean, for_terminal, safe_json};
 use crate::cli::args::GlobalArgs;
 use crate::cli::command_line::CommandLine;
@@ -213,6 +214,8 @@ impl From<io::Error> for CliError {
 fn print_error(json: bool, code: &str, message: &str, hint: Option<&str>) {
     use std::io::Write;
     let mut stderr = anstream::stderr().lock();
+    // A URL may have slipped into any option.
+    let message = &mask_passwords(message);
     // If stderr fails, there is no place left to report it.
     let _ = match json {
         true => {
@@ -263,6 +266,10 @@ pub(super) fn usage(error: &clap::Error) -> ExitCode {
         _ if wants_json => {
             let message = clap_message(error);
             CliError::usage(message).hint("cluster --help").print(true)
+        }
+        _ if mask_passwords(&clap_message(error)) != clap_message(error) => {
+            let hint = "give the URL of your server with --server URL or --env NAME";
+            CliError::usage(clap_message(error)).hint(hint).print(false)
         }
         _ => {
             let _ = error.print();

@@ -277,6 +277,7 @@ pub(super) async fn link(args: &Link, global: &GlobalArgs) -> Result<(), CliErro
         one_way,
     };
     let extras = LinkExtras {
+        outage: false,
         paths,
         grow: args.grow,
         hold: args.hold,
@@ -301,13 +302,16 @@ pub(super) struct Client {
     /// Lose all requests and answers
     #[arg(long)]
     cut: bool,
+    /// Reset all connections, and refuse new ones (a server of `up --server`)
+    #[arg(long)]
+    outage: bool,
     #[command(flatten)]
     duration: DurationArgs,
 }
 
 pub(super) async fn client(args: &Client, global: &GlobalArgs) -> Result<(), CliError> {
     let fault = LinkFault {
-        cut: args.cut,
+        cut: args.cut || args.outage,
         ..args.link_fault.fault()
     };
     if fault == LinkFault::default() {
@@ -316,9 +320,14 @@ pub(super) async fn client(args: &Client, global: &GlobalArgs) -> Result<(), Cli
         );
     }
     let nodes = args.nodes.targets()?;
-    inject(
+    inject_with(
         Fault::Client { nodes, fault },
+        &LinkExtras {
+            outage: args.outage,
+            ..LinkExtras::default()
+        },
         "client",
+        None,
         &args.duration,
         global,
     )

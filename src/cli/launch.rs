@@ -1,17 +1,19 @@
 //! Boots a cluster of any store, and says when it is ready.
 
+use std::ffi::OsString;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use crate::base::secrets::mask_passwords;
 use crate::cli::error::CliError;
 use crate::cli::out;
 use crate::cli::up::boot_error;
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::host::NodeHost;
-use crate::hosts::engines::{self, EngineSpec, StartError};
+use crate::hosts::engines::{self, EngineSpec, Servers, StartError};
 use crate::hosts::sites::{self, SitesError};
 use crate::hosts::tasks::Cluster;
-use crate::model::wire::control::ClusterStatus;
+use crate::model::wire::control::{ClusterStatus, NodeAddress};
 use crate::model::wire::store::StoreInfo;
 use crate::replica::multi_leader::Topology;
 use crate::trials::harness::cluster_observation::ClusterObservation;
@@ -23,6 +25,10 @@ pub(super) struct Launch {
     pub(super) engine: Option<EngineSpec>,
     /// Asks for a multi-leader cluster, which ignores the nodes and the mode in `options`.
     pub(super) sites: Option<Topology>,
+    /// Asks for a proxy in front of the user's servers, in place of any store.
+    pub(super) servers: Option<Servers>,
+    /// The variables of `--env`.
+    pub(super) variables: Vec<String>,
 }
 
 impl From<ClusterOptions> for Launch {
@@ -31,12 +37,67 @@ impl From<ClusterOptions> for Launch {
             options,
             engine: None,
             sites: None,
+            servers: None,
+            variables: Vec::new(),
         }
     }
 }
 
 impl Launch {
+    /// Describes an engine or the user's servers before the boot.
+    pub(super) fn store(&self) -> Option<StoreInfo> {
+        let servers = self.servers.as_ref().map(Servers::store);
+        servers.or(self.engine.as_ref().map(EngineSpec::store))
+    }
+
+    /// Returns the variables of a command besides those that every cluster sets.
+    pub(super) fn variables(&self, nodes: &[NodeAddress]) -> Vec<(String, String)> {
+        match &self.servers {
+            Some(servers) => servers.variables(nodes),
+            None => Vec::from_iter(
+                self.variables
+                    .iter()
+                    .map(|name| (name.clone(), nodes[0].url.clone())),
+            ),
+        }
+    }
+
+    /// Returns `text` without the secrets of the user's servers.
+    pub(super) fn mask(&self, text: &str) -> String {
+        match &self.servers {
+            Some(servers) => servers.secrets().mask(text),
+            None => mask_passwords(text),
+        }
+    }
+
+    pub(super) fn mask_words(&self, words: &[OsString]) -> Vec<OsString> {
+        let mask = |word: &OsString| {
+            word.to_str()
+                .map_or(word.clone(), |text| self.mask(text).into())
+        };
+        words.iter().map(mask).collect()
+    }
+
+    /// Names the user's servers before anything reaches them, even with `-q`: a local port may be a tunnel.
+    pub(super) fn announce_servers(&self, effect: &str) {
+        for name in self.servers.iter().flat_map(Servers::names) {
+            out::warn(&format!("target: {name}; {effect}"));
+        }
+        if let (None, names @ [_, _, ..]) = (&self.servers, self.variables.as_slice()) {
+            out::warn(&format!(
+                "{} all get the URL of node-1; a command keeps its other variables without --env, and those servers get no faults",
+                names.join(" and ")
+            ));
+        }
+    }
+
     pub(super) async fn boot(self) -> Result<Arc<dyn NodeHost>, CliError> {
+        if let Some(servers) = self.servers {
+            return servers
+                .boot(&self.options, notify)
+                .await
+                .map_err(start_error);
+        }
         if let Some(spec) = self.engine {
             return engines::boot(spec, &self.options, notify)
                 .await
@@ -103,7 +164,8 @@ pub(super) fn is_ready(status: &ClusterStatus, store: Option<&StoreInfo>) -> boo
 
 /// Returns how long a user's own programs take to elect a leader; `None` for any other store.
 pub(super) fn own_failover(store: Option<&StoreInfo>) -> Option<Duration> {
-    let store = store.filter(|store| store.programs.is_some())?;
+    let store =
+        store.filter(|store| store.programs.is_some() && store.capabilities.client.is_some())?;
     Some(Duration::from_millis(store.timers.failover_ms))
 }
 

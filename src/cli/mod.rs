@@ -39,6 +39,7 @@ mod report;
 mod run;
 mod running_process;
 mod save;
+mod server_args;
 mod shutdown_signal;
 mod sim;
 mod site_args;

@@ -32,6 +32,8 @@ pub(super) struct OwnProgram {
 
 #[derive(Clone, Copy, ValueEnum)]
 enum Contract {
+    /// Any service on PORT, by default one node; only your command judges it
+    None,
     /// The chapter's API; the nodes converge
     Chapter,
     /// Also linearizable reads; no acknowledged write is lost
@@ -59,10 +61,11 @@ impl OwnProgram {
         if let Some(failover) = self.failover {
             spec = spec.with_failover(failover);
         }
-        if let Some(Contract::Raft) = self.contract {
-            spec = spec.with_raft_contract();
-        }
-        Ok(Some(spec))
+        Ok(Some(match self.contract {
+            Some(Contract::Raft) => spec.with_raft_contract(),
+            Some(Contract::None) => spec.without_contract(self.failover),
+            Some(Contract::Chapter) | None => spec,
+        }))
     }
 
     /// Returns the given options, for a command that repeats a run.

@@ -289,6 +289,8 @@ async fn play_live(
         ..temporary_cluster::setup_options(&scenario.setup, global)?
     };
     let booted = TemporaryCluster::boot(Launch {
+        servers: None,
+        variables: Vec::new(),
         options,
         engine,
         sites,

@@ -10,7 +10,7 @@ use crate::cli::up::disk_failure;
 use crate::hosts::sites;
 use crate::replica::multi_leader::{Conflicts, MAX_NODES, Topology};
 
-const OTHER_STORES: [&str; 3] = ["engine", "exec", "compose"];
+const OTHER_STORES: [&str; 5] = ["engine", "exec", "compose", "urls", "variables"];
 
 #[derive(Args)]
 pub(super) struct SiteArgs {

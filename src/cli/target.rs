@@ -19,7 +19,7 @@ use crate::hosts::client::{cluster_status, peer_status};
 use crate::hosts::registry::{self, FindError, StateFile};
 use crate::model::engine::DesiredState;
 use crate::model::wire::control::{ClusterInfoBrief, ClusterStatus, NodeAddress, NodeRow};
-use crate::model::wire::store::{NO_CLIENT, StoreInfo};
+use crate::model::wire::store::StoreInfo;
 
 /// How long a node may take to answer, unless a command sets another timeout.
 pub(super) const NODE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -169,8 +169,8 @@ impl RunningCluster {
     pub(super) async fn data_nodes(&self) -> Result<Vec<NodeAddress>, CliError> {
         let mut nodes = self.state.nodes.clone();
         if let Some(store) = self.store().await? {
-            if store.capabilities.client.is_none() {
-                return Err(CliError::new("unsupported", NO_CLIENT));
+            if let Some(why) = store.capabilities.operation_refusal() {
+                return Err(CliError::new("unsupported", why));
             }
             for node in &mut nodes {
                 node.url = self.control.gateway_url(&node.id);

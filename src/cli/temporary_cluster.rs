@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches, Parser};
 use tokio::time::Instant;
@@ -18,6 +19,7 @@ use crate::cli::args::GlobalArgs;
 use crate::cli::error::{CliError, clap_message};
 use crate::cli::launch::{Launch, is_ready, own_failover};
 use crate::cli::out;
+use crate::cli::server_args::mask_servers;
 use crate::cli::up::{Up, boot_error, registry_error, republish, state_file};
 use crate::front::control::{self, Access};
 use crate::hosts::client::control::ControlClient;
@@ -45,12 +47,19 @@ pub(super) fn options(flags: &str, global: &GlobalArgs) -> Result<Launch, CliErr
 }
 
 pub(super) fn parse_flags(flags: &str) -> Result<Up, CliError> {
-    let invalid = |why: &str| CliError::usage(format!("--up '{flags}': {why}"));
+    let invalid = |why: &str| CliError::usage(mask_servers(&format!("--up '{flags}': {why}")));
+    // The user may have typed both options outside `--up`.
+    let refused = |error: clap::Error| match error.kind() {
+        ErrorKind::ArgumentConflict if flags.contains("--server") => {
+            CliError::usage(clap_message(&error))
+                .hint("a cluster consists either of your servers, or of nodes that it starts")
+        }
+        _ => invalid(&clap_message(&error)).hint("see: cluster up --help"),
+    };
     let words = shlex::split(flags).ok_or_else(|| invalid("a closing quote is missing"))?;
     let parsed = Flags::command().try_get_matches_from(words);
     let parsed = parsed.and_then(|matches| Ok((Flags::from_arg_matches(&matches)?, matches)));
-    let (parsed, matches) =
-        parsed.map_err(|error| invalid(&clap_message(&error)).hint("see: cluster up --help"))?;
+    let (parsed, matches) = parsed.map_err(refused)?;
     let is_given = |name| matches.value_source(name) == Some(ValueSource::CommandLine);
     // These would have no effect on a temporary cluster.
     if let Some(flag) = ["control_port", "detach", "html"]

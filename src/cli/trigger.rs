@@ -27,6 +27,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
   cluster trigger kill --at logged --for 2s      the leader dies between its log and the commit
   cluster trigger reset --at before --nth 3
   cluster trigger kill --method INCRBY           on Redis
+  cluster trigger reset --method COMMIT          PostgreSQL commits, and the client never learns it
   cluster trigger reset --method POST --key /orders
   cluster trigger reset --at answered --nth 4    the fourth turn of gRPC, TLS or any other protocol
   cluster trigger kill --at delivered --only votes    a node dies right after it has answered a candidate
@@ -44,10 +45,10 @@ pub(super) struct Trigger {
         requires = "fault"
     )]
     at: Moment,
-    /// Count only requests with this HTTP method or this command of Redis; `turn` counts only turns
+    /// Count only requests with this HTTP method, or this command of Redis or SQL; `turn` counts only turns
     #[arg(long, requires = "fault")]
     method: Option<String>,
-    /// Count only requests for this key, or without a key for this path
+    /// Count only requests for this key, or without a key for this path, or for this table
     #[arg(long, requires = "fault")]
     key: Option<String>,
     /// Count only what happens at these nodes
@@ -62,7 +63,7 @@ pub(super) struct Trigger {
     /// Fire at the Nth such request that reaches the moment
     #[arg(long, value_name = "N", default_value_t = 1, requires = "fault")]
     nth: u64,
-    /// Let the node return after this time [default: it waits for heal or revive]
+    /// Let the node return, a delay end, or a drop become a reset after this time [default: it waits for heal or revive]
     #[arg(long = "for", value_name = "DURATION", value_parser = duration, requires = "fault")]
     time: Option<Duration>,
     /// Return once the trigger has fired

@@ -25,6 +25,7 @@ use crate::cli::launch::{Launch, start_error};
 use crate::cli::mode_args::ProtocolArgs;
 use crate::cli::out;
 use crate::cli::own_program::OwnProgram;
+use crate::cli::server_args::ServerArgs;
 use crate::cli::shutdown_signal::ShutdownSignal;
 use crate::cli::site_args::SiteArgs;
 use crate::front::control;
@@ -34,7 +35,7 @@ use crate::hosts::cluster::boot::{self, random_seed};
 use crate::hosts::cluster::descriptors::{self, ClientLimit};
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::{BootError, ClusterOptions};
-use crate::hosts::engines::EngineSpec;
+use crate::hosts::engines::{EngineSpec, Servers};
 use crate::hosts::registry::{self, RegistryError, StateFile, StateFileLock, UnsafeReason};
 use crate::hosts::tasks::layout::ClusterLayout;
 use crate::model::recording::Recorder;
@@ -44,6 +45,10 @@ use crate::replica::disk::DiskError;
 
 /// Environment variable that `up --detach` sets for the background process: the name of its log file.
 pub(super) const DETACHED: &str = "CLUSTER_DETACHED";
+
+pub(super) const CLIENTS_REACH: &str = "clients of the proxy reach this server";
+
+pub(super) const USE_PROXY: &str = "put the host and the port of the proxy into your own URL";
 
 const DEFAULT_PORT: u16 = 4001;
 
@@ -84,10 +89,13 @@ const BUILT_IN_ONLY: [&str; 14] = [
   cluster up --engine etcd             real etcd processes, from PATH
   cluster up --exec 'python3 node.py'  your own program as each node
   cluster up --compose compose.yml     the services of a Compose file, without Docker
+  cluster up --env DATABASE_URL        a proxy in front of your server, for faults by hand
   cluster up --raft -- pytest tests/   for the length of a command, on free ports
   cluster up --detach                  in the background; stop it with: cluster down")]
 #[command(mut_arg("exec", |arg| arg.conflicts_with_all(BUILT_IN_ONLY)))]
 #[command(mut_arg("compose", |arg| arg.conflicts_with_all(BUILT_IN_ONLY).conflicts_with("nodes")))]
+#[command(mut_arg("urls", |arg| arg.conflicts_with_all(BUILT_IN_ONLY).conflicts_with_all(["engine", "exec", "compose"])))]
+#[command(mut_arg("variables", |arg| arg.conflicts_with_all(BUILT_IN_ONLY)))]
 pub(super) struct Up {
     /// Number of nodes, 1 to 1000 [default: the nodes found in --data-dir, or 3]
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1000))]
@@ -107,11 +115,13 @@ pub(super) struct Up {
     /// Address that the control server listens on [default: --host if that is a loopback address, otherwise 127.0.0.1]
     #[arg(long, value_name = "ADDRESS", value_parser = host)]
     control_host: Option<IpAddr>,
-    /// Run another store as processes: etcd, redis, valkey, or a recipe FILE.toml (see: cluster engines)
+    /// Run another store as processes: etcd, redis, valkey, postgres, patroni, or a recipe FILE.toml (see: cluster engines)
     #[arg(long, value_name = "NAME|FILE", conflicts_with_all = BUILT_IN_ONLY)]
     pub(super) engine: Option<String>,
     #[command(flatten)]
     pub(super) program: OwnProgram,
+    #[command(flatten)]
+    servers: ServerArgs,
     /// Pass a setting to the engine; PROCESS.NAME=VALUE goes to another process than its first
     #[arg(long = "set", value_name = "NAME=VALUE", requires = "engine")]
     pub(super) settings: Vec<String>,
@@ -181,9 +191,10 @@ impl Up {
             .map(|engine| EngineSpec::load(engine, &self.settings));
         let engine = engine.transpose().map_err(start_error)?;
         let engine = engine.or(self.program.spec(self.port() == DEFAULT_PORT, global)?);
-        let sites = match engine {
-            Some(_) => None,
-            None => self
+        let servers = self.servers(engine.is_some())?;
+        let sites = match engine.is_some() || servers.is_some() {
+            true => None,
+            false => self
                 .sites
                 .topology(self.nodes, self.data_dir.as_deref(), &self.rules)?,
         };
@@ -195,7 +206,34 @@ impl Up {
             options: self.options(global, sites.map(|sites| sites.nodes))?,
             engine,
             sites,
+            servers,
+            variables: self.servers.variables.clone(),
         })
+    }
+
+    fn servers(&self, has_engine: bool) -> Result<Option<Servers>, CliError> {
+        let ServerArgs {
+            urls,
+            variables,
+            remote,
+        } = &self.servers;
+        self.servers.check_variables()?;
+        if has_engine || (urls.is_empty() && variables.is_empty()) {
+            return match remote {
+                true => Err(
+                    CliError::usage("--remote is for a server that already runs")
+                        .hint("leave it out, or give --server URL or --env NAME without an engine"),
+                ),
+                false => Ok(None),
+            };
+        }
+        if self.nodes.is_some() || self.data_dir.is_some() {
+            let message = "each server is one node, and keeps its own data";
+            return Err(CliError::usage(message).hint("leave out --nodes and --data-dir"));
+        }
+        Servers::new(urls, variables, *remote)
+            .map(Some)
+            .map_err(start_error)
     }
 
     fn options(
@@ -354,6 +392,7 @@ pub(super) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     let shutdown = ShutdownSignal::new()?;
     up.warn(global);
     let launch = up.recorded_launch(global)?;
+    launch.announce_servers(CLIENTS_REACH);
     let address = SocketAddr::new(up.control_host(), up.control_port);
     let lines = EventFormatter::new(up.timing.lang, up.timing.course);
     serve(global, address, lines, shutdown, Box::pin(launch.boot())).await
@@ -583,7 +622,11 @@ fn banner(global: &GlobalArgs, cluster: &dyn NodeHost, state: &StateFile) -> Str
     } else {
         format!("{} nodes", info.nodes.len())
     };
+    let has_servers = store
+        .as_ref()
+        .is_some_and(|store| store.capabilities.servers);
     let data = match info.storage.as_str() {
+        _ if has_servers => USE_PROXY.to_owned(),
         "memory" => "data in memory, gone when this ends".to_owned(),
         directory => format!("data in {directory}"),
     };
@@ -595,6 +638,15 @@ fn banner(global: &GlobalArgs, cluster: &dyn NodeHost, state: &StateFile) -> Str
         head.push_str(&format!("\n  {}", describe_sites(store)));
     }
     let command = |name| CommandLine::for_cluster(global, name);
+    if has_servers {
+        return format!(
+            "{head}\n  {}\n\nnext, in another terminal:\n  {} reset\n  {} node-1 --outage --for 2s\n  {}\n",
+            control_address(state),
+            command("trigger"),
+            command("client"),
+            command("heal")
+        );
+    }
     head.push_str(&format!(
         "\n  {}\n\npromised: {}\nnext, in another terminal:\n  {} name Alice\n  {}\n  {} leader\n",
         control_address(state),

@@ -7,7 +7,7 @@ use crate::cli::client_command::{ClientCommand, Signals, exit_code};
 use crate::cli::error::CliError;
 use crate::cli::out;
 use crate::cli::temporary_cluster::claim_unique_name;
-use crate::cli::up::{Up, registry_error};
+use crate::cli::up::{CLIENTS_REACH, Up, registry_error};
 use crate::hosts::registry;
 use crate::model::recording::page;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
@@ -21,6 +21,8 @@ pub(super) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     let mut signals = Signals::listen()?;
     up.warn(global);
     let launch = up.recorded_launch(global)?;
+    launch.announce_servers(CLIENTS_REACH);
+    let command = command.on(&launch);
     // A name in the environment belongs to another cluster, such as that of an outer command.
     let inherited = std::env::var("CLUSTER_NAME").ok();
     let name_lock = match &global.cluster {
@@ -31,7 +33,7 @@ pub(super) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     };
     let down = CancellationToken::new();
     let cluster = tokio::select! {
-        cluster = TemporaryCluster::boot_named(launch, name_lock, down.clone()) => cluster?,
+        cluster = TemporaryCluster::boot_named(launch.clone(), name_lock, down.clone()) => cluster?,
         code = signals.exit_code() => return Err(CliError::silent(code)),
     };
     let command = command.direct(&cluster.state, cluster.host().store().as_ref());

@@ -7,7 +7,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `hosted` | any node host as an `Engine`, for the control server |
-//! | `engines` | other stores as processes, from recipes, or attached |
+//! | `engines` | other stores as processes, from recipes, or attached; a user's servers |
 //! | `sites` | multi-leader nodes: Tokio tasks, each with a port and a disk |
 //! | `tasks` | the built-in nodes: Tokio tasks, each with a port and a disk |
 //! | `monitor` | watches an engine: roles from probes, operations, lost writes |

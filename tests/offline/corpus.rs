@@ -72,3 +72,8 @@ fn node_starts_on_a_disk_or_rejects_it_with_a_reason() {
 fn control_characters_in_answers_are_escaped() {
     replay("answers");
 }
+
+#[test]
+fn reader_of_postgres_ends_each_request_at_most_once() {
+    replay("postgres");
+}

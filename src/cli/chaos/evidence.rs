@@ -18,7 +18,9 @@ pub(super) struct CommandEvidence<'a> {
     pub(super) store: Option<&'a StoreInfo>,
     /// Whether chaos has clients of its own, whose history can carry a verdict.
     pub(super) has_clients: bool,
+    pub(super) nodes: usize,
     pub(super) traffic_before: Option<Traffic>,
+    pub(super) traffic_at_first_fault: Option<Traffic>,
 }
 
 impl CommandEvidence<'_> {
@@ -35,6 +37,7 @@ impl CommandEvidence<'_> {
             state.not_observed.get_or_insert(why.to_owned());
         }
         if let Some(store) = self.store
+            && store.capabilities.client.is_some()
             && state.not_converged.is_none()
             && state.not_observed.is_none()
             && !self.compare_all_keys(store, state).await
@@ -57,14 +60,38 @@ impl CommandEvidence<'_> {
             );
         }
         let after = self.control.traffic().await.ok().flatten();
-        let Some((before, after)) = self.traffic_before.zip(after) else {
+        let Some((before, after)) = self.traffic_before.as_ref().zip(after) else {
             return Some(
                 "the cluster does not tell whether the command has contacted it; use --up",
             );
         };
-        (after.of_clients == before.of_clients).then_some(
-            "the command never contacted the cluster; take the addresses from CLUSTER_URLS",
-        )
+        let capabilities = self.store.map(|store| &store.capabilities);
+        let is_judged_alone = capabilities.is_some_and(|it| it.client.is_none());
+        if after.of_clients == before.of_clients {
+            return Some(match capabilities.is_some_and(|it| it.servers) {
+                true => {
+                    "the command never used the proxy; let it take its address from the variable of --env, or from CLUSTER_URLS"
+                }
+                false => {
+                    "the command never contacted the cluster; take the addresses from CLUSTER_URLS"
+                }
+            });
+        }
+        let has_servers = capabilities.is_some_and(|it| it.servers);
+        let is_used =
+            |node: &&String| before.connections.get(*node) != after.connections.get(*node);
+        if has_servers && after.connections.keys().filter(is_used).count() < self.nodes {
+            return Some(
+                "the command did not use the proxy for each server; check where it takes their addresses from, or leave the unused ones out",
+            );
+        }
+        let is_late = |first: &Traffic| is_judged_alone && first.of_clients == after.of_clients;
+        self.traffic_at_first_fault
+            .as_ref()
+            .is_some_and(is_late)
+            .then_some(
+                "the command sent no request after the first fault had begun; let it work longer",
+            )
     }
 
     /// Settling compares only the keys of our own clients on an engine. Returns `false` if the others cannot be listed.

@@ -37,7 +37,7 @@ const MAX_NODES: usize = 9;
 const MIN_FAILOVER: Duration = Duration::from_millis(250);
 
 pub(super) async fn run(args: &Chaos, global: &GlobalArgs) -> Result<(), CliError> {
-    let flags = args.up.as_deref().ok_or_else(|| {
+    let flags = args.flags().ok_or_else(|| {
         CliError::usage("the hunt starts a new cluster for each schedule, so it needs --up")
             .hint("for example: cluster chaos --hunt --up '--engine etcd'")
     })?;
@@ -45,17 +45,27 @@ pub(super) async fn run(args: &Chaos, global: &GlobalArgs) -> Result<(), CliErro
         let message = "the hunt cannot judge availability: each of its clients asks one node, which may be cut off";
         return Err(CliError::usage(message).hint("leave out --hunt"));
     }
-    let up = temporary_cluster::parse_flags(flags)?;
+    let up = temporary_cluster::parse_flags(&flags)?;
     let Launch {
         options,
         engine,
         sites,
+        servers,
+        ..
     } = up.launch(global)?;
+    if servers.is_some() {
+        let message =
+            "the hunt writes to the store, and cluster sends your server no request of its own";
+        return Err(CliError::usage(message)
+            .hint("hunt on an engine: --engine patroni; or test your command: cluster sweep"));
+    }
     let listed = engine
         .as_ref()
         .and_then(EngineSpec::listed_nodes)
         .map(|nodes| nodes.len());
-    let nodes = listed.or(options.nodes).unwrap_or(3);
+    let nodes = listed
+        .or(options.nodes)
+        .unwrap_or(engine.as_ref().map_or(3, EngineSpec::default_nodes));
     if sites.is_some()
         || options.data_dir.is_some()
         || options.snapshot_every.is_some()
@@ -76,6 +86,8 @@ pub(super) async fn run(args: &Chaos, global: &GlobalArgs) -> Result<(), CliErro
         .try_for_each(|file| out::check_writable(file.as_ref()))?;
     let boot = |setup: &Setup| {
         let launch = temporary_cluster::setup_options(setup, global).map(|options| Launch {
+            servers: None,
+            variables: Vec::new(),
             options: ClusterOptions {
                 recorder: temporary_cluster::recorder(true),
                 ..options

@@ -25,6 +25,7 @@ use crate::cli::client_command::{self, ClientCommand};
 use crate::cli::command_line::CommandLine;
 use crate::cli::error::CliError;
 use crate::cli::launch::Launch;
+use crate::cli::server_args::UpShortcuts;
 use crate::cli::shutdown_signal::ShutdownSignal;
 use crate::cli::sim::search_config;
 use crate::cli::temporary_cluster::claim_unique_name;
@@ -75,7 +76,7 @@ fn role(name: &str) -> Result<Target, String> {
 ///
 /// Exit code 0: the promise was kept; 1: it was broken; 4: unknown, for example because no fault took effect or the
 /// cluster did not start; 130: interrupted before a promise was broken.
-#[derive(Args)]
+#[derive(Args, Clone)]
 #[command(after_help = "Examples:
   cluster chaos                                       tests the running cluster for a minute
   cluster chaos --up '--raft --nodes 5' --for 20s --seed 7   tests a temporary cluster
@@ -84,6 +85,7 @@ fn role(name: &str) -> Result<Target, String> {
   cluster chaos --up '--raft' --history out.jsonl; cluster check out.jsonl
   cluster chaos --up '--engine etcd' --consistency local --expect linearizable
   cluster chaos --up '--raft' --clients 0 -- python3 load.py  only your command sends requests
+  cluster chaos --env DATABASE_URL -- python3 load.py        outages and delays in front of your server
   cluster chaos --sim --up '--raft --nodes 5' --seed 7       the same schedule in the simulator")]
 pub(super) struct Chaos {
     /// How long the clients read and write
@@ -104,9 +106,9 @@ pub(super) struct Chaos {
         default_value = TARGETS
     )]
     target: Vec<Target>,
-    /// Number of clients; with 0, the command and convergence decide the verdict
-    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u16).range(0..=200))]
-    clients: u16,
+    /// Number of clients; with 0, the command and convergence decide the verdict [default: 5; 0 on your own server or service]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(0..=200))]
+    clients: Option<u16>,
     /// Operations per second, of all clients together [default: 200; 50 for your own program]
     #[arg(long, value_name = "N",  value_parser = clap::value_parser!(u64).range(1..=100_000))]
     rate: Option<u64>,
@@ -131,6 +133,8 @@ pub(super) struct Chaos {
     /// Test a temporary cluster, started with these flags of `up`; it uses free ports unless you give --port
     #[arg(long, value_name = "FLAGS", allow_hyphen_values = true)]
     up: Option<String>,
+    #[command(flatten)]
+    shortcuts: UpShortcuts,
     /// Run the schedule in the simulator, in virtual time
     #[arg(long)]
     sim: bool,
@@ -146,12 +150,44 @@ pub(super) struct Chaos {
 }
 
 impl Chaos {
+    fn clients(&self) -> u16 {
+        self.clients.unwrap_or(5)
+    }
+
+    /// Returns the flags of a temporary cluster, if the user asks for one.
+    fn flags(&self) -> Option<String> {
+        self.shortcuts.flags(self.up.as_deref())
+    }
+
+    /// On a user's server or service, only the command sends requests.
+    fn for_store(&self, store: Option<&StoreInfo>) -> Result<Chaos, CliError> {
+        let is_users = |store: &&StoreInfo| {
+            store.capabilities.client.is_none()
+                && (store.capabilities.servers || store.programs.is_some())
+        };
+        let Some(store) = store.filter(is_users) else {
+            return Ok(self.clone());
+        };
+        if self.clients.is_some_and(|clients| clients > 0) || self.command.is_empty() {
+            let message = format!(
+                "chaos sends {} no request of its own, so only a command can judge it",
+                store.engine.replace('-', " ")
+            );
+            return Err(CliError::usage(message).hint("add -- COMMAND, and leave out --clients"));
+        }
+        let args = Chaos {
+            clients: Some(0),
+            ..self.clone()
+        };
+        args.check_clients().map(|()| args)
+    }
+
     fn check_clients(&self) -> Result<(), CliError> {
         let judges_clients = self.expect != Expect::Promised
             || self.min_availability.is_some()
             || self.consistency.is_some()
             || self.history.is_some();
-        if self.clients > 0 {
+        if self.clients() > 0 {
             Ok(())
         } else if self.command.is_empty() {
             Err(CliError::usage("with --clients 0, nothing sends requests")
@@ -184,13 +220,12 @@ async fn run_chaos(args: &Chaos, global: &GlobalArgs) -> Result<(), CliError> {
     out::check_writable(args.history.as_ref())?;
     out::check_writable(args.html.as_ref())?;
     let launch = args
-        .up
-        .as_ref()
-        .map(|flags| temporary_cluster::options(flags, global))
+        .flags()
+        .map(|flags| temporary_cluster::options(&flags, global))
         .transpose()?;
     let config = match &launch {
         // An engine tells what it offers only once it runs.
-        Some(launch) if launch.engine.is_some() || launch.sites.is_some() => None,
+        Some(launch) if launch.store().is_some() || launch.sites.is_some() => None,
         Some(launch) => Some(ClusterConfig::of_built_in(&launch.options)?),
         None => {
             let running = target::find_running(global)?;
@@ -210,6 +245,16 @@ async fn run_chaos(args: &Chaos, global: &GlobalArgs) -> Result<(), CliError> {
         let hint = "leave out --sim, or simulate the built-in store: --sim --up '--raft'";
         return Err(CliError::usage(message).hint(hint));
     }
+    let store = config.as_ref().and_then(|config| config.store.clone());
+    let mut args = args.for_store(store.or(launch.as_ref().and_then(Launch::store)).as_ref())?;
+    if let Some(launch) = &launch {
+        launch.announce_servers("the faults may make the command repeat writes there");
+    }
+    // From here on, the words of the command are only printed.
+    args.command = launch.as_ref().map_or(args.command.clone(), |launch| {
+        launch.mask_words(&args.command)
+    });
+    let args = &args;
     match config
         .map(|config| PlannedRun::announce(args, global, config))
         .transpose()?
@@ -275,7 +320,9 @@ async fn live(
             global,
         ),
     )?;
-    let booted = match launch {
+    let command =
+        command.map(|command| launch.as_ref().map_or(command, |launch| command.on(launch)));
+    let booted = match launch.clone() {
         Some(mut launch) => {
             launch.options.recorder = temporary_cluster::recorder(args.html.is_some());
             Some(match command {
@@ -315,13 +362,19 @@ async fn live(
     } = played?;
     let (began, judge) = (Instant::now(), planned.judge(args));
     let (losses, measures) = (judge.losses(&run), measure(&run));
-    let mut verdict = match args.clients {
+    let mut verdict = match args.clients() {
         0 => judge.convergence(&run),
         _ => judge.verdict(&run, &losses, &measures),
     };
     // A fault that reaches only a part of a node may be why the command failed.
     if let Some(status) = command_status.filter(|_| judge.bypass().is_none()) {
-        verdict = command::verdict(verdict, &run, status);
+        let store = planned.store.as_ref();
+        let is_judged_alone = store.is_some_and(|store| store.capabilities.client.is_none());
+        verdict = if is_judged_alone && !status.success() && run.faults.is_empty() {
+            Verdict::Unknown("the command failed before the first fault; first make it pass: cluster up … -- COMMAND".to_owned())
+        } else {
+            command::verdict(verdict, &run, status)
+        };
     }
     let report = ChaosReport {
         args,
@@ -383,13 +436,28 @@ async fn plan_and_play(
     };
     let started = Instant::now();
     let traffic_before = control.traffic().await.map_err(failed)?;
-    let (mut run, command_status) = play(global, &planned, setup).await?;
+    let ((mut run, command_status), traffic_at_first_fault) = {
+        let mut traffic = None;
+        let sampling = async {
+            let first = planned.plan.steps.first().map_or(0, |step| step.at);
+            tokio::time::sleep(Duration::from_micros(first)).await;
+            traffic = control.traffic().await.ok().flatten();
+            std::future::pending::<std::convert::Infallible>().await
+        };
+        let played = tokio::select! {
+            played = play(global, &planned, setup) => played?,
+            never = sampling => match never {},
+        };
+        (played, traffic)
+    };
     if command_status.is_some() {
         let evidence = CommandEvidence {
             control: &control,
             store: planned.store.as_ref(),
-            has_clients: args.clients > 0,
+            has_clients: args.clients() > 0,
+            nodes: planned.plan.nodes,
             traffic_before,
+            traffic_at_first_fault,
         };
         planned.gaps = evidence.collect(&mut run).await;
     }

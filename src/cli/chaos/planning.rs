@@ -118,6 +118,7 @@ impl PlannedRun {
             gaps: Vec::new(),
         };
         let uncheckable = planned.judge(args).why_uncheckable(&RecordedRun::default());
+        let uncheckable = uncheckable.filter(|_| args.clients() > 0);
         notes.extend(uncheckable.map(|why| format!("this run cannot pass; {why}")));
         for note in notes {
             out::note(global, &clean(&note));
@@ -216,7 +217,7 @@ fn plan_options(args: &Chaos, config: &ClusterConfig) -> plan_generator::ChaosOp
         faults,
         targets: args.target.clone(),
         time: args.time.as_micros() as u64,
-        clients: args.clients.into(),
+        clients: args.clients().into(),
         rate: args.rate(config.store.as_ref()),
         keys: args.keys.into(),
         expect: args.expect,

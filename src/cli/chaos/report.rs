@@ -35,7 +35,7 @@ use crate::trials::chaos::loss_causes::{LossGroup, explain_losses};
 use crate::trials::chaos::losses::Losses;
 use crate::trials::chaos::measures::Measures;
 use crate::trials::chaos::not_checked::{Check, NotChecked};
-use crate::trials::chaos::store_plan::{default_rate, is_own_program};
+use crate::trials::chaos::store_plan::{default_rate, extras_of, is_own_program};
 use crate::trials::chaos::verdict::{BrokenPromise, Verdict};
 use crate::trials::harness::recorded_run::{RecordedFault, RecordedRun};
 
@@ -69,9 +69,9 @@ pub(super) fn announce(global: &GlobalArgs, planned: &PlannedRun, args: &Chaos) 
     let load = format!(
         "{} operations a second by {} clients",
         args.rate(planned.store.as_ref()),
-        args.clients
+        args.clients()
     );
-    let run = match (args.clients, args.command.is_empty()) {
+    let run = match (args.clients(), args.command.is_empty()) {
         (0, _) => format!("{name}: faults while the command runs, for at most {time}"),
         (_, true) => format!("{name}: {time} of {load} on {} keys", args.keys),
         (_, false) => format!(
@@ -92,7 +92,8 @@ pub(super) fn announce(global: &GlobalArgs, planned: &PlannedRun, args: &Chaos) 
     out::note(global, "planned:");
     for TimedStep { at, step } in &plan.steps {
         let what = match step {
-            PlanStep::Fault { fault, .. } => fault_text::describe(fault, plan.nodes),
+            PlanStep::Fault { fault, .. } => extras_of(planned.store.as_ref(), fault)
+                .describe(fault, &fault_text::describe(fault, plan.nodes)),
             PlanStep::Operate {
                 operation, target, ..
             } => operation.describe(target.as_ref().map(Target::as_str)),
@@ -181,10 +182,19 @@ impl ChaosReport<'_> {
         self.run.faults.iter().filter(|s| s.skip_reason.is_none())
     }
 
+    /// Without a store client, nothing else can be observed.
+    fn is_judged_by_command(&self) -> bool {
+        let store = self.planned.store.as_ref();
+        store.is_some_and(|store| store.capabilities.client.is_none())
+    }
+
     /// Describes the promise that was checked.
     fn expected(&self) -> String {
+        if self.is_judged_by_command() {
+            return "success of the command".to_owned();
+        }
         let promise = match self.planned.plan.expect {
-            _ if self.args.clients == 0 => "convergence".to_owned(),
+            _ if self.args.clients() == 0 => "convergence".to_owned(),
             Expect::Promised => format!("what {} promises", self.promise()),
             _ => self.promise(),
         };
@@ -210,15 +220,20 @@ impl ChaosReport<'_> {
         let judge = self.planned.judge(self.args);
         let mut all = judge.not_checked(self.run);
         // Without clients, only convergence is judged.
-        all.retain(|one| self.args.clients > 0 || one.what == Check::Convergence);
-        all.extend(judge.untested_faults(self.run));
+        all.retain(|one| self.args.clients() > 0 || one.what == Check::Convergence);
+        all.retain(|_| !self.is_judged_by_command());
+        all.extend(
+            judge
+                .untested_faults(self.run)
+                .filter(|_| !self.is_judged_by_command()),
+        );
         all.extend_from_slice(&self.planned.gaps);
         all
     }
 
     /// Returns `None` if no loss was found, but not all keys were read.
     fn lost(&self) -> Option<usize> {
-        let is_checked = self.args.clients > 0
+        let is_checked = self.args.clients() > 0
             && self
                 .not_checked()
                 .iter()
@@ -340,7 +355,7 @@ impl ChaosReport<'_> {
                 n => format!(", {n} did not"),
             }
         );
-        if self.args.clients == 0 {
+        if self.args.clients() == 0 {
             lines.push(format!("  {faults}"));
             lines.extend(self.planned.left_out_lines());
             return lines;
@@ -484,7 +499,7 @@ impl ChaosReport<'_> {
     /// Returns the command that repeats this run.
     fn repeat_command(&self) -> String {
         let args = self.args;
-        let command = match args.up {
+        let command = match args.flags() {
             Some(_) => CommandLine::new("chaos"),
             // Without --up, the running cluster determines the mode and the nodes, even with --sim.
             None => CommandLine::for_cluster(self.global, "chaos"),
@@ -500,7 +515,7 @@ impl ChaosReport<'_> {
                 super::FAULTS.to_owned(),
             )
             .option_unless_default("target", targets.join(","), super::TARGETS.to_owned())
-            .option_unless_default("clients", args.clients, 5)
+            .option_unless_default("clients", args.clients(), 5)
             .option_unless_default("rate", args.rate(store), default_rate(store))
             .option_unless_default("keys", args.keys, 5)
             .option_unless_default("expect", name_of(args.expect), name_of(Expect::Promised))
@@ -514,10 +529,7 @@ impl ChaosReport<'_> {
             None => command,
         };
         let command = command.flag("sim", args.sim);
-        let command = match &args.up {
-            Some(flags) => command.option_with_flags("up", flags),
-            None => command,
-        };
+        let command = args.shortcuts.repeat(args.up.as_deref(), command);
         command.then_command(&args.command).to_string()
     }
 }

@@ -62,6 +62,8 @@ impl ExerciseCluster {
         };
         let booting = TemporaryCluster::boot_named(
             Launch {
+                servers: None,
+                variables: Vec::new(),
                 options,
                 engine: None,
                 sites,

@@ -97,6 +97,8 @@ async fn grade(args: &Grade, global: &GlobalArgs) -> Result<(), CliError> {
     let progress = Progress::new(global);
     let start = |setup: &Setup, engine, recorder| {
         let launch = temporary_cluster::setup_options(setup, global).map(|options| Launch {
+            servers: None,
+            variables: Vec::new(),
             options: ClusterOptions {
                 recorder: Some(recorder),
                 ..options

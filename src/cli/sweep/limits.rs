@@ -3,8 +3,10 @@
 use serde::Serialize;
 
 use crate::base::text::format_count;
+use crate::cli::launch::Launch;
 use crate::cli::sweep::Sweep;
 use crate::hosts::cluster::requests::LoggedRequest;
+use crate::hosts::engines::Servers;
 use crate::model::wire::triggers::Moment;
 use crate::trials::sweep::runner::Baseline;
 
@@ -16,13 +18,25 @@ pub(super) struct Limits {
 }
 
 impl Limits {
-    pub(super) fn of(args: &Sweep, baseline: &Baseline) -> Limits {
+    pub(super) fn of(args: &Sweep, launch: &Launch, baseline: &Baseline) -> Limits {
         let (mut limits, unwatched) = (Limits::default(), baseline.run.unwatched);
         let connections = |count: usize| format_count(count, "connection", "connections");
         let bypasses = baseline.run.store.bypasses.iter();
         limits.doubts.extend(
             bypasses.map(|bypass| format!("faults cannot reach the whole cluster: {bypass}")),
         );
+        let requests = &baseline.run.requests;
+        for (node, name) in baseline
+            .run
+            .store
+            .nodes
+            .iter()
+            .zip(launch.servers.iter().flat_map(Servers::names))
+        {
+            if requests.iter().all(|logged| logged.request.node != node.id) {
+                limits.doubts.push(format!("the command sent no request to {name} through the proxy; check where it takes that address from, or leave the server out"));
+            }
+        }
         if !baseline.is_repeatable {
             limits.doubts.push("no two runs without faults took the same turns, so some may have met no fault; stop the client's pings and polls, or give it one connection at a time".to_owned());
         }

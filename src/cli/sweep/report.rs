@@ -7,18 +7,21 @@ use serde::Serialize;
 
 use crate::base::text::{clean, format_count};
 use crate::cli::args::GlobalArgs;
+use crate::cli::command_line::format_duration;
 use crate::cli::error::CliError;
+use crate::cli::launch::Launch;
 use crate::cli::out;
 use crate::cli::report::{self, BROKEN, INTERRUPTED, UNKNOWN, repeat_line};
 use crate::cli::sweep::Sweep;
 use crate::cli::sweep::limits::Limits;
+use crate::cli::sweep::selection::Selection;
 use crate::front::views::chaos::RunPage;
 use crate::front::views::junit::{self, TestCase};
 use crate::front::views::page::Tone;
 use crate::model::wire::triggers::{ClientRequest, Moment, RequestFault};
 use crate::trials::harness::recorded_run::RecordedRun;
 use crate::trials::sweep::point::Point;
-use crate::trials::sweep::run::{FaultedRun, Signature};
+use crate::trials::sweep::run::{FailureKind, FaultedRun, Signature};
 use crate::trials::sweep::runner::{Baseline, Outcome};
 use crate::trials::sweep::traffic::Traffic;
 
@@ -27,15 +30,27 @@ const MAX_LISTED: usize = 10;
 
 pub(super) struct Report<'a> {
     args: &'a Sweep,
+    launch: Launch,
     requests: Vec<ClientRequest>,
     traffic: Traffic,
     limits: Limits,
     absence: Duration,
     limit: Duration,
     planned: usize,
+    /// How many points the sweep does not try.
+    left_out: usize,
+    /// The runs that succeeded although a request took effect twice, by the shape of that request.
+    warnings: BTreeMap<u64, Warning>,
     began: Instant,
     points: BTreeMap<Point, PointReport>,
     groups: Vec<Group>,
+}
+
+#[derive(Serialize)]
+struct Warning {
+    what: String,
+    points: Vec<String>,
+    repeat: String,
 }
 
 /// Equal failures. Only the run at the first point is kept.
@@ -61,6 +76,8 @@ struct PointReport {
     at: Moment,
     fault: RequestFault,
     verdict: Verdict,
+    /// Null unless it failed.
+    kind: Option<FailureKind>,
     /// What happened, or why the point was not reached.
     what: String,
     duration_ms: u64,
@@ -70,6 +87,7 @@ struct PointReport {
 
 #[derive(Serialize)]
 struct Failure {
+    kind: FailureKind,
     what: String,
     points: Vec<String>,
     output: Vec<String>,
@@ -92,13 +110,35 @@ struct Summary<'a> {
     #[serde(flatten)]
     limits: &'a Limits,
     points: Vec<&'a PointReport>,
+    left_out: usize,
     failures: &'a [Failure],
+    warnings: Vec<&'a Warning>,
 }
 
 impl<'a> Report<'a> {
-    pub(super) fn new(args: &'a Sweep, baseline: &Baseline, planned: usize) -> Report<'a> {
+    pub(super) fn new(
+        args: &'a Sweep,
+        launch: &Launch,
+        baseline: &Baseline,
+        selection: &Selection,
+    ) -> Report<'a> {
+        let mut limits = Limits::of(args, launch, baseline);
+        limits.notes.extend(selection.note.clone());
+        if selection
+            .points
+            .iter()
+            .any(|point| point.ends_in_reset(baseline))
+        {
+            limits.notes.push(format!(
+                "a drop at PostgreSQL ended with a reset after {}, as by a keepalive; to see whether the client has a timeout of its own, let --for exceed --timeout",
+                format_duration(baseline.absence)
+            ));
+        }
         Report {
             args,
+            launch: launch.clone(),
+            left_out: selection.left_out,
+            warnings: BTreeMap::new(),
             requests: baseline
                 .run
                 .requests
@@ -106,10 +146,10 @@ impl<'a> Report<'a> {
                 .map(|logged| logged.request.clone())
                 .collect(),
             traffic: Traffic::of(&baseline.run.requests),
-            limits: Limits::of(args, baseline),
+            limits,
             absence: baseline.absence,
             limit: baseline.limit,
-            planned,
+            planned: selection.points.len(),
             began: Instant::now(),
             points: BTreeMap::new(),
             groups: Vec::new(),
@@ -139,6 +179,10 @@ impl<'a> Report<'a> {
             at: point.at,
             fault: point.fault,
             verdict,
+            kind: match &outcome {
+                Outcome::Reached(faulted) if verdict == Verdict::Failed => Some(faulted.kind()),
+                _ => None,
+            },
             what,
             duration_ms: run.map_or(0, |run| run.took.as_millis() as u64),
             output: run
@@ -147,8 +191,46 @@ impl<'a> Report<'a> {
                 .unwrap_or_default(),
         };
         self.points.insert(point, report);
-        if let (Outcome::Reached(faulted), Verdict::Failed) = (outcome, verdict) {
-            self.group(*faulted);
+        match outcome {
+            Outcome::Reached(faulted) if verdict == Verdict::Failed => self.group(*faulted),
+            Outcome::Reached(faulted) => self.warn_of_repeat(&faulted),
+            Outcome::NotReached(..) => {}
+        }
+    }
+
+    fn warn_of_repeat(&mut self, faulted: &FaultedRun) {
+        let Some(doubled) = faulted.doubled() else {
+            return;
+        };
+        let warning = self
+            .warnings
+            .entry(doubled.shape())
+            .or_insert_with(|| Warning {
+                what: faulted.sentence(),
+                points: Vec::new(),
+                repeat: self.args.repeat_command(&self.launch, faulted.point),
+            });
+        warning.points.push(faulted.point.to_string());
+    }
+
+    /// Takes `count` points out of the plan, for the reason in `doubt`.
+    pub(super) fn leave_out(&mut self, count: usize, doubt: String) {
+        (self.planned, self.left_out) = (self.planned - count, self.left_out + count);
+        if !self.limits.doubts.contains(&doubt) {
+            self.limits.doubts.push(doubt);
+        }
+    }
+
+    /// Takes the remaining points out of the plan, if there are any.
+    pub(super) fn stop(&mut self, why: String) {
+        if let count @ 1.. = self.planned - self.points.len() {
+            self.leave_out(
+                count,
+                format!(
+                    "{} not tried: {why}",
+                    format_count(count, "point was", "points were")
+                ),
+            );
         }
     }
 
@@ -206,7 +288,8 @@ impl<'a> Report<'a> {
 
     pub(super) fn finish(mut self, global: &GlobalArgs) -> Result<(), CliError> {
         self.groups.iter_mut().for_each(|group| group.points.sort());
-        self.groups.sort_by_key(|group| group.first.point);
+        self.groups
+            .sort_by_key(|group| (group.first.kind(), group.first.point));
         let mut written = Vec::new();
         let mut failures = Vec::new();
         for Group { first, points, .. } in &self.groups {
@@ -217,11 +300,12 @@ impl<'a> Report<'a> {
             let page =
                 page.map(|page| out::write_new_page(self.args.pages.as_deref(), &name, &page));
             failures.push(Failure {
+                kind: first.kind(),
                 what: first.sentence(),
                 points: points.iter().map(Point::to_string).collect(),
                 output: first.run.output.clone(),
                 page: page.and_then(|page| page.map_err(|error| written.push(Err(error))).ok()),
-                repeat: self.args.repeat_command(first.point),
+                repeat: self.args.repeat_command(&self.launch, first.point),
             });
         }
         written.extend(
@@ -242,7 +326,9 @@ impl<'a> Report<'a> {
             traffic: &self.traffic,
             limits: &self.limits,
             points: self.points.values().collect(),
+            left_out: self.left_out,
             failures: &failures,
+            warnings: self.warnings.values().collect(),
         };
         report::finish(global, exit, written, (&summary, &self.text(&failures)))
     }
@@ -267,7 +353,7 @@ impl<'a> Report<'a> {
                 ..RecordedRun::default()
             },
             measured: faulted.run.output.join("\n"),
-            repeat_command: &self.args.repeat_command(faulted.point),
+            repeat_command: &self.args.repeat_command(&self.launch, faulted.point),
         };
         Some(page.saved_at(faulted.run.recording.clone()?, Some(0)))
     }
@@ -318,20 +404,18 @@ impl<'a> Report<'a> {
                 .iter()
                 .map(|doubt| format!("  doubt: {doubt}")),
         );
-        for failure in failures.iter().take(MAX_LISTED) {
-            lines.extend([String::new(), format!("✗ {}", failure.what)]);
-            lines.extend(failure.output.iter().map(|line| format!("    {line}")));
-            if failure.points.len() > 1 {
-                lines.push(format!("  also:  {}", shortened(&failure.points[1..])));
-            }
-            lines.extend(failure.page.iter().map(|page| format!("  page:  {page}")));
-            lines.push(repeat_line(&failure.repeat));
-        }
-        if let more @ 1.. = failures.len().saturating_sub(MAX_LISTED) {
-            lines.extend([
-                String::new(),
-                format!("… and {more} more kinds of failure, which --json lists"),
-            ]);
+        let (listed, more) = failures.split_at(failures.len().min(MAX_LISTED));
+        let (grave, plain) =
+            listed.split_at(listed.partition_point(|it| it.kind != FailureKind::GaveUp));
+        lines.extend(self.failure_lines(grave));
+        lines.extend(self.warning_lines());
+        lines.extend(self.failure_lines(plain));
+        if !more.is_empty() {
+            let more = format!(
+                "… and {} more kinds of failure, which --json lists",
+                more.len()
+            );
+            lines.extend([String::new(), more]);
         }
         let mut not_reached: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         for point in self.with(Verdict::Unknown) {
@@ -354,6 +438,59 @@ impl<'a> Report<'a> {
             .join("\n")
     }
 
+    fn failure_lines(&self, failures: &[Failure]) -> Vec<String> {
+        let mut lines = Vec::new();
+        for of_kind in failures.chunk_by(|one, other| one.kind == other.kind) {
+            let kind = of_kind[0].kind;
+            let count = self
+                .points
+                .values()
+                .filter(|point| point.kind == Some(kind))
+                .count();
+            let what = match kind {
+                FailureKind::Repeated => "repeated a request that had taken effect",
+                FailureKind::Hung => "hung",
+                FailureKind::GaveUp => {
+                    "gave up with an error; a test without retries does that, and so does a failed assertion"
+                }
+            };
+            lines.extend([
+                String::new(),
+                format!(
+                    "At {}, the command {what}:",
+                    format_count(count, "point", "points")
+                ),
+            ]);
+            for failure in of_kind {
+                lines.extend([String::new(), format!("✗ {}", failure.what)]);
+                lines.extend(failure.output.iter().map(|line| format!("    {line}")));
+                lines.extend(also(&failure.points));
+                lines.extend(failure.page.iter().map(|page| format!("  page:  {page}")));
+                lines.push(repeat_line(&failure.repeat));
+            }
+        }
+        lines
+    }
+
+    fn warning_lines(&self) -> Vec<String> {
+        let count: usize = self
+            .warnings
+            .values()
+            .map(|warning| warning.points.len())
+            .sum();
+        let mut lines = Vec::new();
+        if count > 0 {
+            let points = format_count(count, "point", "points");
+            lines.extend([String::new(), format!("Warning: at {points}, the command succeeded, but a repeated request took effect twice:")]);
+        }
+        for warning in self.warnings.values().take(MAX_LISTED) {
+            lines.extend([String::new(), format!("! {}", warning.what)]);
+            lines.extend(also(&warning.points));
+            lines.push(repeat_line(&warning.repeat));
+        }
+        lines
+    }
+
     fn junit(&self) -> String {
         let case = |(point, report): (&Point, &PointReport)| TestCase {
             name: format!("{point} {}", self.requests[point.request - 1]),
@@ -367,7 +504,7 @@ impl<'a> Report<'a> {
             details: format!(
                 "{}\n{}",
                 report.output.join("\n"),
-                repeat_line(&self.args.repeat_command(*point))
+                repeat_line(&self.args.repeat_command(&self.launch, *point))
             ),
         };
         let mut cases: Vec<TestCase> = self.points.iter().map(case).collect();
@@ -387,6 +524,10 @@ impl<'a> Report<'a> {
         }));
         junit::document("cluster sweep", &cases)
     }
+}
+
+fn also(points: &[String]) -> Option<String> {
+    (points.len() > 1).then(|| format!("  also:  {}", shortened(&points[1..])))
 }
 
 fn shortened(points: &[String]) -> String {

@@ -18,7 +18,6 @@ use crate::hosts::client::store::{RawEntry, Scan, StoreClient};
 use crate::hosts::tasks::http::key;
 use crate::model::engine::Engine;
 use crate::model::wire::dump::{Content, Entry, EntryPage, MAX_ENTRY_BYTES, as_text, too_large};
-use crate::model::wire::store::NO_CLIENT;
 
 const MAX_BODY: usize = 2 * MAX_ENTRY_BYTES;
 
@@ -36,7 +35,7 @@ pub(super) async fn serve<E: Engine>(
     };
     let no_key = Key::new("");
     let Some(clients) = shared.host.as_ref().and_then(|host| host.store_clients()) else {
-        return not_offered(&no_key, NO_CLIENT);
+        return not_offered(&no_key, shared.operation_refusal());
     };
     if let Some(connection) = request.extensions().get::<ClientConnection>() {
         connection.set_busy(true);

@@ -30,6 +30,16 @@ use crate::model::wire::siblings::{
 };
 use crate::model::wire::store::{NO_CLIENT, REFUSED_HEADER};
 
+impl<E: Engine> ControlState<E> {
+    /// Says why a cluster without a store client takes no operations.
+    pub(super) fn operation_refusal(&self) -> &'static str {
+        let store = self.host.as_ref().and_then(|host| host.store());
+        store
+            .and_then(|store| store.capabilities.operation_refusal())
+            .unwrap_or(NO_CLIENT)
+    }
+}
+
 /// The largest value, in bytes. An engine may have a lower limit.
 const MAX_VALUE: usize = 32 << 20;
 /// Clients have shorter timeouts of their own. This one frees the connection of a client that has none.
@@ -108,7 +118,7 @@ pub(super) async fn serve<E: Engine>(
         return json(StatusCode::BAD_REQUEST, &object!({"error": "Invalid key"}));
     };
     let Some(clients) = shared.host.as_ref().and_then(|host| host.store_clients()) else {
-        return not_offered(&key, NO_CLIENT);
+        return not_offered(&key, shared.operation_refusal());
     };
     let observes = request.headers().contains_key(OBSERVER_HEADER);
     let client = if observes {

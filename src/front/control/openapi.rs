@@ -35,6 +35,8 @@ struct FaultWithExtras {
     grow_ms: Option<std::num::NonZeroU32>,
     /// With the kind `links`: these messages wait until the fault is healed.
     hold: Option<crate::model::faults::Hold>,
+    /// With the kind `client`, on a user's server: its port resets the connections, and refuses new ones.
+    outage: Option<bool>,
 }
 
 struct Document {

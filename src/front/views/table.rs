@@ -169,7 +169,9 @@ fn describe_engine(store: &StoreInfo, reach: Option<&RecordingReach>) -> String 
     if store.has_sites() {
         lines.push(describe_sites(store));
     }
-    if store.capabilities.client.is_none() {
+    if store.capabilities.servers {
+        lines.push("cluster sends a server no request of its own, so it counts as up".to_owned());
+    } else if store.capabilities.client.is_none() {
         lines.push("no store client: a node counts as up while its processes run".to_owned());
     }
     let time = reach.map(|reach| roughly(Duration::from_millis(reach.views_ms)));

@@ -87,6 +87,11 @@ pub(crate) trait NodeHost: Send + Sync + 'static {
         None
     }
 
+    /// Whether the proxy reads PostgreSQL's protocol, which otherwise goes by turns.
+    fn reads_postgres(&self) -> bool {
+        false
+    }
+
     /// Returns the clients behind the gateway. The built-in nodes need none.
     fn store_clients(&self) -> Option<StoreClients> {
         None

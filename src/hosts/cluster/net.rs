@@ -125,6 +125,7 @@ impl Network {
         Traffic {
             of_nodes: heartbeats + others + self.0.streams.load(Ordering::Relaxed),
             of_clients: self.0.requests.contacts(),
+            connections: self.0.requests.connections(),
         }
     }
 

@@ -4,6 +4,7 @@
 //! that moment until the fault is in place. Acknowledgements, messages between nodes and new terms are reported in the
 //! same way, as events that no client waits for.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, SystemTime};
@@ -44,6 +45,7 @@ struct State {
     last_number: u32,
     log: Option<Vec<LoggedRequest>>,
     last_connection_with_turns: u64,
+    connections: BTreeMap<String, u64>,
     unwatched: Unwatched,
 }
 
@@ -54,6 +56,8 @@ pub(crate) struct Unwatched {
     pub(crate) of_unknown_senders: usize,
     /// The node sent bytes that neither begin an answer nor count as a message.
     pub(crate) with_unasked_bytes: usize,
+    /// A user's server did not accept the connection of the proxy.
+    pub(crate) not_accepted: usize,
 }
 
 /// What an answer shows about its request.
@@ -63,6 +67,16 @@ pub(crate) struct Answer {
     pub(crate) outcome: String,
     /// How many bytes the client sent, if the request is a turn.
     pub(crate) size: Option<usize>,
+    pub(crate) effect: SqlEffect,
+}
+
+/// What PostgreSQL's answer shows besides the outcome.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct SqlEffect {
+    /// Tells the transactions of one connection apart.
+    pub(crate) transaction: Option<u64>,
+    /// Whether the request changed rows, for good or not.
+    pub(crate) changed_rows: bool,
 }
 
 #[derive(Debug)]
@@ -81,6 +95,7 @@ pub(crate) struct LoggedRequest {
     pub(crate) size: Option<usize>,
     /// The length of the log when the answer came. All requests from there on began after it.
     pub(crate) answered_at: Option<usize>,
+    pub(crate) effect: SqlEffect,
     pub(crate) reached: Vec<Moment>,
     /// The names of the triggers that the request fired, each with the time.
     pub(crate) fired: Vec<(String, SystemTime)>,
@@ -154,6 +169,7 @@ impl Answer {
             moment: Moment::Answered,
             outcome: outcome.into(),
             size: None,
+            effect: SqlEffect::default(),
         }
     }
 
@@ -199,6 +215,7 @@ impl RequestWatch {
                 connection,
                 size: None,
                 answered_at: None,
+                effect: SqlEffect::default(),
                 reached: Vec::new(),
                 fired: Vec::new(),
             });
@@ -248,6 +265,15 @@ impl RequestWatch {
 
     pub(crate) fn note_client(&self) {
         self.contacts.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn note_connection(&self, node: &NodeId) {
+        self.note_client();
+        *self.lock().connections.entry(node.to_string()).or_default() += 1;
+    }
+
+    pub(crate) fn connections(&self) -> BTreeMap<String, u64> {
+        self.lock().connections.clone()
     }
 
     pub(crate) fn contacts(&self) -> u64 {
@@ -355,6 +381,7 @@ impl RequestWatch {
         let mut interruption = None;
         for (fired, host) in fired {
             let (fault, request, watch) = (fired.trigger.fault, request.clone(), self.clone());
+            let has_end = fired.trigger.for_ms.is_some();
             // A kill drops this future, so the injection needs a task of its own.
             let injection = task::spawn(async move {
                 let injected = host.upgrade()?.core().fire(&fired, &request).await;
@@ -365,10 +392,14 @@ impl RequestWatch {
                 injected.ok()
             });
             interruption = interruption.or(match (injection.await, fault) {
-                (Ok(Some(_)), RequestFault::Drop) => Some(Interruption::Silence),
-                (Ok(Some(_)), RequestFault::Reset | RequestFault::Kill) => {
-                    Some(Interruption::Reset)
-                }
+                (Ok(Some(_)), RequestFault::Drop) if !has_end => Some(Interruption::Silence),
+                (
+                    Ok(Some(_)),
+                    RequestFault::Drop
+                    | RequestFault::Reset
+                    | RequestFault::Kill
+                    | RequestFault::Outage,
+                ) => Some(Interruption::Reset),
                 _ => None,
             });
         }
@@ -445,7 +476,7 @@ impl WatchedRequest {
 
     /// Returns when the request may go on.
     pub(crate) async fn reach(&self, moment: Moment) -> Result<(), Interruption> {
-        self.pass(moment, &self.request, None).await
+        self.pass(moment, &self.request, Default::default()).await
     }
 
     /// Returns when the answer may go on.
@@ -454,11 +485,21 @@ impl WatchedRequest {
             outcome: Some(answer.outcome),
             ..self.request.clone()
         };
-        self.pass(answer.moment, &request, answer.size).await?;
-        if request.outcome.as_deref() == Some(TOOK_EFFECT) {
+        self.pass(answer.moment, &request, (answer.size, answer.effect))
+            .await?;
+        if request.took_effect() {
             self.watch.after_answer(Moment::Acknowledged, || request);
         }
         Ok(())
+    }
+
+    /// Logs what `answer` shows, without reaching its moment.
+    pub(crate) fn note_outcome(&self, answer: &Answer) {
+        let mut state = self.watch.lock();
+        let logged = state.log.as_mut().zip(self.log_position);
+        if let Some(logged) = logged.and_then(|(log, position)| log.get_mut(position)) {
+            (logged.request.outcome, logged.effect) = (Some(answer.outcome.clone()), answer.effect);
+        }
     }
 
     /// Whether a trigger would fire if the request reached `moment` now.
@@ -475,11 +516,11 @@ impl WatchedRequest {
         &self,
         moment: Moment,
         request: &ClientRequest,
-        size: Option<usize>,
+        details: (Option<usize>, SqlEffect),
     ) -> Result<(), Interruption> {
         let interruption = self
             .watch
-            .inject(self.count(moment, request, size), request)
+            .inject(self.count(moment, request, details), request)
             .await;
         interruption.map_or(Ok(()), |interruption| {
             self.interruption.send_replace(Some(interruption));
@@ -488,7 +529,12 @@ impl WatchedRequest {
     }
 
     /// Returns the triggers that fire.
-    fn count(&self, moment: Moment, request: &ClientRequest, size: Option<usize>) -> Vec<Fired> {
+    fn count(
+        &self,
+        moment: Moment,
+        request: &ClientRequest,
+        details: (Option<usize>, SqlEffect),
+    ) -> Vec<Fired> {
         self.watch.change(|state| {
             let fired = state.count(moment, request);
             let length = state.log.as_ref().map(Vec::len);
@@ -496,7 +542,7 @@ impl WatchedRequest {
             if let Some(logged) = logged.and_then(|(log, position)| log.get_mut(position)) {
                 logged.reached.push(moment);
                 logged.request.outcome.clone_from(&request.outcome);
-                logged.size = size;
+                (logged.size, logged.effect) = details;
                 logged.answered_at = length.filter(|_| moment >= Moment::Applied);
                 logged.fired.extend(
                     fired

@@ -75,6 +75,7 @@ fn store_info(recipe: &Recipe, client: &dyn StoreClient) -> StoreInfo {
         capabilities: Capabilities {
             client: Some(client.capabilities()),
             attached: true,
+            servers: false,
             links: LinkControl::None,
             in_process: false,
             wipe_refusal: None,
@@ -86,6 +87,20 @@ fn store_info(recipe: &Recipe, client: &dyn StoreClient) -> StoreInfo {
         bypasses: Vec::new(),
         programs: None,
     }
+}
+
+/// Returns the states of nodes that someone else runs.
+pub(super) fn always_running(info: &ClusterInfo) -> Vec<DesiredState> {
+    let running = |node: &NodeAddress| DesiredState {
+        id: node.id.clone(),
+        url: node.url.clone(),
+        alive: true,
+        paused: false,
+        since: info.started_at.clone(),
+        crash: None,
+        cannot_start: None,
+    };
+    info.nodes.iter().map(running).collect()
 }
 
 fn not_ours<T>() -> Result<T, EngineError> {
@@ -104,16 +119,7 @@ impl NodeHost for AttachedHost {
     }
 
     fn desired_states(&self) -> Vec<DesiredState> {
-        let running = |node: &NodeAddress| DesiredState {
-            id: node.id.clone(),
-            url: node.url.clone(),
-            alive: true,
-            paused: false,
-            since: self.info.started_at.clone(),
-            crash: None,
-            cannot_start: None,
-        };
-        self.info.nodes.iter().map(running).collect()
+        always_running(&self.info)
     }
 
     async fn find_leader(&self) -> Option<NodeId> {

@@ -7,19 +7,22 @@ use tokio::sync::watch;
 
 use crate::base::types::NodeId;
 use crate::hosts::client::store::chapter::{self, ChapterNode};
-use crate::hosts::client::store::{Endpoint, StoreClient, StoreClients, etcd, program, redis};
+use crate::hosts::client::store::{
+    Endpoint, StoreClient, StoreClients, etcd, postgres, program, redis,
+};
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::net::Network;
 use crate::hosts::engines::host::ProcessHost;
 use crate::hosts::engines::layout::{Layout, ReservedFronts, loopback};
-use crate::hosts::engines::node::{self, Environment, NodeProcesses};
+use crate::hosts::engines::node::{Environment, NodeProcesses};
+use crate::hosts::engines::programs::guardian_for;
 use crate::hosts::engines::recipe::{CLIENT_PORT, Client};
 use crate::hosts::engines::startup::{self, POLL_INTERVAL, Step};
-use crate::hosts::engines::student::START_HINT;
+use crate::hosts::engines::student::{SERVICE_HINT, START_HINT};
 use crate::hosts::engines::template::{NodePorts, PortPair};
 use crate::hosts::engines::{EngineSpec, StartError};
-use crate::hosts::process::{self, Guardian, OutputLog};
+use crate::hosts::process::{self, OutputLog};
 use crate::hosts::proxy::Proxy;
 
 /// Boots all nodes or none. Returns once they are ready, which may be before they have a leader. `notify` gets what the
@@ -29,20 +32,23 @@ pub(crate) async fn boot(
     options: &ClusterOptions,
     notify: fn(String),
 ) -> Result<Arc<dyn NodeHost>, StartError> {
-    let hint = if spec.students.is_some() {
+    let hint = if spec.is_service() {
+        SERVICE_HINT
+    } else if spec.students.is_some() {
         START_HINT
     } else {
         for process in &spec.recipe.processes {
-            node::program(&spec, process)?;
+            spec.check_programs(process)?;
         }
         "check the settings and the recipe; cluster engines NAME prints a built-in one, and --data-dir keeps the log files of a daemon"
     };
     // Each connection takes two descriptors in the proxy. A limit that stays low only allows fewer connections.
     let _ = rlimit::increase_nofile_limit(1 << 16);
     let failed = |why: String| StartError::failed("boot-failed", why, hint);
+    let user = spec.user()?;
     let guardian =
-        Guardian::start().map_err(|error| failed(format!("cannot start a process: {error}")))?;
-    let (layout, fronts) = Layout::create(&spec, options, &guardian)?;
+        guardian_for(user).map_err(|error| failed(format!("cannot start a process: {error}")))?;
+    let (layout, fronts) = Layout::create(&spec, options, &guardian, user)?;
     let net = Network::default();
     let environment = Arc::new(Environment {
         backends: layout
@@ -57,6 +63,7 @@ pub(crate) async fn boot(
         spec,
         layout,
         guardian,
+        user,
         proxy: Proxy::new(net.clone()),
         output: OutputLog::default(),
     });
@@ -119,6 +126,7 @@ async fn start_nodes(
             await_step(&mut nodes, Step::Answer).await?;
         }
     }
+    nodes[0].set_up().await?;
     Ok(nodes)
 }
 
@@ -189,6 +197,7 @@ async fn client(
     match kind {
         Client::Etcd {} => etcd::local(&endpoints),
         Client::Redis {} => redis::connect(&endpoints),
+        Client::Postgres {} => Ok(postgres::connect(&endpoints)),
         Client::Chapter { raft } => chapter::connect(chapter_nodes(environment, dial), *raft),
         Client::Program(client) => {
             let command = client

@@ -11,7 +11,11 @@ use crate::model::wire::store::StoreInfo;
 
 fn url(environment: &Environment, position: usize, port: &str) -> String {
     let front = environment.layout.nodes[position][port].front;
-    format!("{}://{}", environment.spec.recipe.scheme, loopback(front))
+    let url = environment
+        .spec
+        .recipe
+        .url(port, &loopback(front).to_string());
+    url.expect("loading the recipe has checked its templates")
 }
 
 pub(super) fn cluster_info(

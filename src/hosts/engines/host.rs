@@ -442,6 +442,10 @@ impl NodeHost for ProcessHost {
         Some(store)
     }
 
+    fn reads_postgres(&self) -> bool {
+        self.environment.spec.recipe.reads_postgres()
+    }
+
     fn store_clients(&self) -> Option<StoreClients> {
         Some(self.monitor.get()?.clients())
     }

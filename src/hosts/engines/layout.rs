@@ -11,13 +11,15 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use crate::base::shell::quote_path;
+use crate::base::text::format_count;
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::boot::{random_seed, reserve_port};
 use crate::hosts::cluster::sockets::ReservedPort;
+use crate::hosts::engines::programs::{check_reach, temporary_directory};
 use crate::hosts::engines::recipe::CLIENT_PORT;
 use crate::hosts::engines::template::{NodePorts, PortPair};
 use crate::hosts::engines::{EngineSpec, StartError};
-use crate::hosts::process::Guardian;
+use crate::hosts::process::{Guardian, User};
 
 /// Marks a data directory as made by this program for an engine.
 const MANIFEST: &str = "engine.json";
@@ -107,20 +109,35 @@ impl Layout {
         spec: &EngineSpec,
         options: &ClusterOptions,
         guardian: &Guardian,
+        user: Option<User>,
     ) -> Result<(Layout, Vec<ReservedFronts>), StartError> {
         let wanted = spec.listed_nodes().map(<[_]>::len).or(options.nodes);
         if wanted.is_some_and(|nodes| nodes > MAX_NODES) {
             let message = format!("a cluster of processes has at most {MAX_NODES} nodes");
             return Err(StartError::invalid(message, "choose fewer --nodes"));
         }
+        if let Some(nodes) = spec
+            .recipe
+            .nodes
+            .filter(|nodes| wanted.is_some_and(|wanted| wanted != *nodes))
+        {
+            let message = format!(
+                "{} has exactly {}",
+                spec.recipe.name,
+                format_count(nodes, "node", "nodes")
+            );
+            return Err(StartError::invalid(
+                message,
+                "leave out --nodes, or choose another engine: cluster engines",
+            ));
+        }
         let root = match &options.data_dir {
             Some(path) => fs::create_dir_all(path)
                 .and_then(|()| path.canonicalize())
                 .map_err(unusable(path))?,
-            None => guardian
-                .temporary_directory()
-                .map_err(unusable(&std::env::temp_dir()))?,
+            None => temporary_directory(guardian, user).map_err(unusable(&std::env::temp_dir()))?,
         };
+        check_reach(&root, user)?;
         let mut layout = Layout {
             _lock: lock(&root)?,
             nodes: stored_ports(&root, spec, wanted)?,
@@ -131,7 +148,7 @@ impl Layout {
             let fronts = layout.reserve_stored(spec)?;
             return Ok((layout, fronts));
         }
-        let count = wanted.unwrap_or(3);
+        let count = wanted.unwrap_or(spec.default_nodes());
         let fronts = (0..count).map(|_| layout.add_node(spec, options.port, count));
         let fronts = fronts.collect::<Result<_, _>>()?;
         let manifest = Manifest {

@@ -2,13 +2,16 @@
 
 pub(crate) mod attached;
 mod boot;
+mod commands;
 pub(crate) mod compose;
 mod description;
 mod host;
 mod layout;
 mod node;
 mod preview;
+mod programs;
 pub(crate) mod recipe;
+mod servers;
 mod spec;
 mod startup;
 mod student;
@@ -16,7 +19,7 @@ mod template;
 
 pub(crate) use boot::boot;
 pub(crate) use layout::stored_engine;
-pub(crate) use node::program;
+pub(crate) use servers::{OTHER_WAYS_OF_LIBPQ, Servers};
 pub(crate) use spec::{BUILT_IN, EngineSpec};
 pub(crate) use student::{ELECTION_HINT, Entry, Files, Part, StudentNode, Text};
 

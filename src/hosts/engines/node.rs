@@ -14,14 +14,15 @@ use tokio::sync::watch;
 use crate::base::text::{clean, cut};
 use crate::base::types::NodeId;
 use crate::hosts::cluster::sockets::{self, ReservedPort};
+use crate::hosts::engines::EngineSpec;
 use crate::hosts::engines::layout::{Layout, ReservedFronts, link_port, loopback};
-use crate::hosts::engines::recipe::{CLIENT_PORT, ProcessRecipe};
+use crate::hosts::engines::programs::{create_directory, create_file};
+use crate::hosts::engines::recipe::{CLIENT_PORT, ProcessRecipe, SETTINGS};
 use crate::hosts::engines::startup::{Boot, Progress, Step, listens};
-use crate::hosts::engines::{EngineSpec, StartError};
 use crate::hosts::process::{
-    Guardian, OutputLog, Process, describe_exit, find_program, reaches_descendants,
+    Guardian, OutputLog, Process, User, describe_exit, reaches_descendants,
 };
-use crate::hosts::proxy::{Front, Proxy};
+use crate::hosts::proxy::{Front, Postgres, Proxy};
 
 /// How much of the output of a process an error quotes: lines, and characters of each.
 const QUOTED: (usize, usize) = (5, 300);
@@ -33,6 +34,8 @@ pub(super) struct Environment {
     pub(super) spec: EngineSpec,
     pub(super) layout: Layout,
     pub(super) guardian: Arc<Guardian>,
+    /// As whom the processes run, unless that is our own user.
+    pub(super) user: Option<User>,
     pub(super) proxy: Arc<Proxy>,
     pub(super) output: OutputLog,
     /// Where each node listens for clients at present.
@@ -63,7 +66,11 @@ impl Environment {
     ) -> std::io::Result<Front> {
         let to = self.spec.id(position);
         if self.spec.students.is_none() {
-            return self.proxy.front(&to, port, backend);
+            let postgres = match self.spec.recipe.reads_postgres() {
+                true => Postgres::Read,
+                false => Postgres::Unread,
+            };
+            return self.proxy.front(&to, port, backend, postgres);
         }
         let from = (0..self.layout.nodes.len()).find(|from| link_port(*from) == name);
         self.proxy.link(
@@ -82,27 +89,6 @@ impl Environment {
             .fill(template)
             .expect("loading the recipe has checked its templates")
     }
-}
-
-/// Finds the program of `process`. A relative path begins in the directory of the recipe.
-pub(crate) fn program(spec: &EngineSpec, process: &ProcessRecipe) -> Result<PathBuf, StartError> {
-    let name = process.command[0].replace("{{recipe-dir}}", ".");
-    let found = if name.contains('/') {
-        Some(spec.directory.join(&name)).filter(|path| path.is_file())
-    } else {
-        find_program(&name)
-    };
-    found.ok_or_else(|| {
-        let message = format!(
-            "{} needs the program {name}, which was not found",
-            spec.recipe.name
-        );
-        let hint = process.install.as_ref().map_or(
-            "install it, or add its directory to PATH".to_owned(),
-            |how| format!("install it: {how}"),
-        );
-        StartError::failed("not-installed", message, hint)
-    })
 }
 
 /// Returns a command without the variables that `recipe` unsets.
@@ -191,12 +177,20 @@ impl NodeProcesses {
         if let Some(students) = &self.environment.clone().spec.students {
             return self.start_student(students).await;
         }
-        let program = program(&self.environment.spec, recipe).map_err(|error| error.to_string())?;
-        let spawned = self
-            .write_files(recipe)
-            .and_then(|()| self.spawn(self.command(&program, recipe), recipe));
-        spawned
-            .map_err(|error| format!("{}: cannot start {}: {error}", self.id, program.display()))?;
+        let id = self.id.clone();
+        let cannot_start = |error| format!("{id}: cannot start {}: {error}", recipe.command[0]);
+        self.write_files(recipe).map_err(cannot_start)?;
+        self.prepare(recipe).await?;
+        let mut command = self.command(recipe, &recipe.command, &self.directory())?;
+        command.args(
+            self.environment
+                .spec
+                .arguments
+                .get(&recipe.name)
+                .into_iter()
+                .flatten(),
+        );
+        self.spawn(command, recipe).map_err(cannot_start)?;
         self.begin(match recipe.creates {
             Some(_) => Step::Create,
             None => Step::Listen,
@@ -206,34 +200,58 @@ impl NodeProcesses {
 
     /// Keeps existing files, because engines store state in their configuration.
     fn write_files(&self, recipe: &ProcessRecipe) -> std::io::Result<()> {
-        std::fs::create_dir_all(self.directory())?;
+        let Environment { spec, user, .. } = &*self.environment;
+        create_directory(&self.directory(), *user)?;
+        let lines = spec
+            .setting_lines
+            .get(&recipe.name)
+            .map_or("", String::as_str);
         for (name, template) in &recipe.files {
             let path = self.directory().join(name);
+            let parts: Vec<String> = match recipe.setting_line {
+                Some(_) => template
+                    .split(SETTINGS)
+                    .map(|part| self.fill(part))
+                    .collect(),
+                None => vec![self.fill(template)],
+            };
             if !path.exists() {
-                std::fs::write(path, self.fill(template))?;
+                create_file(&path, &parts.join(lines), *user)?;
+            } else if parts.len() > 1 && !std::fs::read_to_string(path)?.contains(lines) {
+                let why = format!(
+                    "{name} keeps the settings of its first start; leave out --set, or choose a new --data-dir"
+                );
+                return Err(std::io::Error::other(why));
             }
         }
         Ok(())
     }
 
-    fn command(&self, program: &Path, recipe: &ProcessRecipe) -> Command {
+    /// Returns the command of `words`, with the environment of `recipe`.
+    pub(super) fn command(
+        &self,
+        recipe: &ProcessRecipe,
+        words: &[String],
+        directory: &Path,
+    ) -> Result<Command, String> {
         let spec = &self.environment.spec;
+        let program = spec
+            .program(recipe, &words[0])
+            .map_err(|error| error.to_string())?;
         let mut command = command_for(program, recipe);
         command
-            .args(
-                recipe.command[1..]
-                    .iter()
-                    .map(|argument| self.fill(argument)),
-            )
-            .args(spec.arguments.get(&recipe.name).into_iter().flatten())
+            .args(words[1..].iter().map(|argument| self.fill(argument)))
+            .envs(spec.search_path().map(|path| ("PATH", path)))
+            // Another user cannot read the home of root.
+            .envs(self.environment.user.map(|_| ("HOME", directory)))
             .envs(
                 recipe
                     .env
                     .iter()
                     .map(|(name, value)| (name, self.fill(value))),
             )
-            .current_dir(self.directory());
-        command
+            .current_dir(directory);
+        Ok(command)
     }
 
     pub(super) fn spawn(
@@ -245,10 +263,11 @@ impl NodeProcesses {
             guardian,
             proxy,
             output,
+            user,
             ..
         } = &*self.environment;
         let _starting = proxy.starting();
-        let mut process = guardian.spawn_server(command)?;
+        let mut process = guardian.spawn_server(command, *user)?;
         process.stdin = None;
         output.capture(&self.id, &recipe.name, &mut process);
         self.running.push(process);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::hosts::client::store::{chapter, etcd, redis};
+use crate::hosts::client::store::{chapter, etcd, postgres, redis};
 use crate::hosts::engines::EngineSpec;
 use crate::hosts::engines::recipe::Client;
 use crate::hosts::proxy::Proxy;
@@ -15,8 +15,12 @@ impl EngineSpec {
         StoreInfo {
             engine: recipe.name.clone(),
             capabilities: Capabilities {
-                client: recipe.client.as_ref().map(capabilities),
+                client: recipe
+                    .client
+                    .as_ref()
+                    .map(|client| capabilities(client, recipe.nodes)),
                 attached: false,
+                servers: false,
                 links: if self.students.is_some() {
                     LinkControl::Messages
                 } else if Proxy::identifies_senders() {
@@ -37,10 +41,11 @@ impl EngineSpec {
     }
 }
 
-fn capabilities(client: &Client) -> ClientCapabilities {
+fn capabilities(client: &Client, nodes: Option<usize>) -> ClientCapabilities {
     let unconnected = match client {
         Client::Etcd {} => etcd::local(&[]),
         Client::Redis {} => redis::connect(&[]),
+        Client::Postgres {} => return postgres::capabilities(nodes == Some(1)),
         Client::Chapter { raft } => return chapter::capabilities(*raft),
         Client::Program(program) => return program.capabilities(),
     };

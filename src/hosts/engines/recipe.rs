@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Deserializer};
 
+use crate::hosts::engines::template;
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::{ClientCapabilities, Promise, Timers};
 
@@ -20,6 +21,19 @@ pub(crate) struct Recipe {
     /// The scheme of the URLs that `up` prints.
     #[serde(default = "tcp")]
     pub(super) scheme: String,
+    /// Templates with `{{address}}`, for the ports that need more than that scheme.
+    #[serde(default)]
+    pub(super) urls: BTreeMap<String, String>,
+    /// The only number of nodes that works.
+    pub(crate) nodes: Option<usize>,
+    /// Where programs may be besides `PATH`.
+    #[serde(default)]
+    pub(super) path: Vec<String>,
+    /// As whom root runs the programs.
+    pub(super) user: Option<String>,
+    /// A command that runs once all nodes are up for the first time.
+    #[serde(default)]
+    pub(super) setup: Vec<String>,
     /// The ports that `up` prints besides `client`.
     #[serde(default)]
     pub(super) show_ports: Vec<String>,
@@ -39,6 +53,9 @@ pub(crate) struct Recipe {
 
 /// The port whose address is the URL of a node.
 pub(super) const CLIENT_PORT: &str = "client";
+
+/// Where a file gets the lines of `--set`.
+pub(super) const SETTINGS: &str = "{{settings}}";
 
 fn tcp() -> String {
     "tcp".to_owned()
@@ -61,6 +78,16 @@ pub(crate) struct ProcessRecipe {
     pub(super) files: BTreeMap<String, String>,
     /// The arguments that one `--set` adds.
     pub(super) setting: Vec<String>,
+    /// Or the line that it adds to `{{settings}}` in the files.
+    pub(super) setting_line: Option<String>,
+    /// The names that `--set` accepts; empty: all.
+    pub(super) settings: Vec<String>,
+    /// Further programs that the process runs.
+    pub(super) needs: Vec<String>,
+    /// A command that runs in the directory of the node before the first start.
+    pub(super) prepare: Vec<String>,
+    /// Whether that runs only once, in an empty directory, of which each node gets a copy.
+    pub(super) prepare_once: bool,
     /// A path that must exist before the front ports open.
     pub(super) creates: Option<String>,
     pub(super) ready: Option<Ready>,
@@ -101,6 +128,7 @@ pub(super) enum Selection {
 pub(super) enum Client {
     Etcd {},
     Redis {},
+    Postgres {},
     Chapter {
         #[serde(default)]
         raft: bool,
@@ -196,7 +224,10 @@ impl Recipe {
 
     fn check_client(&self) -> Result<(), String> {
         let mut needed: Vec<&str> = self.show_ports.iter().map(String::as_str).collect();
-        needed.push(CLIENT_PORT);
+        needed.extend(self.urls.keys().map(String::as_str).chain([CLIENT_PORT]));
+        if self.nodes == Some(0) {
+            return Err("`nodes` counts from 1".to_owned());
+        }
         match &self.client {
             Some(Client::Redis {}) if self.ports().all(|port| port != "sentinel") => {
                 return Err("no process lists \"sentinel\" in its `ports`, which the client of the kind redis needs".to_owned());
@@ -223,9 +254,27 @@ impl Recipe {
         self.processes.iter().flat_map(|process| &process.ports)
     }
 
-    /// Each process has three steps, and each step has the limit `start`.
+    /// Otherwise that protocol goes by turns, by which older sweeps have numbered their points.
+    pub(crate) fn reads_postgres(&self) -> bool {
+        matches!(self.client, Some(Client::Postgres {}))
+    }
+
+    /// Returns the URL of `port` at `address`.
+    pub(super) fn url(&self, port: &str, address: &str) -> Result<String, String> {
+        let Some(url) = self.urls.get(port) else {
+            return Ok(format!("{}://{address}", self.scheme));
+        };
+        template::fill(url, |name| match name {
+            "address" => Ok(address.to_owned()),
+            _ => Err(format!(
+                "`urls` knows only the variable address, not {name:?}"
+            )),
+        })
+    }
+
+    /// Each process has up to five steps, counting `setup`, and each step has the limit `start`.
     pub(crate) fn longest_boot(&self) -> Duration {
-        3 * self.timers.start * self.processes.len() as u32
+        5 * self.timers.start * self.processes.len() as u32
     }
 
     pub(super) fn is_late(&self, port: &String) -> bool {
@@ -273,6 +322,21 @@ impl ProcessRecipe {
         if self.command.is_empty() {
             return Err(format!("the process {name} has no `command`"));
         }
+        if self.prepare_once
+            && self
+                .prepare
+                .iter()
+                .any(|word| word.replace("{{recipe-dir}}", "").contains("{{"))
+        {
+            return Err(format!(
+                "with `prepare-once`, `prepare` of the process {name} can have no variable of a node"
+            ));
+        }
+        if self.setting_line.is_some() && !self.files.values().any(|text| text.contains(SETTINGS)) {
+            return Err(format!(
+                "`setting-line` of the process {name} needs {SETTINGS} in one of its files"
+            ));
+        }
         if let Some(port) = (self.late_ports.iter()).find(|port| !self.ports.contains(port)) {
             return Err(format!(
                 "the process {name} lists {port:?} in `late-ports`, but not in `ports`"
@@ -298,6 +362,7 @@ impl ProcessRecipe {
         let texts = self.env.values().chain(self.files.values());
         self.command
             .iter()
+            .chain(&self.prepare)
             .chain(texts)
             .chain(&self.creates)
             .chain(ready)

@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use crate::base::text::cut;
 use crate::hosts::engines::StartError;
-use crate::hosts::engines::recipe::{Client, Recipe};
+use crate::hosts::engines::commands::Prepared;
+use crate::hosts::engines::recipe::{Client, ProcessRecipe, Recipe, SETTINGS};
 use crate::hosts::engines::student::Students;
 use crate::hosts::engines::template::{self, NodePorts, PortPair, Variables};
-use crate::hosts::process::find_program;
 
-pub(crate) const BUILT_IN: [&str; 3] = ["etcd", "redis", "valkey"];
+pub(crate) const BUILT_IN: [&str; 5] = ["etcd", "redis", "valkey", "postgres", "patroni"];
 
 /// The longest recipe, in bytes.
 const MAX_RECIPE: u64 = 1 << 20;
@@ -30,6 +30,9 @@ pub(crate) struct EngineSpec {
     pub(super) directory: PathBuf,
     /// The arguments that settings add, by the name of the process.
     pub(super) arguments: BTreeMap<String, Vec<String>>,
+    /// The same for the lines that they add to files.
+    pub(super) setting_lines: BTreeMap<String, String>,
+    pub(super) prepared: Prepared,
     /// Replaces the command of the recipe with a user's own programs.
     pub(super) students: Option<Students>,
 }
@@ -47,6 +50,8 @@ impl EngineSpec {
             text,
             directory,
             arguments: BTreeMap::new(),
+            setting_lines: BTreeMap::new(),
+            prepared: Prepared::default(),
             students: None,
         };
         spec.check_templates().map_err(invalid)?;
@@ -61,14 +66,17 @@ impl EngineSpec {
         Ok(spec)
     }
 
+    /// Returns the number of nodes without `--nodes`.
+    pub(crate) fn default_nodes(&self) -> usize {
+        self.recipe
+            .nodes
+            .unwrap_or(if self.is_service() { 1 } else { 3 })
+    }
+
     /// Returns the version that the program reports, if the recipe says how to ask.
     pub(crate) async fn version(&self) -> Option<String> {
         let (program, arguments) = self.recipe.version.split_first()?;
-        let program = match program.contains('/') {
-            true => self.directory.join(program),
-            false => find_program(program)?,
-        };
-        let mut command = tokio::process::Command::new(program);
+        let mut command = tokio::process::Command::new(self.find_program(program)?);
         let running = command
             .args(arguments)
             .stdin(Stdio::null())
@@ -104,9 +112,21 @@ impl EngineSpec {
             .processes
             .iter()
             .flat_map(|process| process.templates());
+        let recipe = &self.recipe;
+        recipe
+            .urls
+            .keys()
+            .try_for_each(|port| recipe.url(port, "").map(drop))?;
+        // A list of an older recipe may have the name of the settings.
+        let has_lines = recipe.processes.iter().any(|it| it.setting_line.is_some());
+        let fill = |template: &String| match has_lines {
+            true => variables.fill(&template.replace(SETTINGS, "")),
+            false => variables.fill(template),
+        };
         templates
             .chain(client)
-            .try_for_each(|template| variables.fill(template).map(drop))
+            .chain(&recipe.setup)
+            .try_for_each(|template| fill(template).map(drop))
     }
 
     pub(super) fn variables<'a>(
@@ -142,27 +162,67 @@ impl EngineSpec {
                 name.strip_prefix(&process.name)?.strip_prefix('.')?,
             ))
         });
-        let (process, name) = named.unwrap_or((&processes[0], name));
-        if process.setting.is_empty() {
+        let takes_settings = |process: &&ProcessRecipe| {
+            !process.setting.is_empty() || process.setting_line.is_some()
+        };
+        let first = processes
+            .iter()
+            .find(takes_settings)
+            .unwrap_or(&processes[0]);
+        let (process, name) = named.unwrap_or((first, name));
+        if !takes_settings(&process) {
             return Err(format!(
                 "the process {} has no `setting` in its recipe",
                 process.name
             ));
         }
+        if !process.settings.is_empty() && !process.settings.iter().any(|known| known == name) {
+            return Err(format!(
+                "{} has only the settings {}",
+                process.name,
+                process.settings.join(", ")
+            ));
+        }
+        let fill = |template| {
+            template::fill(template, |variable| {
+                setting_variable(variable, name, value.trim())
+            })
+        };
         for template in &process.setting {
-            let argument = template::fill(template, |variable| match variable {
-                "name" => Ok(name.to_owned()),
-                "value" => Ok(value.trim().to_owned()),
-                _ => Err(format!(
-                    "`setting` knows only the variables name and value, not {variable:?}"
-                )),
-            })?;
-            self.arguments
-                .entry(process.name.clone())
-                .or_default()
-                .push(argument);
+            let arguments = self.arguments.entry(process.name.clone()).or_default();
+            arguments.push(fill(template)?);
+        }
+        if let Some(template) = &process.setting_line {
+            if !name
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
+            {
+                return Err(
+                    "a name in a file consists of ASCII letters, digits, -, _ and .".to_owned(),
+                );
+            }
+            *self.setting_lines.entry(process.name.clone()).or_default() +=
+                &(fill(template)? + "\n");
         }
         Ok(())
+    }
+}
+
+fn setting_variable(variable: &str, name: &str, value: &str) -> Result<String, String> {
+    let is_number = || value.parse::<serde_json::Number>().is_ok();
+    match variable {
+        "name" => Ok(name.to_owned()),
+        "value" => Ok(value.to_owned()),
+        // YAML would read these words as booleans too, but not in quotes.
+        "json" if ["true", "on", "yes"].contains(&&*value.to_lowercase()) => Ok("true".to_owned()),
+        "json" if ["false", "off", "no"].contains(&&*value.to_lowercase()) => {
+            Ok("false".to_owned())
+        }
+        "json" if is_number() => Ok(value.to_owned()),
+        "json" => Ok(serde_json::Value::from(value).to_string()),
+        _ => Err(format!(
+            "`setting` knows only the variables name, value and json, not {variable:?}"
+        )),
     }
 }
 
@@ -170,6 +230,8 @@ fn built_in(name: &str) -> Option<String> {
     let redis = include_str!("recipes/redis.toml");
     match name {
         "etcd" => Some(include_str!("recipes/etcd.toml").to_owned()),
+        "postgres" => Some(include_str!("recipes/postgres.toml").to_owned()),
+        "patroni" => Some(include_str!("recipes/patroni.toml").to_owned()),
         "redis" => Some(redis.to_owned()),
         // Valkey differs only in its names.
         "valkey" => Some(

@@ -11,9 +11,9 @@ use std::sync::{Arc, Mutex, Weak};
 
 use tokio::process::{ChildStderr, ChildStdin, ChildStdout, Command};
 
-use super::lock;
 use super::supervised::{Kind, Process, Supervisor};
 use super::supervisor::{self, Launch};
+use super::{User, lock};
 
 /// Its orders hold only names that we made. It repeats a removal, because a program may have left a read-only
 /// directory.
@@ -41,7 +41,7 @@ impl Guardian {
         Guardian::start_in(std::env::temp_dir())
     }
 
-    pub(super) fn start_in(parent: PathBuf) -> io::Result<Arc<Guardian>> {
+    pub(crate) fn start_in(parent: PathBuf) -> io::Result<Arc<Guardian>> {
         // The dot gives an empty TMPDIR a meaning.
         let parent = std::path::absolute(parent.join("."))?;
         let mut path = std::ffi::OsString::from("/usr/bin:/bin:");
@@ -93,18 +93,36 @@ impl Guardian {
     /// Starts the program of `command` with its arguments, variables and directory, and with a pipe for each stream.
     /// Its exit ends its descendants.
     pub(crate) fn spawn(self: &Arc<Self>, command: Command) -> io::Result<Process> {
-        self.spawn_piped(&command, Kind::Client)
+        self.spawn_as(command, None)
+    }
+
+    /// Like [`spawn`](Guardian::spawn). Only root can give a `user`; the supervisor stays root.
+    pub(crate) fn spawn_as(
+        self: &Arc<Self>,
+        command: Command,
+        user: Option<User>,
+    ) -> io::Result<Process> {
+        self.spawn_piped(&command, user, Kind::Client)
     }
 
     /// Like [`spawn`](Guardian::spawn), but the descendants of a program that exits with code 0 run on in its place.
-    pub(crate) fn spawn_server(self: &Arc<Self>, command: Command) -> io::Result<Process> {
-        self.spawn_piped(&command, Kind::Server)
+    pub(crate) fn spawn_server(
+        self: &Arc<Self>,
+        command: Command,
+        user: Option<User>,
+    ) -> io::Result<Process> {
+        self.spawn_piped(&command, user, Kind::Server)
     }
 
-    fn spawn_piped(self: &Arc<Self>, command: &Command, kind: Kind) -> io::Result<Process> {
+    fn spawn_piped(
+        self: &Arc<Self>,
+        command: &Command,
+        user: Option<User>,
+        kind: Kind,
+    ) -> io::Result<Process> {
         let (stdin, stdout, stderr) = (io::pipe()?, io::pipe()?, io::pipe()?);
         let streams = [stdin.0.as_fd(), stdout.1.as_fd(), stderr.1.as_fd()];
-        let mut process = self.supervise(command, streams, kind)?;
+        let mut process = self.supervise(command, user, streams, kind)?;
         process.stdin = Some(ChildStdin::from_std(OwnedFd::from(stdin.1).into())?);
         process.stdout = Some(ChildStdout::from_std(OwnedFd::from(stdout.0).into())?);
         process.stderr = Some(ChildStderr::from_std(OwnedFd::from(stderr.0).into())?);
@@ -114,13 +132,15 @@ impl Guardian {
     fn supervise(
         self: &Arc<Self>,
         command: &Command,
+        user: Option<User>,
         streams: [BorrowedFd; 3],
         kind: Kind,
     ) -> io::Result<Process> {
         let mut guarded = lock(&self.guarded);
         guarded.check_running()?;
         let (group, orders) = self.shell.group_and_orders()?;
-        let launch = Launch::new(command.as_std(), Some(group))?;
+        let mut launch = Launch::new(command.as_std(), Some(group))?;
+        launch.user = user;
         let mut supervisor = Command::from(supervisor::command()?);
         supervisor.stderr(orders).process_group(0);
         let process = Process::start(supervisor, (launch, streams), kind, Some(self.clone()))?;

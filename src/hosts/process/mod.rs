@@ -23,6 +23,7 @@ pub(crate) mod table;
 #[cfg(test)]
 mod tests;
 mod tree;
+mod user;
 
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
@@ -37,6 +38,7 @@ pub(crate) use output::OutputLog;
 pub(crate) use shared_memory::left_behind;
 pub(crate) use supervised::Process;
 pub(crate) use supervisor::supervise_if_asked;
+pub(crate) use user::{User, as_owner_of};
 
 /// How long processes may take to stop after SIGTERM, when a person ends them.
 pub(crate) const STOP_GRACE: Duration = Duration::from_secs(2);

@@ -10,8 +10,8 @@ use std::sync::Mutex;
 
 use serde::{Deserialize, Serialize};
 
-use super::lock;
 use super::table::Entry;
+use super::{as_owner_of, lock};
 use crate::base::shell::quote_path;
 
 /// What the killed nodes of all clusters in this process had mapped.
@@ -27,7 +27,8 @@ pub(super) enum Segment {
 pub(super) fn mapped_by(processes: &[Entry]) -> BTreeSet<Segment> {
     let mut found = BTreeSet::new();
     for process in processes {
-        let maps = fs::read(format!("/proc/{}/maps", process.pid)).unwrap_or_default();
+        let read = || fs::read(format!("/proc/{}/maps", process.pid));
+        let maps = as_owner_of(process.pid, read).unwrap_or_default();
         let maps = String::from_utf8_lossy(&maps);
         found.extend(maps.lines().filter_map(Segment::parse));
     }

@@ -47,6 +47,7 @@ pub(super) struct Launch {
     directory: Option<OsString>,
     /// The process group that the supervisor joins after the start. Without one, it founds a session.
     other_group: Option<u32>,
+    pub(super) user: Option<super::User>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -117,6 +118,7 @@ impl Launch {
                 .collect(),
             directory: command.get_current_dir().map(Into::into),
             other_group,
+            user: None,
         })
     }
 
@@ -172,6 +174,9 @@ impl Launch {
         }
         if let Some(directory) = &self.directory {
             command.current_dir(directory);
+        }
+        if let Some(user) = self.user {
+            command.uid(user.uid).gid(user.gid);
         }
         let child = command.stdin(stdin).stdout(stdout).stderr(stderr).spawn()?;
         // The program keeps our process group, and signals to that group must not reach us.

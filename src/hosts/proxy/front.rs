@@ -21,7 +21,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::link::Link;
-use super::requests;
+use super::requests::{self, Postgres};
 use super::sender::Sender;
 use super::{Proxy, http};
 use crate::base::own_connections;
@@ -51,10 +51,20 @@ enum State {
     Open(oneshot::Sender<()>, JoinHandle<()>),
 }
 
+/// Who connects to a front.
+#[derive(PartialEq)]
+pub(super) enum Senders {
+    /// Nodes and clients, which the proxy must tell apart.
+    All,
+    Clients,
+    /// Such a front reads HTTP.
+    One(Sender),
+}
+
 pub(super) struct Route {
     pub(super) proxy: Arc<Proxy>,
-    /// `None` if all senders share the front.
-    sender: Option<Sender>,
+    senders: Senders,
+    pub(super) postgres: Postgres,
     pub(super) node: NodeId,
     backend: Mutex<SocketAddr>,
     /// The connections that were opened during a cut, oldest first. Dropping an entry resets its connection.
@@ -80,10 +90,11 @@ impl Future for HttpConnection {
 impl Front {
     pub(super) fn new(
         proxy: Arc<Proxy>,
-        sender: Option<Sender>,
+        senders: Senders,
         node: NodeId,
         port: ReservedPort,
         backend: SocketAddr,
+        postgres: Postgres,
     ) -> io::Result<Front> {
         let gone = CancellationToken::new();
         Ok(Front {
@@ -91,7 +102,8 @@ impl Front {
             address: port.address()?,
             route: Arc::new(Route {
                 proxy,
-                sender,
+                senders,
+                postgres,
                 node,
                 backend: Mutex::new(backend),
                 held: Mutex::default(),
@@ -172,9 +184,9 @@ impl Route {
                 accepted = listener.accept(), if connections.len() + in_order.len() < MAX_CONNECTIONS => match accepted {
                     Ok((stream, source)) => {
                         prepare(&stream);
-                        if let Some(sender) = self.sender.clone() {
+                        if let Senders::One(sender) = &self.senders {
                             let is_held = Arc::<AtomicBool>::default();
-                            let serving = http::serve(self.clone(), sender, stream, is_held.clone()).boxed();
+                            let serving = http::serve(self.clone(), sender.clone(), stream, is_held.clone()).boxed();
                             in_order.push(HttpConnection { serving, is_held });
                         } else {
                             connections.spawn(self.clone().serve(stream, source).boxed());
@@ -196,7 +208,10 @@ impl Route {
         let Ok(front) = stream.local_addr() else {
             return;
         };
-        let sender = self.proxy.sender(source, front).await;
+        let sender = match self.senders {
+            Senders::Clients => Sender::Client,
+            _ => self.proxy.sender(source, front).await,
+        };
         self.pass_bytes(sender, None, &[], &mut stream).await;
     }
 
@@ -210,7 +225,7 @@ impl Route {
         stream: &mut TcpStream,
     ) {
         if sender == Sender::Client {
-            self.proxy.net.requests().note_client();
+            self.proxy.net.requests().note_connection(&self.node);
         } else if matches!(&sender, Sender::Node(from) if *from != self.node) {
             self.proxy.net.count_stream();
         }
@@ -220,6 +235,12 @@ impl Route {
             inward.wait_while_cut().await;
             match own_connections::connect(self.backend()).await {
                 Ok(inner) => self.splice(&sender, http, read, stream, inner).await,
+                Err(_) if self.senders == Senders::Clients => {
+                    self.proxy
+                        .net
+                        .requests()
+                        .note_unwatched(|unwatched| unwatched.not_accepted += 1);
+                }
                 Err(_) => outward.wait_while_cut().await,
             }
         });
@@ -274,7 +295,7 @@ impl Route {
         prepare(&inner);
         let inward = self.link_from(sender);
         let is_client = match sender {
-            Sender::Client => self.sender.is_some() || Proxy::identifies_senders(),
+            Sender::Client => self.senders != Senders::All || Proxy::identifies_senders(),
             // Without other nodes, only a client remains.
             Sender::Unknown => inward.ends.len() == 1,
             Sender::Node(_) => false,

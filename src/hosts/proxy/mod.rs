@@ -31,6 +31,8 @@ use crate::hosts::cluster::sockets::ReservedPort;
 use crate::model::recording::Recorder;
 
 pub(crate) use front::Front;
+use front::Senders;
+pub(crate) use requests::Postgres;
 use sender::Sender;
 
 /// The ids of the programs and the supervisors of each node. A node consists of these and their descendants.
@@ -79,8 +81,34 @@ impl Proxy {
         node: &NodeId,
         port: ReservedPort,
         backend: SocketAddr,
+        postgres: Postgres,
     ) -> io::Result<Front> {
-        Front::new(self.clone(), None, node.clone(), port, backend)
+        Front::new(
+            self.clone(),
+            Senders::All,
+            node.clone(),
+            port,
+            backend,
+            postgres,
+        )
+    }
+
+    /// Like [`front`](Proxy::front), for a server to which only clients connect.
+    pub(crate) fn front_for_clients(
+        self: &Arc<Self>,
+        node: &NodeId,
+        port: ReservedPort,
+        backend: SocketAddr,
+        postgres: Postgres,
+    ) -> io::Result<Front> {
+        Front::new(
+            self.clone(),
+            Senders::Clients,
+            node.clone(),
+            port,
+            backend,
+            postgres,
+        )
     }
 
     /// Like [`front`](Proxy::front), for a port that only `from` uses, or only clients if that is `None`. Such a front
@@ -93,7 +121,14 @@ impl Proxy {
         backend: SocketAddr,
     ) -> io::Result<Front> {
         let sender = from.cloned().map_or(Sender::Client, Sender::Node);
-        Front::new(self.clone(), Some(sender), to.clone(), port, backend)
+        Front::new(
+            self.clone(),
+            Senders::One(sender),
+            to.clone(),
+            port,
+            backend,
+            Postgres::Unread,
+        )
     }
 
     /// Records the HTTP messages between nodes from now on. The first recorder stays.

@@ -68,6 +68,7 @@ impl Setup {
                 &id("a"),
                 ReservedPort::new(any).unwrap(),
                 backend.local_addr().unwrap(),
+                super::Postgres::Unread,
             )
             .unwrap();
         front.open().await.unwrap();

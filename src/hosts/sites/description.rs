@@ -23,6 +23,7 @@ pub(crate) fn store_info(topology: Topology, failover: Duration) -> StoreInfo {
         capabilities: Capabilities {
             client: Some(capabilities()),
             attached: false,
+            servers: false,
             links: LinkControl::Messages,
             wipe_refusal: None,
             in_process: true,

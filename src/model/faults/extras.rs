@@ -15,6 +15,8 @@ pub(crate) struct LinkExtras {
     /// The delay rises evenly from zero during this time.
     pub(crate) grow: Option<Duration>,
     pub(crate) hold: Option<Hold>,
+    /// Turns a cut of the clients into an outage: the port resets its connections, and refuses new ones.
+    pub(crate) outage: bool,
 }
 
 /// The messages that a hold catches. They wait until it is healed.
@@ -59,13 +61,26 @@ impl LinkExtras {
         }
     }
 
+    pub(crate) fn of_outage() -> LinkExtras {
+        LinkExtras {
+            outage: true,
+            ..LinkExtras::default()
+        }
+    }
+
     /// Returns why these extras do not fit `fault`, whatever the store.
     pub(crate) fn check(&self, fault: &Fault) -> Result<(), &'static str> {
         let effect = match fault {
             Fault::Links { fault, .. } => Some(*fault),
             _ => None,
         };
-        if self.grow.is_some() && effect.is_none_or(|effect| effect.delay.is_zero()) {
+        let cut = LinkFault {
+            cut: true,
+            ..LinkFault::default()
+        };
+        if self.outage && !matches!(fault, Fault::Client { fault, .. } if *fault == cut) {
+            Err("an outage is a fault of its own: give the other fault in a second command")
+        } else if self.grow.is_some() && effect.is_none_or(|effect| effect.delay.is_zero()) {
             Err("only the delay of a link can grow: give a delay, too")
         } else if self.hold.is_some() && effect != Some(LinkFault::default()) {
             Err("a hold is a fault of its own: give the other fault in a second command or step")
@@ -81,6 +96,7 @@ impl LinkExtras {
             Some(Hold::Requests) => plain.replacen(": ", ": requests are held", 1),
             Some(Hold::Answers) => plain.replacen(": ", ": answers are held", 1),
             Some(Hold::Copies) => plain.replacen(": ", ": copies of requests are held", 1),
+            None if self.outage => plain.replacen(": cut", ": outage", 1),
             None => plain.to_owned(),
         };
         if let Some(time) = self.grow {
@@ -96,6 +112,9 @@ impl LinkExtras {
     /// Describes what a user will probably observe, if the extras decide that.
     pub(crate) fn expected_effect(&self) -> Option<&'static str> {
         match (self.hold, self.grow) {
+            _ if self.outage => Some(
+                "open connections are reset, and new ones are refused; the server itself runs on",
+            ),
             (Some(Hold::Copies), _) => Some(
                 "nothing yet; when you heal it, each request arrives again, and is old by then",
             ),

@@ -54,6 +54,13 @@ impl FaultRequest {
             extras.grow = grow_ms.map(|time| Duration::from_millis(time.get().into()));
             extras.hold = Option::deserialize(take("hold"))?;
         }
+        if request.get("kind") == Some(&json!("client"))
+            && let Some(outage) = request.remove("outage")
+            && bool::deserialize(outage)?
+        {
+            extras.outage = true;
+            request.insert("cut".to_owned(), json!(true));
+        }
         Ok((FaultRequest::from_object(request)?, extras))
     }
 
@@ -71,6 +78,9 @@ impl FaultRequest {
         }
         if let Some(hold) = extras.hold {
             request["hold"] = json!(hold);
+        }
+        if extras.outage {
+            request["outage"] = json!(true);
         }
         request
     }

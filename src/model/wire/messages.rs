@@ -25,7 +25,7 @@ pub struct MessageCounts {
 }
 
 /// Counts connections and requests together, so only a zero or a change says something.
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Traffic {
@@ -33,6 +33,9 @@ pub(crate) struct Traffic {
     pub(crate) of_nodes: u64,
     /// From clients, without the probes of `cluster`.
     pub(crate) of_clients: u64,
+    /// How many connections of clients the proxy has passed as bytes to each node.
+    #[serde(default)]
+    pub(crate) connections: std::collections::BTreeMap<String, u64>,
 }
 
 impl MessageCounts {

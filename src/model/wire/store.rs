@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::types::NodeId;
 use crate::model::faults::{DiskDamage, Fault, Hold, LinkFault};
 use crate::model::wire::data::Consistency;
-use crate::model::wire::triggers::Moment;
+use crate::model::wire::triggers::{Moment, RequestFault};
 
 /// Marks the gateway's answer for a node whose port refuses connections.
 pub(crate) const REFUSED_HEADER: &str = "x-cluster-refused";
@@ -19,6 +19,10 @@ pub(crate) const NOT_OBSERVED: &str = "not-observed";
 /// Why a cluster takes no operations through the gateway.
 pub(crate) const NO_CLIENT: &str =
     "this cluster has no store client; use the store's own client, or add [client] to its recipe";
+
+/// Why a user's server gets no request of ours, and no fault of a node.
+const NOT_OUR_DATA: &str = "cluster sends your server no request of its own, because it holds your data; use your own client at the address that `cluster status` shows";
+pub(crate) const NOT_OUR_SERVER: &str = "cluster does not run that server, and can break only the connections to it: use cluster client with --delay, --cut or --outage, or cluster trigger";
 
 /// Describes a store other than the built-in one, which its mode describes.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -48,6 +52,9 @@ pub(crate) struct Capabilities {
     pub(crate) client: Option<ClientCapabilities>,
     /// Whether someone else runs the nodes, so that no fault is possible.
     pub(crate) attached: bool,
+    /// Whether each node is a server of the user behind the proxy, so that faults reach only its clients.
+    #[serde(default)]
+    pub(crate) servers: bool,
     pub(crate) links: LinkControl,
     /// Why a node cannot return with an empty disk; `None` if it can.
     pub(crate) wipe_refusal: Option<String>,
@@ -158,6 +165,37 @@ impl StoreInfo {
 }
 
 impl Capabilities {
+    /// Returns why the store takes no operations of ours; `None` if it does.
+    pub(crate) fn operation_refusal(&self) -> Option<&'static str> {
+        self.client.is_none().then_some(if self.servers {
+            NOT_OUR_DATA
+        } else {
+            NO_CLIENT
+        })
+    }
+
+    /// Returns why no trigger can have this fault; `None` if one can. `store` is `None` for the built-in store.
+    pub(crate) fn request_refusal(
+        store: Option<&Capabilities>,
+        fault: RequestFault,
+    ) -> Option<&'static str> {
+        match (store.is_some_and(|store| store.servers), fault) {
+            (
+                true,
+                RequestFault::Kill
+                | RequestFault::Pause
+                | RequestFault::Isolate
+                | RequestFault::Hold,
+            ) => Some(
+                "cluster does not run that server, and can break only the connections to it: use drop, reset, delay or outage",
+            ),
+            (false, RequestFault::Delay | RequestFault::Outage) => Some(
+                "delay and outage are for a server that cluster does not run (--server, --env); use pause or kill",
+            ),
+            _ => None,
+        }
+    }
+
     /// Returns why the store cannot have `fault`; `None` if it can.
     pub(crate) fn refusal(&self, fault: &Fault) -> Option<&str> {
         if self.attached {
@@ -165,6 +203,8 @@ impl Capabilities {
         }
         match fault {
             _ if self.in_process => None,
+            Fault::Client { fault, .. } if self.servers => stream_refusal(fault),
+            _ if self.servers => Some(NOT_OUR_SERVER),
             Fault::Pause { .. } => None,
             Fault::Kill { disk, .. } => self.damage_refusal(*disk),
             Fault::ClockSkew { .. } | Fault::ClockJump { .. } => {

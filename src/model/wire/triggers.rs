@@ -15,6 +15,8 @@ use crate::model::faults::{
 /// The most characters of a key or a path that a description quotes.
 const QUOTED_CHARACTERS: usize = 80;
 
+pub(crate) const NO_DURATION: &str = "only kill, pause, isolate and hold have a duration, and so do delay, outage, and a drop at PostgreSQL or your own server";
+
 /// The methods of a turn, and of what a node sends unasked: to a subscriber of Redis, or long after the answer to a turn.
 pub(crate) const TURN: &str = "TURN";
 pub(crate) const MESSAGE: &str = "MESSAGE";
@@ -33,6 +35,9 @@ pub(crate) const SUBSCRIPTIONS: [&str; 6] = [
 pub(crate) const TOOK_EFFECT: &str = "took effect";
 pub(crate) const CHANGED_NOTHING: &str = "changed nothing";
 pub(crate) const WAS_EXECUTED: &str = "was executed";
+/// Further outcomes of a statement in PostgreSQL.
+pub(crate) const AUTOCOMMITTED: &str = "took effect in autocommit";
+pub(crate) const IN_TRANSACTION: &str = "ran inside a transaction";
 
 /// A moment in the life of a request, or an event between nodes.
 #[derive(
@@ -89,6 +94,10 @@ pub(crate) enum RequestFault {
     Isolate,
     /// The messages of the node to other nodes are held
     Hold,
+    /// The request or its answer arrives late (your own server)
+    Delay,
+    /// The port resets its connections and refuses new ones (your own server)
+    Outage,
     /// Nothing: the trigger only tells that its event has happened
     None,
 }
@@ -101,7 +110,7 @@ pub(crate) struct Trigger {
     pub(crate) fault: RequestFault,
     #[serde(default)]
     pub(crate) at: Moment,
-    /// An HTTP method, a command of Redis, or `turn`, in any case.
+    /// An HTTP method, a command of Redis or of SQL, or `turn`, in any case.
     #[serde(default)]
     pub(crate) method: Option<String>,
     /// Also matches the path of a request that has no key.
@@ -110,7 +119,7 @@ pub(crate) struct Trigger {
     /// Counts from 1 among the matching requests that reach the moment.
     #[serde(default = "first")]
     pub(crate) nth: u64,
-    /// The node returns after this time.
+    /// The node returns after this time, a delay ends, or the connection of a drop is reset.
     #[serde(default)]
     pub(crate) for_ms: Option<u64>,
     /// The nodes at which the request or the event counts; empty: all. Roles are resolved when the trigger is armed.
@@ -175,7 +184,7 @@ pub(crate) struct TriggerList {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ClientRequest {
     pub(crate) node: NodeId,
-    /// An HTTP method, a command of Redis in capitals, `TURN`, or `MESSAGE` for what the node sends unasked.
+    /// An HTTP method, a command of Redis or of SQL in capitals, `TURN`, or `MESSAGE` for what the node sends unasked.
     pub(crate) method: String,
     /// The path of an HTTP request, unless it only names the key.
     pub(crate) path: Option<String>,
@@ -197,9 +206,48 @@ pub(crate) struct ClientRequest {
     /// The term that the node has entered, if this is no request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) term: Option<Term>,
+    /// The statement of a request to PostgreSQL. `key` is its table.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) sql: Option<Box<Sql>>,
+    #[serde(skip)]
+    pub(crate) likeness: Likeness,
 }
 
-/// The proxy reads HTTP/1 and Redis's protocol, and takes turns in the others.
+/// A statement without its values.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Sql {
+    /// Such as `INSERT INTO payment`.
+    pub(crate) name: String,
+    /// The beginning of the text, with `?` for values.
+    pub(crate) text: String,
+    /// For a commit: the name of the last write of its transaction, or else of the last statement.
+    pub(crate) after: Option<String>,
+    /// Whether it is a write, or the commit of one.
+    pub(crate) is_write: bool,
+}
+
+/// Hashes by which a sweep compares requests. They never leave the process.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Likeness {
+    /// Of a statement without its values.
+    pub(crate) shape: u64,
+    /// Of what the request carries, as far as the proxy has it.
+    pub(crate) values: u64,
+    pub(crate) idempotency_key: Option<u64>,
+}
+
+impl Likeness {
+    pub(crate) fn hash(bytes: impl std::hash::Hash) -> u64 {
+        std::hash::BuildHasher::hash_one(
+            &std::hash::BuildHasherDefault::<std::hash::DefaultHasher>::new(),
+            bytes,
+        )
+    }
+}
+
+/// The proxy reads HTTP/1 and the protocols of Redis and PostgreSQL, and takes turns in the others.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
@@ -207,6 +255,7 @@ pub(crate) enum Protocol {
     #[default]
     Http1,
     Redis,
+    Postgres,
     Http2,
     Tls,
     Tcp,
@@ -224,19 +273,30 @@ pub(crate) struct Turn {
 
 impl RequestFault {
     /// The faults that a client can notice.
-    pub(crate) const OF_REQUESTS: [RequestFault; 5] = [
+    pub(crate) const OF_REQUESTS: [RequestFault; 7] = [
         RequestFault::Drop,
         RequestFault::Reset,
         RequestFault::Kill,
         RequestFault::Pause,
         RequestFault::Isolate,
+        RequestFault::Delay,
+        RequestFault::Outage,
     ];
 
-    /// Returns the fault of `node`, if this is one. That of a hold needs its extras, too.
+    /// Returns the fault of `node`, if this is one. That of a hold or an outage needs its extras, too.
     pub(crate) fn on(self, node: &NodeId) -> Option<Fault> {
         let nodes = vec![Target::from(node.clone())];
         Some(match self {
-            RequestFault::Drop | RequestFault::Reset | RequestFault::None => return None,
+            RequestFault::Drop | RequestFault::Reset | RequestFault::Delay | RequestFault::None => {
+                return None;
+            }
+            RequestFault::Outage => Fault::Client {
+                nodes,
+                fault: LinkFault {
+                    cut: true,
+                    ..LinkFault::default()
+                },
+            },
             RequestFault::Hold => {
                 Fault::links(nodes, vec![Target::All], LinkFault::default(), true)
             }
@@ -258,14 +318,26 @@ impl RequestFault {
             RequestFault::Pause => format!("{node} is paused"),
             RequestFault::Isolate => format!("{node} is isolated"),
             RequestFault::Hold => format!("the messages of {node} are held"),
-            RequestFault::Drop | RequestFault::Reset | RequestFault::None => return None,
+            RequestFault::Outage => format!("{node} refuses connections"),
+            RequestFault::Drop | RequestFault::Reset | RequestFault::Delay | RequestFault::None => {
+                return None;
+            }
         })
+    }
+
+    /// After a drop, the client hears nothing more on its connection.
+    fn ends_connection(self) -> bool {
+        // After a lost answer, a client that does not wait can still commit.
+        matches!(
+            self,
+            RequestFault::Reset | RequestFault::Kill | RequestFault::Outage
+        )
     }
 
     pub(crate) fn affects_node(self) -> bool {
         !matches!(
             self,
-            RequestFault::Drop | RequestFault::Reset | RequestFault::None
+            RequestFault::Drop | RequestFault::Reset | RequestFault::Delay | RequestFault::None
         )
     }
 }
@@ -323,8 +395,10 @@ impl Trigger {
             }
             // Clients ask for the status, or greet, before they get to their keys.
             None => {
-                let counts =
-                    request.key.is_some() || request.is_turn() || self.at == Moment::Acknowledged;
+                let counts = request.key.is_some()
+                    || request.is_turn()
+                    || self.at == Moment::Acknowledged
+                    || request.is_statement();
                 self.method.as_ref().map_or(counts, has_method)
             }
         }
@@ -346,10 +420,16 @@ impl Trigger {
         let is_no_word = |method: &String| method.is_empty() || method.contains(' ');
         if self.nth == 0 {
             Err("nth counts from 1")
-        } else if self.for_ms.is_some() && !self.fault.affects_node() {
-            Err("only kill, pause, isolate and hold have a duration")
-        } else if matches!(self.fault, RequestFault::Drop | RequestFault::Reset)
-            && !Moment::OF_REQUESTS.contains(&self.at)
+        } else if self.for_ms.is_some()
+            && matches!(self.fault, RequestFault::Reset | RequestFault::None)
+        {
+            Err(NO_DURATION)
+        } else if self.for_ms.is_none() && self.fault == RequestFault::Delay {
+            Err("a delay needs a duration: add --for 2s")
+        } else if matches!(
+            self.fault,
+            RequestFault::Drop | RequestFault::Reset | RequestFault::Delay
+        ) && !Moment::OF_REQUESTS.contains(&self.at)
         {
             Err(
                 "no request waits for an answer at this moment: use kill, pause, isolate, hold or none",
@@ -427,6 +507,8 @@ impl fmt::Display for Trigger {
             RequestFault::Pause => "its node is paused",
             RequestFault::Isolate => "its node is isolated",
             RequestFault::Hold => "the messages of its node are held",
+            RequestFault::Delay => "it is delayed",
+            RequestFault::Outage => "its node refuses connections",
             RequestFault::None => "nothing happens",
         };
         match self.at {
@@ -455,6 +537,8 @@ impl ClientRequest {
             outcome: None,
             from: None,
             term: None,
+            sql: None,
+            likeness: Likeness::default(),
         }
     }
 
@@ -490,7 +574,20 @@ impl ClientRequest {
     }
 
     pub(crate) fn is_read(&self) -> bool {
-        matches!(&*self.method, "GET" | "HEAD" | "OPTIONS")
+        match &self.sql {
+            Some(sql) => !sql.is_write,
+            None => matches!(&*self.method, "GET" | "HEAD" | "OPTIONS"),
+        }
+    }
+
+    /// Whether it is SQL, and not the start of a session.
+    pub(crate) fn is_statement(&self) -> bool {
+        self.sql.is_some() && self.method != "CONNECT"
+    }
+
+    /// Whether its answer shows a change that lasts.
+    pub(crate) fn took_effect(&self) -> bool {
+        matches!(self.outcome.as_deref(), Some(TOOK_EFFECT | AUTOCOMMITTED))
     }
 
     pub(crate) fn is_turn(&self) -> bool {
@@ -499,6 +596,9 @@ impl ClientRequest {
 
     /// Whether both ask for the same, at whichever node.
     pub(crate) fn is_same(&self, other: &ClientRequest) -> bool {
+        if self.sql.is_some() {
+            return other.sql.is_some() && self.likeness.shape == other.likeness.shape;
+        }
         (&self.method, &self.path, &self.key, self.turn)
             == (&other.method, &other.path, &other.key, other.turn)
     }
@@ -510,6 +610,11 @@ impl ClientRequest {
             RequestFault::Drop if at == Moment::Before || self.method == MESSAGE => {
                 return "was lost on its way".to_owned();
             }
+            RequestFault::Delay if at == Moment::Before || self.method == MESSAGE => {
+                return "was delayed on its way".to_owned();
+            }
+            RequestFault::Delay => "its answer was delayed".to_owned(),
+            RequestFault::Outage => format!("{node} began to refuse connections"),
             RequestFault::Drop => "its answer was lost".to_owned(),
             RequestFault::Reset => "its connection was reset".to_owned(),
             RequestFault::Kill => format!("{node} was killed"),
@@ -525,6 +630,9 @@ impl ClientRequest {
             (Moment::Before, _) if self.turn.is_some() => format!("was on its way when {event}"),
             (Moment::Before, _) => format!("was not yet executed when {event}"),
             (Moment::Logged, _) => format!("was logged but not committed when {event}"),
+            (_, Some(outcome)) if outcome == IN_TRANSACTION && fault.ends_connection() => {
+                format!("{outcome} and {event}, so it is rolled back")
+            }
             (_, Some(outcome)) => format!("{outcome} and {event}"),
             (_, None) => format!("{WAS_EXECUTED} and {event}"),
         }
@@ -536,6 +644,7 @@ impl fmt::Display for Protocol {
         f.write_str(match self {
             Protocol::Http1 => "HTTP/1",
             Protocol::Redis => "Redis",
+            Protocol::Postgres => "PostgreSQL",
             Protocol::Http2 => "HTTP/2",
             Protocol::Tls => "TLS",
             Protocol::Tcp => "TCP",
@@ -568,6 +677,13 @@ impl fmt::Display for ClientRequest {
                 f,
                 "{after}turn {number} of connection {connection} ({protocol})"
             );
+        }
+        if let Some(sql) = &self.sql {
+            f.write_str(&sql.name)?;
+            sql.after
+                .iter()
+                .try_for_each(|after| write!(f, " after {after}"))?;
+            return f.write_str(if self.key.is_some() { " …" } else { "" });
         }
         f.write_str(&cut(&self.method, QUOTED_CHARACTERS))?;
         let mut words = self

@@ -26,6 +26,7 @@ fn store() -> StoreInfo {
         capabilities: Capabilities {
             client: Some(client),
             attached: false,
+            servers: false,
             links: LinkControl::Bytes,
             in_process: false,
             wipe_refusal: None,

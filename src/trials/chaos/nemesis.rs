@@ -14,6 +14,7 @@ use crate::model::faults::target::Target;
 use crate::model::faults::{DiskDamage, Fault, fault_text, of_links};
 use crate::model::plan::{AdminOperation, Micros, Plan, PlanStep, TimedStep};
 use crate::trials::chaos::live::LogFn;
+use crate::trials::chaos::store_plan::extras_of;
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::live::LiveDriver;
 use crate::trials::harness::recorded_run::RecordedFault;
@@ -112,7 +113,11 @@ impl Nemesis {
     async fn inject(&self, number: u32, planned: Fault, seed: u64) {
         let from = self.driver.now();
         let total = self.driver.observer.nodes().len();
-        let description_of_plan = fault_text::describe(&planned, total);
+        let describe = |fault: &Fault| {
+            extras_of(self.driver.store(), fault)
+                .describe(fault, &fault_text::describe(fault, total))
+        };
+        let description_of_plan = describe(&planned);
         let resolved = self.driver.observer.resolver(seed).fault(planned.clone());
         let (fault, result) = match resolved {
             Ok((fault, _)) => {
@@ -121,7 +126,7 @@ impl Nemesis {
             }
             Err(error) => (planned, Err(error.to_string())),
         };
-        let description = fault_text::describe(&fault, total);
+        let description = describe(&fault);
         let skip_reason = result.as_ref().err().cloned();
         (self.log)(&match &skip_reason {
             None => format!("{:7.3} s  {description}", seconds(from)),
@@ -147,7 +152,13 @@ impl Nemesis {
         let end = self.ends.get(&number).copied().unwrap_or_default();
         let duration = end.saturating_sub(self.driver.now()) + EXTRA_DURATION;
         let seed = mix(self.seed ^ mix(u64::from(number)));
-        match (self.driver.inject(fault, seed, Some(duration)).await, fault) {
+        let extras = extras_of(self.driver.store(), fault);
+        match (
+            self.driver
+                .inject_with(fault, &extras, seed, Some(duration))
+                .await,
+            fault,
+        ) {
             (Ok(injected), _) => {
                 self.set_paused(fault, true);
                 Ok(injected.names)

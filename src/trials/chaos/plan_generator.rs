@@ -1,6 +1,7 @@
 //! Generates the plan of a chaos run before it starts. Faults are milder than in the simulator's
 //! plans, and mostly one at a time, so that the effect of each is visible.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use crate::base::rng::{Rng, mix};
@@ -74,6 +75,7 @@ fn generate_for(options: &ChaosOptions, seed: u64, store: StoreOptions) -> Plan 
     let mut generator = ChaosPlanGenerator {
         options,
         is_engine,
+        has_servers: store.store.is_some_and(|store| store.capabilities.servers),
         has_short_faults: store_plan::is_own_program(store.store),
         schedule: Schedule::default(),
         rng: Rng::new(mix(seed ^ 0xc4a0)),
@@ -117,6 +119,7 @@ struct ChaosPlanGenerator<'a> {
     options: &'a ChaosOptions,
     /// The election timeout of an engine is the time of a whole failover.
     is_engine: bool,
+    has_servers: bool,
     /// With the chapter's timers, one fault of the usual length would fill most of a run.
     has_short_faults: bool,
     schedule: Schedule,
@@ -203,6 +206,9 @@ impl ChaosPlanGenerator<'_> {
 
     fn episode(&mut self, kind: FaultKind, at: Micros, until: Micros) {
         let (target, seed) = (self.choose_target(), self.rng.draw() >> 11);
+        if self.has_servers {
+            return self.episode_on_server(kind, target, seed, at..until);
+        }
         if kind == FaultKind::Membership {
             let request = match self.rng.below(4) {
                 _ if self.is_engine => (AdminOperation::Transfer, None),
@@ -216,6 +222,45 @@ impl ChaosPlanGenerator<'_> {
         }
         let fault = self.fault_of_kind(kind, target);
         self.schedule.inject(fault, seed, at, until);
+    }
+
+    /// A crash is an outage. A drop is a delay that ends in a brief outage, which loses what is on its way.
+    fn episode_on_server(
+        &mut self,
+        kind: FaultKind,
+        target: Target,
+        seed: u64,
+        time: Range<Micros>,
+    ) {
+        let (timeout, mut outage) = (self.timeout(), time.clone());
+        let on_clients = |fault| Fault::Client {
+            nodes: vec![target.clone()],
+            fault,
+        };
+        if kind != FaultKind::Crash {
+            let delay = self.millis(timeout / 10, timeout / 2);
+            self.schedule.inject(
+                on_clients(LinkFault {
+                    delay,
+                    ..LinkFault::default()
+                }),
+                seed,
+                time.start,
+                time.end,
+            );
+            outage.start = time.end - (time.end - time.start) / 10;
+        }
+        if kind != FaultKind::Delay {
+            self.schedule.inject(
+                on_clients(LinkFault {
+                    cut: true,
+                    ..LinkFault::default()
+                }),
+                seed,
+                outage.start,
+                outage.end,
+            );
+        }
     }
 
     fn choose_target(&mut self) -> Target {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::ValueEnum;
 
 use crate::model::faults::target::Target;
-use crate::model::faults::{DiskDamage, Fault, LinkFault};
+use crate::model::faults::{DiskDamage, Fault, LinkExtras, LinkFault};
 use crate::model::plan::{FaultKind, Plan};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::{Capabilities, StoreInfo};
@@ -58,12 +58,14 @@ impl StoreOptions<'_> {
             .store
             .map_or_else(|| options.mode.to_string(), |store| store.engine.clone());
         let reads = self.reads(options);
-        if reads.is_empty() {
+        if reads.is_empty() && options.clients > 0 {
             return Err(PlanRefusal {
                 message: format!(
                     "{name} has no store client that reads, so chaos has nothing to judge"
                 ),
-                hint: "name a client in the recipe".to_owned(),
+                hint:
+                    "name a client in the recipe; or let your command judge: --clients 0 -- COMMAND"
+                        .to_owned(),
             });
         }
         if let Some(level) = self.consistency.filter(|level| !reads.contains(level)) {
@@ -129,6 +131,15 @@ pub(crate) fn is_own_program(store: Option<&StoreInfo>) -> bool {
     store.is_some_and(|store| store.programs.is_some())
 }
 
+/// A plan has no room for extras. In front of a user's server, each of its cuts is an outage.
+pub(crate) fn extras_of(store: Option<&StoreInfo>, fault: &Fault) -> LinkExtras {
+    LinkExtras {
+        outage: store.is_some_and(|store| store.capabilities.servers)
+            && matches!(fault, Fault::Client { fault, .. } if fault.cut),
+        ..LinkExtras::default()
+    }
+}
+
 fn name(kind: FaultKind) -> String {
     let value = kind.to_possible_value().expect("no kind is hidden");
     value.get_name().to_owned()
@@ -136,6 +147,12 @@ fn name(kind: FaultKind) -> String {
 
 /// Returns why the store cannot have a typical fault of this kind.
 fn refusal(capabilities: &Capabilities, kind: FaultKind) -> Option<&str> {
+    if capabilities.servers {
+        let is_possible = matches!(kind, FaultKind::Crash | FaultKind::Delay | FaultKind::Drop);
+        return (!is_possible).then_some(
+            "cluster does not run that server, and can break only the connections to it",
+        );
+    }
     let (nodes, by) = (Vec::new(), Duration::ZERO);
     let can_transfer = capabilities
         .client
@@ -185,9 +202,11 @@ pub(super) fn adapt(options: &mut ChaosOptions, store: &StoreInfo) -> Vec<String
     if !has_leaders && options.targets.iter().any(is_role) {
         options.targets.retain(|target| !is_role(target));
         options.targets.push(Target::Random);
-        notes.push(format!(
-            "{engine} reports no leader, so faults hit random nodes instead"
-        ));
+        if !store.capabilities.servers {
+            notes.push(format!(
+                "{engine} reports no leader, so faults hit random nodes instead"
+            ));
+        }
     }
     if options.faults.contains(&FaultKind::Membership) {
         notes.push(
@@ -195,7 +214,7 @@ pub(super) fn adapt(options: &mut ChaosOptions, store: &StoreInfo) -> Vec<String
         );
     }
     let enough = failover_ms.saturating_mul(4).div_ceil(1000);
-    if options.time / 1_000_000 < enough {
+    if options.time / 1_000_000 < enough && !store.capabilities.servers {
         notes.push(format!(
             "the faults may end before {engine} fails over; give --for {enough}s or more"
         ));
@@ -222,6 +241,7 @@ mod tests {
             capabilities: Capabilities {
                 client: Some(client),
                 attached: false,
+                servers: false,
                 links: LinkControl::Bytes,
                 in_process: false,
                 wipe_refusal: None,

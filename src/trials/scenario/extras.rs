@@ -202,6 +202,7 @@ impl StepExtras {
 
     pub(super) fn of_links(&self) -> LinkExtras {
         LinkExtras {
+            outage: false,
             paths: self.paths.clone(),
             grow: self.grow.map(|time| time.0),
             hold: self.hold.as_ref().map(|table| table.messages),

@@ -2,12 +2,14 @@
 
 use std::fmt;
 use std::str::FromStr;
-use std::time::Duration;
 
 use clap::ValueEnum;
 
 use crate::hosts::cluster::requests::LoggedRequest;
+use crate::model::wire::store::Capabilities;
 use crate::model::wire::triggers::{Moment, RequestFault, Trigger};
+use crate::trials::sweep::run::StoreFacts;
+use crate::trials::sweep::runner::Baseline;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Point {
@@ -17,10 +19,13 @@ pub(crate) struct Point {
     pub(crate) fault: RequestFault,
 }
 
-/// Returns all points of `requests` on so many nodes, in order.
-pub(crate) fn all(requests: &[LoggedRequest], nodes: usize) -> Vec<Point> {
+/// Returns all points of `requests` on `store`, in order.
+pub(crate) fn all(requests: &[LoggedRequest], store: &StoreFacts) -> Vec<Point> {
     let faults = RequestFault::OF_REQUESTS.iter();
-    let faults = faults.filter(|fault| **fault != RequestFault::Isolate || nodes > 1);
+    let faults = faults.filter(|fault| {
+        (**fault != RequestFault::Isolate || store.nodes.len() > 1)
+            && Capabilities::request_refusal(store.capabilities.as_ref(), **fault).is_none()
+    });
     let mut points = Vec::new();
     for (logged, request) in requests.iter().zip(1..) {
         // A write whose condition does not hold may pass through the log, but never commits a change.
@@ -34,22 +39,44 @@ pub(crate) fn all(requests: &[LoggedRequest], nodes: usize) -> Vec<Point> {
 }
 
 impl Point {
+    /// Clients of PostgreSQL have no timeout for an answer, and rely on TCP's keepalives. The kernel of the proxy would
+    /// answer those for ever. So a drop ends with the reset that they would cause on a real network.
+    pub(crate) fn ends_in_reset(self, baseline: &Baseline) -> bool {
+        let (request, store) = (
+            &baseline.run.requests[self.request - 1].request,
+            &baseline.run.store,
+        );
+        let is_encrypted = || {
+            store
+                .nodes
+                .iter()
+                .any(|node| node.id == request.node && node.url.starts_with("postgres"))
+        };
+        self.fault == RequestFault::Drop
+            && store.reads_postgres
+            && (request.sql.is_some() || is_encrypted())
+    }
+
     /// Counts only requests with the same method, so that a further status request shifts no write. It ignores the key,
     /// which may be random, and the connection of a turn, unless `is_exact`.
-    pub(crate) fn trigger(
-        self,
-        requests: &[LoggedRequest],
-        absence: Duration,
-        is_exact: bool,
-    ) -> Trigger {
+    pub(crate) fn trigger(self, baseline: &Baseline, is_exact: bool) -> Trigger {
+        let (requests, absence) = (&baseline.run.requests, baseline.absence);
         let request = &requests[self.request - 1].request;
+        let has_end = self.fault.affects_node()
+            || self.fault == RequestFault::Delay
+            || self.ends_in_reset(baseline);
         let trigger = Trigger {
             method: Some(request.method.clone()),
             same_as: is_exact.then(|| request.clone()),
-            for_ms: self
-                .fault
-                .affects_node()
-                .then_some((absence.as_millis() as u64).max(1)),
+            // The nodes of a store stand in for each other, and servers do not.
+            node: Vec::from_iter(
+                baseline
+                    .run
+                    .store
+                    .has_servers()
+                    .then(|| request.node.clone().into()),
+            ),
+            for_ms: has_end.then_some((absence.as_millis() as u64).max(1)),
             ..Trigger::new(self.fault, self.at)
         };
         let is_counted = |logged: &&LoggedRequest| {

@@ -24,6 +24,10 @@ impl ClientRequest {
     pub(super) fn is_handshake(&self) -> bool {
         match self.protocol {
             Protocol::Redis => HANDSHAKE.contains(&&*self.method),
+            Protocol::Postgres => matches!(
+                &*self.method,
+                "CONNECT" | "BEGIN" | "ROLLBACK" | "SET" | "SHOW" | "EMPTY"
+            ),
             _ => self.is_read() && self.path.as_deref() == Some("/status"),
         }
     }
@@ -34,6 +38,9 @@ impl ClientRequest {
     }
 
     fn repeats(&self, other: &ClientRequest) -> bool {
+        if self.sql.is_some() {
+            return self.is_same(other);
+        }
         let key = |request: &ClientRequest| request.script.clone().or(request.key.clone());
         (self.kind(), &self.path, key(self), self.turn)
             == (other.kind(), &other.path, key(other), other.turn)
@@ -111,13 +118,18 @@ fn is_repeated(
     if request.method == MESSAGE || !later.iter().any(|logged| logged.request.repeats(request)) {
         return false;
     }
+    let is_alike = |other: &ClientRequest| match request.sql {
+        Some(_) => other.repeats(request),
+        None => other.kind() == request.kind(),
+    };
     let count = |log: &[LoggedRequest]| {
         log.iter()
-            .filter(|logged| logged.request.kind() == request.kind())
+            .filter(|logged| is_alike(&logged.request))
             .count()
     };
-    if count(run) > count(baseline) {
-        return true;
+    // The next test of a suite often begins with the statements of the one that has failed.
+    if count(run) > count(baseline) || request.sql.is_some() {
+        return count(run) > count(baseline);
     }
     // A command that fails early sends fewer requests in all. It has repeated if it got no answer, and then sent its
     // latest requests again, unless it finished just as without the fault.

@@ -4,13 +4,17 @@ use std::fmt;
 use std::process::ExitStatus;
 use std::time::{Duration, SystemTime};
 
+use serde::Serialize;
+
 use crate::base::text::{cut, format_count};
 use crate::hosts::cluster::requests::{LoggedRequest, Unwatched};
 use crate::hosts::process::describe_exit;
 use crate::model::engine::DesiredState;
-use crate::model::wire::triggers::{ClientRequest, Moment, RequestFault};
+use crate::model::wire::store::Capabilities;
+use crate::model::wire::triggers::{ClientRequest, Moment, RequestFault, WAS_EXECUTED};
 use crate::trials::sweep::point::Point;
 use crate::trials::sweep::reaction::Reaction;
+use crate::trials::sweep::repeats::Repeat;
 use crate::trials::sweep::traffic::has_other_turns;
 
 pub(crate) struct Run {
@@ -32,6 +36,9 @@ pub(crate) struct Run {
 pub(crate) struct StoreFacts {
     /// At the end of the run.
     pub(crate) nodes: Vec<DesiredState>,
+    /// `None` for the built-in store.
+    pub(crate) capabilities: Option<Capabilities>,
+    pub(crate) reads_postgres: bool,
     pub(crate) promises_no_lost_acks: bool,
     /// What no fault reaches, each as a sentence.
     pub(crate) bypasses: Vec<String>,
@@ -45,9 +52,28 @@ pub(crate) enum Ending {
     TimedOut(Duration),
 }
 
+impl StoreFacts {
+    pub(crate) fn has_servers(&self) -> bool {
+        self.capabilities.as_ref().is_some_and(|it| it.servers)
+    }
+}
+
+/// How a command has failed, from the gravest to what any test without retries does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum FailureKind {
+    /// It repeated a request that had taken effect.
+    Repeated,
+    Hung,
+    GaveUp,
+}
+
 /// Failures with equal signatures most likely have one cause.
 #[derive(PartialEq, Eq)]
 pub(crate) struct Signature {
+    kind: FailureKind,
+    /// The name of a statement that was repeated.
+    repeated: Option<String>,
     method: String,
     had_taken_effect: bool,
     blames_store: bool,
@@ -65,6 +91,7 @@ pub(crate) struct FaultedRun {
     /// The position of the request that fired the trigger.
     position: usize,
     reaction: Reaction,
+    repeat: Option<Repeat>,
     /// When a killed, paused or isolated node returns.
     absence: Duration,
 }
@@ -111,6 +138,7 @@ impl FaultedRun {
         };
         let reaction = Reaction::of(point, &run.requests, position, baseline);
         Ok(FaultedRun {
+            repeat: Repeat::find(&run.requests, position, baseline),
             point,
             run,
             fired_at,
@@ -139,9 +167,36 @@ impl FaultedRun {
         &self.run.requests[self.position].request
     }
 
+    /// Returns the request that took effect, and again after the fault.
+    pub(crate) fn doubled(&self) -> Option<&ClientRequest> {
+        let repeat = self.repeat.filter(|repeat| repeat.took_effect_twice)?;
+        Some(&self.run.requests[repeat.of].request)
+    }
+
+    pub(crate) fn kind(&self) -> FailureKind {
+        let request = self.request();
+        // The reply to a script or a transaction of Redis shows no effect, but they rarely only read.
+        let is_script = (request.script.is_some() || request.method == "EXEC")
+            && request.outcome.as_deref() == Some(WAS_EXECUTED);
+        let is_lasting =
+            is_script || (request.took_effect() && request.likeness.idempotency_key.is_none());
+        match self.run.ending {
+            _ if self.repeat.is_some() || (self.reaction == Reaction::Repeated && is_lasting) => {
+                FailureKind::Repeated
+            }
+            Ending::TimedOut(_) => FailureKind::Hung,
+            Ending::Exited(_) => FailureKind::GaveUp,
+        }
+    }
+
     pub(crate) fn signature(&self) -> Signature {
         let last_line = self.run.output.iter().rfind(|line| !line.trim().is_empty());
+        let repeated = self
+            .repeat
+            .and_then(|repeat| self.run.requests[repeat.of].request.sql.as_ref());
         Signature {
+            kind: self.kind(),
+            repeated: repeated.map(|sql| sql.name.clone()),
             method: self.request().method.clone(),
             had_taken_effect: self.point.at >= Moment::Applied && !self.request().is_read(),
             blames_store: self.blame_of_store().is_some(),
@@ -156,7 +211,11 @@ impl FaultedRun {
     pub(crate) fn sentence(&self) -> String {
         let (number, request) = (self.point.request, self.request());
         let fate = request.fate(self.point.at, self.point.fault);
-        let reaction = match (self.reaction, &*request.method, &request.key) {
+        let (reaction, again) = match self.repeat {
+            Some(repeat) => (Reaction::Repeated, &self.run.requests[repeat.of].request),
+            None => (self.reaction, request),
+        };
+        let reaction = match (reaction, &*again.method, &again.key) {
             (Reaction::Nothing, ..) => "no further request reached a node".to_owned(),
             (Reaction::StayedWithNode, ..) => {
                 format!("the client went on asking only {}", request.node)
@@ -164,7 +223,10 @@ impl FaultedRun {
             (Reaction::Repeated, "PUT" | "SET", Some(key)) => {
                 format!("the client wrote {} again", cut(key, 80))
             }
-            (Reaction::Repeated, ..) => format!("the client sent {request} again"),
+            (Reaction::Repeated, ..) => match &again.sql {
+                Some(sql) => format!("the client sent {} again", sql.name),
+                None => format!("the client sent {again} again"),
+            },
             (Reaction::WentOn, ..) => format!(
                 "the client went on with {}",
                 Reaction::next(&self.run.requests[self.position + 1..])
@@ -252,6 +314,7 @@ impl FaultedRun {
                 && !logged.request.is_handshake()
         };
         let is_possible = can_lose
+            && !store.has_servers()
             && !store.promises_no_lost_acks
             && matches!(ending, Ending::Exited(_))
             && requests.iter().enumerate().any(may_be_acknowledged);

@@ -10,8 +10,10 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::Lang;
+use crate::base::secrets::mask_passwords;
 use crate::base::types::NodeId;
-use crate::hosts::process::{Guardian, OutputLog};
+use crate::hosts::engines::Servers;
+use crate::hosts::process::{Guardian, OutputLog, describe_exit};
 use crate::model::engine::{Caller, EngineError};
 use crate::model::recording::Recorder;
 use crate::model::wire::triggers::Trigger;
@@ -40,6 +42,10 @@ pub(crate) struct SweepSetup<'a, E> {
     pub(crate) start: &'a dyn Fn(Recorder) -> LocalBoxFuture<'a, Result<TemporaryCluster, E>>,
     /// Returns the user's command as a client of that cluster.
     pub(crate) command: &'a dyn Fn(&TemporaryCluster) -> Command,
+    /// The same for the command that precedes each run.
+    pub(crate) before: &'a dyn Fn(&TemporaryCluster) -> Option<Command>,
+    /// The user's servers, which all runs share.
+    pub(crate) servers: Option<&'a Servers>,
     /// How long the store takes to replace its leader.
     pub(crate) failover: Duration,
     /// When a node returns, if the user has said so.
@@ -81,6 +87,8 @@ pub(crate) struct Baseline {
     pub(crate) is_repeatable: bool,
     pub(crate) absence: Duration,
     pub(crate) limit: Duration,
+    /// How long that run took with its cluster.
+    pub(crate) whole_run: Duration,
 }
 
 pub(crate) enum Outcome {
@@ -110,11 +118,16 @@ impl<'a, E: From<RunError> + Into<String>> Runner<'a, E> {
     /// Returns `None` after an interruption.
     pub(crate) async fn baseline(&self) -> Result<Option<Baseline>, E> {
         let (mut earlier, mut is_repeatable) = (Vec::<Run>::new(), false);
-        while !is_repeatable && earlier.len() < ATTEMPTS_WITH_TURNS {
+        let mut whole_run = Duration::ZERO;
+        // The first run on a shared server may leave data that changes the second.
+        let least = if self.setup.servers.is_some() { 2 } else { 1 };
+        while earlier.len() < least || (!is_repeatable && earlier.len() < ATTEMPTS_WITH_TURNS) {
+            let began = Instant::now();
             let Some(mut run) = self.run_without_faults(earlier.len()).await? else {
                 return Ok(None);
             };
-            is_repeatable = (earlier.is_empty() && !has_turns(&run.requests))
+            whole_run = began.elapsed();
+            is_repeatable = (earlier.len() < least && !has_turns(&run.requests))
                 || earlier
                     .iter()
                     .any(|first| confirm_turns(&first.requests, &mut run.requests));
@@ -130,15 +143,21 @@ impl<'a, E: From<RunError> + Into<String>> Runner<'a, E> {
             absence,
             limit: self.setup.timeout.unwrap_or(limit),
             is_repeatable,
+            whole_run,
             run,
         }))
     }
 
     /// Fails unless the command succeeds. `earlier` such runs have succeeded.
     async fn run_without_faults(&self, earlier: usize) -> Result<Option<Run>, E> {
-        let run = self
-            .run(None, self.setup.timeout.unwrap_or(BASELINE_LIMIT))
-            .await?;
+        let limit = self.setup.timeout.unwrap_or(BASELINE_LIMIT);
+        let mut run = self.run(None, limit).await;
+        while !matches!(&run, Ok(Some(run)) if run.ending.is_success())
+            && self.setup.servers.is_some_and(Servers::accept_refusals)
+        {
+            run = self.run(None, limit).await;
+        }
+        let run = run?;
         let Some(failed) = run.as_ref().filter(|run| !run.ending.is_success()) else {
             return Ok(run);
         };
@@ -147,7 +166,22 @@ impl<'a, E: From<RunError> + Into<String>> Runner<'a, E> {
             .iter()
             .map(|line| format!("\n    {line}"))
             .collect();
-        let hint = if earlier > 0 {
+        if earlier > 0 && self.setup.servers.is_some() {
+            let message = format!(
+                "the test cannot be repeated: it succeeded once, and the next time, without any fault, {}{lines}",
+                failed.ending
+            );
+            return Err(RunError {
+                hint: Some(
+                    "all runs share the server, so reset its data before each: --before COMMAND",
+                ),
+                ..RunError::new("not-repeatable", message)
+            }
+            .into());
+        }
+        let hint = if self.setup.servers.is_some() {
+            "first make it pass through the proxy: cluster up --env NAME -- COMMAND; if it needs fresh data, add --before COMMAND"
+        } else if earlier > 0 {
             "it succeeded before; the runs share the working directory, so look for files that one leaves"
         } else if has_turns(&failed.requests) {
             "first make it pass on a healthy cluster: cluster up … -- COMMAND; a sweep also delays the answer to each turn by 20 to 100 ms"
@@ -162,11 +196,28 @@ impl<'a, E: From<RunError> + Into<String>> Runner<'a, E> {
         .into())
     }
 
+    /// Runs the command without faults again. It gets two attempts, since the first may clean up after an earlier run.
+    pub(crate) async fn why_no_longer_passing(&self, baseline: &Baseline) -> Option<String> {
+        let mut why = None;
+        for _ in 0..2 {
+            why = Some(match self.run(None, baseline.limit).await {
+                Ok(run) => run
+                    .filter(|run| !run.ending.is_success())?
+                    .ending
+                    .to_string(),
+                Err(error) => error.into(),
+            });
+        }
+        why
+    }
+
     /// Returns `None` after an interruption.
     pub(crate) async fn try_point(&self, point: Point, baseline: &Baseline) -> Option<Outcome> {
         let requests = &baseline.run.requests;
         let is_turn = requests[point.request - 1].request.turn.is_some();
-        let (mut why, mut goes_alone, mut is_exact) = (String::new(), false, false);
+        // A statement has no values, and so none that are random.
+        let is_sql = requests[point.request - 1].request.sql.is_some();
+        let (mut why, mut goes_alone, mut is_exact) = (String::new(), false, is_sql);
         for attempt in 0..if is_turn {
             ATTEMPTS_WITH_TURNS
         } else {
@@ -176,7 +227,7 @@ impl<'a, E: From<RunError> + Into<String>> Runner<'a, E> {
                 // Concurrent connections keep their own counts. A client that picks one at random keeps only the total.
                 is_exact = attempt % 2 == 0;
             }
-            let trigger = point.trigger(requests, baseline.absence, is_exact);
+            let trigger = point.trigger(baseline, is_exact);
             let _turn = match goes_alone {
                 true => (None, Some(self.machine.write().await)),
                 false => (Some(self.machine.read().await), None),
@@ -185,9 +236,16 @@ impl<'a, E: From<RunError> + Into<String>> Runner<'a, E> {
             why = match run {
                 Err(error) => error.into(),
                 // Nodes that get no CPU time elect no leader, and a correct client then gives up.
-                Ok(Some(run)) if !run.ending.is_success() && stalled >= HEAVY_STALLS => {
+                Ok(Some(run))
+                    if !run.ending.is_success()
+                        && stalled >= HEAVY_STALLS
+                        && self.setup.servers.is_none() =>
+                {
                     goes_alone = true;
-                    format!("{}, but the machine was too busy for the nodes; try again when it is idle", run.ending)
+                    format!(
+                        "{}, but the machine was too busy for the nodes; try again when it is idle",
+                        run.ending
+                    )
                 }
                 Ok(run) => match FaultedRun::new(point, run?, requests, baseline.absence) {
                     // A failure after a fault is evidence wherever the fault struck. A success is not.
@@ -197,12 +255,26 @@ impl<'a, E: From<RunError> + Into<String>> Runner<'a, E> {
                     }
                     Ok(run) => return Some(Outcome::Reached(Box::new(run))),
                     Err(run) if run.ending.is_success() => {
+                        // A statement may name a table that is new in each run.
+                        is_exact &= !is_sql;
                         "the command sent other requests than without faults, or removed the trigger with heal".to_owned()
                     }
                     Err(run) => format!(
-                        "before the fault, {}{}; the runs share the working directory, so look for files that one leaves",
+                        "before the fault, {}{}; the runs share the working directory{}, so look for {} that one leaves",
                         run.ending,
-                        run.output.last().map_or(String::new(), |line| format!(" after {line:?}"))
+                        run.output
+                            .last()
+                            .map_or(String::new(), |line| format!(" after {line:?}")),
+                        if self.setup.servers.is_some() {
+                            " and the server"
+                        } else {
+                            ""
+                        },
+                        if self.setup.servers.is_some() {
+                            "data"
+                        } else {
+                            "files"
+                        },
                     ),
                 },
             };
@@ -224,6 +296,44 @@ impl<'a, E: From<RunError> + Into<String>> Runner<'a, E> {
         run.transpose()
     }
 
+    fn masked(&self, lines: Vec<String>) -> Vec<String> {
+        // A report would show a tab as an escape.
+        let lines = lines.iter().map(|line| line.replace('\t', " "));
+        match self.setup.servers.map(Servers::secrets) {
+            Some(secrets) => lines.map(|line| secrets.mask(&line)).collect(),
+            None => lines.map(|line| mask_passwords(&line)).collect(),
+        }
+    }
+
+    async fn run_before(&self, cluster: &TemporaryCluster) -> Result<(), RunError> {
+        let Some(command) = (self.setup.before)(cluster) else {
+            return Ok(());
+        };
+        let cannot_start = |error| RunError::new("system", format!("cannot run --before: {error}"));
+        let mut process = self.guardian.spawn(command).map_err(cannot_start)?;
+        let (output, source) = (OutputLog::default(), NodeId::nth(1));
+        output.capture(&source, "", &mut process);
+        let ended = timeout(BASELINE_LIMIT, process.program_exited()).await;
+        process.kill().await;
+        let what = match ended {
+            Ok(status) if status.success() => return Ok(()),
+            Ok(status) => describe_exit(status),
+            Err(_) => format!(
+                "did not end within {}",
+                humantime::format_duration(BASELINE_LIMIT)
+            ),
+        };
+        let lines = self.masked(output.last_lines(&source, "", OUTPUT_LINES.0).await);
+        let lines: String = lines.iter().map(|line| format!("\n    {line}")).collect();
+        Err(RunError {
+            hint: Some("it must succeed whatever the run before it has left"),
+            ..RunError::new(
+                "before-failed",
+                format!("the command of --before {what}{lines}"),
+            )
+        })
+    }
+
     async fn run_on(
         &self,
         cluster: &TemporaryCluster,
@@ -240,6 +350,7 @@ impl<'a, E: From<RunError> + Into<String>> Runner<'a, E> {
             .await
             .map_err(not_ready)?;
         let (core, store) = (cluster.host().core(), cluster.host().store());
+        self.run_before(cluster).await?;
         let armed = trigger
             .map(|trigger| core.arm_for_seen_request(trigger.clone()))
             .transpose();
@@ -280,6 +391,13 @@ impl<'a, E: From<RunError> + Into<String>> Runner<'a, E> {
             // This looks for bypasses now, and the store then lists them.
             let _ = cluster.host().check_links().await;
         }
+        if core.net.requests().unwatched().not_accepted > 0 {
+            return Err(RunError {
+                hint: Some("start it again"),
+                ..RunError::new("server-down", "your server stopped accepting connections")
+            }
+            .into());
+        }
         let store = store_facts(cluster);
         if let Some(bypass) = store.bypasses.first()
             && trigger.is_some_and(|trigger| trigger.fault.affects_node())
@@ -292,7 +410,7 @@ impl<'a, E: From<RunError> + Into<String>> Runner<'a, E> {
             unwatched: core.net.requests().unwatched(),
             store,
             ended_at,
-            output: output.last_lines(&source, "", lines).await,
+            output: self.masked(output.last_lines(&source, "", lines).await),
             recording: cluster
                 .recording(trigger.is_some() && !ending.is_success())
                 .await,
@@ -311,6 +429,8 @@ fn store_facts(cluster: &TemporaryCluster) -> StoreFacts {
     );
     StoreFacts {
         nodes: host.desired_states(),
+        capabilities: host.store().map(|store| store.capabilities),
+        reads_postgres: host.reads_postgres(),
         bypasses: host.store().map(|store| store.bypasses).unwrap_or_default(),
         promises_no_lost_acks: promise.no_lost_acks,
         lost_writes: host.lost_writes().count,

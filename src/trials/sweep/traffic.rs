@@ -37,7 +37,7 @@ impl fmt::Display for Traffic {
             .protocols
             .iter()
             .map(|(protocol, count)| match protocol {
-                Protocol::Http1 | Protocol::Redis => format!(
+                Protocol::Http1 | Protocol::Redis | Protocol::Postgres => format!(
                     "{} in {protocol}",
                     format_count(*count, "request", "requests")
                 ),
@@ -133,6 +133,7 @@ mod tests {
                 connection,
                 size: Some(100),
                 answered_at: Some(answered_at),
+                effect: Default::default(),
                 reached: Vec::new(),
                 fired: Vec::new(),
             }

@@ -16,6 +16,7 @@ pub mod http;
 mod make;
 mod messages;
 pub mod peer;
+pub mod postgres;
 pub mod records;
 pub mod snapshot;
 pub mod step;
@@ -24,7 +25,7 @@ pub mod step;
 pub type Run = fn(&[u8]);
 
 /// All targets by name.
-pub const TARGETS: [(&str, Run); 8] = [
+pub const TARGETS: [(&str, Run); 9] = [
     ("http", http::run),
     ("peer", peer::run),
     ("step", step::run),
@@ -33,4 +34,5 @@ pub const TARGETS: [(&str, Run); 8] = [
     ("snapshot", snapshot::run),
     ("disk", disk::run),
     ("answers", answers::run),
+    ("postgres", postgres::run),
 ];

@@ -4,6 +4,7 @@ pub(crate) mod bytes;
 pub(crate) mod chapter;
 pub(crate) mod digest;
 pub(crate) mod etcd;
+pub(crate) mod postgres;
 pub(crate) mod program;
 pub(crate) mod redis;
 pub(crate) mod sites;

@@ -99,6 +99,7 @@ impl FaultRegistry {
         let mut state = self.lock();
         let prefix = match context.extras.hold {
             Some(_) => HOLD,
+            None if context.extras.outage => OUTAGE,
             None => fault_text::name_prefix(&entry.fault),
         };
         let count = state.counts.entry(prefix).or_default();
@@ -172,8 +173,9 @@ impl FaultRegistry {
     }
 }
 
-/// Begins the name of a hold.
+/// These begin the names of a hold and of an outage.
 const HOLD: &str = "hold";
+const OUTAGE: &str = "outage";
 
 /// The longest duration of a fault, in milliseconds: a day.
 const MAX_DURATION_MS: u64 = 86_400_000;
@@ -252,6 +254,14 @@ impl ClusterCore {
             .map_err(nodes::invalid_request)?;
         extras.hold.map_or(Ok(()), |hold| self.check_hold(hold))?;
         let store = self.host()?.store();
+        if extras.outage
+            && !store
+                .as_ref()
+                .is_some_and(|store| store.capabilities.servers)
+        {
+            let why = "an outage is for a server that cluster does not run (--server, --env); kill the node instead";
+            return Err(EngineError::Unsupported(why.to_owned()));
+        }
         if let Fault::Links { fault, .. } = &mut request.fault
             && !extras.paths.is_empty()
         {

@@ -4,7 +4,7 @@
 use crate::base::rng::mix;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::core::ClusterCore;
-use crate::hosts::cluster::faults::{FaultContext, NewFault};
+use crate::hosts::cluster::faults::{FaultContext, NewFault, OUTAGE};
 use crate::model::engine::{Caller, EngineError};
 use crate::model::faults::{Fault, Link, LinkFault, of_links};
 use crate::model::wire::faults::ActiveFault;
@@ -106,7 +106,11 @@ impl ClusterCore {
         for (id, fault) in ready {
             let number = self.fault_registry.next_number();
             let number_and_seed = (number, mix(context.seed ^ mix(injected.len() as u64)));
-            if let Err(error) = self.inject_on_node(&id, &fault, number_and_seed).await {
+            let result = match context.extras.outage {
+                true => self.host()?.inject_on_node(&id, &fault).await,
+                false => self.inject_on_node(&id, &fault, number_and_seed).await,
+            };
+            if let Err(error) = result {
                 self.roll_back(&injected).await;
                 return Err(error);
             }
@@ -202,6 +206,16 @@ impl ClusterCore {
     ) -> Result<(), EngineError> {
         for id in &fault.affected_nodes {
             match &fault.fault {
+                outage if fault.name.starts_with(OUTAGE) => {
+                    let goes_on = |other: &ActiveFault| {
+                        other.name != fault.name
+                            && other.name.starts_with(OUTAGE)
+                            && other.affected_nodes.contains(id)
+                    };
+                    if !self.fault_registry.has_any(goes_on) {
+                        self.host()?.heal_on_node(id, outage).await?;
+                    }
+                }
                 Fault::Client { .. } => self.net.change(|faults| {
                     faults.remove(number);
                 }),

@@ -16,8 +16,9 @@ use crate::model::engine::{Caller, EngineError};
 use crate::model::faults::target::targets;
 use crate::model::faults::{Hold, LinkExtras, MessageSelector};
 use crate::model::wire::faults::{FaultRequest, NO_PATHS};
+use crate::model::wire::store::Capabilities;
 use crate::model::wire::triggers::{
-    ClientRequest, Moment, RequestFault, TURN, Trigger, TriggerState,
+    ClientRequest, Moment, NO_DURATION, RequestFault, TURN, Trigger, TriggerState,
 };
 
 /// The registered methods of HTTP, and two that caches use.
@@ -86,6 +87,10 @@ impl ClusterCore {
 
     fn check_moment(&self, trigger: &Trigger) -> Result<(), EngineError> {
         check_duration(trigger.for_ms)?;
+        let capabilities = self.host()?.store().map(|store| store.capabilities);
+        if let Some(why) = Capabilities::request_refusal(capabilities.as_ref(), trigger.fault) {
+            return Err(EngineError::Unsupported(why.to_owned()));
+        }
         if let Some(store) = self.host()?.store()
             && let Some(why) = store.capabilities.trigger_refusal(trigger.at)
         {
@@ -118,6 +123,13 @@ impl ClusterCore {
     fn why_never(&self, trigger: &Trigger) -> Result<Option<String>, EngineError> {
         let host = self.host()?;
         let (nodes, store) = (host.info().nodes, host.store());
+        let has_servers = store
+            .as_ref()
+            .is_some_and(|store| store.capabilities.servers);
+        if trigger.fault == RequestFault::Drop && trigger.for_ms.is_some() && !host.reads_postgres()
+        {
+            return Ok(Some(NO_DURATION.to_owned()));
+        }
         if trigger.fault == RequestFault::Isolate && nodes.len() < 2 {
             return Ok(Some(
                 "a single node cannot be isolated; use pause or kill".to_owned(),
@@ -143,6 +155,10 @@ impl ClusterCore {
             let why = "the methods of the built-in store are GET, HEAD, PUT and DELETE";
             return Ok(lacks(&["GET", "HEAD", "PUT", "DELETE"]).then(|| why.to_owned()));
         };
+        // Each server has a protocol of its own.
+        if has_servers && nodes.len() > 1 {
+            return Ok(None);
+        }
         let scheme = nodes.first().and_then(|node| node.url.split(':').next());
         // The scheme describes only the client port.
         let has_one_port = store.addresses.values().all(BTreeMap::is_empty);
@@ -160,6 +176,15 @@ impl ClusterCore {
             "redis" if trigger.has_method_among(&["HEAD", "POST", "PUT", "PATCH", "DELETE"]) => {
                 "the nodes speak Redis's protocol: give one of its commands, such as SET".to_owned()
             }
+            "postgres" | "postgresql" if host.reads_postgres() => match trigger
+                .has_method_among(&["GET", "HEAD", "POST", "PUT", "PATCH"])
+            {
+                true => {
+                    "the nodes speak PostgreSQL's protocol: give a command of SQL, such as COMMIT"
+                        .to_owned()
+                }
+                false => return Ok(None),
+            },
             scheme
                 if has_one_port
                     && UNREAD_SCHEMES.contains(&scheme)
@@ -202,6 +227,10 @@ impl ClusterCore {
                 by: String::new(),
             };
             self.report(None, event);
+            // The request waits meanwhile. After a drop, its connection is then reset.
+            if let Some(time) = for_ms {
+                tokio::time::sleep(Duration::from_millis(time)).await;
+            }
             return Ok(Vec::new());
         };
         let by = format!("{}, at {request}", fired.name);
@@ -211,6 +240,7 @@ impl ClusterCore {
         };
         let extras = match fault {
             RequestFault::Hold => LinkExtras::of_hold(Hold::All),
+            RequestFault::Outage => LinkExtras::of_outage(),
             _ => LinkExtras::default(),
         };
         let injected = self

@@ -20,7 +20,10 @@ use crate::model::wire::programs::Programs;
 pub(crate) use files::{Entry, Files};
 
 pub(super) const START_HINT: &str = "the program must keep running, listen on 127.0.0.1 at the port in the variable PORT, and answer \
-    GET /status with JSON; for a node to start from, type: cluster init python";
+    GET /status with JSON (any other service needs --contract none); for a node to start from, type: cluster init python";
+
+pub(super) const SERVICE_HINT: &str =
+    "the program must keep running, and listen on 127.0.0.1 at the port in the variable PORT";
 
 pub(crate) const ELECTION_HINT: &str = "`cluster grade` says what the election lacks; the addresses in PEERS are opaque, so \
     read the ids from PEER_IDS (in the same order), or from GET /status of each peer";
@@ -110,6 +113,8 @@ impl EngineSpec {
             text: text.to_owned(),
             directory: PathBuf::new(),
             arguments: BTreeMap::new(),
+            setting_lines: BTreeMap::new(),
+            prepared: Default::default(),
             students: Some(students),
         }
     }
@@ -121,6 +126,21 @@ impl EngineSpec {
         (promise.linearizable, promise.one_leader_per_term) = (true, true);
         promise.text = None;
         self
+    }
+
+    /// The nodes are any service. Without a `failover`, they have no leader to replace, and faults are short.
+    pub(crate) fn without_contract(mut self, failover: Option<Duration>) -> EngineSpec {
+        let recipe = &mut self.recipe;
+        ("your-service").clone_into(&mut recipe.name);
+        (recipe.client, recipe.promise) = (None, Default::default());
+        recipe.promise.text = Some("only your command judges it".to_owned());
+        recipe.timers.failover = failover.unwrap_or(Duration::from_secs(1));
+        self
+    }
+
+    /// Whether this is a program of the user that follows no contract.
+    pub(crate) fn is_service(&self) -> bool {
+        self.students.is_some() && self.recipe.client.is_none()
     }
 
     /// Sets the usual time from the loss of a leader to a new one.

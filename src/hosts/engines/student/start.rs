@@ -209,7 +209,9 @@ impl NodeProcesses {
         let (mut searched, mut findings) = (began, 0);
         while began.elapsed() < limit {
             for port in ports {
-                if let Some(address) = listening_address(*port).await {
+                if let Some(address) =
+                    listening_address(*port, !self.environment.spec.is_service()).await
+                {
                     return Ok(address);
                 }
             }
@@ -311,7 +313,7 @@ fn search_path() -> Option<OsString> {
 }
 
 /// A program that listens on `localhost` may get either address.
-async fn listening_address(port: u16) -> Option<SocketAddr> {
+async fn listening_address(port: u16, has_status: bool) -> Option<SocketAddr> {
     for address in [loopback(port), (Ipv6Addr::LOCALHOST, port).into()] {
         if let Ok(Ok(mut stream)) =
             timeout(SEARCH_INTERVAL, own_connections::connect(address)).await
@@ -319,10 +321,12 @@ async fn listening_address(port: u16) -> Option<SocketAddr> {
             // A connection without a request crashes some hand-written servers.
             let request =
                 format!("GET /status HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
-            task::spawn(timeout(WRONG_ANSWER_TIMEOUT, async move {
-                stream.write_all(request.as_bytes()).await?;
-                tokio::io::copy(&mut stream, &mut tokio::io::sink()).await
-            }));
+            if has_status {
+                task::spawn(timeout(WRONG_ANSWER_TIMEOUT, async move {
+                    stream.write_all(request.as_bytes()).await?;
+                    tokio::io::copy(&mut stream, &mut tokio::io::sink()).await
+                }));
+            }
             return Some(address);
         }
     }

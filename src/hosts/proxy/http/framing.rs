@@ -10,6 +10,7 @@ use tokio::time::timeout;
 
 use crate::model::recording::http_messages::BodyExcerpt;
 use crate::model::wire::data::OBSERVER_HEADER;
+use crate::model::wire::triggers::Likeness;
 
 pub(in crate::hosts::proxy) const MAX_MESSAGE_BYTES: usize = 16 << 20;
 const MAX_HEAD_BYTES: usize = 64 << 10;
@@ -67,6 +68,7 @@ pub(in crate::hosts::proxy) struct RequestHead {
     pub(in crate::hosts::proxy) keeps_alive: bool,
     pub(in crate::hosts::proxy) expects_continue: bool,
     pub(in crate::hosts::proxy) is_observer: bool,
+    idempotency_key: Option<u64>,
 }
 
 pub(in crate::hosts::proxy) struct ResponseHead {
@@ -82,6 +84,16 @@ pub(in crate::hosts::proxy) type Parsed<T> = Result<Option<(usize, T)>, Stop>;
 impl RequestHead {
     pub(in crate::hosts::proxy) fn path(&self) -> &str {
         self.target.split('?').next().unwrap_or_default()
+    }
+
+    /// `message` has this head, and as much of the body as was read.
+    pub(in crate::hosts::proxy) fn likeness(&self, message: &[u8]) -> Likeness {
+        let body = message.windows(4).position(|bytes| bytes == b"\r\n\r\n");
+        Likeness {
+            shape: 0,
+            values: Likeness::hash((&self.target, body.map(|start| &message[start..]))),
+            idempotency_key: self.idempotency_key,
+        }
     }
 
     fn parse(bytes: &[u8]) -> Parsed<RequestHead> {
@@ -102,6 +114,9 @@ impl RequestHead {
             keeps_alive: keeps_alive(request.version, headers),
             expects_continue: request.version == Some(1) && has(headers, "expect", "100-continue"),
             is_observer: values(headers, OBSERVER_HEADER).next().is_some(),
+            idempotency_key: values(headers, "idempotency-key")
+                .next()
+                .map(Likeness::hash),
         };
         Ok(Some((length, head)))
     }
@@ -248,7 +263,11 @@ impl<S: AsyncRead + Unpin> Reader<S> {
     }
 
     pub(in crate::hosts::proxy) fn take_all(&mut self) -> Frame {
-        self.parsed = self.bytes.len();
+        self.take_first(self.bytes.len())
+    }
+
+    pub(in crate::hosts::proxy) fn take_first(&mut self, length: usize) -> Frame {
+        self.parsed = length;
         self.take()
     }
 

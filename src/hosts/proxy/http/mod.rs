@@ -54,7 +54,10 @@ pub(super) async fn serve(
             }
         };
         let is_counted = sender == Sender::Client && !head.is_observer && head.method != "OPTIONS";
-        let describe = || ClientRequest::http(&route.node, &head.method, head.path());
+        let describe = || ClientRequest {
+            likeness: head.likeness(outer.buffered()),
+            ..ClientRequest::http(&route.node, &head.method, head.path())
+        };
         let watched = is_counted.then(|| route.proxy.net.requests().begin(connection, describe));
         let exchange = Exchange::new(route.clone(), &sender, front, head);
         let running = exchange.run(outer.take(), &mut outer, &is_held);

@@ -27,6 +27,7 @@ impl Side<'_> {
                 ClientRequest::http(&self.connection.route.node, &head.method, head.path());
             ClientRequest {
                 key: request.key.clone().or_else(|| key_in_body(&frame.bytes)),
+                likeness: head.likeness(&frame.bytes),
                 ..request
             }
         });

@@ -7,10 +7,11 @@
 //! client ◀─ link ◀─ applied or answered ◀─ answer
 //! ```
 //!
-//! `http` and `redis` give requests their names and effects. All other bytes go by `turns`, also the rest of a
+//! `http`, `redis` and `postgres` give requests their names and effects. All other bytes go by `turns`, also the rest of a
 //! connection that a parser has given up.
 
 mod http;
+mod postgres;
 mod redis;
 mod resp;
 mod turns;
@@ -35,6 +36,7 @@ use super::http::framing::{Frame, Reader, Rest, Stop};
 use super::link::Link;
 use crate::hosts::cluster::requests::{Answer, Interruption, RequestWatch, WatchedRequest};
 use crate::model::wire::triggers::{ClientRequest, Moment, Protocol};
+pub(crate) use postgres::Postgres;
 use turns::Turns;
 
 /// So many pipelined messages share one write.
@@ -51,6 +53,9 @@ struct Connection<'a> {
     protocol: Protocol,
     state: Mutex<State>,
     client_ended: CancellationToken,
+    session: Mutex<postgres::WatchedSession>,
+    /// Whether the proxy has declined the client's request for encryption.
+    has_declined: bool,
 }
 
 #[derive(Default)]
@@ -91,6 +96,8 @@ enum Message {
     Bytes(Frame),
     Request(Frame, Option<Arc<WatchedRequest>>),
     Answer(Frame, Arc<WatchedRequest>, Answer),
+    /// One status of PostgreSQL can end several requests.
+    Answers(Frame, Vec<(Arc<WatchedRequest>, Answer)>),
 }
 
 /// `http` numbers a connection on which the caller has given up reading HTTP, and `read` has the client's bytes that
@@ -105,14 +112,18 @@ pub(super) async fn splice(
 ) {
     let protocol = match http {
         Some(_) => Protocol::Tcp,
-        None => detect(client, node).await,
+        None => detect(client, node, &route.postgres).await,
     };
+    let has_declined =
+        protocol == Protocol::Postgres && route.postgres.decline_encryption(client).await;
     let connection = &Connection {
         route,
         number: http.unwrap_or_else(|| route.proxy.net.requests().new_connection()),
         protocol,
         state: Mutex::default(),
         client_ended: CancellationToken::new(),
+        session: Mutex::default(),
+        has_declined,
     };
     let ((from_client, to_client), (from_node, to_node)) = (client.split(), node.split());
     let requests = pin!(Side::new(connection, read, from_client, true).into_reader());
@@ -126,15 +137,18 @@ pub(super) async fn splice(
 }
 
 /// Returns `Tcp` for a protocol without a parser, such as one in which the node speaks first.
-async fn detect(client: &TcpStream, node: &TcpStream) -> Protocol {
-    let mut start = [0; 4];
+async fn detect(client: &TcpStream, node: &TcpStream, postgres: &Postgres) -> Protocol {
+    let mut start = [0; 8];
     tokio::select! {
         biased;
         _ = client.peek(&mut start) => {}
         // A peek would consume a reset, and the client would then see an orderly end.
         _ = node.readable() => {}
     }
-    match &start {
+    if postgres.reads(start) {
+        return Protocol::Postgres;
+    }
+    match &start[..4] {
         [b'*', b'0'..=b'9', ..] => Protocol::Redis,
         b"GET " | b"PUT " | b"POST" | b"DELE" | b"HEAD" | b"PATC" | b"OPTI" => Protocol::Http1,
         _ => Protocol::Tcp,
@@ -144,6 +158,10 @@ async fn detect(client: &TcpStream, node: &TcpStream) -> Protocol {
 impl Connection<'_> {
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn session(&self) -> MutexGuard<'_, postgres::WatchedSession> {
+        self.session.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn watch(&self) -> &Arc<RequestWatch> {
@@ -254,6 +272,19 @@ impl<'a> Side<'a> {
                 }
                 passed.map(|()| frame)
             }
+            Ok(Message::Answers(frame, answers)) => {
+                // A fault at the first answer may end this task, and the log needs the outcomes of all.
+                answers
+                    .iter()
+                    .for_each(|(watched, answer)| watched.note_outcome(answer));
+                let mut passed = Ok(());
+                for (watched, answer) in answers {
+                    if passed.is_ok() {
+                        passed = watched.answer(answer).await;
+                    }
+                }
+                passed.map(|()| frame)
+            }
             Err(Stop::Broken) => return reset(),
             Err(_) => return None,
         };
@@ -317,6 +348,8 @@ impl<'a> Side<'a> {
             _ if self.is_opaque || has_given_up => Err(Stop::Opaque),
             (Protocol::Redis, true) => self.command().await,
             (Protocol::Redis, false) => self.reply().await,
+            (Protocol::Postgres, true) => self.postgres_request(),
+            (Protocol::Postgres, false) => self.postgres_answer().await,
             (_, true) => self.http_request().await,
             (_, false) => self.http_answer().await,
         }

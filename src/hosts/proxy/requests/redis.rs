@@ -6,7 +6,8 @@ use super::{Message, Side, resp};
 use crate::hosts::cluster::requests::Answer;
 use crate::hosts::proxy::http::framing::{Frame, Stop};
 use crate::model::wire::triggers::{
-    CHANGED_NOTHING, ClientRequest, MESSAGE, Protocol, SUBSCRIPTIONS, TOOK_EFFECT, WAS_EXECUTED,
+    CHANGED_NOTHING, ClientRequest, Likeness, MESSAGE, Protocol, SUBSCRIPTIONS, TOOK_EFFECT,
+    WAS_EXECUTED,
 };
 
 /// These change data unless their reply is an error.
@@ -50,6 +51,10 @@ impl Side<'_> {
                 .filter(|_| name != "AUTH")
                 .map(text),
             script: is_among(&name, SCRIPTS).then(|| script_name(&frame.bytes)),
+            likeness: Likeness {
+                values: Likeness::hash(&frame.bytes),
+                ..Likeness::default()
+            },
             ..ClientRequest::new(&self.connection.route.node, Protocol::Redis, &name)
         });
         Ok(Message::Request(frame, watched))

@@ -12,7 +12,7 @@ use crate::base::types::NodeId;
 use crate::hosts::cluster::net::Network;
 use crate::hosts::cluster::requests::{Interruption, WatchedRequest};
 use crate::model::wire::data::OBSERVER_HEADER;
-use crate::model::wire::triggers::ClientRequest;
+use crate::model::wire::triggers::{ClientRequest, Likeness};
 
 pub(crate) async fn around<F: Future<Output = Response>>(
     net: &Network,
@@ -50,6 +50,15 @@ fn watch(
     if request.method() == Method::OPTIONS || request.headers().contains_key(OBSERVER_HEADER) {
         return None;
     }
-    let describe = || ClientRequest::http(id, request.method().as_str(), request.uri().path());
+    let describe = || ClientRequest {
+        likeness: Likeness {
+            idempotency_key: request
+                .headers()
+                .get("idempotency-key")
+                .map(|key| Likeness::hash(key.as_bytes())),
+            ..Likeness::default()
+        },
+        ..ClientRequest::http(id, request.method().as_str(), request.uri().path())
+    };
     net.requests().begin(client.number(), describe)
 }

@@ -82,6 +82,13 @@ function choices(state, selected, election) {
       ["Isolate", ["isolate", id], () => fault({ kind: "isolate", nodes: [id] })],
       ["Kill and wipe disk", ["kill", id, "--wipe"], () => node(id, "kill?disk=wipe")],
     ];
+    if (store.hasServers) {
+      all.push(
+        ["Refuse connections", ["client", id, "--outage"], () => fault({ kind: "client", nodes: [id], outage: true })],
+        ["Delay by 200 ms", ["client", id, "--delay", "200ms"], () => fault({ kind: "client", nodes: [id], delayMs: 200 })],
+        ["Heal all faults", ["heal"], () => post("/api/heal", {})],
+      );
+    }
     if (store.canTransfer(election) && condition === "follower") {
       all.push(["Make it leader", ["transfer", id], () => post(`/api/transfer?to=${encodeURIComponent(id)}`)]);
     }

@@ -80,7 +80,11 @@ fn html(meta: &str, recording: &str) -> String {
 pub fn policy(nodes: &[NodeAddress]) -> String {
     // A host and not its ports, because nodes can be added while the page is open.
     let host = |node: &NodeAddress| Some(node.url.rsplit_once(':')?.0.to_owned());
-    let mut hosts: BTreeSet<String> = nodes.iter().filter_map(host).collect();
+    let mut hosts: BTreeSet<String> = nodes
+        .iter()
+        .filter_map(host)
+        .filter(|host| !host.contains('@'))
+        .collect();
     if hosts.remove("http://0.0.0.0") {
         // The page reaches such nodes where it was opened itself.
         hosts.extend(["http://127.0.0.1", "http://localhost"].map(str::to_owned));

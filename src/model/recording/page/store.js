@@ -3,7 +3,7 @@
 class Store {
   /** @param {any} [info] The `store` of the header; the built-in store has none. */
   constructor(info) {
-    const { client, attached, links, wipeRefusal } = info?.capabilities ?? {};
+    const { client, attached, servers, links, wipeRefusal } = info?.capabilities ?? {};
     this.info = info;
     this.isBuiltIn = !info;
     this.hasClient = !info || Boolean(client);
@@ -12,6 +12,7 @@ class Store {
     this.hasLinks = links !== "none";
     this.hasHttpLinks = links === "messages";
     this.isAttached = Boolean(attached);
+    this.hasServers = Boolean(servers);
     this.canWipe = !wipeRefusal;
     /** The nodes of each site, in a store with one leader for each site. @type {string[][]} */
     this.sites = info?.sites ?? [];
@@ -53,6 +54,7 @@ class Store {
   /** Returns whether the command of a control can work. @param {string[]} words */
   allows(words) {
     if (this.isAttached || (words.includes("leader") && !this.hasRoles)) return false;
+    if (this.hasServers) return ["client", "heal"].includes(words[0]);
     if (words.includes("--wipe")) return this.canWipe;
     if (words.includes("--loss")) return this.isBuiltIn || this.hasSites || this.hasHttpLinks;
     return this.hasLinks || !["isolate", "partition", "cut", "link"].includes(words[0]);

@@ -1,0 +1,198 @@
+//! Connections to one PostgreSQL server, as the user `postgres` without a password.
+//!
+//! This file owns the sockets, because an outcome depends on whether a statement has left, which the usual libraries do
+//! not tell. Values travel as parameters, never as SQL.
+
+use std::io;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use rustix::net::RecvFlags;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use crate::base::text::cut;
+use crate::hosts::client::data::RequestError;
+
+/// A server allows 100 connections, and the user's clients need some.
+const MAX_IDLE: usize = 8;
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Callers usually give up much earlier.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
+const MAX_MESSAGE_BYTES: usize = 32 << 20;
+/// Version 3.0, and the parameters of the session.
+const STARTUP: &[u8] =
+    b"\0\x03\0\0user\0postgres\0application_name\0cluster\0client_encoding\0UTF8\0\0";
+
+/// The columns of each row as text; `None` for null.
+pub(super) type Rows = Vec<Vec<Option<String>>>;
+
+pub(super) enum Failure {
+    /// The statement was rolled back. Holds the SQLSTATE and the message.
+    Refused(String, String),
+    Other(RequestError),
+}
+
+impl From<Failure> for RequestError {
+    fn from(failure: Failure) -> RequestError {
+        match failure {
+            Failure::Refused(code, message) => {
+                RequestError::Unavailable(format!("it answered {code} {message}"))
+            }
+            Failure::Other(error) => error,
+        }
+    }
+}
+
+pub(super) struct Pool {
+    address: String,
+    idle: Mutex<Vec<Connection>>,
+}
+
+/// Serves one caller. A caller that gives up drops it, so a late answer reaches no other request.
+struct Connection(BufReader<TcpStream>);
+
+fn message(letter: &[u8], body: &[u8]) -> Vec<u8> {
+    [letter, &(body.len() as u32 + 4).to_be_bytes(), body].concat()
+}
+
+fn field(body: &[u8], letter: u8) -> String {
+    let found = body
+        .split(|byte| *byte == 0)
+        .find_map(|field| field.strip_prefix(&[letter]));
+    cut(&String::from_utf8_lossy(found.unwrap_or_default()), 200)
+}
+
+impl Pool {
+    pub(super) fn new(address: String) -> Pool {
+        let idle = Mutex::default();
+        Pool { address, idle }
+    }
+
+    /// Sends one statement once, in autocommit.
+    pub(super) async fn query(&self, sql: &str, parameters: &[&[u8]]) -> Result<Rows, Failure> {
+        let mut connection = self.take().await.map_err(Failure::Other)?;
+        let why = match timeout(ANSWER_TIMEOUT, connection.query(sql, parameters)).await {
+            Ok(Ok(answer)) => {
+                let mut idle = self.idle();
+                if idle.len() < MAX_IDLE {
+                    idle.push(connection);
+                }
+                return answer;
+            }
+            Ok(Err(_)) => "the connection broke before an answer came",
+            Err(_) => "no answer came in time",
+        };
+        Err(Failure::Other(RequestError::OutcomeUnknown(why.to_owned())))
+    }
+
+    async fn take(&self) -> Result<Connection, RequestError> {
+        if let Some(open) = std::iter::from_fn(|| self.idle().pop()).find(Connection::is_open) {
+            return Ok(open);
+        }
+        let connected = timeout(CONNECT_TIMEOUT, Connection::open(&self.address)).await;
+        connected
+            .unwrap_or_else(|late| Err(late.into()))
+            .map_err(|error| match error.kind() {
+                io::ErrorKind::ConnectionRefused => RequestError::ConnectionRefused,
+                _ => RequestError::Unavailable(format!("the request was not sent: {error}")),
+            })
+    }
+
+    fn idle(&self) -> MutexGuard<'_, Vec<Connection>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Connection {
+    async fn open(address: &str) -> io::Result<Connection> {
+        let mut stream = TcpStream::connect(address).await?;
+        stream.set_nodelay(true)?;
+        stream.write_all(&message(b"", STARTUP)).await?;
+        let mut connection = Connection(BufReader::new(stream));
+        loop {
+            match connection.read().await? {
+                (b'Z', _) => return Ok(connection),
+                (b'E', body) => return Err(io::Error::other(field(&body, b'M'))),
+                (b'R', body) if body != [0; 4] => {
+                    return Err(io::Error::other(
+                        "the server must trust the user postgres from 127.0.0.1",
+                    ));
+                }
+                _ => {}
+            }
+        }
+    }
+
+    async fn read(&mut self) -> io::Result<(u8, Vec<u8>)> {
+        let (letter, length) = (self.0.read_u8().await?, self.0.read_u32().await? as usize);
+        let length = length
+            .checked_sub(4)
+            .filter(|length| *length <= MAX_MESSAGE_BYTES);
+        let mut body = vec![0; length.ok_or(io::ErrorKind::InvalidData)?];
+        self.0.read_exact(&mut body).await?;
+        Ok((letter, body))
+    }
+
+    /// Fails if the connection ends before ReadyForQuery, as it does after a fatal error.
+    async fn query(
+        &mut self,
+        sql: &str,
+        parameters: &[&[u8]],
+    ) -> io::Result<Result<Rows, Failure>> {
+        let mut bind = [&[0, 0, 0, 0][..], &(parameters.len() as u16).to_be_bytes()].concat();
+        for parameter in parameters {
+            bind.extend(
+                (parameter.len() as u32)
+                    .to_be_bytes()
+                    .iter()
+                    .chain(*parameter),
+            );
+        }
+        bind.extend([0, 0]);
+        let parse = [b"\0", sql.as_bytes(), b"\0\0\0"].concat();
+        let messages = [
+            message(b"P", &parse),
+            message(b"B", &bind),
+            message(b"E", &[0; 5]),
+            message(b"S", b""),
+        ];
+        self.0.write_all(&messages.concat()).await?;
+        let (mut rows, mut failure) = (Rows::new(), None);
+        loop {
+            match self.read().await? {
+                (b'D', body) => rows.push(columns(&body).ok_or(io::ErrorKind::InvalidData)?),
+                (b'E', body) => {
+                    failure = Some(Failure::Refused(field(&body, b'C'), field(&body, b'M')))
+                }
+                // A commit that has given up waiting for its standby ends with a warning, not with an error.
+                (b'N', body) if field(&body, b'V') == "WARNING" => {
+                    failure.get_or_insert(Failure::Other(RequestError::OutcomeUnknown(field(
+                        &body, b'M',
+                    ))));
+                }
+                (b'Z', _) => return Ok(failure.map_or(Ok(rows), Err)),
+                _ => {}
+            }
+        }
+    }
+
+    /// An idle connection on which the server has spoken is about to end. A write on it would be unknown.
+    fn is_open(&self) -> bool {
+        let peeked = rustix::net::recv(self.0.get_ref(), &mut [0u8; 1], RecvFlags::PEEK);
+        self.0.buffer().is_empty() && matches!(peeked, Err(rustix::io::Errno::WOULDBLOCK))
+    }
+}
+
+/// Reads a DataRow.
+fn columns(body: &[u8]) -> Option<Vec<Option<String>>> {
+    let (mut rest, mut columns) = (body.get(2..)?, Vec::new());
+    while let Some((length, after)) = rest.split_first_chunk() {
+        let length = usize::try_from(i32::from_be_bytes(*length)).ok();
+        let (text, after) = after.split_at_checked(length.unwrap_or(0))?;
+        columns.push(length.map(|_| String::from_utf8_lossy(text).into_owned()));
+        rest = after;
+    }
+    Some(columns)
+}

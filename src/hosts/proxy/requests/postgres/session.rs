@@ -1,0 +1,487 @@
+//! Follows one connection of PostgreSQL's protocol (its manual, "Message Flow"), and tells what became of each request.
+//! It has no sockets, so that a fuzzer can drive it.
+//!
+//! A request is the start of the session, a Query, an Execute or a FunctionCall. The server answers in order:
+//!
+//! ```text
+//! client:  Execute  Execute  Sync            Query
+//! server:  Complete Complete ReadyForQuery   Complete Complete ReadyForQuery
+//! ```
+//!
+//! A CommandComplete proves no effect, because the Sync behind it may commit, or fail to. So a request gets its outcome
+//! from the transaction status in the next ReadyForQuery. Only if the client has not asked for one yet, as with a
+//! cursor, does the request end earlier. After an error the server skips all up to the next Sync.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+
+use super::framing::{FIRST, Framer, Unreadable, field, strings};
+use super::statement::Statement;
+
+/// The codes of the first message that ask for encryption.
+pub(crate) const SSL_REQUEST: u32 = 80_877_103;
+pub(crate) const GSS_REQUEST: u32 = 80_877_104;
+const CANCEL_REQUEST: u32 = 80_877_102;
+
+/// The method of the request that starts a session, with its authentication.
+pub(crate) const CONNECT: &str = "CONNECT";
+
+/// The most prepared statements and portals that are remembered. Further ones have no name in reports.
+const MAX_NAMES: usize = 4096;
+/// The server ignores the rest of a name.
+const MAX_NAME_BYTES: usize = 63;
+/// The most requests that may wait for their outcome.
+const MAX_WAITING: usize = 65_536;
+
+/// These commands return their tag without a change of data.
+const READS: &str = "BEGIN CLOSE DEALLOCATE DECLARE DISCARD EXPLAIN FETCH LISTEN LOCK MOVE PREPARE RELEASE RESET \
+    SAVEPOINT SELECT SET SHOW START UNLISTEN";
+
+/// What the client sends.
+pub(crate) struct Request {
+    pub(crate) statement: Arc<Statement>,
+    /// For a commit: the last write of its transaction, or else the last statement.
+    pub(crate) after: Option<Arc<Statement>>,
+    /// Equal for requests with the same values.
+    pub(crate) values: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    /// The request committed changes.
+    Committed,
+    /// It is a write that committed outside a transaction block.
+    Autocommitted,
+    /// It has run in a transaction that is still open, and of which the client has sent no more.
+    InTransaction,
+    /// It is a write that found no row.
+    ChangedNothing,
+    /// It succeeded, and the answer shows nothing else.
+    Executed,
+    /// A commit met a failed transaction, or a later error undid the request.
+    RolledBack,
+    /// The server did not run it, because of an earlier error.
+    Skipped,
+    /// Holds the SQLSTATE. The text of an error may quote values.
+    Failed(String),
+}
+
+/// A request that has ended. `T` is the caller's handle for it.
+pub(crate) struct Ended<T> {
+    pub(crate) handle: T,
+    pub(crate) outcome: Outcome,
+    /// Numbers the transactions of the connection.
+    pub(crate) transaction: u64,
+    /// Whether the request changed rows, for good or not.
+    pub(crate) changed_rows: bool,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Kind {
+    /// Ends with a ReadyForQuery of its own.
+    Query,
+    Execute,
+    Sync,
+    /// A CopyDone or a CopyFail.
+    CopyEnd,
+}
+
+struct Waiting<T> {
+    kind: Kind,
+    request: Option<(T, Arc<Statement>)>,
+    seen: Seen,
+}
+
+/// What the answers to one request have shown so far.
+#[derive(Default)]
+struct Seen {
+    transaction: u64,
+    /// Whether it changed data or the schema.
+    changed: bool,
+    /// How many rows it wrote, if a tag says so.
+    rows: Option<u64>,
+    /// Set by an error, or by the end of its transaction.
+    outcome: Option<Outcome>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Phase {
+    First,
+    /// The server answers a request for encryption with one byte.
+    Asked,
+    Started,
+}
+
+pub(crate) struct Session<T> {
+    phase: Phase,
+    client: Framer,
+    server: Framer,
+    statements: HashMap<Vec<u8>, Arc<Statement>>,
+    portals: HashMap<Vec<u8>, (Arc<Statement>, u64)>,
+    /// What the next commit is named after.
+    latest: Option<Arc<Statement>>,
+    /// The server has yet to finish these, oldest first.
+    waiting: VecDeque<Waiting<T>>,
+    /// How many of `waiting` get a ReadyForQuery.
+    readies: usize,
+    /// The server has finished these, but has not yet told the status of their transaction.
+    finished: Vec<Waiting<T>>,
+    /// During a copy from the client, the server ignores Sync.
+    is_copying: bool,
+    has_failed: bool,
+    transaction: u64,
+    has_changes: bool,
+    /// `has_changes` at the first savepoint of the transaction. No rollback to a savepoint undoes those.
+    had_changes_at_savepoint: Option<bool>,
+}
+
+/// Returns the code of a message that begins a connection of this protocol.
+pub(crate) fn first_code(start: [u8; 8]) -> Option<u32> {
+    let [0, 0, high, low, a, b, c, d] = start else {
+        return None;
+    };
+    let code = u32::from_be_bytes([a, b, c, d]);
+    let is_known = code >> 16 == 3 || (CANCEL_REQUEST..=GSS_REQUEST).contains(&code);
+    (is_known && u16::from_be_bytes([high, low]) >= 8).then_some(code)
+}
+
+fn remember<V>(names: &mut HashMap<Vec<u8>, V>, name: &[u8], value: V) {
+    if names.len() < MAX_NAMES || name.is_empty() || names.contains_key(name) {
+        names.insert(name.to_vec(), value);
+    }
+}
+
+impl<T> Default for Session<T> {
+    fn default() -> Session<T> {
+        Session {
+            phase: Phase::First,
+            client: Framer::new(&[FIRST, b'Q', b'P', b'B', b'E', b'C', b'F']),
+            server: Framer::new(b"CEZ"),
+            statements: HashMap::new(),
+            portals: HashMap::new(),
+            latest: None,
+            waiting: VecDeque::new(),
+            readies: 0,
+            finished: Vec::new(),
+            is_copying: false,
+            has_failed: false,
+            transaction: 0,
+            has_changes: false,
+            had_changes_at_savepoint: None,
+        }
+    }
+}
+
+impl<T> Session<T> {
+    /// Takes bytes of the client up to the end of one message, and returns their number. If they complete a request,
+    /// `begin` gives its handle.
+    pub(crate) fn read_client(
+        &mut self,
+        bytes: &[u8],
+        begin: impl FnOnce(&Request) -> T,
+    ) -> Result<usize, Unreadable> {
+        if self.phase == Phase::Asked || self.waiting.len() + self.finished.len() >= MAX_WAITING {
+            return Err(Unreadable);
+        }
+        let (length, letter) = self.client.feed(bytes, self.phase == Phase::Started)?;
+        if let Some((kind, sent)) = letter.and_then(|letter| self.client_message(letter)) {
+            let request = sent.map(|(statement, values)| {
+                let after = self.name_commit(&statement);
+                let request = Request {
+                    statement,
+                    after,
+                    values,
+                };
+                (begin(&request), request.statement)
+            });
+            self.readies += usize::from(matches!(kind, Kind::Query | Kind::Sync));
+            let seen = Seen::default();
+            self.waiting.push_back(Waiting {
+                kind,
+                request,
+                seen,
+            });
+        }
+        Ok(length)
+    }
+
+    /// Returns what waits for the server because of this message, with its statement and the hash of its values.
+    #[expect(clippy::type_complexity, reason = "it has one caller")]
+    fn client_message(&mut self, letter: u8) -> Option<(Kind, Option<(Arc<Statement>, u64)>)> {
+        let body = self.client.body();
+        let mut strings = strings(body);
+        let (first, second) = (strings.next()?, strings.next().unwrap_or_default());
+        let [name, second_name] = [first, second].map(|it| &it[..it.len().min(MAX_NAME_BYTES)]);
+        let named = |verb| Arc::new(Statement::named(verb));
+        match letter {
+            FIRST => match u32::from_be_bytes(*body.first_chunk()?) {
+                SSL_REQUEST | GSS_REQUEST => self.phase = Phase::Asked,
+                // The server closes such a connection without an answer.
+                CANCEL_REQUEST => {}
+                _ => {
+                    self.phase = Phase::Started;
+                    return Some((Kind::Query, Some((named(CONNECT), 0))));
+                }
+            },
+            b'Q' => {
+                let statement = Arc::new(Statement::parse(first));
+                return Some((Kind::Query, Some((statement, self.client.hash(0)))));
+            }
+            b'F' => return Some((Kind::Query, Some((named("FUNCTION"), self.client.hash(0))))),
+            b'P' => remember(
+                &mut self.statements,
+                name,
+                Arc::new(Statement::parse(second)),
+            ),
+            b'B' => {
+                let known = self.statements.get(second_name).cloned();
+                let values = self.client.hash(first.len() + second.len() + 2);
+                let statement = known.unwrap_or_else(|| named("EXECUTE"));
+                let values = values ^ statement.literals;
+                remember(&mut self.portals, name, (statement, values));
+            }
+            b'E' => {
+                let known = self.portals.get(name).cloned();
+                return Some((Kind::Execute, known.or_else(|| Some((named("EXECUTE"), 0)))));
+            }
+            b'C' => match first.split_first()? {
+                (b'S', name) => drop(self.statements.remove(name)),
+                (_, name) => drop(self.portals.remove(name)),
+            },
+            b'S' if !self.is_copying => return Some((Kind::Sync, None)),
+            b'c' | b'f' if !std::mem::take(&mut self.is_copying) => {
+                return Some((Kind::CopyEnd, None));
+            }
+            _ => {}
+        }
+        None
+    }
+
+    fn name_commit(&mut self, statement: &Arc<Statement>) -> Option<Arc<Statement>> {
+        match &*statement.verb {
+            "COMMIT" => return self.latest.take().filter(|_| !statement.is_write),
+            "BEGIN" | "ROLLBACK" | CONNECT if !statement.keeps_transaction => self.latest = None,
+            _ if statement.is_write || self.latest.as_ref().is_none_or(|it| !it.is_write) => {
+                self.latest = Some(statement.clone());
+            }
+            _ => {}
+        }
+        None
+    }
+
+    /// Takes bytes of the server up to the end of one message, and returns their number. Adds the requests that they
+    /// end to `ended`.
+    pub(crate) fn read_server(
+        &mut self,
+        bytes: &[u8],
+        ended: &mut Vec<Ended<T>>,
+    ) -> Result<usize, Unreadable> {
+        if self.phase == Phase::Asked {
+            // Any other answer begins the encryption, or ends the connection.
+            bytes.starts_with(b"N").then_some(()).ok_or(Unreadable)?;
+            self.phase = Phase::First;
+            return Ok(1);
+        }
+        let (length, letter) = self.server.feed(bytes, true)?;
+        match letter {
+            // CommandComplete, EmptyQueryResponse and PortalSuspended
+            Some(b'C' | b'I' | b's') => self.complete(ended),
+            Some(b'E') => self.fail(ended),
+            Some(b'G' | b'W') => self.begin_copy(),
+            Some(b'Z') => self.ready(ended),
+            _ => {}
+        }
+        Ok(length)
+    }
+
+    /// Whether the server has reported a success, and owes the ReadyForQuery that tells its effect.
+    pub(crate) fn awaits_status(&self) -> bool {
+        let is_last = |next: &Waiting<T>| next.kind == Kind::Sync;
+        !self.finished.is_empty() && self.waiting.front().is_some_and(is_last)
+    }
+
+    fn complete(&mut self, ended: &mut Vec<Ended<T>>) {
+        self.drop_copy_ends();
+        let Some(mut current) = self.waiting.pop_front() else {
+            return;
+        };
+        let tag = String::from_utf8_lossy(strings(self.server.body()).next().unwrap_or_default())
+            .into_owned();
+        self.read_tag(&tag, &mut current);
+        if current.kind != Kind::Execute {
+            return self.waiting.push_front(current);
+        }
+        self.finished.push(current);
+        if self.readies == 0 {
+            self.end_finished(None, ended);
+        }
+    }
+
+    fn read_tag(&mut self, tag: &str, current: &mut Waiting<T>) {
+        let Some((_, statement)) = &current.request else {
+            return;
+        };
+        let (verb, seen) = (tag.split(' ').next().unwrap_or_default(), &mut current.seen);
+        let count = tag.rsplit(' ').next().and_then(|it| it.parse::<u64>().ok());
+        seen.transaction = self.transaction;
+        match verb {
+            "PREPARE" if tag != "PREPARE" => {
+                (seen.changed, seen.rows) = (false, None);
+                self.end_transaction(Outcome::Executed);
+            }
+            "COMMIT" => {
+                if self.has_changes || tag == "COMMIT PREPARED" {
+                    seen.outcome = Some(Outcome::Committed);
+                }
+                self.end_transaction(Outcome::Committed);
+            }
+            "SAVEPOINT" => {
+                _ = self
+                    .had_changes_at_savepoint
+                    .get_or_insert(self.has_changes)
+            }
+            "ROLLBACK" if statement.keeps_transaction => {
+                self.has_changes &= self.had_changes_at_savepoint != Some(false);
+                seen.changed &= self.has_changes;
+            }
+            "ROLLBACK" => {
+                (seen.changed, seen.rows) = (false, None);
+                if statement.verb == "COMMIT" {
+                    seen.outcome = Some(Outcome::RolledBack);
+                }
+                self.end_transaction(Outcome::RolledBack);
+            }
+            "COPY" if !statement.is_write => {}
+            _ if statement.has_uncounted_writes && count == Some(0) => {}
+            "INSERT" | "UPDATE" | "DELETE" | "MERGE" | "COPY" => {
+                seen.rows = Some(seen.rows.unwrap_or(0).saturating_add(count.unwrap_or(0)));
+                seen.changed |= count != Some(0);
+            }
+            // A write in a `WITH` query, or `CREATE TABLE AS`.
+            "SELECT" => {
+                seen.changed |= statement.has_uncounted_writes || statement.verb == "CREATE"
+            }
+            _ => seen.changed |= !verb.is_empty() && !READS.split(' ').any(|read| read == verb),
+        }
+        self.has_changes |= seen.changed && seen.transaction == self.transaction;
+    }
+
+    /// Gives `outcome` to the finished writes of the present transaction.
+    fn end_transaction(&mut self, outcome: Outcome) {
+        let number = self.transaction;
+        let members = self.finished.iter_mut().rev();
+        for member in members.take_while(|member| member.seen.transaction == number) {
+            if member.seen.changed {
+                member.seen.outcome.get_or_insert(outcome.clone());
+            }
+        }
+        (self.transaction, self.has_changes) = (number + 1, false);
+        self.had_changes_at_savepoint = None;
+    }
+
+    fn fail(&mut self, ended: &mut Vec<Ended<T>>) {
+        self.drop_copy_ends();
+        (self.is_copying, self.has_failed) = (false, true);
+        let failure = Outcome::Failed(field(self.server.body(), b'C'));
+        // At a Sync, the commit of the requests before it has failed.
+        let is_at_sync = self
+            .waiting
+            .front()
+            .is_none_or(|next| next.kind == Kind::Sync);
+        let failed = match is_at_sync {
+            true => self.finished.last_mut(),
+            false => self.waiting.front_mut(),
+        };
+        // The first statements of a Query may have committed.
+        if let Some(failed) = failed.filter(|it| it.seen.outcome != Some(Outcome::Committed)) {
+            (failed.seen.outcome, failed.seen.transaction) = (Some(failure), self.transaction);
+        }
+        // The server sends an error at once, and may never send a ReadyForQuery after it.
+        self.end_finished(None, ended);
+        if let Some(failed) = self.waiting.front_mut().filter(|_| !is_at_sync) {
+            let (request, seen) = (failed.request.take(), std::mem::take(&mut failed.seen));
+            let kind = failed.kind;
+            self.finished.push(Waiting {
+                kind,
+                request,
+                seen,
+            });
+            self.end_finished(None, ended);
+        }
+    }
+
+    fn begin_copy(&mut self) {
+        self.drop_copy_ends();
+        let mut is_before_end = true;
+        let before = self.waiting.len();
+        self.waiting.retain(|next| {
+            is_before_end &= next.kind != Kind::CopyEnd;
+            !(is_before_end && next.kind == Kind::Sync)
+        });
+        self.readies -= before - self.waiting.len();
+        self.is_copying = is_before_end;
+    }
+
+    fn drop_copy_ends(&mut self) {
+        while self
+            .waiting
+            .front()
+            .is_some_and(|next| next.kind == Kind::CopyEnd)
+        {
+            self.waiting.pop_front();
+        }
+    }
+
+    fn ready(&mut self, ended: &mut Vec<Ended<T>>) {
+        let mut skips = false;
+        while self.readies > 0
+            && let Some(mut next) = self.waiting.pop_front()
+        {
+            skips |= next.kind == Kind::Execute;
+            let is_last = next.kind == Kind::Sync || (next.kind == Kind::Query && !skips);
+            self.readies -= usize::from(matches!(next.kind, Kind::Query | Kind::Sync));
+            if skips {
+                next.seen.outcome.get_or_insert(Outcome::Skipped);
+            }
+            self.finished.push(next);
+            if is_last {
+                break;
+            }
+        }
+        let is_idle = self.server.body() == b"I";
+        self.end_finished(Some(is_idle), ended);
+        self.has_failed = false;
+        if is_idle {
+            self.end_transaction(Outcome::Executed);
+            self.latest.take_if(|_| self.waiting.is_empty());
+        }
+    }
+
+    /// `is_idle` is the status in a ReadyForQuery, if one has come.
+    fn end_finished(&mut self, is_idle: Option<bool>, ended: &mut Vec<Ended<T>>) {
+        for Waiting { request, seen, .. } in self.finished.drain(..) {
+            let Some((handle, _)) = request else { continue };
+            let is_open = seen.transaction == self.transaction && is_idle != Some(true);
+            let outcome = match seen.outcome {
+                Some(outcome) => outcome,
+                None if seen.transaction != self.transaction => Outcome::Executed,
+                None if self.has_failed && self.had_changes_at_savepoint.is_some() => {
+                    Outcome::Executed
+                }
+                None if self.has_failed && seen.changed => Outcome::RolledBack,
+                None if !seen.changed && seen.rows == Some(0) => Outcome::ChangedNothing,
+                // What the client has already sent may still commit the transaction.
+                None if is_open && !self.waiting.is_empty() => Outcome::Executed,
+                None if is_open && (seen.changed || is_idle.is_some()) => Outcome::InTransaction,
+                None if seen.changed => Outcome::Autocommitted,
+                None => Outcome::Executed,
+            };
+            ended.push(Ended {
+                handle,
+                outcome,
+                transaction: seen.transaction,
+                changed_rows: seen.changed && seen.rows.is_some(),
+            });
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! Plays the flows of the protocol's specification against a [`Session`].
+
+use super::session::{Outcome, Session};
+
+/// Takes messages such as `Q select 1` or `C INSERT 0 1`, with `>` before those of the client. `|` stands for a zero.
+/// Returns the name and the outcome of each request after the start, and checks that the size of reads does not matter.
+fn play(script: &str) -> Vec<(String, Outcome)> {
+    let play = |size: usize| {
+        let (mut session, mut ended) = (Session::default(), Vec::new());
+        for line in format!(">\0 \0\u{3}\0\0\nZ I\n{script}").lines() {
+            let line = line.trim_start_matches(' ');
+            let message = line.strip_prefix('>').unwrap_or(line);
+            let body = message.get(2..).unwrap_or_default().replace('|', "\0");
+            let mut bytes = Vec::from_iter(message.bytes().take(1).filter(|letter| *letter != 0));
+            bytes.extend(
+                (body.len() as u32 + 4)
+                    .to_be_bytes()
+                    .iter()
+                    .chain(body.as_bytes()),
+            );
+            for mut piece in bytes.chunks(size) {
+                while !piece.is_empty() {
+                    let length = match line.starts_with('>') {
+                        true => session.read_client(piece, |request| {
+                            let after =
+                                request.after.iter().map(|it| format!(" after {}", it.name));
+                            request.statement.name.clone() + &after.collect::<String>()
+                        }),
+                        false => session.read_server(piece, &mut ended),
+                    };
+                    piece = &piece[length.unwrap()..];
+                }
+            }
+        }
+        Vec::from_iter(ended.into_iter().skip(1).map(|it| (it.handle, it.outcome)))
+    };
+    assert_eq!(play(1), play(1 << 20));
+    play(1)
+}
+
+fn outcomes(script: &str) -> Vec<Outcome> {
+    play(script)
+        .into_iter()
+        .map(|(_, outcome)| outcome)
+        .collect()
+}
+
+use Outcome::*;
+
+const INSERT: &str = ">P |insert into t values ($1)|\n>B ||\n>E |";
+
+#[test]
+fn status_tells_autocommit_from_a_transaction_and_its_commit() {
+    let played = play(
+        ">Q delete from t|\nC DELETE 1|\nZ I\n>Q delete from t|\nC DELETE 0|\nZ I
+        >Q begin|\nC BEGIN|\nZ T\n>Q update t set n = 1|\nC UPDATE 1|\nZ T\n>Q select 1|\nC SELECT 1|\nZ T
+        >Q commit|\nC COMMIT|\nZ I\n>Q commit|\nC COMMIT|\nZ I",
+    );
+    assert_eq!(played[5].0, "COMMIT after UPDATE t");
+    let found = Vec::from_iter(played.into_iter().map(|(_, outcome)| outcome));
+    let open = InTransaction;
+    assert_eq!(
+        found,
+        [
+            Autocommitted,
+            ChangedNothing,
+            open.clone(),
+            open.clone(),
+            open,
+            Committed,
+            Executed
+        ]
+    );
+}
+
+#[test]
+fn commit_of_a_failed_transaction_takes_no_effect() {
+    let script = ">Q begin; delete from t; select 1/0|\nC BEGIN|\nC DELETE 1|\nE C22012||\nZ E\n>Q commit|\nC ROLLBACK|\nZ I";
+    assert_eq!(outcomes(script), [Failed("22012".into()), RolledBack]);
+}
+
+#[test]
+fn rollback_to_a_savepoint_keeps_earlier_writes() {
+    let script = ">Q begin; delete from t|\nC BEGIN|\nC DELETE 1|\nZ T\n>Q rollback to s|\nC ROLLBACK|\nZ T\n>Q end|\nC COMMIT|\nZ I";
+    assert_eq!(outcomes(script), [InTransaction, InTransaction, Committed]);
+}
+
+#[test]
+fn prepared_statement_keeps_its_name() {
+    let script =
+        ">P a|delete from t|\n>P b|select 1|\n>S\nZ I\n>B p|a|\n>E p|\n>S\nC DELETE 2|\nZ I";
+    assert_eq!(play(script), [("DELETE FROM t".to_owned(), Autocommitted)]);
+}
+
+#[test]
+fn error_in_a_pipeline_undoes_earlier_requests_and_skips_later_ones() {
+    let script = format!(
+        "{INSERT}\n{INSERT}\n{INSERT}\n>S\n{INSERT}\n>S\nC INSERT 0 1|\nE C23505||\nZ I\nC INSERT 0 1|\nZ I"
+    );
+    assert_eq!(
+        outcomes(&script),
+        [RolledBack, Failed("23505".into()), Skipped, Autocommitted]
+    );
+}
+
+#[test]
+fn commit_at_sync_can_fail_after_the_command_has_completed() {
+    let script = format!("{INSERT}\n>S\nC INSERT 0 1|\nE C23503||\nZ I");
+    assert_eq!(outcomes(&script), [Failed("23503".into())]);
+}
+
+#[test]
+fn request_claims_no_rollback_if_its_commit_is_on_the_way() {
+    let script = format!(
+        ">Q begin|\nC BEGIN|\nZ T\n{INSERT}\n>S\n>Q commit|\nC INSERT 0 1|\nZ T\nC COMMIT|\nZ I"
+    );
+    assert_eq!(outcomes(&script), [InTransaction, Executed, Committed]);
+}
+
+#[test]
+fn execute_without_sync_ends_at_its_completion() {
+    assert_eq!(
+        outcomes(&format!("{INSERT}\n>H\nC INSERT 0 1|")),
+        [InTransaction]
+    );
+}
+
+#[test]
+fn sync_during_a_copy_gets_no_answer() {
+    let script = format!(
+        ">P |copy t from stdin|\n>B ||\n>E |\n>S\nG\n>d 1\n>c\n>S\nC COPY 1|\nZ I\n{INSERT}\n>S\nC INSERT 0 0|\nZ I"
+    );
+    assert_eq!(outcomes(&script), [Autocommitted, ChangedNothing]);
+}
+
+#[test]
+fn undone_and_uncounted_writes_get_no_claim() {
+    for script in [
+        ">Q begin; savepoint s; delete from t|\nC BEGIN|\nC SAVEPOINT|\nC DELETE 1|\nZ T
+        >Q rollback to s|\nC ROLLBACK|\nZ T\n>Q commit|\nC COMMIT|\nZ I",
+        ">Q begin; delete from t; rollback; select 1|\nC BEGIN|\nC DELETE 1|\nC ROLLBACK|\nC SELECT 1|\nZ I",
+        ">Q with d as (delete from t returning n) insert into u table d on conflict do nothing|\nC INSERT 0 0|\nZ I",
+        ">Q begin; delete from t; prepare transaction 'x'|\nC BEGIN|\nC DELETE 1|\nC PREPARE TRANSACTION|\nZ I",
+    ] {
+        assert_eq!(outcomes(script).last(), Some(&Executed), "{script}");
+    }
+}
+
+#[test]
+fn error_behind_a_savepoint_may_spare_the_write_before_it() {
+    let rest = ">P |savepoint s|\n>B ||\n>E |\n>P |select 1/0|\n>B ||\n>E |\n>S";
+    let script = format!(
+        ">Q begin|\nC BEGIN|\nZ T\n{INSERT}\n{rest}\nC INSERT 0 1|\nC SAVEPOINT|\nE C22012||\nZ E"
+    );
+    assert_eq!(outcomes(&script)[1], Executed);
+}

@@ -1,0 +1,122 @@
+//! Finds a request that had taken effect, and that the client sent again after a fault.
+//!
+//! The next round of a loop, or the next test of a suite, looks like a repeat. So a request counts as repeated only if
+//! the run has more of its kind than the run without faults. A command that ends early can therefore hide a repeat.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::hosts::cluster::requests::LoggedRequest;
+use crate::model::wire::triggers::Likeness;
+
+#[derive(Clone, Copy)]
+pub(super) struct Repeat {
+    /// The position of the first request.
+    pub(super) of: usize,
+    /// Otherwise the server refused the second one, or it changed nothing.
+    pub(super) took_effect_twice: bool,
+}
+
+/// Returns the transaction of a statement.
+fn transaction(logged: &LoggedRequest) -> Option<(&str, u64, u64)> {
+    let number = logged.effect.transaction?;
+    Some((logged.request.node.as_str(), logged.connection, number))
+}
+
+/// Returns for each request whether it made a change that lasts. A commit lends that to the writes before it.
+fn lasting(log: &[LoggedRequest]) -> Vec<bool> {
+    let effective = log.iter().filter(|logged| logged.request.took_effect());
+    let committed: BTreeSet<_> = effective.filter_map(transaction).collect();
+    let mut keys = BTreeSet::new();
+    let lasts = |logged: &LoggedRequest| match transaction(logged) {
+        Some(own) => logged.effect.changed_rows && committed.contains(&own),
+        // A service answers a known idempotency key with its first answer.
+        None => {
+            logged.request.took_effect()
+                && (logged.request.likeness.idempotency_key).is_none_or(|key| keys.insert(key))
+        }
+    };
+    log.iter().map(lasts).collect()
+}
+
+fn values(logged: &LoggedRequest) -> u64 {
+    let request = &logged.request;
+    let key = request.key.as_ref().filter(|_| request.sql.is_none());
+    Likeness::hash((key, request.likeness.values))
+}
+
+/// Counts some requests of a log: for each shape, how often each set of values occurs.
+struct Counts(BTreeMap<u64, BTreeMap<u64, usize>>);
+
+impl Counts {
+    fn of(log: &[LoggedRequest], is_counted: impl Fn(usize) -> bool) -> Counts {
+        let mut shapes = BTreeMap::<_, BTreeMap<_, _>>::new();
+        for (_, logged) in log.iter().enumerate().filter(|(at, _)| is_counted(*at)) {
+            let of_shape = shapes.entry(logged.request.shape()).or_default();
+            *of_shape.entry(values(logged)).or_default() += 1;
+        }
+        Counts(shapes)
+    }
+
+    fn of_shape(&self, logged: &LoggedRequest) -> impl Iterator<Item = usize> {
+        let shape = self.0.get(&logged.request.shape());
+        shape.into_iter().flat_map(BTreeMap::values).copied()
+    }
+
+    fn of_equals(&self, logged: &LoggedRequest) -> Option<usize> {
+        self.0
+            .get(&logged.request.shape())?
+            .get(&values(logged))
+            .copied()
+    }
+
+    /// Values that the baseline lacks are random, and may occur as often as any values of their shape did there.
+    fn has_more_equals(&self, baseline: &Counts, logged: &LoggedRequest) -> bool {
+        let usual = baseline
+            .of_equals(logged)
+            .or(baseline.of_shape(logged).max());
+        self.of_equals(logged) > usual.or(Some(1))
+    }
+
+    /// A second attempt may have a new id, or a new time.
+    fn has_more_alike(&self, baseline: &Counts, logged: &LoggedRequest) -> bool {
+        self.of_shape(logged).sum::<usize>() > baseline.of_shape(logged).sum::<usize>().max(1)
+    }
+}
+
+impl Repeat {
+    /// The fault has met the request at `position` of `run`.
+    pub(super) fn find(
+        run: &[LoggedRequest],
+        position: usize,
+        baseline: &[LoggedRequest],
+    ) -> Option<Repeat> {
+        let (lasts, lasted) = (lasting(run), lasting(baseline));
+        let effects = [
+            Counts::of(run, |at| lasts[at]),
+            Counts::of(baseline, |at| lasted[at]),
+        ];
+        let sent = [Counts::of(run, |_| true), Counts::of(baseline, |_| true)];
+        let later = Counts::of(run, |at| at > position);
+        let met = &run[position];
+        let repeat = |of: usize| {
+            let first = &run[of];
+            let is_met = of == position
+                || (transaction(first).is_some() && transaction(first) == transaction(met));
+            let has_more = |[own, usual]: &[Counts; 2]| {
+                (later.of_equals(first).is_some() && own.has_more_equals(usual, first))
+                    || (is_met
+                        && later.of_shape(first).next().is_some()
+                        && own.has_more_alike(usual, first))
+            };
+            let took_effect_twice = has_more(&effects);
+            // Elsewhere a client sends a request to one node after the other, until one takes it.
+            let was_sent_again = is_met && first.request.sql.is_some() && has_more(&sent);
+            (took_effect_twice || was_sent_again).then_some(Repeat {
+                of,
+                took_effect_twice,
+            })
+        };
+        let repeats = (0..=position).filter(|at| lasts[*at]).filter_map(repeat);
+        repeats.max_by_key(|repeat| (repeat.took_effect_twice, repeat.of))
+    }
+}
