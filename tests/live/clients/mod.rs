@@ -4,6 +4,7 @@ mod command;
 mod interfaces;
 mod library;
 mod protocols;
+mod servers;
 mod sweep;
 mod triggers;
 

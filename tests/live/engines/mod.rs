@@ -6,6 +6,7 @@ mod descendants;
 mod dump;
 mod links;
 mod postgres;
+mod postgres_engines;
 mod processes;
 mod recipes;
 mod redis;

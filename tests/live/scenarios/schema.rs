@@ -126,6 +126,7 @@ fn every_shipped_scenario_matches_the_schema() {
     let schema = schema();
     let on_other_stores = [
         "engines/etcd-stale-read",
+        "engines/patroni-lost-commits",
         "engines/sentinel-lost-writes",
         "sites/delete-meets-write",
         "sites/exercise-4-last-write-wins",
