@@ -18,9 +18,10 @@ CLIENTS = Path(ROOT, "tests/live/clients")
 CLIENT = [sys.executable, "-IS", str(CLIENTS / "client.py")]
 
 
-def sweep(flags: list[str], command: list[str], program: str = CLUSTER) -> dict[str, Any]:
+def sweep(flags: list[str], command: list[str], program: str = CLUSTER, wrapper: tuple[str, ...] = ()) -> dict[str, Any]:
     with tempfile.TemporaryDirectory() as pages:
-        child = spawn([program, "sweep", "-q", "--json", "--pages", pages, *flags, "--", *command], text=True)
+        words = [*wrapper, program, "sweep", "-q", "--json", "--pages", pages, *flags, "--", *command]
+        child = spawn(words, text=True)
         output, _ = child.communicate()
     found: dict[str, Any] = json.loads(output or '{"verdict": "unknown", "points": [], "failures": []}')
     return found

@@ -11,11 +11,13 @@ from kit import CLUSTER, installed, report
 MAX_OPERATIONS = 5
 
 
-def run_seeds(options: Namespace, seeds: int, engine: str, flags: str = "") -> list[dict[str, Any]]:
+def run_seeds(
+    options: Namespace, seeds: int, engine: str, flags: str = "", duration: str = "20s"
+) -> list[dict[str, Any]]:
     """Returns a report for each seed. A run that ends without one counts as an error."""
 
     def run(seed: int) -> dict[str, Any]:
-        command = [CLUSTER, "chaos", "--json", "-q", "--for", "20s", "--seed", str(seed), "--up", f"--engine {engine}"]
+        command = [CLUSTER, "chaos", "--json", "-q", "--for", duration, "--seed", str(seed), "--up", f"--engine {engine}"]
         done = subprocess.run(command + flags.split(), stdout=subprocess.PIPE, text=True, check=False)
         return {"seed": seed, "verdict": "error", **json.loads(done.stdout or "{}")}
 

@@ -33,7 +33,7 @@ class Up:
         self.env = dict(os.environ, XDG_RUNTIME_DIR=self.home)
         self.started = time.perf_counter()
         self.log = open(os.path.join(self.home, "log"), "w")
-        command = [*program, "up", "--nodes", str(nodes), "--port", "0", "--control-port", "0", "--json", *flags]
+        command = [*program, "up", *(["--nodes", str(nodes)] if nodes else []), "--port", "0", "--control-port", "0", "--json", *flags]
         self.child = spawn(command, stdout=self.log, env=self.env)
         path = os.path.join(self.home, "cluster/default.json")
         while not os.path.exists(path):
