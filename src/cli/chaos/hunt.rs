@@ -248,9 +248,8 @@ impl HuntReport<'_> {
             name_of(self.args.expect),
             name_of(Expect::Promised),
         );
-        command
-            .option_with_flags("up", self.args.up.as_deref().unwrap_or_default())
-            .to_string()
+        let up = self.args.up.as_deref();
+        self.args.shortcuts.repeat(up, command).to_string()
     }
 
     /// A file names no program of the user, and it may lie in another directory than a recipe.
