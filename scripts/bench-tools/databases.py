@@ -2,7 +2,6 @@
 
 import os
 import re
-import shlex
 import subprocess
 import sys
 import time
@@ -81,11 +80,11 @@ def mistakes(options: Namespace) -> None:
 
 
 def points(_options: Namespace) -> None:
-    install_libraries()
     started = time.perf_counter()
     flags = ["--engine", "postgres", "--env", "DATABASE_URL", "--sample", "100"]
-    cases = [shlex.join(shop("shop_node.cjs", case, "right")) for case in ("dead-pooled-connection", "leaked-connection", "timeout-as-failure")]
-    found = sweep(flags, ["sh", "-c", " && ".join(cases)])
+    inserts = " ".join(f"-c 'insert into paid values ({number}) on conflict do nothing'" for number in range(11))
+    psql = f"psql -X $DATABASE_URL -v ON_ERROR_STOP=1 -c 'create table if not exists paid (n int unique)' {inserts}"
+    found = sweep(flags, ["sh", "-c", f"until {psql}; do sleep 0.2; done"])
     seconds, count = time.perf_counter() - started, len(found["points"])
     value = f"{count} points in {seconds:.1f} s, {found['verdict']}"
     met = found["verdict"] == "passed" and count == 100 and seconds < 60
