@@ -204,9 +204,13 @@ impl Call {
         let offered = self.client.capabilities().reads;
         let wanted = query_text(query, "consistency").unwrap_or("local");
         // A stronger read keeps the promise of a weaker one.
-        let level = wanted.parse().ok().and_then(|wanted: Consistency| {
-            offered.iter().find(|level| **level as u8 >= wanted as u8)
-        });
+        let strongest = match offered.last() {
+            Some(Consistency::Linearizable) => Consistency::Linearizable,
+            _ => Consistency::Leader,
+        };
+        let level = Consistency::of_query(wanted, strongest)
+            .ok()
+            .and_then(|wanted| offered.iter().find(|level| **level as u8 >= wanted as u8));
         let Some(level) = level else {
             if self.has_sites && wanted == Consistency::Linearizable.as_str() {
                 return Ok(not_offered(&self.key, NO_LINEARIZABLE_READS));

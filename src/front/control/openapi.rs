@@ -91,7 +91,7 @@ impl Document {
     /// Adds the routes for one key, which nodes and the gateway share.
     fn key_routes(&mut self, prefix: &str, finish: fn(Operation) -> Operation) {
         let route = |method| format!("{method} {prefix}/key/{{key}}");
-        let levels = json!({"type": "string", "enum": ["local", "leader", "linearizable"]});
+        let levels = json!({"type": "string", "enum": ["local", "leader", "linearizable", "eventual", "strong", "read_your_writes"]});
         let get = self.add("get", &route("GET"), "Read a key").parameter(
             "query",
             "consistency",

@@ -251,7 +251,8 @@ impl<'a> Operation<'a> {
     fn read(&mut self, request: &Request) -> Result<Response, Refused> {
         let (node, key) = (self.node, &self.key);
         let state = node.state();
-        match parameter(request, "consistency").map(str::parse) {
+        let read = |name| Consistency::of_query(name, Consistency::Leader);
+        match parameter(request, "consistency").map(read) {
             Some(Err(())) => {
                 return Err(self.failed(
                     StatusCode::BAD_REQUEST,

@@ -141,6 +141,19 @@ impl Consistency {
     }
 }
 
+impl Consistency {
+    /// Reads the query parameter, which also takes the names of the course's chapter on consistency. `strongest` is
+    /// the strongest read of the node.
+    pub(crate) fn of_query(text: &str, strongest: Consistency) -> Result<Consistency, ()> {
+        match text {
+            "strong" => Ok(Consistency::Linearizable),
+            "eventual" => Ok(Consistency::Local),
+            "read_your_writes" => Ok(strongest),
+            text => text.parse(),
+        }
+    }
+}
+
 impl std::str::FromStr for Consistency {
     type Err = ();
 

@@ -99,8 +99,19 @@ pub(super) async fn get(
         Err(invalid) => return invalid_key_response(invalid),
     };
     operation.key = Some(key.clone());
-    let consistency = query(&request, "consistency").unwrap_or("local").parse();
-    let refusal = match consistency {
+    let name = query(&request, "consistency").unwrap_or("local");
+    let strongest = match service.mode.is_linearizable() {
+        true => Consistency::Linearizable,
+        false => Consistency::Leader,
+    };
+    let refusal = match Consistency::of_query(name, strongest) {
+        Ok(Consistency::Linearizable) if name == "strong" && strongest == Consistency::Leader => {
+            let why = format!(
+                "strong means linearizable, which {} cannot promise; start the cluster with --raft",
+                service.mode
+            );
+            Some(response::consistency_unsupported(&key, &why))
+        }
         Ok(Consistency::Local) => None,
         Ok(Consistency::Leader) => reject_unless_leader(service),
         Ok(Consistency::Linearizable) => reject_unless_confirmed(service, &key).await,
