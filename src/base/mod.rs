@@ -10,6 +10,7 @@
 //! | `event` | events that nodes and clusters report, and their description |
 //! | `shell` | builds the commands that hints suggest, and quotes them |
 //! | `secrets` | masks passwords |
+//! | `template` | fills in variables |
 //! | `text` | escapes text for terminals; formats numbers and lists |
 //! | `types` | node ids, terms, log positions, modes, configuration |
 //! | `value` | keys and values |
@@ -24,6 +25,7 @@ pub(crate) mod secrets;
 pub mod server;
 pub(crate) mod shell;
 pub mod task;
+pub(crate) mod template;
 pub mod text;
 pub mod types;
 pub mod value;

@@ -96,10 +96,7 @@ pub(super) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
             StartupState::NotRunning => {}
         }
         if is_own && began.elapsed() > NOTE_DELAY && !std::mem::replace(&mut has_noted, true) {
-            let what = answering_since.map_or(
-                "listen on PORT and answer GET /status",
-                |_| "elect a leader",
-            );
+            let what = answering_since.map_or("listen on PORT and answer", |_| "elect a leader");
             out::note(global, &format!("waiting until the nodes {what}"));
         }
         tokio::time::sleep(poll_interval(began)).await;

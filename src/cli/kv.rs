@@ -505,8 +505,14 @@ pub(super) async fn get(args: &Get, global: &GlobalArgs) -> Result<(), CliError>
         Consistency::Local => global,
         Consistency::Leader | Consistency::Linearizable => &quiet,
     };
-    let node = choose_node(args.from.as_deref(), &nodes, &args.peers, note_args).await?;
-    let found = client.get_siblings(&node.url, &key, consistency).await;
+    let mut chosen = choose_nodes(args.from.as_deref(), &nodes, &args.peers, note_args).await?;
+    let (node, found) = loop {
+        let node = chosen.remove(0);
+        let found = client.get_siblings(&node.url, &key, consistency).await;
+        if found.is_ok() || chosen.is_empty() {
+            break (node, found);
+        }
+    };
     let (values, version) = found.map_err(|error| request_failed(&node.id, &error, consistency))?;
     let Some(value) = values.last() else {
         return Err(no_such_key(&key, &node.id));
@@ -545,37 +551,50 @@ fn print_value(value: &Value) -> Result<(), CliError> {
     }
 }
 
-/// Chooses the node to read from: the node called `from`, or the leader, or the node with the latest data.
-async fn choose_node(
+/// Chooses the node to read from: the node called `from`, or the leader, or the node with the latest data. If the
+/// nodes tell nothing about themselves, returns all of them.
+async fn choose_nodes(
     from: Option<&str>,
     nodes: &[NodeAddress],
     peers: &Peers,
     global: &GlobalArgs,
-) -> Result<NodeAddress, CliError> {
+) -> Result<Vec<NodeAddress>, CliError> {
     if let Some(name) = from {
-        return leader_finder::named(nodes, name).await;
+        return Ok(vec![leader_finder::named(nodes, name).await?]);
     }
     let answers = NodeAnswers::query(nodes, NODE_TIMEOUT).await?;
     if let Some((node, status)) = answers.leader {
         let (id, url) = (status.node_id, node.url);
         out::detail(global, &format!("reading from the leader, {id}"));
-        return Ok(NodeAddress { id, url });
+        return Ok(vec![NodeAddress { id, url }]);
     }
     let Some((node, status)) = answers.most_complete() else {
         return Err(target::no_answer_error(global, peers).await);
     };
+    if (status.term, status.total_keys) == (0, 0) && status.detail.is_none() {
+        out::note(
+            global,
+            "note: no node says that it leads; the value may be old",
+        );
+        let mut all = nodes.to_vec();
+        all.sort_by_key(|other| other.url != node.url);
+        return Ok(all);
+    }
     let (id, url) = (status.node_id, node.url);
     let why = match status.leader_id {
         Some(leader) => format!("the leader, {leader}, does not answer"),
         None => "there is no leader".to_owned(),
     };
+    // A user's routes tell nothing of a node's data.
+    let choice = match status.total_keys {
+        0 => "",
+        _ => ", which has the latest data of the nodes that answer",
+    };
     out::note(
         global,
-        &format!(
-            "note: {why}; reading from {id}, which has the latest data of the nodes that answer; the value may be old"
-        ),
+        &format!("note: {why}; reading from {id}{choice}; the value may be old"),
     );
-    Ok(NodeAddress { id, url })
+    Ok(vec![NodeAddress { id, url }])
 }
 
 fn request_failed(node: &NodeId, error: &RequestError, consistency: Consistency) -> CliError {
@@ -623,7 +642,8 @@ pub(super) async fn keys(args: &Keys, global: &GlobalArgs) -> Result<(), CliErro
     } else {
         NODE_TIMEOUT
     })?;
-    let node = choose_node(args.from.as_deref(), &nodes, &args.peers, global).await?;
+    let chosen = choose_nodes(args.from.as_deref(), &nodes, &args.peers, global).await?;
+    let node = &chosen[0];
     let keys = client.keys(&node.url, &Key::new(&args.prefix)).await;
     let keys = keys.map_err(|error| request_failed(&node.id, &error, Consistency::Local))?;
     let matching: Vec<&Key> = keys

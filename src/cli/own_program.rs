@@ -22,6 +22,17 @@ pub(super) struct OwnProgram {
     /// Run the services of a Compose file as local processes, with your rights and without Docker
     #[arg(long, value_name = "FILE", group = "own", conflicts_with_all = ["engine", "settings"])]
     compose: Option<PathBuf>,
+    /// Run only these services of the Compose file [default: all but those whose program is in an image]
+    #[arg(
+        long,
+        value_name = "NAMES",
+        requires = "compose",
+        value_delimiter = ','
+    )]
+    services: Vec<String>,
+    /// Talk to your program as this file says, in place of the chapter's API (see: cluster init routes)
+    #[arg(long, value_name = "FILE", requires = "own", conflicts_with = "engine")]
+    routes: Option<PathBuf>,
     /// What your own program offers and promises [default: chapter]
     #[arg(long, requires = "own", conflicts_with = "engine")]
     contract: Option<Contract>,
@@ -50,7 +61,7 @@ impl OwnProgram {
         let mut spec = match (&self.exec, &self.compose) {
             (Some(command), _) => EngineSpec::exec(command),
             (None, Some(file)) => {
-                let compose = compose::load(file).map_err(start_error)?;
+                let compose = compose::load(file, &self.services).map_err(start_error)?;
                 for note in &compose.notes {
                     out::note(global, note);
                 }
@@ -58,6 +69,15 @@ impl OwnProgram {
             }
             (None, None) => return Ok(None),
         };
+        if let Some(file) = &self.routes {
+            if matches!(self.contract, Some(Contract::None)) {
+                return Err(
+                    CliError::usage("with --contract none, cluster sends no request")
+                        .hint("leave out --routes"),
+                );
+            }
+            spec = spec.with_routes(file).map_err(start_error)?;
+        }
         if let Some(failover) = self.failover {
             spec = spec.with_failover(failover);
         }
@@ -68,6 +88,10 @@ impl OwnProgram {
         }))
     }
 
+    pub(super) fn names_contract(&self) -> bool {
+        self.contract.is_some()
+    }
+
     /// Returns the given options, for a command that repeats a run.
     pub(super) fn given(&self) -> impl Iterator<Item = (&'static str, String)> {
         let options = [
@@ -75,6 +99,14 @@ impl OwnProgram {
             (
                 "compose",
                 self.compose.as_ref().map(|file| file.display().to_string()),
+            ),
+            (
+                "services",
+                Some(self.services.join(",")).filter(|it| !it.is_empty()),
+            ),
+            (
+                "routes",
+                self.routes.as_ref().map(|file| file.display().to_string()),
             ),
             ("contract", self.contract.map(name_of)),
             ("failover", self.failover.map(format_duration)),

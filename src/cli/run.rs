@@ -182,7 +182,7 @@ fn read_with_engine(
         return Ok((source.for_built_in(None).map_err(invalid)?, None, None));
     };
     if let Some(nodes) = engine.listed_nodes() {
-        source.set_nodes(nodes.len());
+        source.set_ids(nodes.iter().map(|node| node.id.clone()).collect());
     }
     let ignored = source.built_in_keys().join(", ");
     let scenario = source.for_store(&engine.store()).map_err(invalid)?;

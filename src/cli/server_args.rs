@@ -55,7 +55,19 @@ pub(super) struct UpShortcuts {
     /// Start your own program, which listens on PORT
     #[arg(long, value_name = "COMMAND")]
     exec: Option<String>,
-    /// What that program offers: none, chapter or raft [default: chapter]
+    /// Start the services of a Compose file, without Docker
+    #[arg(long, value_name = "FILE")]
+    compose: Option<String>,
+    /// Start only these of them
+    #[arg(long, value_name = "NAMES")]
+    services: Option<String>,
+    /// Talk to your program as this file says (see: cluster init routes)
+    #[arg(long, value_name = "FILE")]
+    routes: Option<String>,
+    /// How long your program takes to replace a leader [default: 8s]
+    #[arg(long, value_name = "DURATION")]
+    failover: Option<String>,
+    /// What your program offers: none, chapter or raft [default: chapter]
     #[arg(long, value_name = "CONTRACT")]
     contract: Option<String>,
 }
@@ -68,6 +80,10 @@ impl UpShortcuts {
             ("engine", self.engine.as_slice()),
             ("set", &self.settings),
             ("exec", self.exec.as_slice()),
+            ("compose", self.compose.as_slice()),
+            ("services", self.services.as_slice()),
+            ("routes", self.routes.as_slice()),
+            ("failover", self.failover.as_slice()),
             ("contract", self.contract.as_slice()),
         ];
         options

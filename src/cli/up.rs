@@ -297,6 +297,9 @@ impl Up {
     /// Like [`Up::launch`], with the recording that `--record` asks for.
     pub(super) fn recorded_launch(&self, global: &GlobalArgs) -> Result<Launch, CliError> {
         let (mut launch, lang) = (self.launch(global)?, self.timing.lang);
+        if let Some(engine) = &mut launch.engine {
+            engine.may_lack_status = !self.program.names_contract();
+        }
         let words = move |event: &Event| event_line(lang, event);
         launch.options.recorder = (self.record > 0).then(|| match self.record_inputs {
             true => Recorder::with_inputs(self.record, words),

@@ -327,7 +327,8 @@ impl HuntReport<'_> {
             .as_ref()
             .map(|store| store.capabilities.client.as_ref());
         let shows_leaders = client.is_none_or(|client| client.is_some_and(|client| client.leaders));
-        let unknown = search.why_unknown(shows_leaders && self.hunt.nodes >= 3);
+        let unknown = search
+            .why_unknown(shows_leaders && self.hunt.nodes >= 3 && !self.hunt.has_fixed_leader());
         let (verdict, exit) = match &unknown {
             _ if self.hunt.stop.is_cancelled() => ("unknown", INTERRUPTED),
             Some(_) => ("unknown", UNKNOWN),

@@ -391,7 +391,7 @@ impl ChaosReport<'_> {
             "  {faults}; {}",
             match self.leader_changes() {
                 None => "changes of leader not checked".to_owned(),
-                Some(0) => "the leader changed never".to_owned(),
+                Some(0) => "the leader never changed".to_owned(),
                 Some(1) => "the leader changed once".to_owned(),
                 Some(n) => format!("the leader changed {n} times"),
             }

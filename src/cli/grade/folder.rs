@@ -14,11 +14,13 @@ use crate::cli::run::read_file;
 use crate::hosts::engines::EngineSpec;
 use crate::trials::grade::Check;
 use crate::trials::grade::suite::{self, BUILT_IN};
+use crate::trials::scenario::check::Level;
 
 /// Loads the checks of `directory`, or the built-in ones.
 pub(super) fn load(
     directory: Option<&Path>,
     program: &EngineSpec,
+    level: Level,
     seed: u64,
 ) -> Result<Vec<Check>, CliError> {
     let files = match directory {
@@ -28,7 +30,7 @@ pub(super) fn load(
             .map(|&(name, text)| (name.to_owned(), text.to_owned()))
             .collect(),
     };
-    suite::parse(&files, program, seed).map_err(invalid)
+    suite::parse(&files, program, level, seed).map_err(invalid)
 }
 
 fn invalid(why: String) -> CliError {

@@ -17,6 +17,7 @@ use crate::cli::error::CliError;
 use crate::cli::grade::report::Report;
 use crate::cli::launch::{Launch, start_error};
 use crate::cli::progress::Progress;
+use crate::cli::report::INTERRUPTED;
 use crate::cli::shutdown_signal::ShutdownSignal;
 use crate::cli::{out, temporary_cluster};
 use crate::hosts::cluster::ClusterOptions;
@@ -52,6 +53,17 @@ pub(super) struct Grade {
     /// Take the nodes from a Compose file, and run them without Docker
     #[arg(long, value_name = "FILE", group = "subject", value_hint = ValueHint::FilePath)]
     compose: Option<PathBuf>,
+    /// Take only these services of the Compose file
+    #[arg(
+        long,
+        value_name = "NAMES",
+        requires = "compose",
+        value_delimiter = ','
+    )]
+    services: Vec<String>,
+    /// Talk to the nodes as this file says, and skip the checks that need more (see: cluster init routes)
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "write_checks")]
+    routes: Option<PathBuf>,
     /// What to demand; each level includes those before it
     #[arg(long, value_enum, default_value = "chapter")]
     level: Level,
@@ -90,8 +102,12 @@ pub(super) async fn run(args: &Grade, global: &GlobalArgs) -> Result<(), CliErro
 }
 
 async fn grade(args: &Grade, global: &GlobalArgs) -> Result<(), CliError> {
-    let program = args.program(global)?;
-    let checks = args.select(folder::load(args.checks.as_deref(), &program, args.seed)?)?;
+    let mut program = args.program(global)?;
+    if let Some(file) = &args.routes {
+        program = program.with_routes(file).map_err(start_error)?;
+    }
+    let checks = folder::load(args.checks.as_deref(), &program, args.level, args.seed)?;
+    let checks = args.select(checks)?;
     out::check_writable(args.junit.as_ref())?;
     let stop = ShutdownSignal::new()?.into_token();
     let progress = Progress::new(global);
@@ -108,6 +124,17 @@ async fn grade(args: &Grade, global: &GlobalArgs) -> Result<(), CliError> {
         });
         async { Ok(TemporaryCluster::start(launch?).await?) }.boxed_local()
     };
+    if program.has_routes() {
+        // The first start tries the routes. It waits for a leader, which would spoil a check that measures an election.
+        let launch = Launch {
+            engine: Some(program.clone()),
+            ..temporary_cluster::options("", global)?
+        };
+        let started = stop
+            .run_until_cancelled(TemporaryCluster::start(launch))
+            .await;
+        started.ok_or(CliError::silent(INTERRUPTED))??.stop().await;
+    }
     let draw = |graded: &Graded, played: &_, recording| page::draw(args, graded, played, recording);
     let log = |line: &str| out::detail(global, line);
     let grader = Grader::new(GradeSetup {
@@ -121,6 +148,12 @@ async fn grade(args: &Grade, global: &GlobalArgs) -> Result<(), CliError> {
         draw: &draw,
     });
     let mut report = Report::begin(args, global, &checks);
+    if args.routes.is_some() && args.level < Level::Raft && args.check.is_none() {
+        out::note(
+            global,
+            "note: only --level raft looks for lost writes and stale reads",
+        );
+    }
     let playing = schedule::play_all(
         &checks,
         args.jobs.into(),
@@ -145,7 +178,7 @@ async fn grade(args: &Grade, global: &GlobalArgs) -> Result<(), CliError> {
 impl Grade {
     fn program(&self, global: &GlobalArgs) -> Result<EngineSpec, CliError> {
         if let Some(file) = &self.compose {
-            let compose = compose::load(file).map_err(start_error)?;
+            let compose = compose::load(file, &self.services).map_err(start_error)?;
             for note in &compose.notes {
                 out::note(global, &clean_lines(note));
             }
@@ -172,9 +205,22 @@ impl Grade {
 
     fn select(&self, mut checks: Vec<Check>) -> Result<Vec<Check>, CliError> {
         let ids = suite::ids(&checks);
+        let lacking = Vec::from_iter(
+            checks
+                .iter()
+                .filter(|it| it.lack.is_some())
+                .map(|it| it.table.id.clone()),
+        );
+        let is_needed = |check: &Check| {
+            check
+                .table
+                .instead_of
+                .as_ref()
+                .is_none_or(|id| lacking.contains(id))
+        };
         checks.retain(|check| match &self.check {
             Some(id) => check.table.id == *id,
-            None => check.table.level <= self.level,
+            None => check.table.level <= self.level && is_needed(check),
         });
         match &self.check {
             _ if !checks.is_empty() => Ok(checks),
@@ -193,12 +239,17 @@ impl Grade {
         if let Some(exec) = &self.exec {
             command = command.option("exec", exec);
         }
-        for (flag, path) in [("--compose", &self.compose), ("--checks", &self.checks)] {
+        for (flag, path) in [
+            ("--compose", &self.compose),
+            ("--routes", &self.routes),
+            ("--checks", &self.checks),
+        ] {
             if let Some(path) = path {
                 command = command.arg(flag).path(path);
             }
         }
         command
+            .option_unless_default("services", self.services.join(","), String::new())
             .option_unless_default("level", name_of(self.level), name_of(Level::Chapter))
             .option("check", &check.table.id)
             .option_unless_default("seed", self.seed, DEFAULT_SEED)

@@ -1,5 +1,6 @@
 //! Prints each result as it comes, and then the summary as text, JSON and JUnit XML.
 
+use std::collections::BTreeMap;
 use std::time::Instant;
 
 use serde::Serialize;
@@ -28,6 +29,8 @@ pub(super) struct Report<'a> {
     checks: &'a [Check],
     began: Instant,
     entries: Vec<Entry<'a>>,
+    /// The checks that the routes rule out, by the reason.
+    ruled_out: BTreeMap<String, Vec<&'a str>>,
     /// Output that could not be written.
     errors: Vec<CliError>,
 }
@@ -61,6 +64,7 @@ impl<'a> Report<'a> {
             checks,
             began: Instant::now(),
             entries: Vec::new(),
+            ruled_out: BTreeMap::new(),
             errors: Vec::new(),
         };
         let (level, count) = (report.level(), checks.len());
@@ -86,9 +90,16 @@ impl<'a> Report<'a> {
     }
 
     pub(super) fn add(&mut self, graded: Graded<'a>) {
+        let is_ruled_out = graded.check.lack.is_some();
         let entry = self.entry(graded);
         let headline = self.headline(&entry);
-        if self.global.json {
+        if is_ruled_out {
+            // They may be most of the checks, so each reason gets one line at the end.
+            self.ruled_out
+                .entry(entry.reason(self.args.lang))
+                .or_default()
+                .push(entry.id);
+        } else if self.global.json {
             out::note(self.global, &headline);
         } else {
             let details = entry.details(self.args.lang, out::width());
@@ -162,10 +173,17 @@ impl<'a> Report<'a> {
             let entry = self.entry(interrupted(check, self.args.lang));
             self.entries.push(entry);
         }
+        for (reason, ids) in self.ruled_out.iter().filter(|_| !self.global.json) {
+            let word = verdict_word(Verdict::Skipped, self.args.lang);
+            let line = format!("- {word}, {reason}: {}", ids.join(", "));
+            self.errors.extend(out::print_fitted(&line).err());
+        }
         for warning in warnings {
             out::warn(&format!("! {}", clean(warning)));
         }
         let (verdict, exit) = match (self.count(Verdict::Failed), self.count(Verdict::Unknown)) {
+            // The routes allowed no check.
+            (0, 0) if self.count(Verdict::Passed) == 0 => (Verdict::Unknown, UNKNOWN),
             (0, 0) => (Verdict::Passed, 0),
             (0, _) if unfinished.is_empty() => (Verdict::Unknown, UNKNOWN),
             (0, _) => (Verdict::Unknown, INTERRUPTED),

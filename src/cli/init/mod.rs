@@ -12,17 +12,19 @@ use crate::cli::args::GlobalArgs;
 use crate::cli::command_line::{CommandLine, name_of};
 use crate::cli::error::CliError;
 use crate::cli::out;
+use crate::hosts::client::store::routes;
 
 /// Write a starting point for a node of your own
 ///
 /// The node is one file without dependencies. It serves the chapter's API on 127.0.0.1, and leaves election and
-/// replication to you. This command never overwrites a file. For what a node must do: cluster manual student.
+/// replication to you. For a store that exists, `routes` writes a file in which you describe its API. This command never overwrites a file. For what a node must do: cluster manual student.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster init python
-  cluster init javascript my-node")]
+  cluster init javascript my-node
+  cluster init routes")]
 pub(super) struct Init {
-    /// The language of the node
+    /// The language of the node, or routes
     language: Language,
     /// The directory, created if it is missing [default: the current one]
     #[arg(value_name = "DIR", value_hint = clap::ValueHint::DirPath)]
@@ -37,12 +39,15 @@ enum Language {
     /// node.mjs, for Node.js 18 or later
     #[value(alias = "js")]
     Javascript,
+    /// routes.toml, for a store with routes of its own
+    Routes,
 }
 
 pub(super) fn run(args: &Init, global: &GlobalArgs) -> Result<(), CliError> {
     let (interpreter, name, source) = match args.language {
         Language::Python => ("python3", "node.py", include_str!("node.py")),
         Language::Javascript => ("node", "node.mjs", include_str!("node.mjs")),
+        Language::Routes => ("", "routes.toml", routes::CHAPTER),
     };
     let directory = args.directory.clone().unwrap_or_default();
     let file = directory.join(name);
@@ -52,6 +57,16 @@ pub(super) fn run(args: &Init, global: &GlobalArgs) -> Result<(), CliError> {
     let elsewhere = format!("cluster init {} DIR", name_of(args.language));
     written.map_err(|error| error.hint(format!("name another directory: {elsewhere}")))?;
 
+    if matches!(args.language, Language::Routes) {
+        return match global.json {
+            true => out::print_json(&json!({ "file": file.to_string_lossy() })),
+            false => out::print(&format!(
+                "wrote {}; change it to fit your store\n  then: cluster chaos --compose . --routes {}",
+                file.display(),
+                quote_path(&file)
+            )),
+        };
+    }
     let exec = format!("{interpreter} {}", quote_path(&file));
     if global.json {
         return out::print_json(&json!({ "file": file.to_string_lossy(), "exec": exec }));

@@ -1,16 +1,18 @@
 //! Boots the nodes of a recipe, one kind of process after the other, and connects the store clients.
 
 use std::sync::Arc;
+use std::time::SystemTime;
 
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
 use tokio::sync::watch;
 
 use crate::base::types::NodeId;
-use crate::hosts::client::store::chapter::{self, ChapterNode};
+use crate::hosts::client::store::routes::{HttpNode, RoutesClient};
 use crate::hosts::client::store::{
     Endpoint, StoreClient, StoreClients, etcd, postgres, program, redis,
 };
 use crate::hosts::cluster::ClusterOptions;
+use crate::hosts::cluster::boot::random_seed;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::net::Network;
 use crate::hosts::engines::host::ProcessHost;
@@ -19,7 +21,7 @@ use crate::hosts::engines::node::{Environment, NodeProcesses};
 use crate::hosts::engines::programs::guardian_for;
 use crate::hosts::engines::recipe::{CLIENT_PORT, Client};
 use crate::hosts::engines::startup::{self, POLL_INTERVAL, Step};
-use crate::hosts::engines::student::{SERVICE_HINT, START_HINT};
+use crate::hosts::engines::student::{ROUTES_HINT, SERVICE_HINT, START_HINT, has_changed};
 use crate::hosts::engines::template::{NodePorts, PortPair};
 use crate::hosts::engines::{EngineSpec, StartError};
 use crate::hosts::process::{self, OutputLog};
@@ -32,7 +34,7 @@ pub(crate) async fn boot(
     options: &ClusterOptions,
     notify: fn(String),
 ) -> Result<Arc<dyn NodeHost>, StartError> {
-    let hint = if spec.is_service() {
+    let hint = if spec.is_service() || spec.students.is_some() && spec.has_routes() {
         SERVICE_HINT
     } else if spec.students.is_some() {
         START_HINT
@@ -44,7 +46,8 @@ pub(crate) async fn boot(
     };
     // Each connection takes two descriptors in the proxy. A limit that stays low only allows fewer connections.
     let _ = rlimit::increase_nofile_limit(1 << 16);
-    let failed = |why: String| StartError::failed("boot-failed", why, hint);
+    let hint = spec.with_advice(hint);
+    let failed = |why: String| StartError::failed("boot-failed", why, &hint);
     let user = spec.user()?;
     let guardian =
         guardian_for(user).map_err(|error| failed(format!("cannot start a process: {error}")))?;
@@ -74,25 +77,106 @@ pub(crate) async fn boot(
         let mut nodes = start_nodes(&environment, fronts).await?;
         let notices = startup::finish_boot(&mut nodes).into_iter();
         notices.chain(unreachable_descendants()).for_each(notify);
-        let clients = connect(&environment).await?;
-        if let (Some(_), Some(clients)) = (&environment.spec.students, &clients) {
-            try_join_all(
-                nodes
-                    .iter()
-                    .map(|node| node.wait_for_status(&*clients.observer)),
-            )
-            .await?;
-        }
+        Ok::<_, String>((nodes, connect(&environment).await?))
+    };
+    let checked = async {
+        let began = SystemTime::now();
+        let (nodes, clients) = started.await.map_err(failed)?;
+        let clients = match clients {
+            Some(clients) if environment.spec.has_routes() => {
+                let tried = try_routes(&environment, &nodes).await;
+                refuse_shared_data(&environment.spec, began)?;
+                tried?;
+                Some(clients)
+            }
+            Some(clients) if environment.spec.students.is_some() => {
+                let has_status = wait_for_status(&environment, &nodes, &*clients.observer);
+                has_status.await.map_err(failed)?.then_some(clients)
+            }
+            clients => clients,
+        };
         Ok((nodes, clients))
     };
-    match started.await {
+    match checked.await {
         Ok((nodes, clients)) => {
             Ok(ProcessHost::start(environment, net, nodes, clients, options).await?)
         }
-        Err(why) => {
+        Err(error) => {
             environment.guardian.stop().await;
-            Err(failed(why))
+            Err(error)
         }
+    }
+}
+
+/// Returns whether the programs have the chapter's status. Fails if they must have it.
+async fn wait_for_status(
+    environment: &Environment,
+    nodes: &[NodeProcesses],
+    observer: &dyn StoreClient,
+) -> Result<bool, String> {
+    let lacks = join_all(nodes.iter().map(|node| node.wait_for_status(observer))).await;
+    let lack = lacks.iter().flatten().flatten().next().cloned();
+    for (node, answer) in nodes.iter().zip(lacks) {
+        // If one program has other routes, the answers of the others do not matter.
+        if lack.is_none() || node.exit().await.is_some() {
+            answer?;
+        }
+    }
+    let Some(lack) = lack else {
+        return Ok(true);
+    };
+    environment.warn("status", || format!(
+        "{lack}; faults, logs and the page work, but roles, put, get and verdicts need --routes FILE; for a file to fill in, type: cluster init routes"
+    ));
+    Ok(false)
+}
+
+async fn try_routes(environment: &Environment, nodes: &[NodeProcesses]) -> Result<(), StartError> {
+    let (failover, seed) = (environment.spec.recipe.timers.failover, random_seed()?);
+    let tried = async {
+        routes_client(environment, Side::Private, false)?
+            .try_routes(failover, seed)
+            .await
+    };
+    let tried = tried.await;
+    for node in nodes {
+        // A crash explains more than the answers that it has cost.
+        if let Some(exit) = node.exit().await {
+            return Err(StartError::failed(
+                "boot-failed",
+                format!("{}: the {exit}", node.id),
+                SERVICE_HINT,
+            ));
+        }
+        if environment.spec.students.is_some() {
+            node.warn_if_public().await;
+        }
+    }
+    let notices = tried.map_err(|why| {
+        StartError::failed(
+            "routes-failed",
+            why,
+            environment.spec.with_advice(ROUTES_HINT),
+        )
+    })?;
+    notices.into_iter().for_each(environment.notify);
+    Ok(())
+}
+
+/// Nodes that share their files would be judged for what they never do in containers.
+fn refuse_shared_data(spec: &EngineSpec, began: SystemTime) -> Result<(), StartError> {
+    let nodes = spec.listed_nodes().unwrap_or_default();
+    let mut paths = nodes.iter().flat_map(|node| &node.fixed_paths);
+    match paths.find(|(path, _)| has_changed(path, began)) {
+        Some((path, problem)) => Err(StartError::failed(
+            "boot-failed",
+            format!(
+                "the nodes have written into {} of this machine",
+                path.display()
+            ),
+            problem,
+        )),
+        None => Ok(()),
     }
 }
 
@@ -162,7 +246,7 @@ async fn connect(environment: &Environment) -> Result<Option<StoreClients>, Stri
 }
 
 #[derive(Clone, Copy)]
-enum Side {
+pub(super) enum Side {
     Front,
     Private,
 }
@@ -198,7 +282,8 @@ async fn client(
         Client::Etcd {} => etcd::local(&endpoints),
         Client::Redis {} => redis::connect(&endpoints),
         Client::Postgres {} => Ok(postgres::connect(&endpoints)),
-        Client::Chapter { raft } => chapter::connect(chapter_nodes(environment, dial), *raft),
+        Client::Chapter { raft } => Ok(Arc::new(routes_client(environment, dial, *raft)?)),
+        Client::Routes { .. } => unreachable!("loading the recipe has replaced it"),
         Client::Program(client) => {
             let command = client
                 .command
@@ -218,22 +303,29 @@ async fn client(
     }
 }
 
-fn chapter_nodes(environment: &Environment, dial: Side) -> Vec<ChapterNode> {
-    let node = |(position, ports): (usize, &NodePorts)| ChapterNode {
-        id: environment.spec.id(position),
+pub(super) fn routes_client(
+    environment: &Environment,
+    dial: Side,
+    is_raft: bool,
+) -> Result<RoutesClient, String> {
+    let Environment { spec, backends, .. } = environment;
+    let node = |(position, ports): (usize, &NodePorts)| HttpNode {
+        id: spec.id(position),
+        alias: spec
+            .listed_nodes()
+            .and_then(|nodes| nodes[position].alias.clone()),
         dial: match dial {
             Side::Front => watch::channel(loopback(ports[CLIENT_PORT].front)).1,
-            Side::Private => environment.backends[position].subscribe(),
+            Side::Private => backends[position].subscribe(),
         },
-        advertised: ports.values().map(|pair| pair.front).collect(),
+        private: backends[position].subscribe(),
+        advertised: ports
+            .values()
+            .flat_map(|pair| [pair.front, pair.private])
+            .collect(),
     };
-    environment
-        .layout
-        .nodes
-        .iter()
-        .enumerate()
-        .map(node)
-        .collect()
+    let nodes = environment.layout.nodes.iter().enumerate().map(node);
+    RoutesClient::new(spec.routes.clone(), nodes.collect(), is_raft)
 }
 
 fn endpoint(number: usize, ports: &NodePorts, dial: Side) -> Endpoint {

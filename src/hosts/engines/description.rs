@@ -7,7 +7,7 @@ use crate::hosts::engines::layout::loopback;
 use crate::hosts::engines::node::Environment;
 use crate::hosts::engines::recipe::CLIENT_PORT;
 use crate::model::wire::control::{ClusterInfo, ModeInfo, NodeAddress};
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::store::{Promise, StoreInfo};
 
 fn url(environment: &Environment, position: usize, port: &str) -> String {
     let front = environment.layout.nodes[position][port].front;
@@ -47,7 +47,7 @@ pub(super) fn cluster_info(
     }
 }
 
-pub(super) fn store_info(environment: &Environment) -> StoreInfo {
+pub(super) fn store_info(environment: &Environment, has_client: bool) -> StoreInfo {
     let recipe = &environment.spec.recipe;
     let addresses = |position| {
         let shown = recipe
@@ -56,8 +56,16 @@ pub(super) fn store_info(environment: &Environment) -> StoreInfo {
             .map(|port| (port.clone(), url(environment, position, port)));
         (environment.spec.id(position), shown.collect())
     };
-    StoreInfo {
+    let mut store = StoreInfo {
         addresses: (0..environment.layout.nodes.len()).map(addresses).collect(),
         ..environment.spec.store()
+    };
+    // The programs have turned out to lack the chapter's status.
+    if !has_client && store.capabilities.client.take().is_some() {
+        store.promise = Promise {
+            text: "its routes are unknown".to_owned(),
+            ..Promise::default()
+        };
     }
+    store
 }

@@ -134,7 +134,7 @@ impl ProcessHost {
                 options.recorder.clone(),
                 seeds,
             ),
-            store: SyncMutex::new(description::store_info(&environment)),
+            store: SyncMutex::new(description::store_info(&environment, clients.is_some())),
             slots: info
                 .nodes
                 .iter()
@@ -436,8 +436,8 @@ impl NodeHost for ProcessHost {
         store
             .bypasses
             .extend(escapes.into_iter().take(MAX_BYPASSES));
-        if let (Some(programs), Some(monitor)) = (&mut store.programs, self.monitor.get()) {
-            programs.warnings = self.environment.program_warnings(monitor);
+        if let Some(programs) = &mut store.programs {
+            programs.warnings = self.environment.program_warnings(self.monitor.get());
         }
         Some(store)
     }

@@ -17,6 +17,7 @@ use crate::hosts::cluster::boot::{random_seed, reserve_port};
 use crate::hosts::cluster::sockets::ReservedPort;
 use crate::hosts::engines::programs::{check_reach, temporary_directory};
 use crate::hosts::engines::recipe::CLIENT_PORT;
+use crate::hosts::engines::student::further_port;
 use crate::hosts::engines::template::{NodePorts, PortPair};
 use crate::hosts::engines::{EngineSpec, StartError};
 use crate::hosts::process::{Guardian, User};
@@ -39,6 +40,9 @@ pub(super) struct Layout {
     pub(super) nodes: Vec<NodePorts>,
     /// A process must bind its private port itself. Other clusters skip a port whose UDP twin is taken.
     claims: Vec<UdpSocket>,
+    /// Stands for the services that do not run.
+    pub(super) closed_port: u16,
+    _closed: Option<ReservedPort>,
     _lock: File,
 }
 
@@ -142,15 +146,19 @@ impl Layout {
             _lock: lock(&root)?,
             nodes: stored_ports(&root, spec, wanted)?,
             claims: Vec::new(),
+            closed_port: 0,
+            _closed: None,
             root,
         };
         if !layout.nodes.is_empty() {
-            let fronts = layout.reserve_stored(spec)?;
+            let mut fronts = layout.reserve_stored(spec)?;
+            layout.add_ports_of_containers(spec, &mut fronts)?;
             return Ok((layout, fronts));
         }
         let count = wanted.unwrap_or(spec.default_nodes());
         let fronts = (0..count).map(|_| layout.add_node(spec, options.port, count));
-        let fronts = fronts.collect::<Result<_, _>>()?;
+        let mut fronts: Vec<_> = fronts.collect::<Result<_, _>>()?;
+        layout.add_ports_of_containers(spec, &mut fronts)?;
         let manifest = Manifest {
             engine: spec.recipe.name.clone(),
             nodes: layout.nodes.clone(),
@@ -197,6 +205,36 @@ impl Layout {
         }
         self.nodes.push(ports);
         Ok(fronts)
+    }
+
+    /// Adds the closed port, and the further ports that a stored layout lacks.
+    fn add_ports_of_containers(
+        &mut self,
+        spec: &EngineSpec,
+        fronts: &mut [ReservedFronts],
+    ) -> Result<(), StartError> {
+        let Some(nodes) = spec.listed_nodes() else {
+            return Ok(());
+        };
+        let (port, reserved) = self.claim_port()?;
+        (self.closed_port, self._closed) = (port, reserved.keep_if_refusing());
+        for (position, node) in nodes.iter().enumerate() {
+            for &port in node.further_ports.keys() {
+                let name = |from| further_port(nodes, from, position, port);
+                let private = match self.nodes[position].get(&name(position)) {
+                    Some(stored) => stored.private,
+                    None => self.claim_port()?.0,
+                };
+                for name in (0..nodes.len()).map(name) {
+                    if !self.nodes[position].contains_key(&name) {
+                        let (front, reserved) = self.claim_port()?;
+                        self.nodes[position].insert(name.clone(), PortPair { private, front });
+                        fronts[position].insert(name, reserved);
+                    }
+                }
+            }
+        }
+        Ok(())
     }
 
     fn claim_port(&mut self) -> Result<(u16, ReservedPort), StartError> {

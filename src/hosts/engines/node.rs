@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use tokio::process::Command;
+use tokio::process::{ChildStdin, Command};
 use tokio::sync::watch;
 
 use crate::base::text::{clean, cut};
@@ -19,6 +19,7 @@ use crate::hosts::engines::layout::{Layout, ReservedFronts, link_port, loopback}
 use crate::hosts::engines::programs::{create_directory, create_file};
 use crate::hosts::engines::recipe::{CLIENT_PORT, ProcessRecipe, SETTINGS};
 use crate::hosts::engines::startup::{Boot, Progress, Step, listens};
+use crate::hosts::engines::student::is_further_port;
 use crate::hosts::process::{
     Guardian, OutputLog, Process, User, describe_exit, reaches_descendants,
 };
@@ -72,7 +73,7 @@ impl Environment {
             };
             return self.proxy.front(&to, port, backend, postgres);
         }
-        let from = (0..self.layout.nodes.len()).find(|from| link_port(*from) == name);
+        let from = (0..self.layout.nodes.len()).find(|from| name.ends_with(&link_port(*from)));
         self.proxy.link(
             from.map(|from| self.spec.id(from)).as_ref(),
             &to,
@@ -259,6 +260,14 @@ impl NodeProcesses {
         command: Command,
         recipe: &ProcessRecipe,
     ) -> std::io::Result<()> {
+        self.spawn_with_input(command, recipe).map(drop)
+    }
+
+    pub(super) fn spawn_with_input(
+        &mut self,
+        command: Command,
+        recipe: &ProcessRecipe,
+    ) -> std::io::Result<Option<ChildStdin>> {
         let Environment {
             guardian,
             proxy,
@@ -268,11 +277,11 @@ impl NodeProcesses {
         } = &*self.environment;
         let _starting = proxy.starting();
         let mut process = guardian.spawn_server(command, *user)?;
-        process.stdin = None;
+        let input = process.stdin.take();
         output.capture(&self.id, &recipe.name, &mut process);
         self.running.push(process);
         self.register();
-        Ok(())
+        Ok(input)
     }
 
     /// Tells the proxy which processes make up the node.
@@ -293,6 +302,11 @@ impl NodeProcesses {
                 self.fronts.remove(name);
                 continue;
             }
+            let backend = if is_further_port(name) {
+                loopback(pair.private)
+            } else {
+                backend
+            };
             // A front may keep held messages for this start.
             if let Some(front) = self.fronts.get(name) {
                 front.lead_to(backend);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::hosts::client::store::{chapter, etcd, postgres, redis};
+use crate::hosts::client::store::{etcd, postgres, redis};
 use crate::hosts::engines::EngineSpec;
 use crate::hosts::engines::recipe::Client;
 use crate::hosts::proxy::Proxy;
@@ -18,7 +18,7 @@ impl EngineSpec {
                 client: recipe
                     .client
                     .as_ref()
-                    .map(|client| capabilities(client, recipe.nodes)),
+                    .map(|client| capabilities(client, self)),
                 attached: false,
                 servers: false,
                 links: if self.students.is_some() {
@@ -41,12 +41,13 @@ impl EngineSpec {
     }
 }
 
-fn capabilities(client: &Client, nodes: Option<usize>) -> ClientCapabilities {
+fn capabilities(client: &Client, spec: &EngineSpec) -> ClientCapabilities {
     let unconnected = match client {
         Client::Etcd {} => etcd::local(&[]),
         Client::Redis {} => redis::connect(&[]),
-        Client::Postgres {} => return postgres::capabilities(nodes == Some(1)),
-        Client::Chapter { raft } => return chapter::capabilities(*raft),
+        Client::Postgres {} => return postgres::capabilities(spec.recipe.nodes == Some(1)),
+        Client::Chapter { raft } => return spec.routes.capabilities(*raft),
+        Client::Routes { .. } => unreachable!("loading the recipe has replaced it"),
         Client::Program(program) => return program.capabilities(),
     };
     unconnected

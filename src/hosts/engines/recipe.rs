@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Deserializer};
 
-use crate::hosts::engines::template;
+use crate::base::template;
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::{ClientCapabilities, Promise, Timers};
 
@@ -134,6 +134,10 @@ pub(super) enum Client {
         raft: bool,
     },
     Program(ClientProgram),
+    /// Loading the recipe reads the file, and turns this into `Chapter` with those routes.
+    Routes {
+        file: String,
+    },
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -168,7 +172,7 @@ pub(super) struct PromiseRecipe {
     pub(super) linearizable: bool,
     no_lost_acks: bool,
     pub(super) one_leader_per_term: bool,
-    converges: bool,
+    pub(super) converges: bool,
     pub(super) text: Option<String>,
 }
 

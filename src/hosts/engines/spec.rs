@@ -5,14 +5,17 @@ use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use std::sync::Arc;
 use std::time::Duration;
 
+use crate::base::template;
 use crate::base::text::cut;
-use crate::hosts::engines::StartError;
+use crate::hosts::client::store::routes::Routes;
 use crate::hosts::engines::commands::Prepared;
 use crate::hosts::engines::recipe::{Client, ProcessRecipe, Recipe, SETTINGS};
 use crate::hosts::engines::student::Students;
-use crate::hosts::engines::template::{self, NodePorts, PortPair, Variables};
+use crate::hosts::engines::template::{NodePorts, PortPair, Variables};
+use crate::hosts::engines::{StartError, compose};
 
 pub(crate) const BUILT_IN: [&str; 5] = ["etcd", "redis", "valkey", "postgres", "patroni"];
 
@@ -35,6 +38,10 @@ pub(crate) struct EngineSpec {
     pub(super) prepared: Prepared,
     /// Replaces the command of the recipe with a user's own programs.
     pub(super) students: Option<Students>,
+    /// What the client of the kind `Chapter` sends.
+    pub(super) routes: Arc<Routes>,
+    /// Whether programs that lack the chapter's status run without a store client.
+    pub(crate) may_lack_status: bool,
 }
 
 impl EngineSpec {
@@ -53,7 +60,14 @@ impl EngineSpec {
             setting_lines: BTreeMap::new(),
             prepared: Prepared::default(),
             students: None,
+            routes: Routes::chapter().into(),
+            may_lack_status: false,
         };
+        if let Some(Client::Routes { file }) = &spec.recipe.client {
+            spec.routes = read_routes(&spec.directory.join(file))?;
+            let raft = spec.recipe.promise.linearizable;
+            spec.recipe.client = Some(Client::Chapter { raft });
+        }
         spec.check_templates().map_err(invalid)?;
         for setting in settings {
             spec.set(setting).map_err(|why| {
@@ -243,6 +257,16 @@ fn built_in(name: &str) -> Option<String> {
         ),
         _ => None,
     }
+}
+
+pub(super) fn read_routes(path: &Path) -> Result<Arc<Routes>, StartError> {
+    let hint = "for a file to start from, type: cluster init routes";
+    let text = compose::read(path).map_err(|why| StartError::invalid(why, hint))?;
+    let name = path.display().to_string();
+    let routes = Routes::parse(&name, &text);
+    routes
+        .map(Arc::new)
+        .map_err(|why| StartError::invalid(format!("{name}: {why}"), hint))
 }
 
 fn read(path: &str) -> Result<String, StartError> {

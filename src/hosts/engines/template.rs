@@ -1,10 +1,11 @@
-//! Fills in the `{{variables}}` of a recipe. A value is inserted once, and never read as a template.
+//! The `{{variables}}` of a recipe.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::template::fill;
 use crate::base::types::NodeId;
 use crate::hosts::engines::recipe::{List, Recipe, Selection};
 
@@ -81,35 +82,5 @@ impl Variables<'_> {
         format!(
             "unknown variable {name:?} (variables: id, number, nodes, others, majority, dir, recipe-dir{own})"
         )
-    }
-}
-
-pub(super) fn fill(
-    template: &str,
-    value: impl Fn(&str) -> Result<String, String>,
-) -> Result<String, String> {
-    let (mut text, mut rest) = (String::new(), template);
-    while let Some((before, after)) = rest.split_once("{{") {
-        let unclosed = || format!("{{{{ has no }}}} in {template:?}");
-        let (name, after) = after.split_once("}}").ok_or_else(unclosed)?;
-        text += before;
-        text += &match name.trim() {
-            "" => "{{".to_owned(),
-            name => value(name)?,
-        };
-        rest = after;
-    }
-    Ok(text + rest)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn values_stay_text() {
-        let filled = fill("a { {{ x }} } {{}}", |name| Ok(format!("{{{{{name}}}}}")));
-        assert_eq!(filled.unwrap(), "a { {{x}} } {{");
-        assert!(fill("{{x", |_| Ok(String::new())).is_err());
     }
 }

@@ -109,6 +109,14 @@ impl From<NodeId> for Target {
     }
 }
 
+/// Returns the id for a node that a user calls `name`. No target could select a node with the name of a role.
+pub(crate) fn unlike_roles(name: &str) -> String {
+    match Target::role(name) {
+        Some(_) => format!("{name}-node"),
+        None => name.to_owned(),
+    }
+}
+
 /// Parses a list such as `node-1,leader`.
 pub fn parse_targets(text: &str) -> Result<Vec<Target>, InvalidNodeId> {
     let names = text.split(',').map(str::trim);

@@ -17,8 +17,7 @@ pub(crate) const REFUSED_HEADER: &str = "x-cluster-refused";
 pub(crate) const NOT_OBSERVED: &str = "not-observed";
 
 /// Why a cluster takes no operations through the gateway.
-pub(crate) const NO_CLIENT: &str =
-    "this cluster has no store client; use the store's own client, or add [client] to its recipe";
+pub(crate) const NO_CLIENT: &str = "this cluster has no store client; start your own program with --routes FILE; for an engine, use its own client, or add [client] to its recipe";
 
 /// Why a user's server gets no request of ours, and no fault of a node.
 const NOT_OUR_DATA: &str = "cluster sends your server no request of its own, because it holds your data; use your own client at the address that `cluster status` shows";
@@ -82,6 +81,11 @@ pub(crate) struct ClientCapabilities {
     /// Whether the client can list and count keys.
     pub(crate) scan: bool,
     pub(crate) transfer: bool,
+    pub(crate) no_delete: bool,
+    /// Whether the leader stays the same, whatever happens to it.
+    pub(crate) fixed_leader: bool,
+    /// The file and line in which a user says which answers leave a write undone. Nothing proves such a list.
+    pub(crate) not_done: Option<String>,
 }
 
 /// What the links between nodes carry, as far as faults are concerned.
@@ -159,6 +163,11 @@ pub(crate) struct HttpMessage {
 }
 
 impl StoreInfo {
+    /// See [`ClientCapabilities::not_done`].
+    pub(crate) fn not_done(&self) -> Option<&str> {
+        self.capabilities.client.as_ref()?.not_done.as_deref()
+    }
+
     pub(crate) fn has_sites(&self) -> bool {
         !self.sites.is_empty()
     }

@@ -188,7 +188,14 @@ impl Client {
                 OperationResult::Unknown(_) => self.hint += 1,
                 _ => break result,
             }
-            if !attempts.retry(result.outcome(), self.driver.now()) {
+            // The history then has each attempt, so the judge can tell whether a verdict rests on `not-done`.
+            let is_trusted = reading.is_none()
+                && matches!(result, OperationResult::Refused(_))
+                && self
+                    .driver
+                    .store()
+                    .is_some_and(|store| store.not_done().is_some());
+            if is_trusted || !attempts.retry(result.outcome(), self.driver.now()) {
                 break result;
             }
         };

@@ -128,7 +128,15 @@ impl Judge<'_> {
                 why,
             });
         }
-        let mut faults = run.faults.iter().filter(|_| run.nodes.len() >= 3);
+        let has_fixed_leader = store
+            .capabilities
+            .client
+            .as_ref()
+            .is_some_and(|it| it.fixed_leader);
+        let mut faults = run
+            .faults
+            .iter()
+            .filter(|_| run.nodes.len() >= 3 && !has_fixed_leader);
         let fault =
             faults.find(|fault| has_no_successor(fault, run, store.timers.failover_ms * 1000))?;
         let why = format!(

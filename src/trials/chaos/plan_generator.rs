@@ -397,6 +397,7 @@ fn for_engine(
             let reader = options.clients as u64 + rng.below(options.nodes as u64);
             return (reader as u16, call);
         }
+        ClientCall::Delete { key } if offered.no_delete => put(key),
         ClientCall::Read { .. } | ClientCall::Delete { .. } => call,
         // No later write hides the loss of this one.
         _ if is_once => put(options.keys as u16),

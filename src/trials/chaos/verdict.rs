@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use crate::base::event::Event;
 use crate::base::types::{LeaderTerm, NodeId, Term};
-use crate::check::history::Call;
+use crate::check::history::{Call, Completion};
 use crate::check::{Budget, Explanation, History, explain_sequential};
 use crate::model::plan::history_check::{self, HistoryVerdict, HistoryViolation, Requirement};
 use crate::model::plan::{Expect, Plan};
@@ -129,6 +129,24 @@ impl<'a> Judge<'a> {
     }
 
     pub(crate) fn observations(&self, run: &RecordedRun, losses: &Losses) -> Verdict {
+        let mut verdict = self.trusting_refusals(run, losses);
+        if let (Verdict::Broken(broken), Some(place)) =
+            (&mut verdict, self.store.and_then(StoreInfo::not_done))
+        {
+            let doubted = with_unknown_refusals(run);
+            if !matches!(
+                self.trusting_refusals(&doubted, &self.losses(&doubted)),
+                Verdict::Broken(_)
+            ) {
+                broken.description += &format!(
+                    "; this rests on `not-done` ({place}): if such an answer can follow an effect, take it out of the list"
+                );
+            }
+        }
+        verdict
+    }
+
+    fn trusting_refusals(&self, run: &RecordedRun, losses: &Losses) -> Verdict {
         let (plan, promise) = (self.plan, &self.promise(run));
         if let Some(why) = self.bypass() {
             return Verdict::Unknown(why);
@@ -299,6 +317,27 @@ impl<'a> Judge<'a> {
         }
         Some(broken)
     }
+}
+
+/// Returns `run` as if each refused write may have happened.
+fn with_unknown_refusals(run: &RecordedRun) -> RecordedRun {
+    let mut run = run.clone();
+    let unused = run
+        .operations
+        .iter()
+        .map(|it| it.process + 1)
+        .max()
+        .unwrap_or(0)..;
+    let refused = run
+        .operations
+        .iter_mut()
+        .filter(|it| it.is_write() && it.is_rejected);
+    // Nothing follows an unknown outcome in its process.
+    for (operation, process) in refused.zip(unused) {
+        (operation.is_rejected, operation.end, operation.process) =
+            (false, Completion::Unknown, process);
+    }
+    run
 }
 
 fn is_attached(store: Option<&StoreInfo>) -> bool {

@@ -85,6 +85,14 @@ const FRENCH: &[(&str, &str)] = &[
         "the condition could not be observed:",
         "la condition n'a pas pu être observée :",
     ),
+    (
+        "only for the chapter's API",
+        "seulement pour l'API du chapitre",
+    ),
+    (
+        "the routes lack what it needs:",
+        "les routes ne le permettent pas :",
+    ),
     (MISSED, "le scénario ne s'est pas produit"),
     ("gives no status", "ne donne pas son statut"),
 ];

@@ -96,6 +96,10 @@ impl<'a> Grader<'a> {
     }
 
     pub(crate) async fn grade(&self, check: &'a Check, stop: &CancellationToken) -> Graded<'a> {
+        if let Some(lack) = &check.lack {
+            let finding = Finding::of_cause(translate(lack, self.setup.lang));
+            return Graded::new(check, Verdict::Skipped, finding);
+        }
         let shared = self.machine.read().await;
         let first = self.grade_once(check, stop).await;
         drop(shared);

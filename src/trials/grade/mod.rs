@@ -34,6 +34,8 @@ pub(crate) struct Check {
     pub(crate) file: String,
     pub(crate) table: CheckTable,
     pub(crate) script: Script,
+    /// What the check needs and the user's routes lack.
+    pub(crate) lack: Option<String>,
 }
 
 impl Check {

@@ -1,6 +1,8 @@
 //! Reads check files, and orders them from the simplest up.
 
 use crate::hosts::engines::EngineSpec;
+use crate::model::wire::data::Consistency;
+use crate::model::wire::store::StoreInfo;
 use crate::trials::grade::Check;
 use crate::trials::hunt::shapes;
 use crate::trials::scenario::check::{CheckTable, Level};
@@ -46,6 +48,10 @@ pub(crate) const BUILT_IN: &[(&str, &str)] = embedded![
     "37-late-confirmation.toml",
     "38-old-match.toml",
     "40-hunt.toml",
+    "50-copies.toml",
+    "51-kept-writes.toml",
+    "52-fresh-reads.toml",
+    "53-kept-deletes.toml",
 ];
 
 /// An id becomes the name of a file.
@@ -63,11 +69,14 @@ pub(crate) fn under_contract(program: &EngineSpec, level: Level) -> EngineSpec {
 pub(crate) fn parse(
     files: &[(String, String)],
     program: &EngineSpec,
+    level: Level,
     seed: u64,
 ) -> Result<Vec<Check>, String> {
     let mut checks = Vec::new();
     for (file, text) in files {
-        checks.push(parse_one(file, text, program, seed).map_err(|why| format!("{file}: {why}"))?);
+        checks.push(
+            parse_one(file, text, program, level, seed).map_err(|why| format!("{file}: {why}"))?,
+        );
     }
     checks.sort_by(|a, b| (a.table.level, &a.file).cmp(&(b.table.level, &b.file)));
     for check in &checks {
@@ -76,7 +85,13 @@ pub(crate) fn parse(
     order_by_needs(checks)
 }
 
-fn parse_one(file: &str, text: &str, program: &EngineSpec, seed: u64) -> Result<Check, String> {
+fn parse_one(
+    file: &str,
+    text: &str,
+    program: &EngineSpec,
+    level: Level,
+    seed: u64,
+) -> Result<Check, String> {
     let parse = |text| ScenarioSource::parse(text).map_err(|error| error.to_string());
     let table = parse(text)?
         .check()
@@ -88,20 +103,63 @@ fn parse_one(file: &str, text: &str, program: &EngineSpec, seed: u64) -> Result<
         String::new()
     };
     let text = format!("{text}{hunt}");
-    let mut source = parse(&text)?;
-    if source.engine().is_some() {
-        return Err("a check runs the student's program, so [cluster] takes no engine".to_owned());
-    }
-    if let Some(nodes) = program.listed_nodes() {
-        source.set_nodes(nodes.len());
-    }
-    let script = source.for_store(&under_contract(program, table.level).store());
-    let script = script.map_err(|error| error.to_string())?;
+    let for_store = |store: &StoreInfo| {
+        let mut source = ScenarioSource::parse(&text).map_err(|error| error.to_string())?;
+        if source.engine().is_some() {
+            return Err(
+                "a check runs the student's program, so [cluster] takes no engine".to_owned(),
+            );
+        }
+        if let Some(nodes) = program.listed_nodes() {
+            source.set_nodes(nodes.len());
+        }
+        source.for_store(store).map_err(|error| error.to_string())
+    };
+    let mut script =
+        for_store(&under_contract(&program.clone().without_routes(), table.level).store())?;
+    let lack = if !program.has_routes() {
+        None
+    } else if script.remove_http() && !table.http_is_optional {
+        Some("only for the chapter's API".to_owned())
+    } else {
+        let why = for_store(&offer_of_routes(program, level, table.level)).err();
+        why.map(|why| format!("the routes lack what it needs: {}", lack_in(&why)))
+    };
     Ok(Check {
         file: file.to_owned(),
         table,
         script,
+        lack,
     })
+}
+
+fn offer_of_routes(program: &EngineSpec, level: Level, of_check: Level) -> StoreInfo {
+    let mut store = under_contract(program, level.max(of_check)).store();
+    if let Some(client) = &mut store.capabilities.client {
+        // The checks that name a leader all rest on elections.
+        client.leaders &= program.has_elections();
+        // At that level, every read is played as a linearizable one.
+        client
+            .reads
+            .extend((of_check == Level::Raft).then_some(Consistency::Local));
+    }
+    store
+}
+
+/// Shortens the refusal of a step to what the store lacks. The rest is advice for the author of a scenario.
+fn lack_in(refusal: &str) -> &str {
+    let lack = refusal
+        .split_once("its store client ")
+        .map_or(refusal, |(_, lack)| lack);
+    match lack.split([':', '\n']).next().unwrap_or_default() {
+        "does not tell which node leads" => {
+            "an elected leader (`role` with `term`, or `elections = true`)"
+        }
+        "reports no terms" => "terms",
+        "cannot delete" => "[delete]",
+        lack if lack.starts_with("has no local reads") => "reads at followers",
+        lack => lack,
+    }
 }
 
 fn validate(check: &Check, all: &[Check]) -> Result<(), String> {

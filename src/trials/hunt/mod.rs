@@ -106,8 +106,21 @@ impl Hunt<'_> {
         if self.nodes < shape.min_nodes {
             return Some(format!("needs {} nodes", shape.min_nodes));
         }
+        if self.has_fixed_leader() && shape.min_nodes > 1 {
+            return Some("needs an election".to_owned());
+        }
         let schedule = shape.draw(&mut Rng::new(self.seed), Some(self.failover));
-        self.parse(&self.text(&schedule, 1)).err()
+        let why = self.parse(&self.text(&schedule, 1)).err()?;
+        // The advice for the author of a scenario does not help here.
+        Some(why.trim_end_matches(": name the nodes").to_owned())
+    }
+
+    pub(crate) fn has_fixed_leader(&self) -> bool {
+        let client = self
+            .store
+            .as_ref()
+            .and_then(|it| it.capabilities.client.as_ref());
+        client.is_some_and(|client| client.fixed_leader)
     }
 
     /// Plays the shapes in turns, and begins no schedule after `time`.

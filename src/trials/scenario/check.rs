@@ -42,6 +42,11 @@ pub(crate) struct CheckTable {
     /// One schedule of each shape of the hunt follows the steps.
     #[serde(default)]
     pub(crate) hunt: bool,
+    /// With a user's routes, the check is played without its `http` steps, and not skipped.
+    #[serde(default)]
+    pub(crate) http_is_optional: bool,
+    /// The check runs only if a user's routes rule out the one with this id.
+    pub(crate) instead_of: Option<String>,
 }
 
 impl CheckTable {

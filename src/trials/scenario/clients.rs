@@ -99,11 +99,11 @@ pub(super) struct Client {
 }
 
 impl Client {
-    /// Stays with a node for as long as it serves, so that a deposed leader keeps its clients. Returns whether any
-    /// operation succeeded.
-    pub(super) async fn run(mut self, stop: CancellationToken) -> bool {
+    /// Stays with a node for as long as it serves, so that a deposed leader keeps its clients. Returns which
+    /// kinds of operations succeeded.
+    pub(super) async fn run(mut self, stop: CancellationToken) -> Kinds {
         let (mut process, mut node) = (self.processes.next(), self.any_node());
-        let (name, mut own_keys, mut was_served) = (process, 0, false);
+        let (name, mut own_keys, mut served) = (process, 0, Kinds::default());
         for count in 0..MAX_OPERATIONS.min(self.table.operations.unwrap_or(usize::MAX)) {
             let is_read = self
                 .table
@@ -118,7 +118,8 @@ impl Client {
             let value =
                 Value::stored(&format!("\"client-{process}-{count}\"")).filter(|_| !is_read);
             let outcome = self.execute(process, &node, &key, value, &stop).await;
-            was_served |= outcome == Outcome::Done;
+            served.reads |= is_read && outcome == Outcome::Done;
+            served.writes |= !is_read && outcome == Outcome::Done;
             own_keys += usize::from(is_own && outcome != Outcome::NotDone);
             if outcome == Outcome::Unknown && !is_read {
                 process = self.processes.next();
@@ -131,7 +132,7 @@ impl Client {
                 break;
             }
         }
-        was_served
+        served
     }
 
     /// Writes `value`, or reads if there is none.
@@ -161,6 +162,26 @@ impl Client {
 
     fn any_key(&mut self) -> String {
         self.table.keys[self.rng.below(self.table.keys.len() as u64) as usize].clone()
+    }
+}
+
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(super) struct Kinds {
+    pub(super) reads: bool,
+    pub(super) writes: bool,
+}
+
+impl Kinds {
+    pub(super) fn of(table: &ClientsTable) -> Kinds {
+        Kinds {
+            reads: table.only != Some(Only::Put),
+            writes: table.only != Some(Only::Get),
+        }
+    }
+
+    pub(super) fn add(&mut self, other: Kinds) {
+        self.reads |= other.reads;
+        self.writes |= other.writes;
     }
 }
 

@@ -6,7 +6,7 @@ use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, Deserializer, ValueDeserializer};
 
-use crate::base::types::{Config, Election, Mode, Replication};
+use crate::base::types::{Config, Election, Mode, NodeId, Replication};
 use crate::model::faults::Fault;
 use crate::model::faults::target::Target;
 use crate::model::wire::data::Consistency;
@@ -37,6 +37,8 @@ pub(crate) struct ScenarioSource<'a> {
     conflicts: Option<Spanned<Conflicts>>,
     /// The keys of `[cluster]` that only the built-in store knows.
     built_in_keys: Vec<Spanned<String>>,
+    /// Those of the nodes, if they are not node-1, node-2 and so on.
+    ids: Vec<NodeId>,
 }
 
 impl<'a> ScenarioSource<'a> {
@@ -100,6 +102,7 @@ impl<'a> ScenarioSource<'a> {
             leaders,
             conflicts,
             built_in_keys,
+            ids: Vec::new(),
         })
     }
 
@@ -110,6 +113,12 @@ impl<'a> ScenarioSource<'a> {
     /// Replaces the number of nodes, for a store that has a fixed one.
     pub(crate) fn set_nodes(&mut self, nodes: usize) {
         self.file.cluster.nodes = Some(Spanned::new(0..0, nodes));
+    }
+
+    /// The same for nodes with names of their own, which the steps may then use.
+    pub(crate) fn set_ids(&mut self, ids: Vec<NodeId>) {
+        self.set_nodes(ids.len());
+        self.ids = ids;
     }
 
     /// Returns the sites that the file asks for, and fixes the number of its nodes.
@@ -199,7 +208,7 @@ impl<'a> ScenarioSource<'a> {
             let what = "only an engine has settings: expected engine, too";
             return Err(error_at(self.text, Some(settings.span()), "settings", what));
         }
-        Script::from_file(self.text, self.file, self.check, self.extras, mode)
+        Script::from_file(self.text, self.file, self.check, self.extras, mode, &[])
     }
 
     /// Returns the scenario with the waits that `store` needs, or the first step that it cannot play.
@@ -232,7 +241,14 @@ impl<'a> ScenarioSource<'a> {
             election: Election::Raft,
             replication: Replication::Quorum,
         };
-        let scenario = Script::from_file(text, self.file, self.check, self.extras, Some(mode))?;
+        let scenario = Script::from_file(
+            text,
+            self.file,
+            self.check,
+            self.extras,
+            Some(mode),
+            &self.ids,
+        )?;
         let offer = Offer {
             store,
             client: store.capabilities.client.clone().unwrap_or_default(),
@@ -306,7 +322,9 @@ impl Offer<'_> {
             ),
             StepAction::Operation(operation) => {
                 let (key, checked) = self.check_call(&operation.call);
-                (key, checked.and(self.check_targets([&operation.node])))
+                // Without roles, an operation for the leader goes to the node that takes it.
+                let node = Some(&operation.node).filter(|node| **node != Target::Leader);
+                (key, checked.and(self.check_targets(node)))
             }
             StepAction::Eventually(condition) => ("eventually", self.check_condition(condition)),
             StepAction::Always(condition) => ("always", self.check_condition(condition)),
@@ -360,7 +378,7 @@ impl Offer<'_> {
         match call {
             Call::Read(level) => ("get", self.check_read(*level)),
             Call::Put(_) => ("put", self.check_client()),
-            Call::Delete => ("delete", self.check_client()),
+            Call::Delete => ("delete", self.need(!self.client.no_delete, "cannot delete")),
             Call::Cas(..) => (
                 "cas",
                 self.need(self.client.compare_and_set, "has no compare-and-set"),

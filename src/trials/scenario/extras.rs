@@ -229,6 +229,15 @@ impl From<&Scenario> for Script {
 }
 
 impl Script {
+    /// Turns the steps that send HTTP into steps that do nothing. Returns whether there were any.
+    pub(crate) fn remove_http(&mut self) -> bool {
+        let requests = self
+            .extras
+            .iter_mut()
+            .filter_map(|extras| extras.http.take());
+        requests.count() > 0
+    }
+
     pub(super) fn steps_with_extras(&self) -> impl Iterator<Item = (&Step, &StepExtras)> {
         self.steps.iter().zip(&self.extras)
     }

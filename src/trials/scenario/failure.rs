@@ -209,10 +209,16 @@ impl Mismatch {
                 .iter()
                 .any(|other| other.invoked == it.invoked || is_source(it, other))
         });
-        let shown: Vec<Narration> = shown
+        let mut shown: Vec<Narration> = shown
             .take(8)
             .map(|it| operation(run, it, asked.get(&it.invoked)))
             .collect();
+        if matches!(cited[..], [only] if matches!(only.call, Call::Write(_) | Call::Delete)) {
+            shown.push(both(
+                "in the end, that is undone",
+                "à la fin, cela est annulé",
+            ));
+        }
         let expected = both(
             "each read to return the latest acknowledged write, and never a refused one",
             "chaque lecture renvoie la dernière écriture confirmée, et jamais une écriture refusée",

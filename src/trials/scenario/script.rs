@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::base::types::{Config, Mode, RaftOptions};
+use crate::base::types::{Config, Mode, NodeId, RaftOptions};
 use crate::base::value::{Key, Value};
 use crate::model::faults::target::{Target, parse_targets};
 use crate::model::faults::{Direction, DiskDamage, Fault, LinkFault};
@@ -157,6 +157,7 @@ impl Script {
         check: Option<CheckTable>,
         extras: Vec<StepExtras>,
         mode: Option<Mode>,
+        ids: &[NodeId],
     ) -> Result<Script, ParseError> {
         if let Some(mode) = mode {
             (file.cluster.election, file.cluster.replication) = (mode.election, mode.replication);
@@ -195,7 +196,7 @@ impl Script {
             check,
             extras,
         };
-        validate::check(text, &script)?;
+        validate::check(text, &script, ids)?;
         Ok(script)
     }
 }

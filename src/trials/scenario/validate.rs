@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::types::Mode;
+use crate::base::types::{Mode, NodeId};
 use crate::model::faults::Fault;
 use crate::model::faults::MessageSelector;
 use crate::model::faults::target::Target;
@@ -19,6 +19,8 @@ use crate::trials::scenario::selectors::OLD_LEADER;
 struct ValidationState {
     mode: Mode,
     nodes: usize,
+    /// Empty if the nodes have the usual ids.
+    ids: Vec<String>,
     is_remembered: bool,
     bound: BTreeSet<String>,
     at: u64,
@@ -30,10 +32,11 @@ struct ValidationState {
     written: BTreeSet<(String, String)>,
 }
 
-pub(super) fn check(text: &str, scenario: &Script) -> Result<(), ParseError> {
+pub(super) fn check(text: &str, scenario: &Script, ids: &[NodeId]) -> Result<(), ParseError> {
     let mut state = ValidationState {
         mode: scenario.setup.mode,
         nodes: scenario.setup.nodes,
+        ids: ids.iter().map(ToString::to_string).collect(),
         is_remembered: false,
         bound: BTreeSet::new(),
         at: 0,
@@ -421,7 +424,16 @@ impl ValidationState {
                 false => Ok(()),
             };
         };
-        let is_there = id.number().is_some_and(|n| (1..=self.nodes).contains(&n));
+        let (is_there, known) = match self.ids.is_empty() {
+            true => (
+                id.number().is_some_and(|n| (1..=self.nodes).contains(&n)),
+                format!("node-1 to node-{}", self.nodes),
+            ),
+            false => (
+                self.ids.iter().any(|it| it == id.as_str()),
+                self.ids.join(", "),
+            ),
+        };
         match id.as_str() {
             OLD_LEADER if self.is_remembered => Ok(()),
             OLD_LEADER => Err((
@@ -432,8 +444,7 @@ impl ValidationState {
             _ => Err((
                 key,
                 format!(
-                    "no node is called {id}: expected node-1 to node-{}, {}{OLD_LEADER}, or {}",
-                    self.nodes,
+                    "no node is called {id}: expected {known}, {}{OLD_LEADER}, or {}",
                     String::from_iter(self.bound.iter().map(|name| format!("{name}, "))),
                     Target::ROLES.each_ref().map(Target::as_str).join(", ")
                 ),

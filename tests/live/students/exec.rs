@@ -85,6 +85,7 @@ fn failed_start_names_its_cause() {
                 "-n1",
                 "--port=0",
                 "--control-port=0",
+                "--contract=chapter",
                 "--exec",
                 &command,
             ],

@@ -5,3 +5,4 @@ mod exec;
 mod grade;
 mod init;
 mod links;
+mod routes;

@@ -1,12 +1,12 @@
 //! Store clients: each executes operations on the nodes of one kind of store, and probes them.
 
 pub(crate) mod bytes;
-pub(crate) mod chapter;
 pub(crate) mod digest;
 pub(crate) mod etcd;
 pub(crate) mod postgres;
 pub(crate) mod program;
 pub(crate) mod redis;
+pub(crate) mod routes;
 pub(crate) mod sites;
 
 use std::collections::BTreeMap;

@@ -1,5 +1,6 @@
 //! Combines a service with its image, as Docker does.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::dockerfile::{self, Image};
@@ -9,12 +10,16 @@ use super::{Env, Project, paths, patterns};
 use crate::base::shell::quote_path;
 use crate::base::types::NodeId;
 use crate::hosts::engines::{Entry, Files};
+use crate::model::faults::target::unlike_roles;
 
 /// A directory with such files is a package of the program, even if it is called `store`.
 const CODE_ENDINGS: [&str; 8] = ["class", "go", "java", "js", "mjs", "py", "rb", "ts"];
 
 /// What is installed in the user's home directory, and has no variable that leads a tool there.
 const HOME_PACKAGES: [&str; 3] = [".gem", ".local/share/gem", "Library/Python"];
+
+/// Begins the error for a service that is left out by default.
+pub(super) const IN_IMAGE: &str = "its program is in the image";
 
 /// What Docker would run, with the addresses and paths of a container.
 pub(super) struct Container {
@@ -27,6 +32,10 @@ pub(super) struct Container {
     /// The port on which the program listens, if the files say so.
     pub(super) port: Option<u16>,
     pub(super) published_port: Option<u16>,
+    /// Those in `ports`, `expose` and `EXPOSE`.
+    pub(super) declared_ports: Vec<u16>,
+    /// Each with whether a peer uses it.
+    pub(super) further_ports: BTreeMap<u16, bool>,
     pub(super) workdir: PathBuf,
     pub(super) files: Files,
     /// The directories that Docker would keep data in.
@@ -36,22 +45,17 @@ pub(super) struct Container {
 }
 
 impl Container {
-    pub(super) fn new(
-        service: &Service,
-        all: &[Service],
-        project: &mut Project,
-    ) -> Result<Container, String> {
-        let build = build_of(service, all);
+    pub(super) fn new(service: &Service, project: &mut Project) -> Result<Container, String> {
+        let build = service.build.as_ref();
         let image = build
             .map(dockerfile::image)
             .transpose()?
             .unwrap_or_default();
         let mut env = image.env.clone();
         env.extend(service.env.clone());
-        let (port, published_port) = ports(service, &image, &env, project)?;
         let mut container = Container {
             name: service.name.clone(),
-            id: NodeId::new(env.get("NODE_ID").unwrap_or(&service.name))
+            id: NodeId::new(&unlike_roles(env.get("NODE_ID").unwrap_or(&service.name)))
                 .map_err(|error| error.to_string())?,
             hosts: service.hosts.clone(),
             links: service.links.clone(),
@@ -67,9 +71,12 @@ impl Container {
             volumes: image.volumes.clone(),
             data: None,
             env,
-            port,
-            published_port,
+            port: None,
+            published_port: None,
+            declared_ports: Vec::new(),
+            further_ports: BTreeMap::new(),
         };
+        container.choose_ports(service, &image, project)?;
         let mut layers = Layers::default();
         let settings = container.command.iter().chain(container.env.values());
         layers
@@ -164,8 +171,7 @@ impl Container {
                 .any(|volume| self.has_program_in(volume))
         {
             return Err(format!(
-                "its program is in the image {image}, and only Docker runs images; \
-                add `build`, or leave the service out with `profiles: [docker]`"
+                "{IN_IMAGE} {image}, and only Docker runs images; add `build`"
             ));
         }
         project.ignored.insert(format!("image {image}"));
@@ -261,18 +267,6 @@ impl Container {
     }
 }
 
-/// One service may build the image that the others name.
-fn build_of<'a>(service: &'a Service, all: &'a [Service]) -> Option<&'a Build> {
-    let image = |service: &'a Service| Some(service.image.as_ref()?.trim_end_matches(":latest"));
-    let mut same = all
-        .iter()
-        .filter(|other| other.image.is_some() && image(other) == image(service));
-    service
-        .build
-        .as_ref()
-        .or_else(|| same.find_map(|other| other.build.as_ref()))
-}
-
 fn command(service: &Service, image: &Image) -> Vec<String> {
     let (entrypoint, default) = match &service.entrypoint {
         Some(entrypoint) => (entrypoint.as_slice(), &[][..]),
@@ -281,37 +275,36 @@ fn command(service: &Service, image: &Image) -> Vec<String> {
     [entrypoint, service.command.as_deref().unwrap_or(default)].concat()
 }
 
-/// Returns the port of the program, and the port under which it is published.
-fn ports(
-    service: &Service,
-    image: &Image,
-    env: &Env,
-    project: &mut Project,
-) -> Result<(Option<u16>, Option<u16>), String> {
-    let given = env.get("PORT").map(|port| {
-        port.trim()
-            .parse()
-            .map_err(|_| format!("PORT is {port:?}, which is no port"))
-    });
-    let targets = || service.ports.iter().map(|port| port.target);
-    let exposed = targets().find(|port| image.exposed.contains(port));
-    let own = given
-        .transpose()?
-        .or(exposed)
-        .or(targets().next())
-        .or(image.exposed.first().copied());
-    let mut published = None;
-    for port in &service.ports {
-        if published.is_none() && Some(port.target) == own {
-            published = port.published;
-        } else if let Some(outer) = port.published {
-            project.ignored.insert(format!(
-                "port {outer}:{} (a node publishes only its PORT, once)",
-                port.target
-            ));
+impl Container {
+    /// Chooses the port of the program, and the port under which it is published.
+    fn choose_ports(
+        &mut self,
+        service: &Service,
+        image: &Image,
+        project: &mut Project,
+    ) -> Result<(), String> {
+        let given = self.env.get("PORT").map(|port| {
+            port.trim()
+                .parse()
+                .map_err(|_| format!("PORT is {port:?}, which is no port"))
+        });
+        let targets = || service.ports.iter().map(|port| port.target);
+        self.declared_ports = targets().chain(image.exposed.iter().copied()).collect();
+        let exposed = targets().find(|port| image.exposed.contains(port));
+        let own = given.transpose()?.or(self.port_for_clients()).or(exposed);
+        self.port = own.or(self.declared_ports.first().copied());
+        for port in &service.ports {
+            if self.published_port.is_none() && Some(port.target) == self.port {
+                self.published_port = port.published;
+            } else if let Some(outer) = port.published {
+                project.ignored.insert(format!(
+                    "port {outer}:{} (a node publishes only its PORT, once)",
+                    port.target
+                ));
+            }
         }
+        Ok(())
     }
-    Ok((own, published))
 }
 
 pub(super) fn check_distinct(containers: &[Container]) -> Result<(), String> {

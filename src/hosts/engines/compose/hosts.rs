@@ -60,7 +60,7 @@ impl Alone {
         let is_one_id = other.id.as_str() == self.name
             && !self.is_in_list
             && (has_links || other.env.contains_key("NODE_ID"));
-        if !(node.reaches(self.position) || is_one_id) {
+        if !(node.knows(self.position) || is_one_id) {
             return Err(self.refusal(all));
         }
         project.note(format!(
@@ -80,7 +80,7 @@ fn subject(label: &str) -> String {
 
 impl Container {
     /// Returns the variables, and each word of the command with the word before it.
-    fn settings(&self) -> impl Iterator<Item = (&str, &str)> {
+    pub(super) fn settings(&self) -> impl Iterator<Item = (&str, &str)> {
         let separates = |c: char| c.is_whitespace() || "=;&|\"'".contains(c);
         let words = self
             .command

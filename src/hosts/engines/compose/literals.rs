@@ -15,7 +15,7 @@ const SHARED_ROOTS: [&str; 3] = ["/data", "/tmp", "/var"];
 
 pub(super) fn check(
     own: &Container,
-    node: &StudentNode,
+    node: &mut StudentNode,
     all: &[Container],
     has_links: bool,
     project: &mut Project,
@@ -65,7 +65,12 @@ pub(super) fn check(
         match (is_passed || is_data && reads_data_dir, is_volume) {
             (true, _) => {}
             (false, true) if !path.starts_with(&own.workdir) => return Err(problem),
-            (false, _) => project.note(format!("warning: {problem}")),
+            (false, _) => {
+                project.note(format!("warning: {problem}"));
+                if is_volume || path == own.workdir {
+                    node.fixed_paths.push((path.to_owned(), problem));
+                }
+            }
         }
     }
     Ok(())

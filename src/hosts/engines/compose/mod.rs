@@ -8,8 +8,10 @@ mod layers;
 mod literals;
 mod paths;
 mod patterns;
+mod ports;
 mod rewrite;
 mod scalars;
+mod selection;
 mod service;
 #[cfg(test)]
 mod tests;
@@ -58,25 +60,42 @@ impl Compose {
     }
 }
 
-/// Reads a Compose file, or the one in a directory. Runs and writes nothing.
-pub(crate) fn load(path: &Path) -> Result<Compose, StartError> {
+/// Reads a Compose file, or the one in a directory. Runs and writes nothing. Without `chosen` services, each one that
+/// can run becomes a node.
+pub(crate) fn load(path: &Path, chosen: &[String]) -> Result<Compose, StartError> {
     let shell = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
     let inside = FILE_NAMES
         .iter()
         .map(|name| path.join(name))
         .find(|file| file.is_file());
-    load_with(inside.as_deref().unwrap_or(path), shell.collect()).map_err(|why| {
-        StartError::invalid(
-            why,
-            "correct that, or name the program instead of the file: --exec 'python3 node.py'",
-        )
-    })
+    let file = inside.as_deref().unwrap_or(path);
+    let others = selection::other_files(file);
+    if file.is_dir() {
+        return Err(StartError::invalid(
+            format!(
+                "{} has no compose.yaml and no docker-compose.yml",
+                file.display()
+            ),
+            others.unwrap_or("name the file, or the directory that has it".to_owned()),
+        ));
+    }
+    let mut compose = load_with(file, shell.collect(), chosen).map_err(|why| {
+        let hint = "correct that, choose the nodes with --services, or name the program instead of the file: --exec 'python3 node.py'";
+        StartError::invalid(why, Vec::from_iter([hint].into_iter().chain(others.as_deref())).join("; "))
+    })?;
+    // A user who names a file with several nodes needs no other one.
+    let others = others.filter(|_| inside.is_some() || compose.nodes.len() == 1);
+    compose
+        .notes
+        .extend(others.map(|others| format!("note: this is {}; {others}", file.display())));
+    Ok(compose)
 }
 
-fn load_with(path: &Path, shell: Env) -> Result<Compose, String> {
+fn load_with(path: &Path, shell: Env, chosen: &[String]) -> Result<Compose, String> {
     let text = read(path)?;
     let mut project = Project::open(path, shell)?;
+    project.chosen = chosen.to_vec();
     let nodes = project.nodes(&text).map_err(|why| {
         format!(
             "{}: {why}{}",
@@ -99,6 +118,10 @@ struct Project {
     interpolator: Interpolator,
     ignored: BTreeSet<String>,
     notes: Vec<String>,
+    /// The services of `--services`.
+    chosen: Vec<String>,
+    /// The names under which nodes would reach the services that are left out.
+    omitted: Vec<String>,
 }
 
 impl Project {
@@ -134,21 +157,21 @@ impl Project {
         let services = self.services(text)?;
         let mut containers = Vec::new();
         for service in &services {
-            containers
-                .push(Container::new(service, &services, self).map_err(in_service(&service.name))?);
+            containers.push(Container::new(service, self).map_err(in_service(&service.name))?);
         }
         containers.sort_by(|a, b| a.id.cmp(&b.id));
         container::check_distinct(&containers)?;
+        ports::find_further(&mut containers)?;
         service::warn_of_shared_volumes(&services, self);
         let mut rewritten = Vec::new();
         for own in &containers {
             rewritten.push(rewrite::node(own, &containers, self).map_err(in_service(&own.name))?);
         }
-        let (nodes, alone): (Vec<_>, Vec<_>) = rewritten.into_iter().unzip();
+        let (mut nodes, alone): (Vec<_>, Vec<_>) = rewritten.into_iter().unzip();
         let positions = || 0..nodes.len();
         let has_links =
-            positions().any(|from| positions().any(|to| from != to && nodes[from].reaches(to)));
-        for ((own, node), alone) in containers.iter().zip(&nodes).zip(alone) {
+            positions().any(|from| positions().any(|to| from != to && nodes[from].knows(to)));
+        for ((own, node), alone) in containers.iter().zip(&mut nodes).zip(alone) {
             alone
                 .iter()
                 .try_for_each(|name| name.check(node, &containers, has_links, self))
@@ -156,7 +179,7 @@ impl Project {
                 .map_err(in_service(&own.name))?;
         }
         if !has_links && nodes.len() > 1 {
-            self.note("warning: the nodes cannot reach each other, because no variable or argument has the address of another service; add one such as PEERS=http://node2:4000".to_owned());
+            self.note("warning: no variable or argument has the address of another service, so without [setup] in the routes the nodes cannot reach each other; add one such as PEERS=http://node2:4000".to_owned());
         }
         Ok(nodes)
     }
@@ -186,11 +209,7 @@ impl Project {
             .entry("COMPOSE_PROJECT_NAME".to_owned())
             .or_insert(name);
         self.ignore_others(&file, "", &["name", "services", "version", "volumes"]);
-        let mut services = Vec::new();
-        for (name, mut entry) in entries {
-            self.interpolate(&mut entry).map_err(in_service(&name))?;
-            services.extend(Service::parse(&name, &entry, self).map_err(in_service(&name))?);
-        }
+        let services = self.select(entries)?;
         match services.len() {
             1..=MAX_NODES => Ok(services),
             count => Err(format!(
@@ -280,7 +299,7 @@ fn parse_yaml(text: &str) -> Result<Value, String> {
     })
 }
 
-fn read(path: &Path) -> Result<String, String> {
+pub(super) fn read(path: &Path) -> Result<String, String> {
     let failed = |why: String| format!("cannot read {}: {why}", path.display());
     // Opening a named pipe would wait for ever.
     if path.exists() && !path.is_file() {

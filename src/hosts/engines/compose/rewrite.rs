@@ -10,9 +10,11 @@ use super::container::Container;
 use super::dockerfile::BIN_DIRECTORIES;
 use super::hosts::{Alone, HOST_WORDS, ID_WORDS, PEER_WORDS};
 use super::paths::{self, DATA_WORDS, names};
+use super::ports::OWN_HOSTS;
 use crate::hosts::engines::{Part, StudentNode, Text};
 use crate::hosts::process::find_program;
 
+const LOOPBACK: &str = "127.0.0.1:";
 /// The directories in which programs keep data. Elsewhere, text such as `/status` need not be a file.
 const DATA_ROOTS: [&str; 9] = [
     "/data", "/home", "/mnt", "/opt", "/root", "/run", "/srv", "/tmp", "/var",
@@ -61,6 +63,10 @@ struct Word<'a> {
     is_quoted: bool,
 }
 
+fn is_host_label(label: &str) -> bool {
+    (names(label, &HOST_WORDS) || names(label, &["server"])) && !names(label, &ID_WORDS)
+}
+
 /// Also returns the names of services that stay although they may be hosts.
 pub(super) fn node(
     own: &Container,
@@ -89,6 +95,8 @@ pub(super) fn node(
         files: Some(Arc::new(files)),
         published_port: own.published_port,
         has_unique_port: all.iter().filter(|other| other.port == own.port).count() == 1,
+        further_ports: own.further_ports.clone(),
+        fixed_paths: Vec::new(),
     };
     Ok((node, rewriter.alone))
 }
@@ -101,7 +109,9 @@ impl<'a> Rewriter<'a> {
             let text = match name.as_str() {
                 "PORT" => vec![Part::OwnPort],
                 "DATA_DIR" => vec![Part::DataDir],
-                "NODE_ID" | "PEER_IDS" | "HOSTNAME" => literal(value),
+                "NODE_ID" | "HOSTNAME" => literal(value),
+                // Some programs keep addresses there.
+                "PEER_IDS" if !value.contains(':') => literal(value),
                 "PATH" => continue,
                 "HOME" => in_copy(&paths::join("/", value), ""),
                 "PYTHONHOME" | "JAVA_HOME" | "VIRTUAL_ENV" => {
@@ -216,6 +226,11 @@ impl<'a> Rewriter<'a> {
                 append(&mut text, literal(take_while(&mut rest, is_in_word)));
             } else if is_in_word(first) {
                 let taken = take_while(&mut rest, is_in_word);
+                if rest.starts_with("://") {
+                    // A scheme may have the name of a service.
+                    append(&mut text, literal(taken));
+                    continue;
+                }
                 let next = match rest.strip_prefix(' ') {
                     Some(mut after) if source == Source::Script => {
                         take_while(&mut after, is_in_word)
@@ -268,7 +283,8 @@ impl<'a> Rewriter<'a> {
         }
         // Beside its address, a name is an id: `node2=node2:4000`.
         let mut alone = self.alone.split_off(known);
-        alone.retain(|name| !text.contains(&Part::LinkTo(name.position)));
+        let leads_to = |part: &Part, node| matches!(part, Part::LinkTo(to) | Part::FurtherPortOf(to, _) if *to == node);
+        alone.retain(|name| !text.iter().any(|part| leads_to(part, name.position)));
         match refusal {
             Some(refusal) if !alone.is_empty() => return Err(refusal),
             _ => self.alone.extend(alone),
@@ -282,13 +298,15 @@ impl<'a> Rewriter<'a> {
         self.variable.or(option).unwrap_or("the command").to_owned()
     }
 
+    /// Returns the service for which `host` is an alias in `links`, or else `host`.
+    fn unlinked<'h>(&'h self, host: &'h str) -> &'h str {
+        let mut links = self.own.links.iter();
+        let linked = links.find_map(|link| link.strip_suffix(host)?.strip_suffix(':'));
+        linked.unwrap_or(host)
+    }
+
     fn position_of(&self, host: &str) -> Option<usize> {
-        let linked = self
-            .own
-            .links
-            .iter()
-            .find_map(|link| link.strip_suffix(host)?.strip_suffix(':'));
-        let host = linked.unwrap_or(host);
+        let host = self.unlinked(host);
         let has_host = |other: &Container| {
             other
                 .hosts
@@ -317,17 +335,27 @@ impl<'a> Rewriter<'a> {
         {
             return Ok(None);
         }
-        let Some(port) = self
-            .take_port(&mut after)
-            .or(before.ends_with("http://").then_some(80))
-        else {
+        let port = self.take_port(&mut after);
+        let is_in_url = before.contains("://")
+            && before.ends_with(['/', '@'])
+            && !after.starts_with([':', '@']);
+        if self.is_omitted(host) && (port.is_some() || is_in_url) {
+            *rest = after;
+            return Ok(Some(vec![
+                Part::Literal(LOOPBACK.to_owned()),
+                Part::ClosedPort,
+            ]));
+        }
+        let Some(port) = port.or(before.ends_with("http://").then_some(80)) else {
             return Ok(None);
         };
-        let is_own = ["", "0.0.0.0", "127.0.0.1", "localhost"].contains(&host)
-            && self.own.port == Some(port);
+        let own_port = self.own_port(port).filter(|_| OWN_HOSTS.contains(&host));
         let address = match self.position_of(host) {
             Some(position) => self.address_of(position, host, port)?,
-            None if is_own => vec![Part::Literal(format!("{host}:")), Part::OwnPort],
+            None if own_port.is_some() => literal(format!("{host}:"))
+                .into_iter()
+                .chain(own_port)
+                .collect(),
             None if names(label, &["peers"]) && !host.is_empty() => {
                 let services =
                     Vec::from_iter(self.all.iter().map(|other| other.name.as_str())).join(", ");
@@ -360,8 +388,12 @@ impl<'a> Rewriter<'a> {
     fn address_of(&self, position: usize, host: &str, port: u16) -> Result<Text, String> {
         let other = &self.all[position];
         match other.port {
+            _ if other.further_ports.contains_key(&port) => Ok(vec![
+                Part::Literal(LOOPBACK.to_owned()),
+                Part::FurtherPortOf(position, port),
+            ]),
             Some(right) if right != port => Err(format!(
-                "{host}:{port} is out of reach: a node has one port, and {} listens on {right}; write {host}:{right}",
+                "{host}:{port} is out of reach: {} listens on {right}; write {host}:{right}; or if {port} is a second port, which its code fixes, give it to the program in a variable or an argument, since local processes need different ports",
                 other.name
             )),
             _ => Ok(vec![Part::LinkTo(position)]),
@@ -378,7 +410,9 @@ impl<'a> Rewriter<'a> {
             ..
         } = word;
         if let Some(position) = self.awaits_port.take() {
-            return Ok(Some(vec![Part::PortOf(position)]));
+            return Ok(Some(vec![
+                self.port_of(position, text.parse().unwrap_or(0)),
+            ]));
         }
         let is_file = FILE_PROGRAMS.contains(&self.program)
             || before.trim_end_matches([' ', '"', '\'']).ends_with('>');
@@ -407,6 +441,20 @@ impl<'a> Rewriter<'a> {
         if let Some(position) = self.position_of(text) {
             return Ok(self.host(word, position));
         }
+        if self.is_omitted(text) && is_host_label(label) {
+            // At its usual port, the user may run such a server.
+            if !self
+                .own
+                .companions(label)
+                .any(|(name, value)| names(name, &["port"]) && value.parse::<u16>().is_ok())
+            {
+                return Err(format!(
+                    "{} names {text}, which is left out, and has no port that could be closed; add one, as in DB_HOST with DB_PORT",
+                    self.setting(label)
+                ));
+            }
+            return Ok(Some(literal("127.0.0.1")));
+        }
         if let Ok(port) = text.parse() {
             return Ok(self.port(word, port).map(|part| vec![part]));
         }
@@ -423,11 +471,7 @@ impl<'a> Rewriter<'a> {
         {
             return None;
         }
-        let is_port = |value: &str| {
-            value
-                .parse()
-                .is_ok_and(|port: u16| other.port.is_none_or(|own| own == port))
-        };
+        let is_port = |value: &str| value.parse().is_ok_and(|port| other.has_port(port));
         let companions = || self.own.companions(label);
         let has_port = companions().any(|(name, value)| names(name, &["port"]) && is_port(value))
             && companions().any(|(_, value)| value == text);
@@ -472,18 +516,20 @@ impl<'a> Rewriter<'a> {
         if names(label, &["port"]) {
             let mut hosts = self.own.companions(label);
             let host = hosts.find_map(|(_, value)| self.position_of(value));
-            if let Some(host) =
-                host.filter(|host| self.all[*host].port.is_none_or(|own| own == port))
-            {
-                return Some(Part::PortOf(host));
+            if let Some(host) = host.filter(|host| self.all[*host].has_port(port)) {
+                return Some(self.port_of(host, port));
+            }
+            let mut hosts = self.own.companions(label);
+            if hosts.any(|(name, value)| is_host_label(name) && self.is_omitted(value)) {
+                return Some(Part::ClosedPort);
             }
         }
         // A timeout may have the same number.
         let is_operand =
             word.source != Source::Variable && !label.starts_with('-') && !before.ends_with('=');
-        if self.own.port != Some(port) || !is_operand && !names(label, &["port", "p", "listen"]) {
-            return None;
-        }
+        let own = self
+            .own_port(port)
+            .filter(|_| is_operand || names(label, &["port", "p", "listen"]))?;
         if names(
             label,
             &["leader", "master", "peer", "primary", "remote", "seed"],
@@ -493,7 +539,32 @@ impl<'a> Rewriter<'a> {
                 "warning: {setting} becomes the port of the node that reads it; for the port of another, name its host too, as in LEADER_HOST with LEADER_PORT"
             ));
         }
-        Some(Part::OwnPort)
+        Some(own)
+    }
+
+    fn own_port(&self, port: u16) -> Option<Part> {
+        let further = self
+            .own
+            .further_ports
+            .contains_key(&port)
+            .then_some(Part::OwnFurtherPort(port));
+        further.or((self.own.port == Some(port)).then_some(Part::OwnPort))
+    }
+
+    fn port_of(&self, position: usize, port: u16) -> Part {
+        match self.all[position].further_ports.contains_key(&port) {
+            true => Part::FurtherPortOf(position, port),
+            false => Part::PortOf(position),
+        }
+    }
+
+    fn is_omitted(&self, host: &str) -> bool {
+        self.position_of(host).is_none()
+            && self
+                .project
+                .omitted
+                .iter()
+                .any(|name| name.eq_ignore_ascii_case(self.unlinked(host)))
     }
 
     fn is_in_workdir(&self, path: &Path) -> bool {

@@ -55,6 +55,7 @@ pub(super) struct Service {
     pub(super) volumes: Vec<Volume>,
 }
 
+#[derive(Clone)]
 pub(super) struct Build {
     pub(super) context: PathBuf,
     pub(super) file_name: String,
@@ -97,6 +98,27 @@ pub(super) fn warn_of_shared_volumes(services: &[Service], project: &mut Project
     }
 }
 
+/// One service may build the image that the others name. That may be one of `omitted`.
+pub(super) fn share_builds(services: &mut [Service], omitted: &[Service]) {
+    let image = |service: &Service| {
+        Some(
+            service
+                .image
+                .as_ref()?
+                .trim_end_matches(":latest")
+                .to_owned(),
+        )
+    };
+    let builds = services.iter().chain(omitted).rev();
+    let builds = BTreeMap::from_iter(builds.filter_map(|it| Some((image(it)?, it.build.clone()?))));
+    for service in services
+        .iter_mut()
+        .filter(|service| service.build.is_none())
+    {
+        service.build = image(service).and_then(|name| builds.get(&name).cloned());
+    }
+}
+
 impl Service {
     /// Returns `None` for a service that Compose would not start.
     pub(super) fn parse(
@@ -107,7 +129,7 @@ impl Service {
         if !entry.is_object() {
             return Err("it has no settings; check the indentation".to_owned());
         }
-        if !is_started(entry, project)? {
+        if !is_started(name, entry, project)? {
             project.note(format!(
                 "note: the service {name} does not start, because of its profiles or replicas"
             ));
@@ -144,7 +166,7 @@ impl Service {
     }
 }
 
-fn is_started(entry: &Value, project: &Project) -> Result<bool, String> {
+fn is_started(name: &str, entry: &Value, project: &Project) -> Result<bool, String> {
     let active = project
         .variables
         .get("COMPOSE_PROFILES")
@@ -155,7 +177,8 @@ fn is_started(entry: &Value, project: &Project) -> Result<bool, String> {
             .any(|name| name.trim() == profile || name == "*")
     };
     let profiles = texts(entry, "profiles")?;
-    if !profiles.is_empty() && !profiles.iter().any(is_active) {
+    let is_chosen = project.chosen.iter().any(|chosen| chosen == name);
+    if !is_chosen && !profiles.is_empty() && !profiles.iter().any(is_active) {
         return Ok(false);
     }
     match text(entry, "scale")?
@@ -170,7 +193,7 @@ fn is_started(entry: &Value, project: &Project) -> Result<bool, String> {
     }
 }
 
-fn hosts(name: &str, entry: &Value) -> Result<Vec<String>, String> {
+pub(super) fn hosts(name: &str, entry: &Value) -> Result<Vec<String>, String> {
     let mut hosts = vec![name.to_owned()];
     hosts.extend(text(entry, "container_name")?);
     hosts.extend(text(entry, "hostname")?);
@@ -299,7 +322,7 @@ fn ports(entry: &Value, project: &mut Project) -> Result<Vec<Port>, String> {
         }
         let number = |text: &str| {
             text.parse::<u16>().map_err(|_| {
-            format!("cannot use the port {short:?}: a node has one port, up to 65535; write it as \"4001:4000\"")
+            format!("cannot use the port {short:?}: a port is one number, up to 65535; write it as \"4001:4000\"")
         })
         };
         let mut fields = numbers.rsplitn(3, ':');

@@ -38,13 +38,16 @@ fn try_load(yaml: &str, files: &[(&str, &str)]) -> Result<First, String> {
     }
     let shell = [("SET", "shell"), ("EMPTY", ""), ("PATH", "/bin")]
         .map(|(name, value)| (name.into(), value.into()));
-    let Compose { nodes, notes } = load_with(&root.join("compose.yml"), shell.into())?;
+    let Compose { nodes, notes } = load_with(&root.join("compose.yml"), shell.into(), &[])?;
     let short = |text: &str| text.replace(&format!("{}/", root.display()), "");
     let part = |part: &Part| match part {
         Part::Literal(text) => short(text),
         Part::OwnPort => "<port>".to_owned(),
         Part::DataDir => "<data>".to_owned(),
         Part::Root => "~".to_owned(),
+        Part::ClosedPort => "<closed>".to_owned(),
+        Part::OwnFurtherPort(port) => format!("<own {port}>"),
+        Part::FurtherPortOf(position, port) => format!("<{port} of {}>", nodes[*position].id),
         Part::PortOf(position) => format!("<port of {}>", nodes[*position].id),
         Part::LinkTo(position) => format!("<{}>", nodes[*position].id),
     };
@@ -385,15 +388,15 @@ fn project_beyond_the_size_limit_is_refused() {
     fs::write(project.path().join("Dockerfile"), DOCKERFILE).unwrap();
     let big = File::create(project.path().join("big")).unwrap();
     big.set_len(513 << 20).unwrap();
-    let error = load_with(&file, Env::new()).unwrap_err();
+    let error = load_with(&file, Env::new(), &[]).unwrap_err();
     assert!(error.contains("big they exceed 512 MiB"), "{error}");
     fs::write(project.path().join(".dockerignore"), "big").unwrap();
-    load_with(&file, Env::new()).unwrap();
+    load_with(&file, Env::new(), &[]).unwrap();
 
     let modules = project.path().join("node_modules");
     fs::create_dir(&modules).unwrap();
     fs::rename(project.path().join("big"), modules.join("addon")).unwrap();
-    let Compose { nodes, notes } = load_with(&file, Env::new()).unwrap();
+    let Compose { nodes, notes } = load_with(&file, Env::new(), &[]).unwrap();
     assert!(notes.concat().contains("node_modules is too large to copy"));
     let files = nodes[0].files.as_ref().unwrap();
     let inside = Path::new("/app/node_modules");
@@ -460,7 +463,7 @@ fn unreadable_directory_is_left_out_with_a_warning() {
     fs::write(project.path().join("Dockerfile"), DOCKERFILE).unwrap();
     fs::create_dir(&locked).unwrap();
     fs::set_permissions(&locked, fs::Permissions::from_mode(0o000)).unwrap();
-    let notes = load_with(&file, Env::new()).unwrap().notes.concat();
+    let notes = load_with(&file, Env::new(), &[]).unwrap().notes.concat();
     // Root reads everything.
     assert_eq!(
         notes.contains("you may not read"),
@@ -645,10 +648,6 @@ fn refusals_give_the_reason() {
         format!("A=x\n{}", "A=$A$A\n".repeat(40)),
     );
     for (settings, reason) in [
-        (
-            "build:\nimage: redis",
-            "service a: its program is in the image redis",
-        ),
         ("command:\u{a0}x", "line 5 has a no-break space"),
         ("```", "line 5 is a Markdown fence"),
         ("environment: [A: 1]", "- NAME=VALUE"),
@@ -696,4 +695,77 @@ fn name_of_the_project_is_a_variable() {
         pair("environment: {A: '${COMPOSE_PROJECT_NAME}-a'}")
     );
     assert_eq!(try_load(&yaml, &[]).unwrap().env["A"], "demo-a");
+}
+
+#[test]
+fn addresses_in_peer_ids_are_replaced() {
+    assert_variables("", &[("PEER_IDS", "b:4000", "<b>"), ("PEER_IDS", "b", "b")]);
+}
+
+#[test]
+fn service_in_an_image_is_left_out_and_its_name_leads_to_a_closed_port() {
+    let load = |variables: &str| {
+        let yaml = pair(&format!("environment: {{{variables}}}"));
+        try_load(
+            &(yaml + "  cache: {image: redis, network_mode: host}\n  db: {image: postgres}\n"),
+            &[],
+        )
+    };
+    let node = load(
+        "A: 'redis://cache/0', B: 'pg://db:pw@db:5432', DB_HOST: db, DB_PORT: 5432, MODE: cache",
+    )
+    .unwrap();
+    let values = ["A", "B", "DB_HOST", "DB_PORT", "MODE"].map(|name| &*node.env[name]);
+    assert_eq!(
+        values,
+        [
+            "redis://127.0.0.1:<closed>/0",
+            "pg://db:pw@127.0.0.1:<closed>",
+            "127.0.0.1",
+            "<closed>",
+            "cache"
+        ]
+    );
+    assert!(
+        node.notes.contains("their images: cache, db"),
+        "{}",
+        node.notes
+    );
+    for variables in ["DB_HOST: db", "DB_SERVER: db", "DB_HOST: db, DB_PORT: ''"] {
+        let error = load(variables).unwrap_err();
+        assert!(error.contains("no port that could be closed"), "{error}");
+    }
+    let address = &load("DB_ADDR: 'db://db:1'").unwrap().env["DB_ADDR"];
+    assert_eq!(address, "db://127.0.0.1:<closed>");
+    let error = try_load("services: {a: {image: redis}}", &[]).unwrap_err();
+    assert!(
+        error.contains("a: its program is in the image redis"),
+        "{error}"
+    );
+}
+
+#[test]
+fn only_chosen_services_run_and_the_other_files_are_named() {
+    let project = tempfile::tempdir().unwrap();
+    let yaml = pair("environment: {PEERS: 'b:4000'}") + "  ui: {build: missing}\n";
+    for (name, text) in [
+        ("compose.yml", &*yaml),
+        ("compose-3.yml", ""),
+        ("Dockerfile", "FROM x\nCMD x"),
+    ] {
+        fs::write(project.path().join(name), text).unwrap();
+    }
+    let chosen = |name: &str| load(project.path(), &[name.to_owned()]);
+    let Compose { nodes, notes } = chosen("a").unwrap();
+    assert_eq!(
+        (nodes.len(), nodes[0].env["PEERS"].last()),
+        (1, Some(&Part::ClosedPort))
+    );
+    assert!(notes.concat().contains("compose-3.yml"), "{notes:?}");
+    assert!(
+        chosen("z")
+            .unwrap_err()
+            .to_string()
+            .contains("(services: a, b, ui)")
+    );
 }

@@ -30,6 +30,13 @@ impl StudentNode {
         parts.any(|part| matches!(part, Part::LinkTo(to) | Part::PortOf(to) if *to == position))
     }
 
+    /// The same for any port of that node.
+    pub(crate) fn knows(&self, position: usize) -> bool {
+        let mut parts = self.texts().flatten();
+        self.reaches(position)
+            || parts.any(|part| matches!(part, Part::FurtherPortOf(to, _) if *to == position))
+    }
+
     /// Whether a setting has the address of the node at `position` outside of a list of addresses.
     fn names_alone(&self, position: usize) -> bool {
         let separates = |part: &Part| matches!(part, Part::Literal(text) if text.contains(" -"));

@@ -13,6 +13,7 @@ use std::fs::{self, File, Metadata};
 use std::io;
 use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Entry {
@@ -36,6 +37,16 @@ pub(crate) struct Files {
 /// Returns where the copy at `root` has a path of the container.
 pub(super) fn within(root: &Path, path: &Path) -> PathBuf {
     root.join(path.strip_prefix("/").unwrap_or(path))
+}
+
+/// Whether a directory of the machine, or an entry of it, has changed after `time`.
+pub(in crate::hosts::engines) fn has_changed(directory: &Path, time: SystemTime) -> bool {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    let all = entries
+        .map(|entry| entry.metadata())
+        .chain([directory.metadata()]);
+    all.flatten()
+        .any(|it| it.modified().is_ok_and(|at| at > time))
 }
 
 impl Files {

@@ -2,28 +2,36 @@
 
 mod addresses;
 mod files;
+mod further_ports;
 mod home;
 mod start;
 mod warnings;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::base::types::NodeId;
-use crate::hosts::engines::EngineSpec;
+use crate::hosts::client::store::routes::Routes;
 use crate::hosts::engines::recipe::{Client, Recipe};
+use crate::hosts::engines::spec::read_routes;
+use crate::hosts::engines::{EngineSpec, StartError};
 use crate::model::faults::target::Target;
+use crate::model::wire::data::Consistency;
 use crate::model::wire::programs::Programs;
 
+pub(super) use files::has_changed;
 pub(crate) use files::{Entry, Files};
+pub(super) use further_ports::{further_port, is_further_port};
 
 pub(super) const START_HINT: &str = "the program must keep running, listen on 127.0.0.1 at the port in the variable PORT, and answer \
-    GET /status with JSON (any other service needs --contract none); for a node to start from, type: cluster init python";
+    GET /status with JSON (a store with other routes needs --routes FILE, and any other service --contract none); for a node to start from, type: cluster init python";
 
 pub(super) const SERVICE_HINT: &str =
     "the program must keep running, and listen on 127.0.0.1 at the port in the variable PORT";
+
+pub(super) const ROUTES_HINT: &str = "no verdict is possible until the routes work without faults; to look at the store, start it with `cluster up` and without --routes; see: cluster manual routes";
 
 pub(crate) const ELECTION_HINT: &str = "`cluster grade` says what the election lacks; the addresses in PEERS are opaque, so \
     read the ids from PEER_IDS (in the same order), or from GET /status of each peer";
@@ -44,6 +52,10 @@ pub(crate) struct StudentNode {
     pub(crate) published_port: Option<u16>,
     /// No other container has the port of this one, so the program may find itself in a list by its `PORT`.
     pub(crate) has_unique_port: bool,
+    /// The other ports of its container, each with whether a node connects to it.
+    pub(crate) further_ports: BTreeMap<u16, bool>,
+    /// Directories of its container that its code names, each with the warning about that.
+    pub(crate) fixed_paths: Vec<(PathBuf, String)>,
 }
 
 /// A text with parts that are known only when the node starts.
@@ -60,6 +72,12 @@ pub(crate) enum Part {
     LinkTo(usize),
     /// The port of that address.
     PortOf(usize),
+    /// The port by which all nodes reach a further port of the node at that position.
+    FurtherPortOf(usize, u16),
+    /// The port on which this node listens in place of a further one.
+    OwnFurtherPort(u16),
+    /// A port that refuses connections, for a service that does not run.
+    ClosedPort,
 }
 
 #[derive(Debug, Clone)]
@@ -91,6 +109,8 @@ impl Students {
             files: None,
             published_port: None,
             has_unique_port: false,
+            further_ports: BTreeMap::new(),
+            fixed_paths: Vec::new(),
         }
     }
 }
@@ -116,6 +136,50 @@ impl EngineSpec {
             setting_lines: BTreeMap::new(),
             prepared: Default::default(),
             students: Some(students),
+            routes: Routes::chapter().into(),
+            may_lack_status: false,
+        }
+    }
+
+    /// The nodes have the routes in this file, in place of the chapter's.
+    pub(crate) fn with_routes(mut self, file: &Path) -> Result<EngineSpec, StartError> {
+        self.routes = read_routes(file)?;
+        let offered = self.routes.capabilities(false);
+        if offered.fixed_leader {
+            // No fault waits for a new leader, so more of them fit into a run.
+            self.recipe.timers.failover = Duration::from_secs(2);
+        }
+        let has_copies = offered.reads == [Consistency::Local];
+        let promise = &mut self.recipe.promise;
+        promise.converges = has_copies;
+        promise.text = Some(match has_copies {
+            true => {
+                "after the faults, all nodes return the same values; writes may be lost".to_owned()
+            }
+            false => "it promises nothing, unless you give --contract raft or --expect".to_owned(),
+        });
+        Ok(self)
+    }
+
+    /// Returns these nodes as if they had the chapter's routes.
+    pub(crate) fn without_routes(mut self) -> EngineSpec {
+        self.routes = Routes::chapter().into();
+        self
+    }
+
+    pub(crate) fn has_routes(&self) -> bool {
+        !self.routes.is_chapter()
+    }
+
+    pub(crate) fn has_elections(&self) -> bool {
+        self.routes.has_elections()
+    }
+
+    /// A Compose file may also have clients and dashboards.
+    pub(super) fn with_advice(&self, hint: &str) -> String {
+        match self.listed_nodes() {
+            Some(_) => format!("{hint}; if a service is no node, choose the nodes with --services"),
+            None => hint.to_owned(),
         }
     }
 

@@ -7,13 +7,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tokio::io::AsyncWriteExt;
-use tokio::process::Command;
+use tokio::process::{ChildStdin, Command};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::base::own_connections;
 use crate::base::task;
 use crate::hosts::client::data::RequestError;
 use crate::hosts::client::store::StoreClient;
+use crate::hosts::client::store::routes::NO_STATUS;
+use crate::hosts::engines::boot::{Side, routes_client};
 use crate::hosts::engines::layout::{claim_port, is_unused, link_port, loopback};
 use crate::hosts::engines::node::{NodeProcesses, command_for};
 use crate::hosts::engines::recipe::{CLIENT_PORT, ProcessRecipe};
@@ -28,6 +30,10 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// A program may answer with errors while it prepares itself.
 const WRONG_ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 const ANSWER_INTERVAL: Duration = Duration::from_millis(100);
+/// A program that has opened no port after a second gets this line, and then the end of its input.
+const MAELSTROM_INIT: &[u8] =
+    br#"{"src":"c0","dest":"n0","body":{"type":"init","msg_id":1,"node_id":"n0","node_ids":["n0"]}}
+"#;
 const SLOW_START: Duration = Duration::from_secs(5);
 
 impl NodeProcesses {
@@ -44,12 +50,20 @@ impl NodeProcesses {
         let recipe = &environment.spec.recipe.processes[0];
         let node = students.node(self.position, environment.layout.nodes.len());
         let is_fresh = !self.directory().exists();
+        let is_boot = environment.proxy.leaks.private_port(&self.id).is_none();
+        if is_boot {
+            self.free_further_fronts();
+        }
         let address = loop {
             let address = self.launch(&node).await?;
-            if self.shared_front(self.position) != Some(address.port()) {
+            let mark = if self.shared_front(self.position) == Some(address.port()) {
+                self.binding_mark()
+            } else if is_boot && let Some(port) = self.find_bound_front(&node).await? {
+                self.further_mark(port)
+            } else {
                 break address;
-            }
-            self.undo_start(is_fresh)
+            };
+            self.undo_start(is_fresh, &mark)
                 .await
                 .map_err(|error| format!("{}: cannot use its directory: {error}", self.id))?;
         };
@@ -62,7 +76,28 @@ impl NodeProcesses {
         if began.elapsed() > SLOW_START {
             environment.warn("slow", || format!("{} took {} s to listen, and each revive will take as long; build the program beforehand if you can", self.id, began.elapsed().as_secs()));
         }
-        self.open_fronts(recipe).await
+        self.open_fronts(recipe).await?;
+        self.send_setup(address.port()).await
+    }
+
+    /// The variables of a setup are the id of this node, and the address of each node by its id or its service.
+    async fn send_setup(&self, port: u16) -> Result<(), String> {
+        let (spec, count) = (&self.environment.spec, self.environment.layout.nodes.len());
+        if !spec.has_routes() {
+            return Ok(());
+        }
+        let alias = |at: usize| spec.listed_nodes()?[at].alias.as_deref();
+        let variable = |name: &str| match (0..count)
+            .find(|at| spec.id(*at).as_str() == name || alias(*at) == Some(name))
+        {
+            Some(to) => Ok(self.address_of(to, port).to_string()),
+            None if name == "id" => Ok(self.id.to_string()),
+            None => Err(format!(
+                "[setup] has the variable {{{{{name}}}}}, but no node has that name"
+            )),
+        };
+        let client = routes_client(&self.environment, Side::Private, false)?;
+        client.set_up(&self.id, &variable).await
     }
 
     /// Returns the address on which the program listens.
@@ -92,7 +127,8 @@ impl NodeProcesses {
         }
         let command = self.student_command(node, port)?;
         let program = command.as_std().get_program().to_owned();
-        self.spawn(command, &environment.spec.recipe.processes[0])
+        let input = self
+            .spawn_with_input(command, &environment.spec.recipe.processes[0])
             .map_err(|error| {
                 let program = Path::new(&program);
                 let inside = program
@@ -106,7 +142,7 @@ impl NodeProcesses {
                 )
             })?;
         ports.dedup();
-        let address = self.wait_until_listening(&ports).await?;
+        let address = self.wait_until_listening(&ports, input).await?;
         if former == Some(address.port()) {
             self.claim = former_claim;
         }
@@ -128,12 +164,12 @@ impl NodeProcesses {
     }
 
     /// Ends a program that has bound its shared front. It may have stored addresses that its next start does not get.
-    async fn undo_start(&mut self, is_fresh: bool) -> io::Result<()> {
+    async fn undo_start(&mut self, is_fresh: bool, mark: &Path) -> io::Result<()> {
         self.kill().await;
         if is_fresh {
             tokio::fs::remove_dir_all(self.directory()).await?;
         }
-        std::fs::write(self.binding_mark(), "")
+        std::fs::write(mark, "")
     }
 
     /// The connections of a killed program linger, and keep one without `SO_REUSEADDR` from its former port.
@@ -186,6 +222,11 @@ impl NodeProcesses {
             Part::Root => self.root().display().to_string(),
             Part::LinkTo(to) => self.address_of(*to, port).to_string(),
             Part::PortOf(to) => self.address_of(*to, port).port().to_string(),
+            Part::FurtherPortOf(to, port) => self.further_port_of(*to, *port).to_string(),
+            Part::OwnFurtherPort(port) => {
+                self.further_pair(self.position, *port).private.to_string()
+            }
+            Part::ClosedPort => self.environment.layout.closed_port.to_string(),
         };
         text.iter().map(expand).collect()
     }
@@ -203,7 +244,11 @@ impl NodeProcesses {
     }
 
     /// The first of `ports` is `PORT`.
-    async fn wait_until_listening(&self, ports: &[u16]) -> Result<SocketAddr, String> {
+    async fn wait_until_listening(
+        &self,
+        ports: &[u16],
+        mut input: Option<ChildStdin>,
+    ) -> Result<SocketAddr, String> {
         let port = ports[0];
         let (began, limit) = (Instant::now(), self.environment.spec.recipe.timers.start);
         let (mut searched, mut findings) = (began, 0);
@@ -215,7 +260,13 @@ impl NodeProcesses {
                     return Ok(address);
                 }
             }
-            self.check_running(port).await?;
+            if let Some(mut input) = input.take_if(|_| began.elapsed() > SEARCH_INTERVAL) {
+                // The pipe is empty, so this does not block. It fails if the program has closed its input.
+                let _ = input.write_all(MAELSTROM_INIT).await;
+            }
+            let running = self.check_running(port).await;
+            self.refuse_maelstrom()?;
+            running?;
             if searched.elapsed() > SEARCH_INTERVAL {
                 searched = Instant::now();
                 let others = self.environment.proxy.listeners(&self.id).await;
@@ -232,7 +283,21 @@ impl NodeProcesses {
         Err(self.failure(&cause).await)
     }
 
-    async fn check_running(&self, port: u16) -> Result<(), String> {
+    fn refuse_maelstrom(&self) -> Result<(), String> {
+        let lines = self
+            .environment
+            .output
+            .latest(&self.id, &self.recipe().name, 20);
+        if lines.iter().any(|line| line.contains("\"init_ok\"")) {
+            return Err(format!(
+                "{}: the program speaks Maelstrom's protocol on standard input, and cluster does not run such nodes; run it under Maelstrom, whose history `cluster check` reads",
+                self.id
+            ));
+        }
+        Ok(())
+    }
+
+    pub(super) async fn check_running(&self, port: u16) -> Result<(), String> {
         let Some(exit) = self.exit().await else {
             return Ok(());
         };
@@ -248,15 +313,15 @@ impl NodeProcesses {
         Err(format!("{}: the {exit}", self.id))
     }
 
-    /// Waits for a status that the store client can read.
+    /// Waits for a status that the store client can read. Returns what is missing, if the program may go without.
     pub(in crate::hosts::engines) async fn wait_for_status(
         &self,
         observer: &dyn StoreClient,
-    ) -> Result<(), String> {
+    ) -> Result<Option<String>, String> {
         let began = Instant::now();
-        loop {
+        let lack = loop {
             let cause = match timeout(ANSWER_TIMEOUT, observer.probe(&self.id)).await {
-                Ok(Ok(_)) => break,
+                Ok(Ok(_)) => break None,
                 Err(_) => format!(
                     "hangs: it accepts connections, but did not finish an answer to GET /status within {ANSWER_TIMEOUT:?}"
                 ),
@@ -271,15 +336,19 @@ impl NodeProcesses {
                 return Err(format!("{}: the {exit}", self.id));
             }
             if began.elapsed() > WRONG_ANSWER_TIMEOUT {
+                let lack = cause.strip_suffix(NO_STATUS);
+                if let Some(lack) = lack.filter(|_| self.environment.spec.may_lack_status) {
+                    break Some(format!("{} {lack}", self.id));
+                }
                 return Err(self.failure(&cause).await);
             }
             sleep(ANSWER_INTERVAL).await;
-        }
+        };
         self.warn_if_public().await;
-        Ok(())
+        Ok(lack)
     }
 
-    async fn warn_if_public(&self) {
+    pub(in crate::hosts::engines) async fn warn_if_public(&self) {
         let listeners = self.environment.proxy.listeners(&self.id).await;
         if let Some(public) = listeners
             .iter()
@@ -289,7 +358,7 @@ impl NodeProcesses {
         }
     }
 
-    async fn failure(&self, cause: &str) -> String {
+    pub(super) async fn failure(&self, cause: &str) -> String {
         format!(
             "{}: the program {cause}{}",
             self.id,

@@ -1,5 +1,7 @@
 //! Says what is wrong with programs that run.
 
+use std::sync::Arc;
+
 use crate::base::text::{clean, cut};
 use crate::base::types::NodeId;
 use crate::hosts::engines::node::Environment;
@@ -22,19 +24,31 @@ const UNKNOWN_HOST: [&str; 8] = [
 const SEARCHED_LINES: usize = 50;
 
 impl Environment {
-    pub(in crate::hosts::engines) fn program_warnings(&self, monitor: &Monitor) -> Vec<String> {
+    pub(in crate::hosts::engines) fn program_warnings(
+        &self,
+        monitor: Option<&Arc<Monitor>>,
+    ) -> Vec<String> {
         self.warn_of_unknown_hosts();
         let mut warnings: Vec<String> = self.warnings.borrow().values().cloned().collect();
-        for (node, why) in monitor.failing_probes() {
+        let status = if self.spec.has_routes() {
+            "its status"
+        } else {
+            "GET /status"
+        };
+        for (node, why) in monitor.iter().flat_map(|monitor| monitor.failing_probes()) {
             warnings.push(format!(
-                "{node} fails at GET /status: {why}{}",
+                "{node} fails at {status}: {why}{}",
                 self.quote(&node)
             ));
         }
         if let Some(node) = self.output.flooding_node() {
             warnings.push(format!("{node} floods its output, which slows all nodes, and only the latest lines are kept{}", self.quote(&node)));
         }
-        if monitor.has_found_no_leader_for(2 * self.spec.recipe.timers.failover) {
+        // The trial of other routes has seen a leader, if the store has any.
+        let monitor = monitor.filter(|_| !self.spec.has_routes());
+        if monitor
+            .is_some_and(|it| it.has_found_no_leader_for(2 * self.spec.recipe.timers.failover))
+        {
             warnings.push(format!("no node has led yet; {ELECTION_HINT}"));
         }
         warnings

@@ -24,7 +24,7 @@ use crate::trials::harness::recorded_run::RecordedRun;
 use crate::trials::harness::recorder::{OperationRecorder, SharedRecorder};
 use crate::trials::harness::settle::{FinalReader, record_final_state};
 use crate::trials::scenario::check::CheckTable;
-use crate::trials::scenario::clients::Processes;
+use crate::trials::scenario::clients::{Kinds, Processes};
 use crate::trials::scenario::conditions::find_unmet;
 use crate::trials::scenario::extras::{Script, StepExtras};
 use crate::trials::scenario::failure::{Failure, Mismatch, Subject, words};
@@ -78,9 +78,10 @@ struct Player<'l, D> {
     is_check: bool,
     pace: Pace,
     processes: Processes,
-    clients: Vec<(DropGuard, JoinHandle<bool>)>,
-    /// `None` until clients may ask all nodes. Those of a single node often show that it refuses them.
-    has_served_clients: Option<bool>,
+    clients: Vec<(DropGuard, JoinHandle<Kinds>)>,
+    /// What the clients of all nodes have sent. Those of a single node often show that it refuses them.
+    asked: Kinds,
+    served: Kinds,
     /// The line that demands one leader for each term, and the leaders since then.
     term_leaders: Option<(usize, TermLeaders)>,
     /// Whether the remembered leader or term has changed; `None` until this attempt remembers them.
@@ -218,7 +219,8 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
             is_check: scenario.check.is_some(),
             processes: Processes::default(),
             clients: Vec::new(),
-            has_served_clients: None,
+            asked: Kinds::default(),
+            served: Kinds::default(),
             term_leaders: None,
             has_leader_changed: None,
             measured: None,
@@ -285,8 +287,8 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
             .drain(..)
             .try_for_each(|always| always.end(now))?;
         self.stop_clients().await;
-        if self.has_served_clients == Some(false) {
-            let why = "no node served any operation of the concurrent clients".to_owned();
+        if let Some(kind) = self.unserved() {
+            let why = format!("no node served any {kind} of the concurrent clients");
             return Err(Mismatch::from(why).unobserved().into());
         }
         self.check_triggers().await

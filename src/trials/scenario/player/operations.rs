@@ -16,7 +16,7 @@ use crate::trials::harness::cluster_driver::{
     ClusterDriver, OperationKind, OperationResult, Precondition,
 };
 use crate::trials::harness::final_reads::strongest_read;
-use crate::trials::scenario::clients::{Client, ClientsTable, execute_until, invoke};
+use crate::trials::scenario::clients::{Client, ClientsTable, Kinds, execute_until, invoke};
 use crate::trials::scenario::conditions::has_linearizable_reads_only;
 use crate::trials::scenario::failure::{
     Mismatch, Subject, describe_expected, describe_result, words,
@@ -41,10 +41,23 @@ impl<D: ClusterDriver> Player<'_, D> {
     ) -> Result<String, StepError> {
         let began = self.driver.now();
         let end = began + within;
-        let mut repeats = 0;
+        let (mut repeats, mut turns) = (0, 0..);
+        let client = self
+            .driver
+            .store()
+            .and_then(|it| it.capabilities.client.as_ref());
+        let takes_turns = operation.node == Target::Leader && client.is_some_and(|it| !it.leaders);
         loop {
             let observed = self.observe().await?;
-            let node = self.selectors.resolve_one(&operation.node, &observed);
+            let node = match turns.next().filter(|_| takes_turns) {
+                Some(turn) => {
+                    let up = Vec::from_iter(observed.up().map(|node| node.id.clone()));
+                    up.get(turn % up.len().max(1))
+                        .cloned()
+                        .ok_or_else(String::new)
+                }
+                None => self.selectors.resolve_one(&operation.node, &observed),
+            };
             let is_late = self.driver.now() >= end;
             let (node, result) = match node {
                 Ok(node) => {
@@ -221,7 +234,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         }
         let driver = self.driver.live().ok_or(NEEDS_PORTS.to_owned())?;
         if table.node.is_none() && table.count > 0 {
-            self.has_served_clients.get_or_insert(false);
+            self.asked.add(Kinds::of(table));
         }
         let pause = table.every.map_or(50_000, |every| every.micros());
         // A client that waits for an isolated node must come back in time for the next leader.
@@ -260,10 +273,21 @@ impl<D: ClusterDriver> Player<'_, D> {
     pub(super) async fn stop_clients(&mut self) {
         for (stop, client) in std::mem::take(&mut self.clients) {
             drop(stop);
-            if client.await.expect("a client does not panic") {
-                self.has_served_clients = Some(true);
-            }
+            self.served
+                .add(client.await.expect("a client does not panic"));
         }
+    }
+
+    /// Returns what the concurrent clients asked for and never got. A check needs both kinds of operations.
+    pub(super) fn unserved(&self) -> Option<&'static str> {
+        let (asked, served, none) = (self.asked, self.served, Kinds::default());
+        [
+            ("operation", asked != none && served == none),
+            ("read", self.is_check && asked.reads && !served.reads),
+            ("write", self.is_check && asked.writes && !served.writes),
+        ]
+        .into_iter()
+        .find_map(|(kind, lacks)| lacks.then_some(kind))
     }
 
     /// Performs an operation once on one node, and records it.

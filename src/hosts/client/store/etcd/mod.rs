@@ -152,6 +152,7 @@ impl StoreClient for Etcd {
             terms: true,
             scan: true,
             transfer: true,
+            ..ClientCapabilities::default()
         }
     }
 

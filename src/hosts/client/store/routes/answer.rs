@@ -1,4 +1,4 @@
-//! Reads the answers of the chapter's API in both spellings, and says what is wrong with any other answer.
+//! An answer of a node. Reads those of the chapter's API in both spellings, and says what is wrong with any other.
 
 use std::collections::BTreeMap;
 
@@ -10,12 +10,20 @@ use crate::base::text::{clean, cut};
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::hosts::client::data::{RequestError, WriteOutcome};
+use crate::model::faults::target::unlike_roles;
 use crate::model::wire::data::NodeStatus;
 
 const QUOTED_CHARACTERS: usize = 160;
 
+/// Ends the error for an answer that is no attempt at the chapter's status.
+pub(crate) const NO_STATUS: &str = " (so it has other routes than the chapter)";
+
 pub(super) struct Answer {
     pub(super) status: StatusCode,
+    pub(super) location: Option<String>,
+    /// The body as it came.
+    pub(super) text: String,
+    /// The same without the white space around it.
     body: String,
     /// By their names in lower case without underscores. `None` unless the body is a JSON object.
     fields: Option<BTreeMap<String, Box<RawValue>>>,
@@ -26,11 +34,9 @@ fn folded(name: &str) -> String {
 }
 
 impl Answer {
-    pub(super) fn new(status: StatusCode, body: &[u8]) -> Answer {
-        let body = String::from_utf8_lossy(body)
-            .trim_start_matches('\u{feff}')
-            .trim()
-            .to_owned();
+    pub(super) fn new(status: StatusCode, location: Option<String>, body: &[u8]) -> Answer {
+        let text = String::from_utf8_lossy(body).into_owned();
+        let body = text.trim_start_matches('\u{feff}').trim().to_owned();
         let fields = serde_json::from_str::<BTreeMap<String, _>>(&body).ok();
         let fields = fields.map(|fields| {
             fields
@@ -40,6 +46,8 @@ impl Answer {
         });
         Answer {
             status,
+            location,
+            text,
             body,
             fields,
         }
@@ -47,6 +55,42 @@ impl Answer {
 
     pub(super) fn field<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
         serde_json::from_str(self.fields.as_ref()?.get(&folded(name))?.get()).ok()
+    }
+
+    /// Returns the JSON at a pointer (RFC 6901), in which `{{key}}` stands for `key`.
+    pub(super) fn at(&self, pointer: &str, key: &str) -> Option<Value> {
+        let whole = Value::parse(self.body.as_bytes()).ok()?;
+        pointer.split('/').skip(1).try_fold(whole, |json, step| {
+            let name = step
+                .replace("~1", "/")
+                .replace("~0", "~")
+                .replace("{{key}}", key);
+            match serde_json::from_str::<BTreeMap<String, Value>>(json.as_str()) {
+                Ok(mut fields) => fields.remove(&name),
+                Err(_) => {
+                    let items: Vec<Value> = serde_json::from_str(json.as_str()).ok()?;
+                    items.into_iter().nth(name.parse().ok()?)
+                }
+            }
+        })
+    }
+
+    /// Returns the status and the beginning of the body.
+    pub(super) fn quoted(&self) -> String {
+        let words = Vec::from_iter(self.body.split_whitespace().take(2 * QUOTED_CHARACTERS));
+        let body = match words.as_slice() {
+            [] => " without a body".to_owned(),
+            words => format!(": {}", cut(&words.join(" "), 2 * QUOTED_CHARACTERS)),
+        };
+        let location = self
+            .location
+            .as_ref()
+            .map(|it| format!(" to {}", cut(it, 80)));
+        clean(&format!(
+            "{}{}{body}",
+            self.status,
+            location.unwrap_or_default()
+        ))
     }
 
     fn describe(&self, defect: &str) -> String {
@@ -76,8 +120,8 @@ impl Answer {
 
     /// A program may read an id such as `1` as a number.
     fn id(&self, name: &str) -> Option<String> {
-        self.field(name)
-            .or_else(|| self.field(name).map(|number: u64| number.to_string()))
+        let id = self.field(name).map(|id: String| unlike_roles(&id));
+        id.or_else(|| self.field(name).map(|number: u64| number.to_string()))
     }
 
     pub(super) fn leader(&self) -> Option<String> {
@@ -90,6 +134,25 @@ impl Answer {
         node: &NodeId,
         leader_id: Option<NodeId>,
     ) -> Result<NodeStatus, RequestError> {
+        let has_field = |name| self.field::<Box<RawValue>>(name).is_some();
+        let is_foreign = match self.fields {
+            Some(_) => !(has_field("nodeId") && has_field("role")),
+            // Broken JSON and a page of errors are failed attempts.
+            None => !self.body.starts_with(['{', '<']),
+        };
+        if self.status.is_client_error()
+            || self.status == StatusCode::NOT_IMPLEMENTED
+            || (self.status == StatusCode::OK && is_foreign)
+        {
+            let lack = if self.status == StatusCode::OK {
+                " without the fields nodeId and role"
+            } else {
+                ""
+            };
+            return Err(RequestError::UnexpectedResponse(
+                self.describe(lack) + NO_STATUS,
+            ));
+        }
         if self.status != StatusCode::OK {
             return Err(self.unexpected(""));
         }

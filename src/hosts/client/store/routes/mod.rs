@@ -1,0 +1,203 @@
+//! The store client for programs that speak HTTP. [`Routes`] say which requests it sends and what the answers mean.
+//!
+//! Without a file, they are those of the course chapter, whose contract reads the answers more strictly (`answer`).
+//! A user's description may be wrong, so `trial` tries it before any fault.
+
+mod answer;
+mod chapter;
+mod description;
+mod meaning;
+mod pattern;
+mod request;
+mod roles;
+#[cfg(test)]
+mod tests;
+mod transport;
+mod trial;
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+
+use crate::base::types::NodeId;
+use crate::base::value::{Key, Value};
+use crate::hosts::client::data::{RequestError, WriteOptions, WriteOutcome};
+use crate::hosts::client::store::bytes::{compact, from_stored};
+use crate::hosts::client::store::{Page, RawEntry, Scan, StoreClient, unsupported};
+use crate::model::wire::data::{Consistency, NodeStatus};
+use crate::model::wire::store::ClientCapabilities;
+
+pub(crate) use answer::NO_STATUS;
+pub(crate) use description::{CHAPTER, Routes};
+use request::{Request, Route, Values};
+use roles::Roles;
+pub(crate) use transport::HttpNode;
+use transport::Transport;
+
+pub(crate) struct RoutesClient {
+    routes: Arc<Routes>,
+    transport: Transport,
+    roles: Roles,
+    /// Whether the nodes follow the contract `raft`.
+    is_raft: bool,
+}
+
+impl RoutesClient {
+    pub(crate) fn new(
+        routes: Arc<Routes>,
+        nodes: Vec<HttpNode>,
+        is_raft: bool,
+    ) -> Result<RoutesClient, String> {
+        Ok(RoutesClient {
+            transport: Transport::new(nodes, routes.headers.clone())?,
+            roles: Roles::default(),
+            routes,
+            is_raft,
+        })
+    }
+
+    fn request(
+        &self,
+        route: &Route,
+        key: &Key,
+        value: Option<&Value>,
+    ) -> Result<Request, RequestError> {
+        let values = self.routes.values;
+        let text = |name: &str| match value.filter(|_| name == "value") {
+            Some(value) => Ok(values.text(value)),
+            None if self.routes.is_chapter => Ok("key".to_owned()),
+            None => Ok(key.as_str().to_owned()),
+        };
+        let request = route.fill(&text, value.filter(|_| values == Values::Json));
+        let mut request =
+            request.map_err(|why| RequestError::Unavailable(format!("the routes {why}")))?;
+        if self.routes.is_chapter && request.path.starts_with("/key/") {
+            request.path = chapter::key_path(key);
+        }
+        Ok(request)
+    }
+
+    async fn status(&self, node: &NodeId) -> Result<NodeStatus, RequestError> {
+        let Some(route) = &self.routes.status else {
+            return Ok(roles::without_role(node));
+        };
+        let request = self.request(route, &Key::new(""), None)?;
+        let answer = self.transport.send(node, &request).await?;
+        match self.routes.is_chapter {
+            true => answer.node_status(node, self.chapter_leader(&answer)),
+            false => self.read_status(node, &answer),
+        }
+    }
+
+    /// Without a `value`, deletes the key.
+    async fn write(
+        &self,
+        node: &NodeId,
+        key: &Key,
+        value: Option<&Value>,
+    ) -> Result<WriteOutcome, RequestError> {
+        let route = match value {
+            Some(_) => Some(&self.routes.put),
+            None => self.routes.delete.as_ref(),
+        };
+        let Some(route) = route else {
+            return Ok(WriteOutcome::Rejected(
+                501,
+                "the routes have no [delete]".to_owned(),
+            ));
+        };
+        let request = self.request(route, key, value)?;
+        if !self.routes.is_chapter {
+            let answer = self.transport.send_and_follow(node, &request).await?;
+            return self.routes.outcome(&answer, key, value.is_none());
+        }
+        let answer = self.transport.send(node, &request).await?;
+        if value.is_none() && answer.status == reqwest::StatusCode::NOT_FOUND {
+            return Ok(WriteOutcome::NoSuchKey);
+        }
+        answer.outcome(self.chapter_leader(&answer), self.is_raft)
+    }
+}
+
+#[async_trait]
+impl StoreClient for RoutesClient {
+    fn capabilities(&self) -> ClientCapabilities {
+        self.routes.capabilities(self.is_raft)
+    }
+
+    async fn probe(&self, node: &NodeId) -> Result<NodeStatus, RequestError> {
+        Ok(NodeStatus {
+            keys: None,
+            ..self.status(node).await?
+        })
+    }
+
+    async fn get(
+        &self,
+        node: &NodeId,
+        key: &Key,
+        consistency: Consistency,
+    ) -> Result<Option<(Value, Option<String>)>, RequestError> {
+        let mut request = self.request(&self.routes.get, key, None)?;
+        let value = if self.routes.is_chapter {
+            if consistency != Consistency::Local {
+                request.path += "?consistency=linearizable";
+            }
+            self.transport.send(node, &request).await?.value()?
+        } else {
+            let answer = self.transport.send_and_follow(node, &request).await?;
+            self.routes.value(&answer, key)?
+        };
+        Ok(value.map(|value| (compact(&value), None)))
+    }
+
+    async fn put(
+        &self,
+        node: &NodeId,
+        key: &Key,
+        value: &Value,
+        _: &WriteOptions,
+    ) -> Result<WriteOutcome, RequestError> {
+        self.write(node, key, Some(value)).await
+    }
+
+    async fn delete(
+        &self,
+        node: &NodeId,
+        key: &Key,
+        _: &WriteOptions,
+    ) -> Result<WriteOutcome, RequestError> {
+        self.write(node, key, None).await
+    }
+
+    async fn scan(&self, node: &NodeId, scan: &Scan) -> Result<Page, RequestError> {
+        match self.routes.is_chapter {
+            true => self.page(node, scan).await,
+            false => Err(unsupported("list keys")),
+        }
+    }
+
+    async fn put_all(&self, node: &NodeId, entries: &[RawEntry]) -> Result<(), RequestError> {
+        for entry in entries {
+            let failed = |why: &str| {
+                RequestError::OutcomeUnknown(format!(
+                    "cannot write \"{}\": {why}",
+                    entry.key.escape_ascii()
+                ))
+            };
+            let (Ok(key), Some(value)) = (str::from_utf8(&entry.key), from_stored(&entry.value))
+            else {
+                return Err(failed("the API takes only UTF-8"));
+            };
+            match self
+                .put(node, &Key::new(key), &value, &WriteOptions::default())
+                .await?
+            {
+                WriteOutcome::Applied { .. } => {}
+                WriteOutcome::Rejected(_, why) => return Err(failed(&why)),
+                _ => return Err(failed("the node does not lead")),
+            }
+        }
+        Ok(())
+    }
+}
