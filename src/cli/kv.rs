@@ -505,14 +505,19 @@ pub(super) async fn get(args: &Get, global: &GlobalArgs) -> Result<(), CliError>
         Consistency::Local => global,
         Consistency::Leader | Consistency::Linearizable => &quiet,
     };
-    let mut chosen = choose_nodes(args.from.as_deref(), &nodes, &args.peers, note_args).await?;
-    let (node, found) = loop {
-        let node = chosen.remove(0);
-        let found = client.get_siblings(&node.url, &key, consistency).await;
-        if found.is_ok() || chosen.is_empty() {
-            break (node, found);
+    let chosen = choose_nodes(args.from.as_deref(), &nodes, &args.peers, note_args).await?;
+    let mut node = &chosen[0];
+    let mut found = client.get_siblings(&node.url, &key, consistency).await;
+    for next in &chosen[1..] {
+        if found.is_ok() {
+            break;
         }
-    };
+        // The answer of a running node explains more than a dead node does.
+        match client.get_siblings(&next.url, &key, consistency).await {
+            Err(RequestError::ConnectionRefused) => {}
+            answer => (node, found) = (next, answer),
+        }
+    }
     let (values, version) = found.map_err(|error| request_failed(&node.id, &error, consistency))?;
     let Some(value) = values.last() else {
         return Err(no_such_key(&key, &node.id));

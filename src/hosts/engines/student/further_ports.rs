@@ -1,8 +1,8 @@
 //! The ports of a node besides the one for clients, such as that of its Raft.
 //!
-//! A node that is told its own address there may pass it on, so all nodes share one front. A program may bind the
-//! address that it advertises. So the front stays free during the first start, and if the program takes it, the program
-//! starts again and knows itself by its private port.
+//! If a setting has the node's own address there, the node may pass it on, so all nodes share one front. A program may
+//! bind the address that it advertises. So the front stays free during the first start, and if the program takes it,
+//! the program starts again and knows itself by its private port.
 //!
 //! Any other port has a link from each node. Its sender is then known even if a connection ends with its only message.
 
