@@ -59,7 +59,7 @@
 //
 // **A PUT.**
 //
-// 1. `cli/kv.rs` finds the leader and sends the request with `hosts/client/data.rs`.
+// 1. `cli/data/kv.rs` finds the leader and sends the request with `hosts/client/data.rs`.
 // 2. The leader's HTTP server (`hosts/tasks/http/writes.rs`) passes it to the node's task (`hosts/tasks/node_task.rs`).
 // 3. The task collects waiting inputs in a batch and steps the protocol with each. `replica/protocol/writes.rs` adds an entry
 //    to the log. The batch ends with a tick, in which `send_missing` in `replica/protocol/leader.rs` makes the messages to the
@@ -75,7 +75,7 @@
 //
 // **A kill.**
 //
-// 1. `cli/kill.rs` asks the control server (`front/control/mod.rs`), which knows the cluster only as an `Engine`
+// 1. `cli/faults/kill.rs` asks the control server (`front/control/mod.rs`), which knows the cluster only as an `Engine`
 //    (`model/engine.rs`). `hosts/hosted.rs` passes the call to the host of the nodes (`hosts/tasks/task_host.rs`).
 // 2. `kill_node` in `hosts/tasks/lifecycle.rs` ends the node's tasks, and keeps its disk and port in its slot
 //    (`hosts/tasks/slot.rs`).
@@ -94,9 +94,9 @@
 //   JSON of `GET /status`; its field needs `#[serde(default)]`, because older nodes do not send it.
 //   `hosts/client/cluster_status.rs` joins the answers to rows and derives values such as `lag`. `front/views/table.rs` has the
 //   columns, and `manual/api.md` describes the JSON.
-// - **A command**: a file in `cli`, a variant of `Command` in `cli/mod.rs`, its group in `cli/help.rs`, and a
+// - **A command**: a file in its group in `cli`, a variant of `Command` in `cli/mod.rs`, its group in `cli/help.rs`, and a
 //   paragraph in the manual.
-// - **A page of the manual**: a file in `manual`, its topic in `cli/manual.rs`, and a row in the README.
+// - **A page of the manual**: a file in `manual`, its topic in `cli/learn/manual.rs`, and a row in the README.
 
 #![cfg_attr(feature = "simulator-only", allow(unused))]
 

@@ -9,8 +9,8 @@ use clap::{Arg, ArgMatches, Command, FromArgMatches};
 use clap_complete::engine::ArgValueCandidates;
 
 use crate::base::types::NodeId;
-use crate::cli::args::GlobalArgs;
-use crate::cli::{block_on, target};
+use crate::cli::block_on;
+use crate::cli::shared::{GlobalArgs, target};
 use crate::model::faults::target::Target;
 use crate::trials::harness::condition::Condition;
 

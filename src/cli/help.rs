@@ -2,7 +2,7 @@
 
 use clap::{Arg, ArgAction, Command};
 
-pub(super) const GLOBAL: &str = "Global options";
+use crate::cli::shared::args::GLOBAL;
 
 /// Sorts an option after all others.
 const LAST: usize = 1000;

@@ -1,57 +1,26 @@
 //! The command line. Each command, or family of commands, has a file that parses its arguments, calls the folders below,
-//! and prints the result through `out`; a failure is a `CliError` with a hint and an exit code. This folder may import
-//! all others, and no other imports it.
+//! and prints the result through `shared/out.rs`; a failure is a `CliError` with a hint and an exit code. The commands
+//! are in the groups of `cluster --help`. This folder may import all others, and each module only those below it.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `help` | arranges `cluster --help` |
+//! | `aliases` | replaces the second names of nodes in a command line |
+//! | `learn` | `manual`, `exercise`, `init`, `grade`, `completions` |
+//! | `judge` | `lost`, `chaos`, `sweep`, `run`, `compare`, `check`, `sim` |
+//! | `faults` | `kill`, `partition`, `trigger`, `heal` and the other faults |
+//! | `data` | `put`, `get`, `delete`, `keys`, `export`, `import` |
+//! | `run` | `up`, `down`, `status`, `watch` and the other commands for a cluster as a whole |
+//! | `shared` | common flags, output and errors; finds a running cluster, or starts a temporary one |
 
 mod aliases;
-mod args;
-mod attach;
-mod chaos;
-mod check;
-mod client_command;
-mod command_line;
-mod compare;
-mod completions;
-mod detach;
-mod down;
-mod dump;
-mod engines;
-mod error;
-mod exercise;
+mod data;
 mod faults;
-mod grade;
 mod help;
-mod init;
-mod kill;
-mod kv;
-mod launch;
-mod leader_finder;
-mod lost;
-mod ls;
-mod manual;
-mod members;
-mod mode_args;
-mod node;
-mod open;
-mod out;
-mod own_program;
-mod progress;
-mod report;
+mod judge;
+mod learn;
 mod run;
-mod running_process;
-mod save;
-mod server_args;
-mod shutdown_signal;
-mod sim;
-mod site_args;
-mod status;
-mod sweep;
-mod target;
-mod temporary_cluster;
-mod trigger;
-mod up;
-mod up_command;
-mod wait;
-mod watch;
+mod shared;
 
 use std::ffi::OsStr;
 use std::future::Future;
@@ -63,8 +32,16 @@ use clap::builder::Resettable;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::CompleteEnv;
 
-use crate::cli::args::GlobalArgs;
-use crate::cli::error::CliError;
+use crate::cli::data::{dump, kv};
+use crate::cli::faults::{inject, kill, trigger};
+use crate::cli::judge::{chaos, check, compare, lost, sim, sweep};
+use crate::cli::learn::{completions, exercise, grade, init, manual};
+use crate::cli::run::{
+    attach, detach, down, engines, ls, members, node, open, save, status, up, up_command, wait,
+    watch,
+};
+use crate::cli::shared::{CliError, GlobalArgs};
+use crate::cli::shared::{error, launch, up_args};
 use crate::hosts::process;
 
 /// Run, break, watch and judge a replicated key-value store on one machine, in one process.
@@ -91,7 +68,7 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    Up(up::Up),
+    Up(up_args::Up),
     Attach(attach::Attach),
     Node(node::Node),
     Status(status::Status),
@@ -106,25 +83,25 @@ enum Command {
     Import(dump::import::Import),
     Kill(kill::Kill),
     Revive(kill::Revive),
-    Partition(faults::Partition),
-    Isolate(faults::Isolate),
-    Cut(faults::Cut),
-    Link(faults::Link),
-    Client(faults::Client),
-    Pause(faults::Pause),
-    Resume(faults::Resume),
-    Skew(faults::Skew),
-    Disk(faults::Disk),
+    Partition(inject::Partition),
+    Isolate(inject::Isolate),
+    Cut(inject::Cut),
+    Link(inject::Link),
+    Client(inject::Client),
+    Pause(inject::Pause),
+    Resume(inject::Resume),
+    Skew(inject::Skew),
+    Disk(inject::Disk),
     Trigger(trigger::Trigger),
-    Faults(faults::Faults),
-    Heal(faults::Heal),
+    Faults(inject::Faults),
+    Heal(inject::Heal),
     Add(members::Add),
     Remove(members::Remove),
     Transfer(members::Transfer),
     Lost(lost::Lost),
     Chaos(chaos::Chaos),
     Sweep(sweep::Sweep),
-    Run(run::Run),
+    Run(judge::run::Run),
     Compare(compare::Compare),
     Exercise(exercise::Exercise),
     Init(init::Init),
@@ -222,25 +199,25 @@ fn run(cli: &Cli) -> Result<(), CliError> {
         Command::Import(import) => block_on(Box::pin(dump::import::run(import, global))),
         Command::Kill(kill) => block_on(Box::pin(kill::kill(kill, global))),
         Command::Revive(revive) => block_on(Box::pin(kill::revive(revive, global))),
-        Command::Partition(args) => block_on(Box::pin(faults::partition(args, global))),
-        Command::Isolate(args) => block_on(Box::pin(faults::isolate(args, global))),
-        Command::Cut(args) => block_on(Box::pin(faults::cut(args, global))),
-        Command::Link(args) => block_on(Box::pin(faults::link(args, global))),
-        Command::Client(args) => block_on(Box::pin(faults::client(args, global))),
-        Command::Pause(args) => block_on(Box::pin(faults::pause(args, global))),
-        Command::Resume(args) => block_on(Box::pin(faults::resume(args, global))),
-        Command::Skew(args) => block_on(Box::pin(faults::skew(args, global))),
-        Command::Disk(args) => block_on(Box::pin(faults::disk(args, global))),
+        Command::Partition(args) => block_on(Box::pin(inject::partition(args, global))),
+        Command::Isolate(args) => block_on(Box::pin(inject::isolate(args, global))),
+        Command::Cut(args) => block_on(Box::pin(inject::cut(args, global))),
+        Command::Link(args) => block_on(Box::pin(inject::link(args, global))),
+        Command::Client(args) => block_on(Box::pin(inject::client(args, global))),
+        Command::Pause(args) => block_on(Box::pin(inject::pause(args, global))),
+        Command::Resume(args) => block_on(Box::pin(inject::resume(args, global))),
+        Command::Skew(args) => block_on(Box::pin(inject::skew(args, global))),
+        Command::Disk(args) => block_on(Box::pin(inject::disk(args, global))),
         Command::Trigger(args) => block_on(Box::pin(trigger::run(args, global))),
-        Command::Faults(args) => block_on(Box::pin(faults::list(args, global))),
-        Command::Heal(args) => block_on(Box::pin(faults::heal(args, global))),
+        Command::Faults(args) => block_on(Box::pin(inject::list(args, global))),
+        Command::Heal(args) => block_on(Box::pin(inject::heal(args, global))),
         Command::Add(add) => block_on(Box::pin(members::add(add, global))),
         Command::Remove(remove) => block_on(Box::pin(members::remove(remove, global))),
         Command::Transfer(transfer) => block_on(Box::pin(members::transfer(transfer, global))),
         Command::Lost(lost) => block_on(Box::pin(lost::run(lost, global))),
         Command::Chaos(chaos) => serve(Box::pin(chaos::run(chaos, global))),
         Command::Sweep(args) => serve(Box::pin(sweep::run(args, global))),
-        Command::Run(args) => serve(Box::pin(run::run(args, global))),
+        Command::Run(args) => serve(Box::pin(judge::run::run(args, global))),
         Command::Compare(args) => serve(Box::pin(compare::run(args, global))),
         Command::Exercise(exercise) => serve(Box::pin(exercise::run(exercise, global))),
         Command::Init(args) => init::run(args, global),

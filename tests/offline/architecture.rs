@@ -80,6 +80,8 @@ fn import_violations(file: &str, text: &str) -> Vec<String> {
     let (folder, module) = place(file);
     let (folders, modules) = (order("lib.rs"), order(&format!("{folder}/mod.rs")));
     let is_allowed = |&(used_folder, used_module): &(&str, &str)| match (folder, used_folder) {
+        // Some commands parse a whole command line.
+        ("cli", "cli") if matches!(used_module, "Cli" | "Command") => true,
         _ if folder == used_folder && !modules.is_empty() => {
             module == "mod" || may_use(&modules, module, used_module)
         }
@@ -141,9 +143,12 @@ fn forbidden_imports_are_detected() {
         ("hosts/tasks/slot.rs", "use crate::sim::World;"),
         ("sim/world.rs", "use crate::hosts::tasks::Cluster;"),
         ("check/search.rs", "use crate::base::rng::Rng;"),
-        ("cli/up.rs", "use crate::runtime::Cluster;"),
-        ("cli/up.rs", "use crate::released::runtime;"),
-        ("cli/up.rs", "use crate::{types, wire};"),
+        ("cli/run/up.rs", "use crate::runtime::Cluster;"),
+        ("cli/run/up.rs", "use crate::released::runtime;"),
+        ("cli/run/up.rs", "use crate::{types, wire};"),
+        ("cli/shared/out.rs", "use crate::cli::run::up;"),
+        ("cli/run/up.rs", "use crate::cli::judge::chaos;"),
+        ("cli/loose.rs", ""),
         ("attic/box.rs", ""),
         ("base/attic.rs", ""),
     ] {

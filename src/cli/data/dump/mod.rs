@@ -1,0 +1,93 @@
+//! `export` and `import`: move keys between clusters as JSON lines. `manual/export.md` describes the format.
+
+pub(crate) mod export;
+pub(crate) mod import;
+mod lines;
+mod progress;
+
+use std::path::Path;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use crate::base::types::NodeId;
+use crate::cli::data::leader_finder::NodeAnswers;
+use crate::cli::shared::target::{NODE_TIMEOUT, Peers};
+use crate::cli::shared::{CliError, GlobalArgs, target};
+use crate::hosts::client::data::RequestError;
+use crate::model::wire::control::NodeAddress;
+use crate::model::wire::store::ClientCapabilities;
+
+/// How long a node may take for one page or batch.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+fn is_standard_stream(file: &Path) -> bool {
+    file == Path::new("-")
+}
+
+/// The cluster that a command reads or writes.
+struct Cluster<'a> {
+    global: &'a GlobalArgs,
+    peers: &'a Peers,
+    nodes: Vec<NodeAddress>,
+    /// `None` for the built-in store.
+    store_client: Option<ClientCapabilities>,
+}
+
+impl<'a> Cluster<'a> {
+    async fn find(global: &'a GlobalArgs, peers: &'a Peers) -> Result<Cluster<'a>, CliError> {
+        let (nodes, store) = if peers.peers.is_empty() {
+            let running = target::find_running(global)?;
+            (running.data_nodes().await?, running.store().await?)
+        } else {
+            (target::nodes(global, peers).await?, None)
+        };
+        let store_client = store.and_then(|store| store.capabilities.client);
+        Ok(Cluster {
+            global,
+            peers,
+            nodes,
+            store_client,
+        })
+    }
+
+    /// Waits for the leader, or for a node that can stand in for it.
+    async fn leader(&self) -> Result<NodeAddress, CliError> {
+        let deadline = Instant::now() + LEADER_TIMEOUT;
+        while Instant::now() < deadline {
+            let answers = NodeAnswers::query(&self.nodes, NODE_TIMEOUT).await?;
+            if let Some((leader, _)) = answers.leader {
+                return Ok(leader);
+            }
+            // The endpoints of an attached cluster need not include its leader.
+            if let (Some(client), Some((node, status))) =
+                (&self.store_client, answers.most_complete())
+                && (!client.leaders
+                    || (client.forwards_writes
+                        && status.leader_id.is_some_and(|leader| !self.has(&leader))))
+            {
+                return Ok(node);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        let message = format!(
+            "no leader within {}",
+            humantime::format_duration(LEADER_TIMEOUT)
+        );
+        Err(CliError::new("no-leader", message).hint(target::remedy(self.global, self.peers).await))
+    }
+
+    fn has(&self, id: &NodeId) -> bool {
+        self.nodes.iter().any(|node| node.id == *id)
+    }
+}
+
+fn reason(error: RequestError) -> String {
+    match error {
+        RequestError::ConnectionRefused => "its port refuses connections".to_owned(),
+        RequestError::Unavailable(why) | RequestError::OutcomeUnknown(why) => why,
+        RequestError::UnexpectedResponse(body) => format!("it answered {body}"),
+    }
+}

@@ -1,0 +1,663 @@
+//! `put`, `get`, `delete` and `keys`: write and read data. A write reports success only if it was acknowledged, and
+//! says so if its outcome is unknown.
+
+use std::io::Read;
+use std::ops::ControlFlow;
+use std::time::Duration;
+
+use clap::Args;
+use clap_complete::engine::ArgValueCandidates;
+use serde::Serialize;
+use tokio::time::Instant;
+
+use crate::base::server::{BODY_PIECE, READ_TIMEOUT};
+use crate::base::text::{clean, clean_lines, format_number, safe_json};
+use crate::base::types::NodeId;
+use crate::base::value::{InvalidValue, Key, MAX_KEY, Value};
+use crate::cli::data::leader_finder::{self, LeaderFinder, NodeAnswers};
+use crate::cli::shared::args::duration;
+use crate::cli::shared::command_line::CommandLine;
+use crate::cli::shared::target::{NODE_TIMEOUT, Peers};
+use crate::cli::shared::{CliError, GlobalArgs, out, target};
+use crate::hosts::client::data::{
+    DataClient, RequestError, WriteOptions, WriteOutcome, outcome_of, split_token,
+};
+use crate::model::wire::control::NodeAddress;
+use crate::model::wire::data::Consistency;
+use crate::model::wire::outcome::Outcome;
+
+/// Set a key
+///
+/// VALUE is stored as JSON if it is valid JSON, otherwise as a string. The command finds the leader by itself, and
+/// waits during an election.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  cluster put name Alice
+  cluster put age 30                   a number
+  cluster put zip 75001 --string       a string, not a number
+  echo '{\"a\": 1}' | cluster put object -
+  cluster put name Bob --to node-2     a follower refuses the write
+  cluster put name Bob --if-absent     only if the key does not exist
+  cluster put n 2 --if-version $(cluster get n --only-version)   compare and set")]
+pub(crate) struct Put {
+    /// Name of the key
+    #[arg(allow_hyphen_values = true)]
+    key: String,
+    /// The value; `-` reads it from stdin
+    #[arg(allow_hyphen_values = true)]
+    value: String,
+    /// Store VALUE as a string, even if it is valid JSON
+    #[arg(long)]
+    string: bool,
+    /// Write only if the key does not exist
+    #[arg(long, conflicts_with = "if_version")]
+    if_absent: bool,
+    #[command(flatten)]
+    pub(crate) write: Write,
+}
+
+/// Delete a key
+#[derive(Args)]
+#[command(after_help = "Examples:
+  cluster delete name
+  cluster delete name --to node-1")]
+pub(crate) struct Delete {
+    /// Name of the key
+    #[arg(allow_hyphen_values = true)]
+    key: String,
+    #[command(flatten)]
+    pub(crate) write: Write,
+}
+
+#[derive(Args)]
+pub(crate) struct Write {
+    /// Send the write only to this node: its name, leader, follower or random; fail if the node refuses
+    #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(target::candidates))]
+    to: Option<String>,
+    /// How long to look for a leader and to wait for its answer
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration)]
+    timeout: Duration,
+    /// Repeat the write if its outcome is unknown; an idempotency key ensures that it takes effect only once
+    #[arg(long)]
+    retry: bool,
+    /// Write only if the key still has this version, as shown by `get --only-version`
+    #[arg(long, value_name = "VERSION")]
+    if_version: Option<String>,
+    /// Idempotency key: of several writes with the same one, only the first takes effect
+    #[arg(long, value_name = "KEY")]
+    idempotency_key: Option<String>,
+    #[command(flatten)]
+    pub(crate) peers: Peers,
+}
+
+enum WriteRequest<'a> {
+    Put {
+        key: &'a Key,
+        value: &'a Value,
+        if_absent: bool,
+    },
+    Delete {
+        key: &'a Key,
+    },
+}
+
+impl WriteRequest<'_> {
+    async fn send(
+        &self,
+        client: &DataClient,
+        url: &str,
+        options: &WriteOptions,
+    ) -> Result<WriteOutcome, RequestError> {
+        match self {
+            WriteRequest::Put { key, value, .. } => client.put(url, key, value, options).await,
+            WriteRequest::Delete { key } => client.delete(url, key, options).await,
+        }
+    }
+
+    /// Approximate size of the request in bytes.
+    fn size(&self) -> usize {
+        match self {
+            WriteRequest::Put { value, .. } => value.as_str().len(),
+            WriteRequest::Delete { .. } => 0,
+        }
+    }
+
+    fn key(&self) -> &Key {
+        match self {
+            WriteRequest::Put { key, .. } | WriteRequest::Delete { key } => key,
+        }
+    }
+}
+
+pub(crate) async fn put(args: &Put, global: &GlobalArgs) -> Result<(), CliError> {
+    let (key, value) = (key(&args.key)?, value(args)?);
+    let request = WriteRequest::Put {
+        key: &key,
+        value: &value,
+        if_absent: args.if_absent,
+    };
+    let (node, answer) = write(&args.write, global, request).await?;
+    match global.json {
+        true => out::print_exactly(answer.trim(), safe_json),
+        false => out::print(&format!(
+            "{} = {}  ({node})",
+            clean(key.as_str()),
+            shortened(value.as_str())
+        )),
+    }
+}
+
+/// Formats a value for the output of `put`. A long value is shortened.
+fn shortened(value: &str) -> String {
+    const SHOWN: usize = 200;
+    match value.char_indices().nth(SHOWN) {
+        None => clean(value),
+        Some((end, _)) => {
+            let size = format_number(value.len() as u64);
+            format!("{}…  ({size} bytes)", clean(&value[..end]))
+        }
+    }
+}
+
+pub(crate) async fn delete(args: &Delete, global: &GlobalArgs) -> Result<(), CliError> {
+    let key = key(&args.key)?;
+    let (node, answer) = write(&args.write, global, WriteRequest::Delete { key: &key }).await?;
+    match global.json {
+        true => out::print_exactly(answer.trim(), safe_json),
+        false => out::print(&format!("{} deleted  ({node})", clean(key.as_str()))),
+    }
+}
+
+/// Checks that a key can be part of a URL. `.` and `..` cannot: HTTP clients remove them, even if they are encoded.
+pub(crate) fn key(text: &str) -> Result<Key, CliError> {
+    match text {
+        "." | ".." => Err(CliError::new(
+            "invalid-key",
+            format!("{text:?} cannot be a key: in a URL it means a directory"),
+        )
+        .hint("choose another key")),
+        _ if text.len() > MAX_KEY => Err(CliError::new(
+            "invalid-key",
+            format!(
+                "a key of {} bytes is too long: at most {MAX_KEY} are possible",
+                text.len()
+            ),
+        )
+        .hint("choose a shorter key, and put the rest into the value")),
+        _ => Ok(Key::new(text)),
+    }
+}
+
+fn value(args: &Put) -> Result<Value, CliError> {
+    let mut text = args.value.clone().into_bytes();
+    if args.value == "-" {
+        text.clear();
+        std::io::stdin()
+            .read_to_end(&mut text)
+            .map_err(|error| CliError::system("cannot read stdin", &error))?;
+    }
+    if !args.string {
+        match Value::parse(&text) {
+            Ok(value) => return Ok(value),
+            Err(InvalidValue::Syntax(_)) => {}
+            Err(why) => out::warn(&format!(
+                "warning: the value is taken as a string, not as JSON: {why}; --string avoids this warning"
+            )),
+        }
+    }
+    let text = String::from_utf8(text)
+        .map_err(|_| CliError::new("invalid-value", "the value is not UTF-8"))?;
+    // Programs such as `echo` end their output with a newline that is not a part of the value.
+    let text = match args.value == "-" {
+        true => text.strip_suffix('\n').unwrap_or(&text),
+        false => &text,
+    };
+    Ok(Value::string(text))
+}
+
+/// Returns the node that acknowledged the write, and its answer.
+async fn write(
+    args: &Write,
+    global: &GlobalArgs,
+    request: WriteRequest<'_>,
+) -> Result<(NodeId, String), CliError> {
+    let nodes = target::nodes(global, &args.peers).await?;
+    let mut writer = Writer {
+        args,
+        global,
+        nodes: &nodes,
+        options: args.options(&request)?,
+        request,
+        outcome: Outcome::NotDone,
+        why_unknown: String::new(),
+    };
+    // An error describes only the last attempt, so every error passes here.
+    writer.run().await.map_err(|error| match writer.outcome {
+        Outcome::Unknown => writer.outcome_unknown(),
+        Outcome::Done | Outcome::NotDone => error,
+    })
+}
+
+/// The attempts of one write.
+struct Writer<'a> {
+    args: &'a Write,
+    global: &'a GlobalArgs,
+    nodes: &'a [NodeAddress],
+    request: WriteRequest<'a>,
+    options: WriteOptions,
+    /// The outcome of all attempts together.
+    outcome: Outcome,
+    why_unknown: String,
+}
+
+/// Why an attempt failed that another one may follow.
+struct FailedAttempt {
+    code: &'static str,
+    why: String,
+    /// The leader that the node named.
+    leader: Option<String>,
+}
+
+impl Writer<'_> {
+    async fn run(&mut self) -> Result<(NodeId, String), CliError> {
+        let (args, global) = (self.args, self.global);
+        // A large value may take long over a slow link.
+        let send_timeout = READ_TIMEOUT * (self.request.size() / BODY_PIECE) as u32;
+        let client = target::data_client(args.timeout.min(NODE_TIMEOUT + send_timeout))?;
+        let deadline = Instant::now() + args.timeout;
+        let only = match &args.to {
+            Some(name) => Some(leader_finder::named(self.nodes, name).await?),
+            None => None,
+        };
+        let mut finder = LeaderFinder::new(self.nodes, only.as_ref());
+        let mut last_refusal = "no node answers".to_owned();
+        while let Some(node) = finder.next_node(args.timeout.min(NODE_TIMEOUT)).await? {
+            let failed = match self.attempt(&client, &node).await? {
+                ControlFlow::Break(answer) => return Ok((node.id, answer)),
+                ControlFlow::Continue(failed) => failed,
+            };
+            if only.is_some() || (self.outcome == Outcome::Unknown && !args.retry) {
+                return Err(self.not_written(CliError::new(failed.code, failed.why)));
+            }
+            // The answer of a running node explains more than a dead node does.
+            if failed.code != "refused" {
+                last_refusal = failed.why;
+            }
+            if Instant::now() >= deadline {
+                return Err(self.no_leader(&last_refusal).await);
+            }
+            finder.rejected(failed.leader.as_deref());
+            finder.pause().await;
+        }
+        Err(self.not_written(target::no_answer_error(global, &args.peers).await))
+    }
+
+    /// Sends the write once. Breaks with the acknowledgement, and fails if another attempt would not help.
+    async fn attempt(
+        &mut self,
+        client: &DataClient,
+        NodeAddress { id, url }: &NodeAddress,
+    ) -> Result<ControlFlow<String, FailedAttempt>, CliError> {
+        out::detail(
+            self.global,
+            &format!("asking {id} at {}", split_token(url).0),
+        );
+        let result = self.request.send(client, url, &self.options).await;
+        self.outcome = self.outcome.followed_by(outcome_of(&result));
+        let failed =
+            |code, why, leader| Ok(ControlFlow::Continue(FailedAttempt { code, why, leader }));
+        match result {
+            Ok(WriteOutcome::Applied { body, .. }) => Ok(ControlFlow::Break(body)),
+            Ok(WriteOutcome::PreconditionFailed(version)) => {
+                Err(precondition_failed(self.request.key(), version.as_deref()))
+            }
+            Ok(WriteOutcome::NoSuchKey) => Err(self.nothing_to_delete(id)),
+            Ok(WriteOutcome::Rejected(status, body)) => Err(rejected(id, status, &body)),
+            Ok(WriteOutcome::NotLeader { role, leader }) => {
+                let why = match &leader {
+                    Some(leader) => format!("{id} is a {role}; {leader} leads"),
+                    None => format!("{id} is a {role} and knows no leader"),
+                };
+                failed("not-leader", why, leader)
+            }
+            Err(RequestError::ConnectionRefused) => {
+                let why = format!("{id} is dead, its port refuses connections");
+                failed("refused", why, None)
+            }
+            Err(RequestError::Unavailable(why)) => {
+                failed("unavailable", format!("{id}: {why}"), None)
+            }
+            Err(RequestError::OutcomeUnknown(why) | RequestError::UnexpectedResponse(why)) => {
+                self.why_unknown = format!("{id} took the request and {why}");
+                failed("outcome-unknown", why, None)
+            }
+        }
+    }
+
+    fn not_written(&self, error: CliError) -> CliError {
+        error.context(match self.args.idempotency_key {
+            Some(_) => "not written by this command (an earlier one with this idempotency key may take effect)",
+            None => "not written",
+        })
+    }
+
+    async fn no_leader(&self, last_refusal: &str) -> CliError {
+        let waited = humantime::format_duration(self.args.timeout);
+        let message = format!("no leader within {waited} ({last_refusal})");
+        let remedy = target::remedy(self.global, &self.args.peers).await;
+        self.not_written(CliError::new("no-leader", message).hint(remedy))
+    }
+
+    fn nothing_to_delete(&self, node: &NodeId) -> CliError {
+        let key = self.request.key();
+        let error = no_such_key(key, node);
+        if self
+            .nodes
+            .iter()
+            .all(|node| node.id.as_str() != key.as_str())
+        {
+            return error;
+        }
+        let remove = CommandLine::for_cluster(self.global, "remove").operand(key.as_str());
+        error.hint(format!("to remove the node: {remove}"))
+    }
+
+    fn outcome_unknown(&self) -> CliError {
+        let (key, why) = (self.request.key().as_str(), &self.why_unknown);
+        let mut message = format!(
+            "outcome unknown: {why}; the write of {key:?} may have taken effect, or may still do so"
+        );
+        let mut hint = format!(
+            "once there is a leader, read the key (with raft, add --consistency linearizable): {}",
+            self.get_command(key)
+        );
+        if let Some(idempotency_key) = &self.options.idempotency_key {
+            message += &format!("; its idempotency key is {idempotency_key}");
+            // A key of the user's own is in the command already.
+            hint += &match self.args.idempotency_key {
+                Some(_) => "\n  or repeat this command".to_owned(),
+                None => {
+                    format!("\n  or repeat this command with --idempotency-key {idempotency_key}")
+                }
+            };
+        }
+        CliError::new("outcome-unknown", message).hint(hint)
+    }
+
+    /// Returns the command that reads `key` from the same nodes.
+    fn get_command(&self, key: &str) -> CommandLine {
+        let peers = self.args.peers.peers.join(",");
+        CommandLine::for_cluster(self.global, "get")
+            .option_unless_default("peers", &*peers, "")
+            .operand(key)
+    }
+}
+
+fn rejected(node: &NodeId, status: u16, body: &str) -> CliError {
+    let message = format!(
+        "not written: {node} refused the write ({status}): {}",
+        clean(body)
+    );
+    let error = CliError::new("rejected", message);
+    match status {
+        413 => error.hint("the limit is in bytes: write a smaller value, or start the nodes with a larger --max-value"),
+        _ => error,
+    }
+}
+
+/// Checks that the value of `flag` can be sent as an HTTP header.
+fn check_header(flag: &str, value: Option<&str>) -> Result<(), CliError> {
+    match value {
+        Some(value) if http::HeaderValue::from_str(value).is_err() => {
+            let message = format!("not written: {flag} {value:?} contains a control character");
+            Err(CliError::new("rejected", message).hint("use printable ASCII characters"))
+        }
+        _ => Ok(()),
+    }
+}
+
+impl Write {
+    fn options(&self, request: &WriteRequest) -> Result<WriteOptions, CliError> {
+        check_header("--if-version", self.if_version.as_deref())?;
+        check_header("--idempotency-key", self.idempotency_key.as_deref())?;
+        let random_key = match self.retry {
+            true => {
+                let number = getrandom::u64()
+                    .map_err(|error| CliError::system("cannot get random numbers", &error))?;
+                Some(format!("{number:016x}"))
+            }
+            false => None,
+        };
+        Ok(WriteOptions {
+            if_version: self.if_version.clone(),
+            if_absent: matches!(request, WriteRequest::Put { if_absent, .. } if *if_absent),
+            idempotency_key: self.idempotency_key.clone().or(random_key),
+        })
+    }
+}
+
+fn precondition_failed(key: &Key, version: Option<&str>) -> CliError {
+    let key = key.as_str();
+    let message = match version {
+        Some(version) => format!("not written: the version of {key:?} is {version}"),
+        None => format!("not written: there is no key {key:?}"),
+    };
+    CliError::new("precondition-failed", message)
+}
+
+fn no_such_key(key: &Key, node: &NodeId) -> CliError {
+    CliError::new(
+        "no-such-key",
+        format!("{node} has no key {:?}", key.as_str()),
+    )
+}
+
+/// Read a key
+///
+/// The command reads from the leader. If there is none, it reads from the node with the latest data, and says so.
+/// Strings are printed without quotes, all other values as JSON. Control characters are escaped on a terminal, but not
+/// in a file or a pipe. With --conflicts siblings, a key can have several values, and each gets a line.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  cluster get name
+  cluster get name --from node-3       node-3's copy, which may be old
+  cluster get name --from follower     the copy of any follower
+  cluster get name --consistency linearizable")]
+pub(crate) struct Get {
+    /// Name of the key
+    #[arg(allow_hyphen_values = true)]
+    key: String,
+    /// Read the copy of this node: its name, leader, follower or random
+    #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(target::candidates))]
+    from: Option<String>,
+    /// How up to date the value must be
+    #[arg(long, value_enum, value_name = "HOW", default_value_t)]
+    consistency: Consistency,
+    /// Print the version of the key, not its value
+    #[arg(long)]
+    only_version: bool,
+    #[command(flatten)]
+    pub(crate) peers: Peers,
+}
+
+#[derive(Serialize)]
+struct GetOutput<'a> {
+    key: &'a Key,
+    value: &'a Value,
+    node: &'a NodeId,
+    version: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    siblings: Option<&'a [Value]>,
+}
+
+pub(crate) async fn get(args: &Get, global: &GlobalArgs) -> Result<(), CliError> {
+    let key = key(&args.key)?;
+    let nodes = target::nodes(global, &args.peers).await?;
+    let client = target::data_client(NODE_TIMEOUT)?;
+    let consistency = args.consistency;
+    // With `leader` and `linearizable`, a node refuses to return old data, so a note about it would be wrong.
+    let quiet = GlobalArgs {
+        quiet: true,
+        ..global.clone()
+    };
+    let note_args = match consistency {
+        Consistency::Local => global,
+        Consistency::Leader | Consistency::Linearizable => &quiet,
+    };
+    let chosen = choose_nodes(args.from.as_deref(), &nodes, &args.peers, note_args).await?;
+    let mut node = &chosen[0];
+    let mut found = client.get_siblings(&node.url, &key, consistency).await;
+    for next in &chosen[1..] {
+        if found.is_ok() {
+            break;
+        }
+        // The answer of a running node explains more than a dead node does.
+        match client.get_siblings(&next.url, &key, consistency).await {
+            Err(RequestError::ConnectionRefused) => {}
+            answer => (node, found) = (next, answer),
+        }
+    }
+    let (values, version) = found.map_err(|error| request_failed(&node.id, &error, consistency))?;
+    let Some(value) = values.last() else {
+        return Err(no_such_key(&key, &node.id));
+    };
+    if global.json {
+        return out::print_json(&GetOutput {
+            key: &key,
+            value,
+            siblings: (values.len() > 1).then_some(&values),
+            node: &node.id,
+            version: version.as_deref(),
+        });
+    }
+    if args.only_version {
+        return out::print_exactly(version.as_deref().unwrap_or("unknown"), clean);
+    }
+    if let count @ 2.. = values.len() {
+        let put = CommandLine::for_cluster(global, "put")
+            .operand(key.as_str())
+            .operand("VALUE")
+            .option("to", &node.id);
+        out::note(
+            global,
+            &format!(
+                "note: {count} concurrent writes left these siblings; to replace them all: {put}"
+            ),
+        );
+    }
+    values.iter().try_for_each(print_value)
+}
+
+fn print_value(value: &Value) -> Result<(), CliError> {
+    match serde_json::from_str::<String>(value.as_str()) {
+        Ok(text) => out::print_exactly(&text, clean_lines),
+        Err(_) => out::print_exactly(value.as_str(), clean_lines),
+    }
+}
+
+/// Chooses the node to read from: the node called `from`, or the leader, or the node with the latest data. If the
+/// nodes tell nothing about themselves, returns all of them.
+async fn choose_nodes(
+    from: Option<&str>,
+    nodes: &[NodeAddress],
+    peers: &Peers,
+    global: &GlobalArgs,
+) -> Result<Vec<NodeAddress>, CliError> {
+    if let Some(name) = from {
+        return Ok(vec![leader_finder::named(nodes, name).await?]);
+    }
+    let answers = NodeAnswers::query(nodes, NODE_TIMEOUT).await?;
+    if let Some((node, status)) = answers.leader {
+        let (id, url) = (status.node_id, node.url);
+        out::detail(global, &format!("reading from the leader, {id}"));
+        return Ok(vec![NodeAddress { id, url }]);
+    }
+    let Some((node, status)) = answers.most_complete() else {
+        return Err(target::no_answer_error(global, peers).await);
+    };
+    if (status.term, status.total_keys) == (0, 0) && status.detail.is_none() {
+        out::note(
+            global,
+            "note: no node says that it leads; the value may be old",
+        );
+        let mut all = nodes.to_vec();
+        all.sort_by_key(|other| other.url != node.url);
+        return Ok(all);
+    }
+    let (id, url) = (status.node_id, node.url);
+    let why = match status.leader_id {
+        Some(leader) => format!("the leader, {leader}, does not answer"),
+        None => "there is no leader".to_owned(),
+    };
+    // A user's routes tell nothing of a node's data.
+    let choice = match status.total_keys {
+        0 => "",
+        _ => ", which has the latest data of the nodes that answer",
+    };
+    out::note(
+        global,
+        &format!("note: {why}; reading from {id}{choice}; the value may be old"),
+    );
+    Ok(vec![NodeAddress { id, url }])
+}
+
+fn request_failed(node: &NodeId, error: &RequestError, consistency: Consistency) -> CliError {
+    match error {
+        RequestError::ConnectionRefused => CliError::new(
+            "refused",
+            format!("{node} is dead, its port refuses connections"),
+        )
+        .suggest("to restart it", CommandLine::new("revive").operand(node)),
+        RequestError::Unavailable(why) if consistency == Consistency::Local => {
+            CliError::new("unavailable", format!("{node}: {why}"))
+        }
+        RequestError::Unavailable(why) => CliError::new("unavailable", format!("{node}: {why}"))
+            .hint("to read the node's own copy, leave --consistency out")
+            .see_status(),
+        RequestError::OutcomeUnknown(why) => CliError::new("silent", format!("{node}: {why}")),
+        RequestError::UnexpectedResponse(body) => {
+            CliError::new("rejected", format!("{node} answered: {}", clean(body)))
+        }
+    }
+}
+
+/// List the keys in the order in which they were created
+#[derive(Args)]
+#[command(after_help = "Examples:
+  cluster keys
+  cluster keys user/ --from node-3")]
+pub(crate) struct Keys {
+    /// List only keys that begin with this text
+    #[arg(allow_hyphen_values = true, default_value = "")]
+    prefix: String,
+    /// List the keys of this node: its name, leader, follower or random
+    #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(target::candidates))]
+    from: Option<String>,
+    #[command(flatten)]
+    pub(crate) peers: Peers,
+}
+
+pub(crate) async fn keys(args: &Keys, global: &GlobalArgs) -> Result<(), CliError> {
+    let nodes = target::nodes(global, &args.peers).await?;
+    let is_gateway = nodes.iter().any(|node| split_token(&node.url).1.is_some());
+    // The gateway collects the keys of an engine page by page.
+    let client = target::data_client(if is_gateway {
+        12 * NODE_TIMEOUT
+    } else {
+        NODE_TIMEOUT
+    })?;
+    let chosen = choose_nodes(args.from.as_deref(), &nodes, &args.peers, global).await?;
+    let node = &chosen[0];
+    let keys = client.keys(&node.url, &Key::new(&args.prefix)).await;
+    let keys = keys.map_err(|error| request_failed(&node.id, &error, Consistency::Local))?;
+    let matching: Vec<&Key> = keys
+        .iter()
+        .filter(|key| key.as_str().starts_with(&args.prefix))
+        .collect();
+    match global.json {
+        true => out::print_json(&matching),
+        false => matching
+            .iter()
+            .try_for_each(|key| out::print_exactly(key.as_str(), clean)),
+    }
+}

@@ -1,0 +1,211 @@
+//! Finds the node to which a write is sent: the node that says it leads, or the node that a follower names as leader,
+//! otherwise one node after the other. A paused node accepts a write but does not answer, which leaves the outcome
+//! unknown. So it is tried only if no other node answers.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::base::types::{Index, Role, Term};
+use crate::cli::shared::target::ROLES_HINT;
+use crate::cli::shared::target::{NODE_TIMEOUT, unknown_node};
+use crate::cli::shared::{CliError, target};
+use crate::hosts::client::data::RequestError;
+use crate::model::faults::target::Target;
+use crate::model::wire::control::NodeAddress;
+use crate::model::wire::data::NodeStatus;
+
+/// Pause before all nodes are asked again while there is no leader.
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
+
+/// How long the nodes may take to answer once a follower has answered. The answer of a leader ends the wait earlier.
+const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// How long to wait for more answers after that of a leader. A partition can cause two leaders. The one with the
+/// greatest term should then be found every time: an older one may be unable to commit anything.
+const LEADER_GRACE: Duration = Duration::from_millis(100);
+
+pub(crate) struct LeaderFinder<'a> {
+    nodes: &'a [NodeAddress],
+    /// The nodes still to be tried before all nodes are asked for their status again.
+    untried: Vec<NodeAddress>,
+    hint: Option<NodeAddress>,
+}
+
+impl<'a> LeaderFinder<'a> {
+    /// Searches among `nodes`, beginning with `first` if it is given.
+    pub(crate) fn new(nodes: &'a [NodeAddress], first: Option<&NodeAddress>) -> LeaderFinder<'a> {
+        LeaderFinder {
+            nodes,
+            untried: Vec::new(),
+            hint: first.cloned(),
+        }
+    }
+
+    /// Returns the next node to try, or `None` if a node is silent and no node answers within `timeout`. Then the write
+    /// must not be sent: a suspended cluster would execute it when it continues.
+    pub(crate) async fn next_node(
+        &mut self,
+        timeout: Duration,
+    ) -> Result<Option<NodeAddress>, CliError> {
+        if let Some(hint) = self.hint.take() {
+            return Ok(Some(hint));
+        }
+        if self.untried.is_empty() {
+            let answers = NodeAnswers::query(self.nodes, timeout).await?;
+            self.untried = match answers.leader {
+                Some((leader, _)) => vec![leader],
+                None if !answers.responding.is_empty() => {
+                    answers.responding.into_iter().map(|(n, _)| n).collect()
+                }
+                None if answers.has_silent_node => return Ok(None),
+                None => self.nodes.to_vec(),
+            };
+        }
+        Ok(Some(self.untried.remove(0)))
+    }
+
+    /// Notes that the last node did not accept the write, and which leader it named.
+    pub(crate) fn rejected(&mut self, leader: Option<&str>) {
+        let mut nodes = self.nodes.iter();
+        self.hint = nodes.find(|node| Some(node.id.as_str()) == leader).cloned();
+    }
+
+    /// Sleeps if all nodes have been tried.
+    pub(crate) async fn pause(&self) {
+        if self.hint.is_none() && self.untried.is_empty() {
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+}
+
+/// Finds a node by its name, its URL, or the role `leader`, `follower` or `random`.
+pub(crate) async fn named(nodes: &[NodeAddress], name: &str) -> Result<NodeAddress, CliError> {
+    let mut all = nodes.iter();
+    if let Some(node) = all.find(|node| node.id.as_str() == name || node.url == name) {
+        return Ok(node.clone());
+    }
+    let found = match Target::role(name) {
+        Some(Target::Leader) => NodeAnswers::query(nodes, NODE_TIMEOUT)
+            .await?
+            .leader
+            .map(|(node, _)| node),
+        Some(Target::Follower) => follower(nodes).await?,
+        Some(Target::Random) => NodeAnswers::query(nodes, NODE_TIMEOUT).await?.random(),
+        _ => return Err(unknown_node(name, nodes.iter().map(|node| &node.id)).hint(ROLES_HINT)),
+    };
+    found.ok_or_else(|| {
+        let message = match name {
+            "random" => "no node answers".to_owned(),
+            role => format!("no node that answers is a {role}"),
+        };
+        CliError::new("no-such-node", message).see_status()
+    })
+}
+
+/// Returns the first follower that answers.
+async fn follower(nodes: &[NodeAddress]) -> Result<Option<NodeAddress>, CliError> {
+    let client = target::data_client(NODE_TIMEOUT)?;
+    let ask = async |at: usize| {
+        let status = client.status(&nodes[at].url, false).await.ok()?;
+        (status.role == Role::Follower).then(|| nodes[at].clone())
+    };
+    let mut requests: FuturesUnordered<_> = (0..nodes.len()).map(ask).collect();
+    while let Some(answer) = requests.next().await {
+        if answer.is_some() {
+            return Ok(answer);
+        }
+    }
+    Ok(None)
+}
+
+/// The answers of all nodes to a status request. All nodes are asked at once, so a silent node does not delay the
+/// others.
+#[derive(Default)]
+pub(crate) struct NodeAnswers {
+    /// The node that leads the greatest term.
+    pub(crate) leader: Option<(NodeAddress, NodeStatus)>,
+    /// All other nodes that answer. The status is missing if a node's answer cannot be read.
+    pub(crate) responding: Vec<(NodeAddress, Option<NodeStatus>)>,
+    /// Whether a node neither answered nor refused the connection.
+    pub(crate) has_silent_node: bool,
+}
+
+impl NodeAnswers {
+    /// Returns one of the nodes that answer.
+    fn random(self) -> Option<NodeAddress> {
+        let others = self.responding.into_iter().map(|(node, _)| node);
+        let mut nodes: Vec<_> = others.chain(self.leader.map(|(node, _)| node)).collect();
+        let position = (getrandom::u32().unwrap_or_default() as usize).checked_rem(nodes.len())?;
+        Some(nodes.swap_remove(position))
+    }
+
+    /// Returns the node with the most complete data among those that answer and do not lead.
+    pub(crate) fn most_complete(self) -> Option<(NodeAddress, NodeStatus)> {
+        let answers = self.responding.into_iter();
+        let answers = answers.filter_map(|(node, status)| Some((node, status?)));
+        answers.reduce(
+            |best, next| match completeness(&next.1) > completeness(&best.1) {
+                true => next,
+                false => best,
+            },
+        )
+    }
+
+    /// Asks `nodes` for their status, and waits at most `timeout` for the first answer.
+    pub(crate) async fn query(
+        nodes: &[NodeAddress],
+        timeout: Duration,
+    ) -> Result<NodeAnswers, CliError> {
+        let client = target::data_client(timeout)?;
+        let start = Instant::now();
+        let mut deadline = start + timeout;
+        let ask = async |at: usize| (at, client.status(&nodes[at].url, false).await);
+        let mut requests: FuturesUnordered<_> = (0..nodes.len()).map(ask).collect();
+        let mut answers = BTreeMap::new();
+        while let Ok(Some((at, answer))) = timeout_at(deadline, requests.next()).await {
+            let soon = Instant::now() + LEADER_GRACE;
+            match &answer {
+                Ok(status) if status.role == Role::Leader => deadline = deadline.min(soon),
+                Ok(_) => deadline = deadline.min(soon.max(start + STATUS_TIMEOUT)),
+                Err(_) => {}
+            }
+            answers.insert(at, answer);
+        }
+        let leader_term =
+            |answer: &Result<NodeStatus, RequestError>| answer.as_ref().ok()?.leader_term();
+        let leader = answers.values().filter_map(leader_term).max();
+        let mut result = NodeAnswers {
+            has_silent_node: answers.len() < nodes.len(),
+            ..NodeAnswers::default()
+        };
+        for (at, answer) in answers {
+            let node = nodes[at].clone();
+            match answer {
+                Ok(status) if leader.is_some() && status.leader_term() == leader => {
+                    result.leader = Some((node, status));
+                }
+                Ok(status) => result.responding.push((node, Some(status))),
+                Err(RequestError::UnexpectedResponse(_)) => result.responding.push((node, None)),
+                Err(RequestError::ConnectionRefused) => {}
+                Err(RequestError::OutcomeUnknown(_) | RequestError::Unavailable(_)) => {
+                    result.has_silent_node = true
+                }
+            }
+        }
+        Ok(result)
+    }
+}
+
+/// Orders nodes by how complete their data is: first whether a node still has its disk, then the last entry of its log,
+/// then its number of keys. The course chapter's programs report only the number of keys.
+fn completeness(status: &NodeStatus) -> (bool, Option<(Term, Index)>, u64) {
+    let detail = status.detail.as_ref();
+    let last_entry = detail.and_then(|detail| detail.last_entry.as_ref());
+    let has_disk = detail.is_none_or(|detail| !detail.recovering);
+    let last_entry = last_entry.map(|entry| (entry.term, entry.index));
+    (has_disk, last_entry, status.total_keys)
+}

@@ -1,0 +1,5 @@
+//! The commands that read and write keys.
+
+pub(super) mod dump;
+pub(super) mod kv;
+mod leader_finder;

@@ -1,0 +1,493 @@
+//! `chaos --hunt`: describes the cluster of `--up` as a scenario would, lets the hunt play on it, and reports.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use serde_json::json;
+
+use crate::base::text::{clean, format_count};
+use crate::cli::judge::chaos::Chaos;
+use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
+use crate::cli::shared::launch::Launch;
+use crate::cli::shared::report::{
+    BROKEN, INTERRUPTED, UNKNOWN, broken_promise, repeat_line, to_sentence, verdict_reason,
+};
+use crate::cli::shared::shutdown_signal::ShutdownSignal;
+use crate::cli::shared::up_args::Up;
+use crate::cli::shared::{CliError, GlobalArgs, out, report, temporary_cluster};
+use crate::front::views::chaos::RunPage;
+use crate::front::views::intervals;
+use crate::front::views::page::Tone;
+use crate::hosts::cluster::ClusterOptions;
+use crate::hosts::cluster::boot::random_seed;
+use crate::hosts::engines::EngineSpec;
+use crate::model::plan::Expect;
+use crate::trials::harness::temporary_cluster::TemporaryCluster;
+use crate::trials::hunt::shapes::{SHAPES, Schedule};
+use crate::trials::hunt::shrink::{ROUNDS, Violation};
+use crate::trials::hunt::{Hunt, Search, Tally};
+use crate::trials::scenario::Setup;
+
+/// The most nodes of a scenario.
+const MAX_NODES: usize = 9;
+/// Shorter times would drown in the time that steps take.
+const MIN_FAILOVER: Duration = Duration::from_millis(250);
+
+pub(super) async fn run(args: &Chaos, global: &GlobalArgs) -> Result<(), CliError> {
+    let flags = args.flags().ok_or_else(|| {
+        CliError::usage("the hunt starts a new cluster for each schedule, so it needs --up")
+            .hint("for example: cluster chaos --hunt --up '--engine etcd'")
+    })?;
+    if args.expect == Expect::Available {
+        let message = "the hunt cannot judge availability: each of its clients asks one node, which may be cut off";
+        return Err(CliError::usage(message).hint("leave out --hunt"));
+    }
+    let up = temporary_cluster::parse_flags(&flags)?;
+    let Launch {
+        options,
+        engine,
+        sites,
+        servers,
+        ..
+    } = up.launch(global)?;
+    if servers.is_some() {
+        let message =
+            "the hunt writes to the store, and cluster sends your server no request of its own";
+        return Err(CliError::usage(message)
+            .hint("hunt on an engine: --engine patroni; or test your command: cluster sweep"));
+    }
+    let listed = engine
+        .as_ref()
+        .and_then(EngineSpec::listed_nodes)
+        .map(|nodes| nodes.len());
+    let nodes = listed
+        .or(options.nodes)
+        .unwrap_or(engine.as_ref().map_or(3, EngineSpec::default_nodes));
+    if sites.is_some()
+        || options.data_dir.is_some()
+        || options.snapshot_every.is_some()
+        || nodes > MAX_NODES
+    {
+        let message = format!(
+            "the hunt takes one leader, at most {MAX_NODES} nodes, and no --data-dir or --snapshot-every"
+        );
+        return Err(CliError::usage(message).hint("change --up, or leave out --hunt"));
+    }
+    if args.scenario.is_none() {
+        out::check_writable(Some(&new_file(u64::from(std::process::id())))).map_err(|error| {
+            error.hint("say where the hunt may write its file: --scenario FILE")
+        })?;
+    }
+    [&args.history, &args.html, &args.scenario]
+        .into_iter()
+        .try_for_each(|file| out::check_writable(file.as_ref()))?;
+    let boot = |setup: &Setup| {
+        let launch = temporary_cluster::setup_options(setup, global).map(|options| Launch {
+            servers: None,
+            variables: Vec::new(),
+            options: ClusterOptions {
+                recorder: temporary_cluster::recorder(true),
+                ..options
+            },
+            engine: engine.clone(),
+            sites: None,
+        });
+        async { Ok(TemporaryCluster::boot(launch?).await?) }.boxed_local()
+    };
+    let store = engine.as_ref().map(EngineSpec::store);
+    let failover = store
+        .as_ref()
+        .map(|store| Duration::from_millis(store.timers.failover_ms));
+    let hunt = Hunt {
+        head: head(args.expect, &up, &options, engine.is_some(), nodes),
+        failover: failover
+            .unwrap_or(2 * options.election_timeout)
+            .max(MIN_FAILOVER),
+        store,
+        nodes,
+        seed: match args.seed {
+            Some(seed) => seed,
+            // At most six digits, so that it is easy to type.
+            None => random_seed()? % 1_000_000,
+        },
+        boot: &boot,
+        progress: &|line| out::note(global, &clean(line)),
+        log: &|line| out::detail(global, &clean(line.trim_start_matches('\n'))),
+        stop: &ShutdownSignal::new()?.into_token(),
+    };
+    let report = HuntReport {
+        version: match &engine {
+            Some(engine) => engine.version().await,
+            None => Some(format!("cluster {}", env!("CARGO_PKG_VERSION"))),
+        },
+        store: hunt
+            .store
+            .as_ref()
+            .map_or(options.mode.to_string(), |store| store.engine.clone()),
+        left_out: SHAPES
+            .iter()
+            .filter_map(|shape| Some((shape.name, hunt.refusal(shape)?)))
+            .collect(),
+        args,
+        global,
+        up: &up,
+        hunt: &hunt,
+    };
+    if report.left_out.len() == SHAPES.len() {
+        let message = format!(
+            "no schedule is possible here: {}",
+            report.left_out[SHAPES.len() - 1].1
+        );
+        return Err(CliError::usage(message).hint("leave out --hunt"));
+    }
+    out::note(
+        global,
+        &format!(
+            "{}: hunting for {}",
+            report.name(),
+            format_duration(args.time)
+        ),
+    );
+    let mut search = hunt.search(args.time).await;
+    let Some((schedule, run)) = search.found.take() else {
+        return report.write_search(&search);
+    };
+    // The file exists from here on, even if the user ends the command.
+    let file = args.scenario.clone().unwrap_or_else(|| new_file(hunt.seed));
+    let save = |schedule: &Schedule| {
+        out::write(&file, &report.scenario(&file, &hunt.text(schedule, ROUNDS)))
+    };
+    // The second call reports what goes wrong.
+    let _ = save(&schedule);
+    let mut found = hunt.shrink(schedule, run).await;
+    let written = save(&found.schedule);
+    hunt.replay(&mut found).await;
+    report.write_violation(&search, &found, &file, written)
+}
+
+/// Returns the keys of a scenario for this promise and this cluster.
+fn head(
+    expect: Expect,
+    up: &Up,
+    options: &ClusterOptions,
+    has_engine: bool,
+    nodes: usize,
+) -> String {
+    let mut text = match expect {
+        Expect::Promised => String::new(),
+        expect => format!("promise = \"{}\"\n", name_of(expect)),
+    };
+    text += &format!("\n[cluster]\nnodes = {nodes}\n");
+    // A string in JSON is also one in TOML.
+    let mut add = |key: &str, value: serde_json::Value| text += &format!("{key} = {value}\n");
+    if let Some(engine) = &up.engine {
+        add("engine", json!(engine));
+    }
+    if !up.settings.is_empty() {
+        add("settings", json!(up.settings));
+    }
+    if !has_engine {
+        add("election", json!(name_of(options.mode.election)));
+        add("replication", json!(name_of(options.mode.replication)));
+        add("heartbeat", json!(format_duration(options.heartbeat)));
+        add(
+            "election-timeout",
+            json!(format_duration(options.election_timeout)),
+        );
+        add(
+            "write-timeout",
+            json!(format_duration(options.write_timeout)),
+        );
+        add("fixed-timeout", json!(!options.raft.random_timeout));
+        add("pre-vote", json!(options.raft.pre_vote));
+        add("check-quorum", json!(options.raft.check_quorum));
+    }
+    text
+}
+
+/// Returns a name in the current directory that no file has.
+fn new_file(seed: u64) -> PathBuf {
+    let name = |number| match number {
+        1 => PathBuf::from(format!("hunt-{seed}.toml")),
+        _ => PathBuf::from(format!("hunt-{seed}-{number}.toml")),
+    };
+    (1..u32::MAX)
+        .map(name)
+        .find(|file| file.symlink_metadata().is_err())
+        .unwrap_or_default()
+}
+
+struct HuntReport<'a> {
+    args: &'a Chaos,
+    global: &'a GlobalArgs,
+    up: &'a Up,
+    hunt: &'a Hunt<'a>,
+    /// The name of the engine, or the mode.
+    store: String,
+    version: Option<String>,
+    /// The shapes that this cluster cannot have, each with the reason.
+    left_out: Vec<(&'static str, String)>,
+}
+
+impl HuntReport<'_> {
+    fn name(&self) -> String {
+        let nodes = format_count(self.hunt.nodes, "node", "nodes");
+        format!("{}, {nodes}, seed {}", self.store, self.hunt.seed)
+    }
+
+    fn hunt_command(&self) -> String {
+        let command = CommandLine::new("chaos")
+            .flag("hunt", true)
+            .option("seed", self.hunt.seed);
+        let command = command.option("for", format_duration(self.args.time));
+        let command = command.option_unless_default(
+            "expect",
+            name_of(self.args.expect),
+            name_of(Expect::Promised),
+        );
+        let up = self.args.up.as_deref();
+        self.args.shortcuts.repeat(up, command).to_string()
+    }
+
+    /// A file names no program of the user, and it may lie in another directory than a recipe.
+    fn run_command(&self, file: &Path) -> String {
+        let recipe = self
+            .up
+            .engine
+            .clone()
+            .filter(|name| name.contains(['/', '.']));
+        let options = recipe
+            .map(|path| ("engine", path))
+            .into_iter()
+            .chain(self.up.program.given());
+        let command = CommandLine::new("run").path(file);
+        options
+            .fold(command, |command, (name, value)| {
+                command.option(name, value)
+            })
+            .to_string()
+    }
+
+    fn scenario(&self, file: &Path, text: &str) -> String {
+        let store = self
+            .version
+            .as_ref()
+            .filter(|_| self.up.engine.is_some())
+            .unwrap_or(&self.store);
+        let comments = [
+            format!("This schedule broke the promise ({store}). To play it:"),
+            format!("    {}", self.run_command(file)),
+            format!(
+                "Timing differs from run to run, so it repeats until the promise breaks, at most {ROUNDS} times."
+            ),
+        ];
+        comments
+            .map(|line| format!("# {}\n", clean(&line)))
+            .concat()
+            + "\n"
+            + text
+    }
+
+    fn version_line(&self) -> Option<String> {
+        self.version
+            .as_ref()
+            .map(|version| format!("  version: {}", clean(version)))
+    }
+
+    fn summary(&self, verdict: &str, search: &Search) -> serde_json::Value {
+        let left_out: Vec<_> = self
+            .left_out
+            .iter()
+            .map(|(shape, why)| json!({"shape": shape, "why": why}))
+            .collect();
+        json!({
+            "verdict": verdict,
+            "expect": name_of(self.args.expect),
+            "store": self.store,
+            "version": self.version,
+            "nodes": self.hunt.nodes,
+            "seed": self.hunt.seed,
+            "interrupted": self.hunt.stop.is_cancelled(),
+            "shapes": search.tallies,
+            "shapesLeftOut": left_out,
+            "notChecked": search.not_checked.as_deref().unwrap_or_default(),
+            "unknown": null,
+            "broken": null,
+            "again": self.hunt_command(),
+        })
+    }
+
+    fn write_search(&self, search: &Search) -> Result<(), CliError> {
+        let client = self
+            .hunt
+            .store
+            .as_ref()
+            .map(|store| store.capabilities.client.as_ref());
+        let shows_leaders = client.is_none_or(|client| client.is_some_and(|client| client.leaders));
+        let unknown = search
+            .why_unknown(shows_leaders && self.hunt.nodes >= 3 && !self.hunt.has_fixed_leader());
+        let (verdict, exit) = match &unknown {
+            _ if self.hunt.stop.is_cancelled() => ("unknown", INTERRUPTED),
+            Some(_) => ("unknown", UNKNOWN),
+            None => ("kept", 0),
+        };
+        let promise = match (self.args.expect, &self.hunt.store) {
+            (Expect::Promised, Some(store)) => store.promise.text.clone(),
+            (Expect::Promised, None) => format!("what {} promises", self.store),
+            (expect, _) => name_of(expect),
+        };
+        let played = format_count(search.total(|it| it.played), "schedule", "schedules");
+        let mut lines = vec![match &unknown {
+            _ if exit == INTERRUPTED => format!(
+                "{}: INTERRUPTED after {played} without a violation",
+                self.name()
+            ),
+            Some(why) => format!("{}: UNKNOWN: {why}", self.name()),
+            None => format!("{}: KEPT in {played}: {promise}", self.name()),
+        }];
+        lines.push(format!(
+            "  {:24}  played  came about  a new leader acknowledged a write",
+            "shape"
+        ));
+        for (
+            shape,
+            Tally {
+                played,
+                came_about,
+                failovers,
+                ..
+            },
+        ) in &search.tallies
+        {
+            lines.push(format!(
+                "  {shape:24}  {played:6}  {came_about:10}  {failovers:6}"
+            ));
+        }
+        if search.tallies.values().any(|it| it.played < 2) {
+            lines.push(
+                "  this was short: a longer --for plays each shape more than once".to_owned(),
+            );
+        }
+        for (shape, Tally { unknown, .. }) in &search.tallies {
+            lines.extend(
+                unknown
+                    .first()
+                    .map(|why| format!("  no verdict: {} of {shape}: {why}", unknown.len())),
+            );
+        }
+        lines.extend(
+            self.left_out
+                .iter()
+                .map(|(shape, why)| format!("  left out: {shape}: {why}")),
+        );
+        lines.extend(
+            search
+                .not_checked
+                .iter()
+                .flatten()
+                .map(|it| format!("  {it}")),
+        );
+        lines.extend(self.version_line());
+        lines.push(repeat_line(&self.hunt_command()));
+        let mut summary = self.summary(verdict, search);
+        summary["unknown"] = json!(unknown);
+        let text: Vec<String> = lines.iter().map(|line| clean(line)).collect();
+        report::finish(self.global, exit, [], (&summary, &text.join("\n")))
+    }
+
+    fn write_violation(
+        &self,
+        search: &Search,
+        found: &Violation,
+        file: &Path,
+        written: Result<(), CliError>,
+    ) -> Result<(), CliError> {
+        let (run, again) = (&found.run, self.run_command(file));
+        let why = clean(&verdict_reason(&run.outcome.verdict).unwrap_or_default());
+        let steps = format_count(found.schedule.steps.len(), "step", "steps");
+        let replays = format!(
+            "it showed a violation in {} of {} replays",
+            found.shown, found.replays
+        );
+        let html = self.page(found, &why, &replays, &again);
+        let page = match &self.args.html {
+            Some(page) => out::write(page, &html).map(|()| page.display().to_string()),
+            None => out::write_new_page(None, "hunt", &html),
+        };
+        let history = self
+            .args
+            .history
+            .as_ref()
+            .map(|file| out::write(file, &run.played.run.to_json_lines()));
+        let mut lines = vec![format!("{}: BROKEN: {why}", self.name())];
+        lines.extend(report::operations(
+            &run.outcome.verdict,
+            &run.findings.asked,
+        ));
+        lines.push(format!(
+            "  schedule {} broke it, of the shape {}; the file has {steps}, and shrinking removed {}",
+            search.total(|it| it.played),
+            found.schedule.shape.name,
+            found.removed_steps
+        ));
+        lines.push(format!("  scenario: {}; {replays}", file.display()));
+        lines.extend(page.iter().map(|page| format!("  page: {page}")));
+        lines.extend(self.version_line());
+        lines.push(repeat_line(&again));
+        let broken = broken_promise(&run.outcome.verdict);
+        let cited = run
+            .played
+            .run
+            .history_of(|it| broken.is_some_and(|broken| broken.events.contains(&it.invoked)));
+        let operations = cited.operations.iter().map(|it| {
+            json!({"client": it.process, "node": run.findings.asked.get(&it.invoked), "what": intervals::describe_with_key(&cited, it)})
+        });
+        let mut summary = self.summary("broken", search);
+        summary["broken"] = json!({
+            "invariant": broken.map(|it| &it.invariant),
+            "what": broken.map(|it| &it.description),
+            "operations": operations.collect::<Vec<_>>(),
+            "shape": found.schedule.shape.name,
+            "scenario": file.display().to_string(),
+            "removedSteps": found.removed_steps,
+            "replays": found.replays,
+            "shown": found.shown,
+            "page": page.as_ref().ok(),
+            "again": again,
+        });
+        let files = [written, page.map(drop)].into_iter().chain(history);
+        report::finish(self.global, BROKEN, files, (&summary, &lines.join("\n")))
+    }
+
+    fn page(&self, found: &Violation, why: &str, replays: &str, again: &str) -> String {
+        let (run, broken) = (&found.run, broken_promise(&found.run.outcome.verdict));
+        let steps = run
+            .played
+            .steps
+            .iter()
+            .map(|step| format!("{:7.3} s  {}\n", step.at_ms as f64 / 1e3, step.what));
+        let page = RunPage {
+            name: &format!("{}: {}", self.name(), found.schedule.shape.name),
+            verdict: "broken",
+            tone: Tone::Bad,
+            facts: report::write_facts(&run.outcome.measures, &run.outcome.losses)
+                .into_iter()
+                .chain(self.version.clone())
+                .collect(),
+            why: vec![
+                to_sentence(why),
+                to_sentence(&format!(
+                    "The scenario plays this schedule again; {replays}"
+                )),
+            ],
+            explanation: broken.and_then(|broken| broken.explanation.as_ref()),
+            broken,
+            lost: &run.outcome.losses.lost,
+            run: &run.played.run,
+            measured: steps.collect(),
+            repeat_command: again,
+        };
+        page.saved(run.recording.clone().unwrap_or_default())
+    }
+}

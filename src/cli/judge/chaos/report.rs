@@ -1,0 +1,716 @@
+//! The report of a chaos run, as text, JSON or a page.
+
+use std::path::Path;
+use std::process::ExitStatus;
+use std::time::Duration;
+
+use serde::Serialize;
+use serde_json::{Value as Json, json};
+
+use crate::base::text::{clean, format_count};
+use crate::check::History;
+use crate::cli::judge::chaos::Chaos;
+use crate::cli::judge::chaos::planning::PlannedRun;
+use crate::cli::judge::sim::search_config::format_kinds;
+use crate::cli::shared::client_command::exit_code;
+use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
+use crate::cli::shared::report::{
+    BROKEN, INTERRUPTED, UNKNOWN, broken_promise, explanation_text, repeat_line, to_sentence,
+    verdict_name, verdict_reason, write_facts,
+};
+use crate::cli::shared::{CliError, GlobalArgs, out, report};
+use crate::front::views::chaos::RunPage;
+use crate::front::views::intervals;
+use crate::front::views::page::Tone;
+use crate::hosts::process::describe_exit;
+use crate::model::faults::fault_text;
+use crate::model::faults::target::Target;
+use crate::model::plan::Expect;
+use crate::model::plan::{PlanStep, TimedStep};
+use crate::model::wire::data::Consistency;
+use crate::sim::recording::without_views;
+use crate::trials::chaos::loss_causes::{LossGroup, explain_losses};
+use crate::trials::chaos::losses::Losses;
+use crate::trials::chaos::measures::Measures;
+use crate::trials::chaos::not_checked::{Check, NotChecked};
+use crate::trials::chaos::store_plan::{default_rate, extras_of, is_own_program};
+use crate::trials::chaos::verdict::{BrokenPromise, Verdict};
+use crate::trials::harness::recorded_run::{RecordedFault, RecordedRun};
+
+pub(super) struct ChaosReport<'a> {
+    pub(super) args: &'a Chaos,
+    pub(super) global: &'a GlobalArgs,
+    /// How long it took to check the recording.
+    pub(super) judging: Duration,
+    pub(super) planned: &'a PlannedRun,
+    pub(super) run: &'a RecordedRun,
+    pub(super) losses: &'a Losses,
+    pub(super) measures: &'a Measures,
+    pub(super) verdict: &'a Verdict,
+    pub(super) command_status: Option<ExitStatus>,
+    /// The text of the cluster's recording, if the run is drawn and there is one.
+    pub(super) recorded: Option<String>,
+}
+
+/// The report lists the longest outages, up to this number.
+const MAX_LISTED: usize = 8;
+
+/// Text and page list so many lost writes of each cause. The JSON has all.
+const MAX_LISTED_WRITES: usize = 1000;
+
+const WRITES_PER_LINE: usize = 8;
+
+/// Prints the schedule before the run.
+pub(super) fn announce(global: &GlobalArgs, planned: &PlannedRun, args: &Chaos) {
+    let time = humantime::format_duration(args.time);
+    let (plan, name) = (&planned.plan, planned.name(false));
+    let load = format!(
+        "{} operations a second by {} clients",
+        args.rate(planned.store.as_ref()),
+        args.clients()
+    );
+    let run = match (args.clients(), args.command.is_empty()) {
+        (0, _) => format!("{name}: faults while the command runs, for at most {time}"),
+        (_, true) => format!("{name}: {time} of {load} on {} keys", args.keys),
+        (_, false) => format!(
+            "{name}: the command, and at most {time} of {load} on {} keys",
+            args.keys
+        ),
+    };
+    out::note(global, &run);
+    if planned.is_attached() {
+        return out::note(
+            global,
+            "chaos injects no faults into an attached cluster: break it by other means now",
+        );
+    }
+    for line in planned.left_out_lines() {
+        out::note(global, &line);
+    }
+    out::note(global, "planned:");
+    for TimedStep { at, step } in &plan.steps {
+        let what = match step {
+            PlanStep::Fault { fault, .. } => extras_of(planned.store.as_ref(), fault)
+                .describe(fault, &fault_text::describe(fault, plan.nodes)),
+            PlanStep::Operate {
+                operation, target, ..
+            } => operation.describe(target.as_ref().map(Target::as_str)),
+            PlanStep::Heal(_) | PlanStep::Invoke { .. } => continue,
+        };
+        out::note(global, &format!("  {:7.3} s  {what}", *at as f64 / 1e6));
+    }
+}
+
+impl ChaosReport<'_> {
+    /// Writes the files, prints the report, and returns the exit code of the verdict.
+    pub(super) fn write(&self) -> Result<(), CliError> {
+        let files = [
+            self.args
+                .history
+                .as_ref()
+                .map(|file| self.write_history(file)),
+            self.args.html.as_ref().map(|file| self.draw(file)),
+        ];
+        let report = (&self.summary(), &*self.text());
+        report::finish(
+            self.global,
+            self.exit(),
+            files.into_iter().flatten(),
+            report,
+        )
+    }
+
+    fn write_history(&self, file: &Path) -> Result<(), CliError> {
+        out::write(file, &self.run.to_json_lines())?;
+        let check = CommandLine::new("check").path(file);
+        let file = file.display();
+        out::note(
+            self.global,
+            &format!("the operations of all clients are in {file}; to check them again: {check}"),
+        );
+        Ok(())
+    }
+
+    fn exit(&self) -> u8 {
+        match self.verdict() {
+            // An interrupted run can have broken its promise, too.
+            "broken" => BROKEN,
+            _ if self.run.final_state.is_interrupted => INTERRUPTED,
+            "kept" => 0,
+            _ => UNKNOWN,
+        }
+    }
+
+    fn is_below_min_availability(&self) -> bool {
+        let least = self.args.min_availability;
+        let has_operations = self.measures.operations + self.measures.skipped > 0;
+        let judge = self.planned.judge(self.args);
+        let is_valid = judge.bypass().is_none()
+            && judge.why_client_is_suspect(self.run).is_none()
+            && self.run.final_state.not_observed.is_none();
+        is_valid && has_operations && least.is_some_and(|least| self.measures.availability < least)
+    }
+
+    fn verdict(&self) -> &'static str {
+        match self.verdict {
+            Verdict::Kept | Verdict::Unknown(_) if self.is_below_min_availability() => "broken",
+            verdict => verdict_name(verdict),
+        }
+    }
+
+    /// Returns the verdict and the number of lost writes. A weak mode can keep its promise although writes are lost,
+    /// and the headline must not hide this.
+    fn headline(&self, verdict: &str) -> String {
+        let allowed = self
+            .losses
+            .headline(&self.promise(), "--expect no-lost-acks");
+        let expected = self.expected();
+        match (self.verdict(), allowed, self.losses.counted()) {
+            // The author of a program asks whether it is correct.
+            ("kept", Some(allowed), _) if is_own_program(self.planned.store.as_ref()) => {
+                format!("{verdict}: {expected}; {allowed}")
+            }
+            ("kept", Some(allowed), _) => allowed,
+            (_, _, Some(lost)) => format!("{verdict}: {expected}; {lost}"),
+            (_, _, None) => format!("{verdict}: {expected}"),
+        }
+    }
+
+    fn effective_faults(&self) -> impl Iterator<Item = &RecordedFault> {
+        self.run.faults.iter().filter(|s| s.skip_reason.is_none())
+    }
+
+    /// Without a store client, nothing else can be observed.
+    fn is_judged_by_command(&self) -> bool {
+        let store = self.planned.store.as_ref();
+        store.is_some_and(|store| store.capabilities.client.is_none())
+    }
+
+    /// Describes the promise that was checked.
+    fn expected(&self) -> String {
+        if self.is_judged_by_command() {
+            return "success of the command".to_owned();
+        }
+        let promise = match self.planned.plan.expect {
+            _ if self.args.clients() == 0 => "convergence".to_owned(),
+            Expect::Promised => format!("what {} promises", self.promise()),
+            _ => self.promise(),
+        };
+        match self.command_status {
+            Some(_) => format!("success of the command, and {promise}"),
+            None => promise,
+        }
+    }
+
+    fn name(&self) -> String {
+        self.planned.name(self.args.sim)
+    }
+
+    /// Returns a short name of the promise: the store, or the value of `--expect`.
+    fn promise(&self) -> String {
+        match self.args.expect {
+            Expect::Promised => self.planned.store_name(),
+            other => name_of(other),
+        }
+    }
+
+    fn not_checked(&self) -> Vec<NotChecked> {
+        let judge = self.planned.judge(self.args);
+        let mut all = judge.not_checked(self.run);
+        // Without clients, only convergence is judged.
+        all.retain(|one| self.args.clients() > 0 || one.what == Check::Convergence);
+        all.retain(|_| !self.is_judged_by_command());
+        all.extend(
+            judge
+                .untested_faults(self.run)
+                .filter(|_| !self.is_judged_by_command()),
+        );
+        all.extend_from_slice(&self.planned.gaps);
+        all
+    }
+
+    /// Returns `None` if no loss was found, but not all keys were read.
+    fn lost(&self) -> Option<usize> {
+        let is_checked = self.args.clients() > 0
+            && self
+                .not_checked()
+                .iter()
+                .all(|one| one.what != Check::LostWrites);
+        Some(self.losses.lost.len()).filter(|lost| is_checked || *lost > 0)
+    }
+
+    /// Returns `None` if the store reports no leaders.
+    fn leader_changes(&self) -> Option<usize> {
+        let client = self
+            .planned
+            .store
+            .as_ref()
+            .and_then(|store| store.capabilities.client.as_ref());
+        client
+            .is_none_or(|client| client.leaders)
+            .then_some(self.measures.leader_changes)
+    }
+
+    /// Returns `None` for the built-in store and for sites, whose nodes report their losses themselves.
+    fn loss_groups(&self) -> Option<Vec<LossGroup>> {
+        self.planned
+            .store
+            .as_ref()
+            .filter(|store| !store.has_sites())
+            .map(|_| explain_losses(self.run, self.losses))
+    }
+
+    /// Returns the causes of losses. If the losses count against the store, the writes follow each cause.
+    fn lost_writes(&self) -> Vec<String> {
+        let is_convicted = broken_promise(self.verdict).is_some();
+        let mut lines = Vec::new();
+        for group in self.loss_groups().unwrap_or_default() {
+            lines.push(format!("  {group}"));
+            if !is_convicted {
+                continue;
+            }
+            let writes = group.writes.iter().take(MAX_LISTED_WRITES);
+            let writes: Vec<&str> = writes.map(|write| &*write.what).collect();
+            lines.extend(
+                writes
+                    .chunks(WRITES_PER_LINE)
+                    .map(|some| format!("    {}", some.join(", "))),
+            );
+            if let more @ 1.. = group.writes.len() - writes.len() {
+                lines.push(format!("    … and {more} more, which --json lists"));
+            }
+        }
+        lines
+    }
+
+    /// Returns the client and the description of each operation that shows the violation.
+    fn evidence(&self, broken: &BrokenPromise) -> Option<Vec<(String, String)>> {
+        let describe = |history: &History, number: usize| {
+            let operation = &history.operations[number];
+            (
+                operation.process.clone(),
+                intervals::describe_with_key(history, operation),
+            )
+        };
+        match (&broken.explanation, &broken.events[..]) {
+            (Some(found), _) => Some(
+                found
+                    .operations
+                    .iter()
+                    .map(|n| describe(&found.history, *n))
+                    .collect(),
+            ),
+            // A pair of operations violates a session guarantee.
+            (None, pair @ [_, _]) if self.planned.store.is_some() => {
+                let history = self.run.history_of(|one| pair.contains(&one.invoked));
+                Some(
+                    (0..history.operations.len())
+                        .map(|n| describe(&history, n))
+                        .collect(),
+                )
+            }
+            (None, _) => None,
+        }
+    }
+
+    fn text(&self) -> String {
+        let verdict = self.verdict().to_uppercase();
+        let mut lines = vec![format!("{}: {}", self.name(), self.headline(&verdict))];
+        let reasons = self.reasons();
+        lines.extend(reasons.iter().map(|why| format!("  {why}")));
+        if let Verdict::Broken(broken) = self.verdict {
+            let explanation = broken.explanation.as_ref().map(intervals::explanation);
+            lines.extend(explanation);
+        }
+        lines.extend(self.gaps().iter().map(|gap| format!("  {gap}")));
+        lines.extend(self.measured());
+        let can_hunt = !self.planned.is_attached()
+            && !self
+                .planned
+                .store
+                .as_ref()
+                .is_some_and(|store| store.has_sites());
+        if self.verdict() == "kept" && can_hunt && self.args.command.is_empty() {
+            lines.push("  random faults seldom make messages old; for schedules that do: cluster chaos --hunt --up '…'".to_owned());
+        }
+        lines.push(repeat_line(&self.repeat_command()));
+        lines.join("\n")
+    }
+
+    /// Returns the measurements, one in each line.
+    fn measured(&self) -> Vec<String> {
+        let measures = self.measures;
+        let mut lines = self.lost_writes();
+        lines.extend(
+            self.command_status
+                .map(|status| format!("  the command {}", describe_exit(status))),
+        );
+        let faults = format!(
+            "{} took effect{}",
+            format_count(self.effective_faults().count(), "fault", "faults"),
+            match self.run.faults.len() - self.effective_faults().count() {
+                0 => String::new(),
+                n => format!(", {n} did not"),
+            }
+        );
+        if self.args.clients() == 0 {
+            lines.push(format!("  {faults}"));
+            lines.extend(self.planned.left_out_lines());
+            return lines;
+        }
+        let final_operations = self
+            .run
+            .operations
+            .iter()
+            .filter(|operation| operation.is_final);
+        lines.push(format!(
+            "  {}, and {} more after the cluster had settled; {} \
+            acknowledged; {}, {} with unknown outcome{}",
+            format_count(measures.operations, "operation", "operations"),
+            final_operations.count(),
+            format_count(measures.acknowledged, "write", "writes"),
+            self.lost()
+                .map_or("losses not checked".to_owned(), |lost| format!(
+                    "{lost} of them lost"
+                )),
+            measures.ambiguous,
+            match measures.skipped {
+                0 => String::new(),
+                n => format!("; {n} skipped, because their client was busy"),
+            }
+        ));
+        if !self.losses.unreported.is_empty() {
+            let (reported, unreported) = (self.reported(), self.losses.unreported.len());
+            lines.push(format!(
+            "  the cluster reported {reported} of the lost writes, and did not report {unreported}"
+            ));
+        }
+        lines.push(format!(
+            "  {faults}; {}",
+            match self.leader_changes() {
+                None => "changes of leader not checked".to_owned(),
+                Some(0) => "the leader never changed".to_owned(),
+                Some(1) => "the leader changed once".to_owned(),
+                Some(n) => format!("the leader changed {n} times"),
+            }
+        ));
+        lines.extend(self.planned.left_out_lines());
+        lines.extend(self.outages());
+        lines.extend(self.latencies());
+        if let (Some(counted), Some(each)) = (measures.messages, measures.messages_per_operation) {
+            lines.push(format!(
+                "  {each:.1} messages for each operation: the nodes \
+                exchanged {} messages, and {} heartbeats and answers to them",
+                counted.others, counted.heartbeats
+            ));
+        }
+        lines
+    }
+
+    /// Returns the reasons for the verdict, without the drawing of operations.
+    fn reasons(&self) -> Vec<String> {
+        let mut reasons = Vec::new();
+        if self.verdict() == "broken" && !matches!(self.verdict, Verdict::Broken(_)) {
+            reasons.push(format!(
+                "{:.2} % of the operations were answered; --min-availability requires {} %",
+                self.measures.availability,
+                self.args.min_availability.unwrap_or_default()
+            ));
+        }
+        reasons.extend(verdict_reason(self.verdict));
+        let undrawn = broken_promise(self.verdict).filter(|broken| broken.explanation.is_none());
+        for (client, what) in undrawn
+            .and_then(|broken| self.evidence(broken))
+            .unwrap_or_default()
+        {
+            reasons.push(format!("client {client}: {what}"));
+        }
+        if self.run.final_state.is_interrupted {
+            reasons.push("the run was interrupted".to_owned());
+        }
+        // A reason can quote values that clients read, so control characters are escaped.
+        reasons.iter().map(|why| clean(why)).collect()
+    }
+
+    /// Returns what was not checked, unless that is already the reason for the verdict.
+    fn gaps(&self) -> Vec<String> {
+        let reason = verdict_reason(self.verdict);
+        let gaps = self.not_checked().into_iter().map(|gap| gap.to_string());
+        gaps.filter(|gap| Some(gap) != reason.as_ref())
+            .map(|gap| clean(&gap))
+            .collect()
+    }
+
+    /// Returns how many of the lost writes the cluster itself reported.
+    fn reported(&self) -> usize {
+        self.losses.lost.len() - self.losses.unreported.len()
+    }
+
+    fn outages(&self) -> Vec<String> {
+        let (measures, all) = (self.measures, &self.measures.outages);
+        let mut lines = vec![format!(
+            "  {:.2} % answered; no write was acknowledged for {:.0} ms in total{}",
+            measures.availability,
+            measures.unavailable_ms(),
+            if all.is_empty() { "" } else { ":" }
+        )];
+        let mut longest: Vec<_> = all.iter().collect();
+        longest.sort_by(|a, b| b.lasted_ms.total_cmp(&a.lasted_ms));
+        longest.truncate(MAX_LISTED);
+        longest.sort_by(|a, b| a.from_ms.total_cmp(&b.from_ms));
+        for outage in longest {
+            let after = outage.after.as_deref();
+            lines.push(format!(
+                "    {:6.0} ms, from {:.3} s on, after: {}",
+                outage.lasted_ms,
+                outage.from_ms / 1e3,
+                after.unwrap_or(if self.planned.is_attached() {
+                    "no fault of chaos"
+                } else {
+                    "no fault"
+                })
+            ));
+        }
+        if all.len() > MAX_LISTED {
+            lines.push(format!("    … and {} shorter", all.len() - MAX_LISTED));
+        }
+        lines
+    }
+
+    fn latencies(&self) -> Vec<String> {
+        let mut lines = vec!["  latency              p50         p99".to_owned()];
+        let names = ["before faults", "during", "after"];
+        for (name, latency) in names.iter().zip(&self.measures.latency) {
+            lines.push(match latency.answers {
+                0 => format!("    {name:<13}       -           -      (no answer)"),
+                n => format!(
+                    "    {name:<13} {:>7.1} ms  {:>7.1} ms   ({})",
+                    latency.p50_ms,
+                    latency.p99_ms,
+                    format_count(n, "answer", "answers")
+                ),
+            });
+        }
+        lines
+    }
+
+    /// Returns the command that repeats this run.
+    fn repeat_command(&self) -> String {
+        let args = self.args;
+        let command = match args.flags() {
+            Some(_) => CommandLine::new("chaos"),
+            // Without --up, the running cluster determines the mode and the nodes, even with --sim.
+            None => CommandLine::for_cluster(self.global, "chaos"),
+        };
+        let store = self.planned.store.as_ref();
+        let targets: Vec<&str> = args.target.iter().map(Target::as_str).collect();
+        let command = command
+            .option("seed", self.planned.plan.seed)
+            .option("for", format_duration(args.time))
+            .option_unless_default(
+                "faults",
+                format_kinds(&args.faults.0),
+                super::FAULTS.to_owned(),
+            )
+            .option_unless_default("target", targets.join(","), super::TARGETS.to_owned())
+            .option_unless_default("clients", args.clients(), 5)
+            .option_unless_default("rate", args.rate(store), default_rate(store))
+            .option_unless_default("keys", args.keys, 5)
+            .option_unless_default("expect", name_of(args.expect), name_of(Expect::Promised))
+            .option_unless_default(
+                "consistency",
+                args.consistency.map_or("", Consistency::as_str),
+                "",
+            );
+        let command = match args.min_availability {
+            Some(least) => command.option("min-availability", format!("{least}%")),
+            None => command,
+        };
+        let command = command.flag("sim", args.sim);
+        let command = args.shortcuts.repeat(args.up.as_deref(), command);
+        command.then_command(&args.command).to_string()
+    }
+}
+
+#[derive(Serialize)]
+struct ChaosSummary<'a> {
+    verdict: &'a str,
+    #[serde(rename = "commandExitCode", skip_serializing_if = "Option::is_none")]
+    command_exit_code: Option<u8>,
+    expect: String,
+    mode: Option<String>,
+    engine: Option<&'a str>,
+    consistency: Option<Consistency>,
+    nodes: usize,
+    seed: u64,
+    simulated: bool,
+    interrupted: bool,
+    acknowledged: usize,
+    lost: Option<usize>,
+    lost_reported: Option<usize>,
+    lost_unreported: Option<usize>,
+    ambiguous: usize,
+    faults: Vec<Json>,
+    leader_changes: Option<usize>,
+    unavailable_ms: f64,
+    #[serde(flatten)]
+    measures: Json,
+    judging_ms: u64,
+    broken: Option<Json>,
+    unknown: Option<&'a str>,
+    #[serde(rename = "notChecked")]
+    not_checked: Vec<NotChecked>,
+    #[serde(rename = "faultsLeftOut")]
+    faults_left_out: Vec<Json>,
+    losses: Option<Vec<LossGroup>>,
+    again: String,
+}
+
+impl ChaosReport<'_> {
+    fn summary(&self) -> ChaosSummary<'_> {
+        let measures = self.measures;
+        let store = self.planned.store.as_ref();
+        let left_out = self.planned.left_out.iter();
+        ChaosSummary {
+            verdict: self.verdict(),
+            command_exit_code: self.command_status.map(exit_code),
+            expect: name_of(self.planned.plan.expect),
+            mode: store.is_none().then(|| self.planned.store_name()),
+            engine: store.map(|store| &*store.engine),
+            consistency: self.args.consistency,
+            nodes: self.planned.plan.nodes,
+            seed: self.planned.plan.seed,
+            simulated: self.args.sim,
+            interrupted: self.run.final_state.is_interrupted,
+            acknowledged: measures.acknowledged,
+            lost: self.lost(),
+            lost_reported: store.is_none().then(|| self.reported()),
+            lost_unreported: store.is_none().then_some(self.losses.unreported.len()),
+            ambiguous: measures.ambiguous,
+            faults: self
+                .run
+                .faults
+                .iter()
+                .map(|fault| self.fault_json(fault))
+                .collect(),
+            leader_changes: self.leader_changes(),
+            unavailable_ms: measures.unavailable_ms(),
+            measures: json!({
+                "operations": measures.operations,
+                "left_out": measures.skipped,
+                "outside_faults": measures.outside_faults,
+                "availability_percent": measures.availability,
+                "outages": measures.outages,
+                "latency": {
+                    "before": measures.latency[0],
+                    "during": measures.latency[1],
+                    "after": measures.latency[2],
+                },
+                "messages": measures.messages,
+                "messages_per_operation": measures.messages_per_operation,
+            }),
+            judging_ms: self.judging.as_millis() as u64,
+            broken: match self.verdict {
+                Verdict::Broken(broken) => Some(broken_json(broken, self.evidence(broken))),
+                Verdict::Kept | Verdict::Unknown(_) if self.is_below_min_availability() => {
+                    let what = format!("{:.2} % were answered", measures.availability);
+                    Some(json!({"invariant": "availability", "what": what}))
+                }
+                Verdict::Kept | Verdict::Unknown(_) => None,
+            },
+            unknown: match self.verdict {
+                Verdict::Unknown(why) => Some(why),
+                Verdict::Kept | Verdict::Broken(_) => None,
+            },
+            not_checked: self.not_checked(),
+            faults_left_out: left_out
+                .map(|(kind, why)| json!({"kind": name_of(*kind), "why": why}))
+                .collect(),
+            losses: self.loss_groups(),
+            again: self.repeat_command(),
+        }
+    }
+
+    fn fault_json(&self, fault: &RecordedFault) -> Json {
+        json!({
+        "number": fault.number,
+        "planned": fault.planned,
+        "what": fault.description,
+        "whom": fault.nodes,
+        "from_ms": fault.from as f64 / 1e3,
+        "until_ms": fault.until.map(|until| until as f64 / 1e3),
+        "took_effect": fault.skip_reason.is_none(),
+        "why_not": fault.skip_reason,
+            })
+    }
+}
+
+fn broken_json(broken: &BrokenPromise, evidence: Option<Vec<(String, String)>>) -> Json {
+    let to_json = |(process, what)| json!({"process": process, "what": what});
+    let operations: Option<Vec<Json>> = evidence.map(|all| all.into_iter().map(to_json).collect());
+    json!({
+        "invariant": broken.invariant,
+        "what": broken.description,
+        "operations": operations,
+    })
+}
+
+impl ChaosReport<'_> {
+    fn draw(&self, file: &Path) -> Result<(), CliError> {
+        let broken = broken_promise(self.verdict);
+        let explanation = broken.and_then(|broken| broken.explanation.as_ref());
+        let mut why: Vec<String> = self.reasons().iter().map(|why| to_sentence(why)).collect();
+        why.extend(explanation.map(explanation_text));
+        why.extend(
+            self.loss_groups()
+                .iter()
+                .flatten()
+                .map(|group| format!("{group}.")),
+        );
+        why.extend(self.gaps().iter().map(|gap| to_sentence(gap)));
+        let [acknowledged, lost, ambiguous] = write_facts(self.measures, self.losses);
+        let lost = self
+            .lost()
+            .map_or("losses not checked".to_owned(), |_| lost);
+        let measured = self.measured();
+        let measured: Vec<&str> = measured
+            .iter()
+            .map(|line| line.get(2..).unwrap_or(""))
+            .collect();
+        let page = RunPage {
+            name: &self.name(),
+            verdict: &self.headline(self.verdict()),
+            tone: match self.verdict() {
+                "kept" if self.losses.lost.is_empty() => Tone::Good,
+                // The mode allows lost writes, so they are no failure, but no success, either.
+                "kept" => Tone::Unknown,
+                "broken" => Tone::Bad,
+                _ => Tone::Unknown,
+            },
+            facts: [format_count(
+                self.measures.operations,
+                "operation",
+                "operations",
+            )]
+            .into_iter()
+            .chain([acknowledged, lost, ambiguous])
+            .chain([format_count(
+                self.effective_faults().count(),
+                "fault",
+                "faults",
+            )])
+            .collect(),
+            why,
+            explanation: explanation.filter(|e| e.operations.len() <= intervals::MAX_OPERATIONS),
+            broken,
+            lost: &self.losses.lost,
+            run: self.run,
+            measured: measured.join("\n"),
+            repeat_command: &self.repeat_command(),
+        };
+        // A running cluster may record nothing.
+        let recorded = self.recorded.clone();
+        let recorded = recorded.unwrap_or_else(|| without_views(&self.planned.plan));
+        report::write_page(file, &page.saved(recorded), self.global)
+    }
+}

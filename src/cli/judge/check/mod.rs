@@ -1,0 +1,259 @@
+//! `check`: decides whether recorded histories are linearizable, or have another property.
+
+mod input;
+mod page;
+mod report;
+mod watchdog;
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use clap::builder::BoolishValueParser;
+use clap::{Args, ValueEnum};
+
+use crate::base::text::clean;
+use crate::check::history::{Call, Completion, JsonText};
+use crate::check::initial::set_initial;
+use crate::check::read::{self, HistoryFile, ReadOptions};
+use crate::cli::shared::args::duration;
+use crate::cli::shared::report::{BROKEN, UNKNOWN, write_page};
+use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::front::views::intervals;
+use report::{CheckReport, Printed};
+use watchdog::Progress;
+
+/// Check whether recorded histories are linearizable
+///
+/// A history contains the operations of all clients as events with these fields: process, type (invoke, then ok, fail or
+/// info), f (read, write, delete, cas, append or add), key, value, time. It can be JSON lines, a JSON array, EDN, or
+/// Jepsen's history.txt or log, also compressed with gzip.
+///
+/// Exit code 0: all histories have the property; 1: one does not; 2: a file cannot be read; 4: a history has no
+/// answers, or there was not enough time to decide.
+#[derive(Args, Clone)]
+#[command(after_help = "Examples:
+  cluster check history.jsonl
+  cluster check history.jsonl --html history.html
+  cluster check store/latest --initial 0
+  cluster check a.jsonl b.jsonl --budget 10s
+  cluster check history.jsonl --property sequential
+  my-client | cluster check - --json")]
+pub(crate) struct Check {
+    /// Files with histories, or directories of Jepsen runs; `-` reads stdin
+    #[arg(required = true, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
+    files: Vec<String>,
+    /// Refuse histories with other operations than these
+    #[arg(long, value_enum, value_name = "MODEL")]
+    model: Option<Model>,
+    /// The property to check
+    #[arg(long, value_enum, value_name = "PROPERTY", default_value_t)]
+    property: PropertyName,
+    /// The value of every key before its first write, as JSON or EDN [default: keys are absent]
+    #[arg(long, value_name = "VALUE", allow_negative_numbers = true, value_parser = read::typed_value)]
+    initial: Option<JsonText>,
+    /// Whether a failed cas without an error saw another value than it expected [default: only in JSON lines]
+    #[arg(long, value_name = "yes|no", hide_possible_values = true, value_parser = BoolishValueParser::new())]
+    failed_cas_observes: Option<bool>,
+    /// Whether each value is a pair of a key and its value [default: if reads are invoked with such pairs]
+    #[arg(long, value_name = "yes|no", hide_possible_values = true, value_parser = BoolishValueParser::new())]
+    independent: Option<bool>,
+    /// How long to work on each history: parsing, checking, explaining and drawing together
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration)]
+    budget: Duration,
+    /// Write a page with a drawing of the history, for a browser
+    #[arg(long, value_name = "OUT", value_hint = clap::ValueHint::FilePath)]
+    html: Option<String>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Model {
+    /// read, write
+    Register,
+    /// read, write, delete
+    Kv,
+    /// read, write, delete, cas
+    Cas,
+    /// read, append
+    Append,
+    /// read, add
+    Set,
+}
+
+impl Model {
+    fn has(self, call: &Call) -> bool {
+        match call {
+            Call::Read => true,
+            Call::Write(_) => matches!(self, Model::Register | Model::Kv | Model::Cas),
+            Call::Delete => matches!(self, Model::Kv | Model::Cas),
+            Call::Cas(..) => self == Model::Cas,
+            Call::Append(_) => self == Model::Append,
+            Call::Add(_) => self == Model::Set,
+        }
+    }
+}
+
+/// Exit code: a file cannot be read, or the page cannot be written.
+const UNUSABLE: u8 = 2;
+
+pub(crate) fn run(args: &Check, global: &GlobalArgs) -> Result<(), CliError> {
+    if args.html.is_some() && args.files.len() > 1 {
+        return Err(
+            CliError::usage("--html draws one history, but several are given")
+                .hint("draw one after the other: cluster check FILE --html OUT"),
+        );
+    }
+    let mut exits = Vec::new();
+    for file in &args.files {
+        match input::read(file).and_then(|bytes| judge_in_time(args, global, file, bytes)) {
+            Ok(printed) => exits.push(print(args, global, file, printed)?),
+            Err(why) => {
+                CliError::usage(format!("{file}: {why}"))
+                    .hint("see what a history looks like: cluster check --help")
+                    .print(global.json);
+                exits.push(UNUSABLE);
+            }
+        }
+    }
+    let worst = [UNUSABLE, BROKEN, UNKNOWN].into_iter();
+    match worst.into_iter().find(|exit| exits.contains(exit)) {
+        Some(exit) => Err(CliError::silent(exit)),
+        None => Ok(()),
+    }
+}
+
+fn judge_in_time(
+    args: &Check,
+    global: &GlobalArgs,
+    file: &str,
+    bytes: Vec<u8>,
+) -> Result<Printed, String> {
+    let deadline = Instant::now() + args.budget;
+    let warnings =
+        vec!["the budget ended before the file was parsed, so no operation is counted".to_owned()];
+    let unread = HistoryFile {
+        warnings,
+        ..HistoryFile::default()
+    };
+    let unread = CheckReport::new(&unread, args, file).printed();
+    let (args, name) = (args.clone(), file.to_owned());
+    watchdog::run(global, deadline, Ok(unread), move |progress| {
+        let history = parse(&args, bytes)?;
+        Ok(judge(&args, &name, &history, deadline, progress))
+    })
+}
+
+fn parse(args: &Check, bytes: Vec<u8>) -> Result<HistoryFile, String> {
+    let options = ReadOptions {
+        failed_cas_observes: args.failed_cas_observes,
+        has_independent_keys: args.independent,
+        has_initial_value: args.initial.is_some(),
+    };
+    let file = read::decode(&bytes).and_then(|text| read::read(&text, &options));
+    let mut file = file.map_err(|error| error.to_string())?;
+    check_model(args, &file)?;
+    let operations = &file.history.operations;
+    let has_success = operations
+        .iter()
+        .any(|o| matches!(o.completion, Completion::Ok(_)));
+    if !has_success && operations.iter().any(|o| o.completion == Completion::Fail) {
+        file.warnings
+            .push("no operation succeeded, so the verdict says little about the store".to_owned());
+    }
+    if let Some(initial) = &args.initial {
+        set_initial(
+            &mut file,
+            initial,
+            args.property == PropertyName::Sequential,
+        );
+    }
+    Ok(file)
+}
+
+fn check_model(args: &Check, file: &HistoryFile) -> Result<(), String> {
+    let Some(model) = args.model else {
+        return Ok(());
+    };
+    let unexpected = file
+        .history
+        .operations
+        .iter()
+        .zip(file.lines.iter().flatten())
+        .find(|(o, _)| !model.has(&o.call));
+    let Some((operation, lines)) = unexpected else {
+        return Ok(());
+    };
+    let value = model.to_possible_value();
+    let name = value.as_ref().map_or("", |value| value.get_name());
+    let operations = value.as_ref().and_then(|value| value.get_help());
+    Err(format!(
+        "line {}: process {} calls {}, which the model {name} does not have; expected {}",
+        lines.invoked,
+        operation.process,
+        intervals::describe_call(&operation.call),
+        operations.map_or_else(String::new, ToString::to_string)
+    ))
+}
+
+fn judge(
+    args: &Check,
+    name: &str,
+    file: &HistoryFile,
+    deadline: Instant,
+    progress: &Progress<Result<Printed, String>>,
+) -> Printed {
+    let mut report = CheckReport::new(file, args, name);
+    progress.begin("checking", Ok(report.printed()));
+    report.check(deadline);
+    progress.begin("explaining", Ok(report.printed()));
+    report.explain(deadline);
+    progress.begin("drawing", Ok(report.printed()));
+    Printed {
+        page: args.html.is_some().then(|| page::page(&report, deadline)),
+        ..report.printed()
+    }
+}
+
+fn print(args: &Check, global: &GlobalArgs, file: &str, report: Printed) -> Result<u8, CliError> {
+    for warning in &report.warnings {
+        out::warn(&clean(&format!("warning: {file}: {warning}")));
+    }
+    // The file comes first: it is written even if the reader closes stdout.
+    let drawn = match (&args.html, &report.page) {
+        (Some(path), Some(page)) => write_page(Path::new(path), page, global),
+        (Some(_), None) => {
+            out::warn(
+                "warning: there was no time to draw the page; to allow more time: --budget 10m",
+            );
+            Ok(())
+        }
+        (None, _) => Ok(()),
+    };
+    CliError::ignore_broken_pipe(if global.json {
+        out::print_json(&report.json)
+    } else {
+        out::print(&report.text)
+    })?;
+    drawn.map_err(|error| error.with_exit(UNUSABLE))?;
+    Ok(match report.holds {
+        Some(true) => 0,
+        Some(false) => BROKEN,
+        None => UNKNOWN,
+    })
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
+enum PropertyName {
+    /// One order explains all results, and each operation takes effect between its start and its end
+    #[default]
+    Linearizable,
+    /// One order explains all results, and keeps the order of each client
+    Sequential,
+    /// Clients never read anything older than their own writes; writes are ordered by time
+    ReadYourWrites,
+    /// Clients never read anything older than what they read before; writes are ordered by time
+    MonotonicReads,
+    /// All clients read the same after the last write
+    Eventual,
+    /// Every acknowledged write is there at the end, unless a later one replaced it
+    NoLostAcks,
+}

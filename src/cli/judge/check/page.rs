@@ -1,0 +1,266 @@
+//! Draws a checked history as a page.
+
+use std::time::Instant;
+
+use super::PropertyName;
+use super::report::CheckReport;
+use crate::base::text::format_count;
+use crate::check::linearizable::linearizable_among;
+use crate::check::{Explanation, Verdict};
+use crate::cli::shared::report::{explanation_text, to_sentence};
+use crate::front::views::intervals;
+use crate::front::views::lanes::Lanes;
+use crate::front::views::page::{Page, Section, Tone};
+
+/// Draws the report as an HTML page. The page shows an order for every key; those that the verdict did not need are
+/// searched until `deadline`.
+pub(super) fn page(report: &CheckReport, deadline: Instant) -> String {
+    let (history, file) = (report.history, report.name);
+    let mut facts = report.facts();
+    let mut clients: Vec<&str> = history
+        .operations
+        .iter()
+        .map(|o| o.process.as_str())
+        .collect();
+    clients.sort_unstable();
+    clients.dedup();
+    facts.push(format_count(clients.len(), "client", "clients"));
+    let page = Page {
+        name: if file == "-" { "stdin" } else { file },
+        verdict: &report.sentence(),
+        tone: tone(report.holds),
+        facts,
+        words: explain_verdict(report),
+        why: explanation_lanes(report),
+        sections: match report.args.property {
+            PropertyName::Sequential => vec![combined_section(report)],
+            _ => sections(report, deadline),
+        },
+    };
+    page.html()
+}
+
+fn tone(holds: Option<bool>) -> Tone {
+    match holds {
+        Some(true) => Tone::Good,
+        Some(false) => Tone::Bad,
+        None => Tone::Unknown,
+    }
+}
+
+fn explain_verdict(report: &CheckReport) -> Vec<String> {
+    let meaning = match (report.args.property, report.holds) {
+        (PropertyName::Linearizable, Some(true)) => {
+            "One correct store could have given all these results. For each key there is an order in which every \
+            operation takes effect at one moment between its start and its end."
+        }
+        (PropertyName::Linearizable, Some(false)) => {
+            "No correct store could have given all these results: there is no order in which every operation takes effect \
+            at one moment between its start and its end."
+        }
+        (PropertyName::Sequential, Some(true)) => {
+            "One correct store could have given all these results: there is an order of all operations that keeps the order \
+            of each client. Time does not count. The numbers show this order."
+        }
+        (PropertyName::Sequential, Some(false)) => {
+            "No order of all operations explains these results and keeps the order of each client. Time does not count."
+        }
+        (PropertyName::ReadYourWrites, _) => {
+            "Clients never read anything older than their own writes."
+        }
+        (PropertyName::MonotonicReads, _) => {
+            "Clients never read anything older than what they read before."
+        }
+        (PropertyName::Eventual, _) => "All clients read the same after the last write.",
+        (PropertyName::NoLostAcks, _) => {
+            "Every acknowledged write is there at the end, unless a later one replaced it."
+        }
+        (_, None) => "The history could not be decided.",
+    };
+    let mut words = vec![meaning.to_owned()];
+    words.extend(report.why.iter().map(|why| to_sentence(why)));
+    if let Some(explanation) = &report.explanation {
+        if let Some(stuck) = &report.stuck {
+            let key = explanation.history.keys.first().map_or("", String::as_str);
+            words.push(format!(
+                "The results{} before event {} fit into one order. With this event, no order is left.",
+                if key.is_empty() {
+                    String::new()
+                } else {
+                    format!(" of key {key}")
+                },
+                stuck.event,
+            ));
+        }
+        words.push(explanation_text(explanation));
+    }
+    let notes = report.listed().into_iter().chain(report.assumptions());
+    words.extend(
+        notes
+            .chain(report.file.warnings.clone())
+            .map(|note| to_sentence(&note)),
+    );
+    words
+}
+
+/// Draws the few operations that show the violation.
+fn explanation_lanes<'a>(report: &'a CheckReport) -> Option<Lanes<'a>> {
+    if report.operations.is_empty() || report.operations.len() > intervals::MAX_OPERATIONS {
+        return None;
+    }
+    let few = |explanation: &'a Explanation| Lanes {
+        history: &explanation.history,
+        operations: explanation.operations.clone(),
+        order: explanation
+            .order
+            .iter()
+            .copied()
+            .filter(|n| explanation.operations.contains(n))
+            .collect(),
+        is_in_time: explanation.stuck.is_some(),
+        marked: explanation.operations.clone(),
+        stuck: None,
+        names_keys: report.key.is_none(),
+        is_summary: true,
+    };
+    Some(match &report.explanation {
+        Some(explanation) => few(explanation),
+        None => Lanes {
+            is_summary: true,
+            ..unordered_lanes(report, report.operations.clone())
+        },
+    })
+}
+
+/// How many operations a section shows at most.
+const MAX_OPERATIONS: usize = 5_000;
+
+/// Keeps the operations before the marked ones, or the first ones if none is marked. Returns a note if it left any out.
+fn keep_nearby(lanes: &mut Lanes) -> &'static str {
+    if lanes.operations.len() <= MAX_OPERATIONS {
+        return "";
+    }
+    let last_marked = lanes.marked.last();
+    let end_of_marked =
+        last_marked.map_or(0, |last| lanes.operations.partition_point(|n| n <= last));
+    let begin = end_of_marked.saturating_sub(MAX_OPERATIONS - MAX_OPERATIONS / 10);
+    let end = (begin + MAX_OPERATIONS).min(lanes.operations.len());
+    lanes.operations = lanes.operations[begin..end].to_vec();
+    let kept = |number: &usize| lanes.operations.binary_search(number).is_ok();
+    lanes.order.retain(kept);
+    match end_of_marked {
+        0 => "; only the first 5,000 are drawn",
+        _ => "; only 5,000 operations around the marked ones are drawn",
+    }
+}
+
+fn unordered_lanes<'a>(report: &'a CheckReport, operations: Vec<usize>) -> Lanes<'a> {
+    let has = |number: &usize| operations.binary_search(number).is_ok();
+    let marked = report.operations.iter().copied().filter(has);
+    Lanes {
+        history: report.history,
+        marked: marked.collect(),
+        operations,
+        order: Vec::new(),
+        is_in_time: false,
+        stuck: None,
+        names_keys: false,
+        is_summary: false,
+    }
+}
+
+/// Draws all operations in one section, numbered in their order.
+fn combined_section<'a>(report: &'a CheckReport) -> Section<'a> {
+    let all = 0..report.history.operations.len();
+    let note = match report.holds {
+        Some(true) => "numbered in the order found",
+        Some(false) => "red: operations that fit into no order",
+        None => "no order was found in time",
+    };
+    let mut lanes = unordered_lanes(report, all.collect());
+    lanes.names_keys = report.history.keys.len() > 1;
+    if report.holds == Some(true) {
+        lanes.order.clone_from(&report.order);
+    }
+    Section {
+        name: "All operations".to_owned(),
+        tone: tone(report.holds),
+        note: format!("{note}{}", keep_nearby(&mut lanes)),
+        lanes,
+    }
+}
+
+/// Draws a section for each key, first those with marked operations.
+fn sections<'a>(report: &'a CheckReport, deadline: Instant) -> Vec<Section<'a>> {
+    let mut keys: Vec<Vec<usize>> = vec![Vec::new(); report.history.keys.len()];
+    for (number, operation) in report.history.operations.iter().enumerate() {
+        keys[operation.key].push(number);
+    }
+    let keys = keys.into_iter().enumerate();
+    let section = |(key, numbers)| key_section(report, key, numbers, deadline);
+    let mut sections: Vec<Section> = keys.map(section).collect();
+    sections.sort_by_key(|section| section.lanes.marked.is_empty());
+    sections
+}
+
+fn key_section<'a>(
+    report: &'a CheckReport,
+    key: usize,
+    numbers: Vec<usize>,
+    deadline: Instant,
+) -> Section<'a> {
+    let name = match report.history.keys[key].as_str() {
+        "" => "The only key".to_owned(),
+        name => format!("Key {name}"),
+    };
+    let count = format_count(numbers.len(), "operation", "operations");
+    let mut lanes = unordered_lanes(report, numbers);
+    let is_shown = report.key == Some(key);
+    let (tone, note) = match report.args.property {
+        PropertyName::Linearizable if is_shown => draw_stuck_order(report, &mut lanes),
+        PropertyName::Linearizable => draw_order(report, key, &mut lanes, deadline),
+        _ if is_shown => (Tone::Bad, "; red: the operations that violate the property"),
+        _ if report.holds == Some(true) => (Tone::Good, ""),
+        _ => (Tone::Unknown, ""),
+    };
+    Section {
+        name,
+        tone,
+        note: format!("{count}{note}{}", keep_nearby(&mut lanes)),
+        lanes,
+    }
+}
+
+/// Draws the longest order that was found for the key with the violation.
+fn draw_stuck_order(report: &CheckReport, lanes: &mut Lanes) -> (Tone, &'static str) {
+    if let Some(stuck) = &report.stuck {
+        let number = |number: &usize| lanes.operations.get(*number).copied();
+        lanes.order = stuck.before.iter().filter_map(number).collect();
+        lanes.stuck = Some(stuck.event);
+        lanes.is_in_time = true;
+    }
+    (
+        Tone::Bad,
+        "; not linearizable: the line shows the order up to the operation that does not fit",
+    )
+}
+
+/// Draws an order of the operations on a key, if there is one.
+fn draw_order(
+    report: &CheckReport,
+    key: usize,
+    lanes: &mut Lanes,
+    deadline: Instant,
+) -> (Tone, &'static str) {
+    match linearizable_among(report.history, key, &lanes.operations, deadline.into()) {
+        Verdict::Holds(orders) => {
+            (lanes.order, lanes.is_in_time) = (orders.concat(), true);
+            (
+                Tone::Good,
+                "; linearizable: the line shows an order that explains all results",
+            )
+        }
+        Verdict::Violated { .. } => (Tone::Bad, "; not linearizable either"),
+        Verdict::Unknown { .. } => (Tone::Unknown, "; not decided in time"),
+    }
+}

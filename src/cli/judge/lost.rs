@@ -1,0 +1,158 @@
+//! `lost`: explains why acknowledged writes were lost.
+
+use std::time::Duration;
+
+use clap::Args;
+use serde::Serialize;
+use tokio::time::{Instant, sleep};
+
+use crate::base::text::clean;
+use crate::base::value::Key;
+use crate::cli::data::kv;
+use crate::cli::shared::command_line::CommandLine;
+use crate::cli::shared::target::RunningCluster;
+use crate::cli::shared::{CliError, GlobalArgs, out, target};
+use crate::front::views::{lost, table};
+use crate::model::wire::data::Consistency;
+use crate::model::wire::lost::{LostWrites, UncheckedWrites};
+use crate::model::wire::store::StoreInfo;
+use crate::model::wire::visible::Visible;
+use crate::trials::harness::condition::POLL_INTERVAL;
+
+/// How long the command waits for a check of an engine that is under way.
+const CHECK_TIME: Duration = Duration::from_secs(2);
+
+/// Explain why acknowledged writes were lost
+///
+/// A write is lost if a client was told that it succeeded and no node holds it any more. Without KEY, the command
+/// groups the lost writes by cause; with KEY, it tells what happened to each lost write of this key. Of an engine, it
+/// knows only the writes that went through `cluster`, and reads them back after each change of leader.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  cluster lost
+  cluster lost name
+  cluster lost --json | jq '.writes[].key'")]
+pub(crate) struct Lost {
+    /// Tell what happened to the writes of this key
+    #[arg(allow_hyphen_values = true)]
+    key: Option<String>,
+}
+
+#[derive(Serialize)]
+struct Report {
+    #[serde(flatten)]
+    lost: LostWrites,
+    /// Only an engine has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unchecked: Option<UncheckedWrites>,
+}
+
+pub(crate) async fn run(args: &Lost, global: &GlobalArgs) -> Result<(), CliError> {
+    let running = target::find_running(global)?;
+    let key = args.key.as_deref().map(kv::key).transpose()?;
+    let store = running.store().await?;
+    let unchecked = match &store {
+        Some(store) => Some(await_check(&running, store).await?),
+        None => None,
+    };
+    let lost = running.control.lost(key.as_ref()).await;
+    let lost = lost.map_err(|error| running.to_error(error))?;
+    let report = Report { lost, unchecked };
+    if global.json {
+        return out::print_json(&report);
+    }
+    out::print(&match key {
+        Some(key) => describe_key(&report, &key, &running, global).await?,
+        None => describe_all(&report, &running, global).await?,
+    })?;
+    let sees_all_writes = store.is_some_and(|store| store.capabilities.in_process);
+    let notes = report
+        .unchecked
+        .map(|writes| lost::unchecked(&writes, sees_all_writes));
+    notes
+        .filter(|notes| !notes.is_empty())
+        .map_or(Ok(()), |notes| out::print(&notes))
+}
+
+/// Gives the monitor of an engine time to finish its check, and returns what remains unchecked.
+async fn await_check(
+    running: &RunningCluster,
+    store: &StoreInfo,
+) -> Result<UncheckedWrites, CliError> {
+    let refuse = |why| CliError::new("unsupported", format!("lost writes are not checked: {why}"));
+    let chaos = |error: CliError| error.suggest("to judge a workload", CommandLine::new("chaos"));
+    let visible = Visible::of(Some(store));
+    if store.capabilities.attached {
+        return Err(chaos(refuse(
+            "other clients may change an attached cluster",
+        )));
+    }
+    if visible.operations && !visible.roles {
+        return Err(chaos(refuse("this store reports no changes of leader")));
+    }
+    let deadline = Instant::now() + CHECK_TIME;
+    loop {
+        let writes = running.control.unchecked_writes().await;
+        let writes = writes.map_err(|error| running.to_error(error))?;
+        let writes = writes.ok_or_else(|| refuse("the recipe names no store client"))?;
+        if writes.waiting == 0 || Instant::now() >= deadline {
+            return Ok(writes);
+        }
+        sleep(5 * POLL_INTERVAL).await;
+    }
+}
+
+async fn describe_all(
+    report: &Report,
+    running: &RunningCluster,
+    global: &GlobalArgs,
+) -> Result<String, CliError> {
+    if report.lost.count > 0 {
+        let (causes, command) = (
+            lost::causes(&report.lost),
+            CommandLine::for_cluster(global, "lost"),
+        );
+        return Ok(format!(
+            "{causes}\nwhat happened to one write: {command} KEY"
+        ));
+    }
+    let status = running.status().await?;
+    let lines = table::lost_writes_with(&status, &|command| global.format(command));
+    Ok(match report.unchecked {
+        _ if !lines.is_empty() => lines.join("\n"),
+        Some(_) => "no acknowledged write is known to be lost".to_owned(),
+        None => "✓ no acknowledged write was lost since this cluster started".to_owned(),
+    })
+}
+
+async fn describe_key(
+    report: &Report,
+    key: &Key,
+    running: &RunningCluster,
+    global: &GlobalArgs,
+) -> Result<String, CliError> {
+    if report.lost.writes.is_empty() {
+        let none = format!("no lost write of {} is known", clean(key.as_str()));
+        let command = CommandLine::for_cluster(global, "lost");
+        return Ok(match report.unchecked {
+            Some(_) => none,
+            None => format!("{none}; those from before the last start are only counted: {command}"),
+        });
+    }
+    let (leader, nodes) = (running.status().await?.leader, running.data_nodes().await?);
+    let now = match nodes.iter().find(|node| Some(&node.id) == leader.as_ref()) {
+        Some(leader) => value_at(&leader.url, leader.id.as_str(), key).await?,
+        None => "no node leads".to_owned(),
+    };
+    Ok(lost::stories(&report.lost, &now))
+}
+
+/// Says which value the node has now.
+async fn value_at(url: &str, node: &str, key: &Key) -> Result<String, CliError> {
+    let client = target::data_client(Duration::from_secs(2))?;
+    Ok(match client.get(url, key, Consistency::Local).await {
+        Ok(Some((value, _))) => format!("{node} leads and has {}", clean(value.as_str())),
+        Ok(None) => format!("{node} leads and has no such key"),
+        Err(_) => format!("{node} leads and does not answer"),
+    })
+}

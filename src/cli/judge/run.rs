@@ -1,0 +1,525 @@
+//! `run`: plays a scenario file, and checks the result.
+
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use clap::Args;
+use serde_json::json;
+
+use crate::base::event::Event;
+use crate::base::event::event_text::Lang;
+use crate::base::text::{clean, format_count};
+use crate::check::history::Call;
+use crate::cli::shared::command_line::CommandLine;
+use crate::cli::shared::launch::Launch;
+use crate::cli::shared::own_program::OwnProgram;
+use crate::cli::shared::report::{
+    broken_promise, promise, repeat_line, run_name, to_sentence, verdict_name, verdict_reason,
+    write_facts,
+};
+use crate::cli::shared::shutdown_signal::ShutdownSignal;
+use crate::cli::shared::temporary_cluster::{TemporaryDirectory, remove_directory};
+use crate::cli::shared::{CliError, GlobalArgs, out, report, temporary_cluster};
+use crate::front::views::chaos::RunPage;
+use crate::front::views::page::Tone;
+use crate::hosts::cluster::ClusterOptions;
+use crate::hosts::cluster::boot::random_seed;
+use crate::hosts::engines::EngineSpec;
+use crate::model::plan::{Expect, Plan};
+use crate::model::wire::store::StoreInfo;
+use crate::replica::multi_leader::Topology;
+use crate::sim::recording::without_views;
+use crate::trials::chaos::not_checked::NotChecked;
+use crate::trials::chaos::reach::store_after;
+use crate::trials::harness::observer::describe_error;
+use crate::trials::harness::temporary_cluster::TemporaryCluster;
+use crate::trials::scenario::engine::ScenarioSource;
+use crate::trials::scenario::extras::Script;
+use crate::trials::scenario::findings::{Findings, ScheduleOutcome};
+use crate::trials::scenario::format::ExpectedVerdict;
+use crate::trials::scenario::verdict::{ScenarioOutcome, judge, judge_on_store};
+use crate::trials::scenario::{self, ParseError, PlayedScenario, Scenario};
+
+/// Play a scenario file, and check the results that it expects
+///
+/// A scenario lists steps: faults, operations of clients with their results, and conditions. The command starts a
+/// cluster for it on free ports; with --sim, it plays the scenario in virtual time. At the end it
+/// heals all faults, and checks the operations of all clients. Ctrl-C ends the scenario early, and a second Ctrl-C
+/// stops at once. For the format and examples: cluster manual scenarios.
+///
+/// Exit code 0: everything went as written; 1: something did not; 2: the file is not a scenario; 4: unknown; 130:
+/// interrupted.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  cluster run mine.toml                     for a first file: cluster manual scenarios
+  cluster run mine.toml --sim --seed 7      plays it in virtual time
+  cluster run mine.toml --engine etcd       plays it on real etcd processes
+  cluster run mine.toml --exec './node'     plays it on your own program
+  cluster run --check mine.toml             checks the file without playing it
+  cluster run mine.toml --html page.html    draws nodes, faults and operations")]
+pub(crate) struct Run {
+    /// The scenario file
+    #[arg(value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
+    file: PathBuf,
+    /// Only check the file, without playing the scenario
+    #[arg(long, conflicts_with_all = ["sim", "seed", "html"])]
+    check: bool,
+    /// Play the scenario in virtual time: the same seed always gives the same result
+    #[arg(long, conflicts_with = "own")]
+    sim: bool,
+    /// Play on this engine instead of the scenario's store: etcd, redis, valkey, or a recipe FILE.toml
+    #[arg(long, value_name = "NAME|FILE")]
+    engine: Option<String>,
+    /// Pass a setting to the engine, after those of the scenario
+    #[arg(long = "set", value_name = "NAME=VALUE")]
+    settings: Vec<String>,
+    #[command(flatten)]
+    program: OwnProgram,
+    /// Seed for random choices [default: 1 with --sim, otherwise random]
+    #[arg(long, value_name = "SEED")]
+    seed: Option<u64>,
+    /// Write a page with a drawing of the run: nodes, faults and operations
+    #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
+    html: Option<PathBuf>,
+}
+
+pub(crate) async fn run(args: &Run, global: &GlobalArgs) -> Result<(), CliError> {
+    let (scenario, engine, sites) = read_with_engine(args, global)?;
+    if args.sim {
+        scenario
+            .plain()
+            .map_err(|mistake| invalid(&args.file, &mistake))?;
+    }
+    if args.check {
+        return print_checked(&args.file, &scenario, global);
+    }
+    out::check_writable(args.html.as_ref())?;
+    let seed = match (args.seed, args.sim) {
+        (Some(seed), _) => seed,
+        (None, true) => 1,
+        // At most six digits, so that it is easy to type.
+        (None, false) => random_seed()? % 1_000_000,
+    };
+    let plan = scenario::plan(&scenario, seed);
+    let store_name = engine.as_ref().map(|engine| engine.recipe.name.clone());
+    let name = match store_name.or(sites.map(|sites| sites.to_string())) {
+        Some(store) => {
+            let nodes = format_count(plan.nodes, "node", "nodes");
+            format!("{store}, {nodes}, seed {seed}")
+        }
+        None => run_name(&plan, args.sim),
+    };
+    announce(&scenario, &name, global);
+    let log = |line: &str| out::note(global, line);
+    let ((played, findings), recorded, store) = match args.sim {
+        true => {
+            let words = |event: &Event| Lang::En.sentence(event);
+            let (played, recorded) = scenario::record_simulated(&scenario, seed, &log, words);
+            ((played, Findings::default()), Some(recorded), None)
+        }
+        false => {
+            play_live(
+                &scenario,
+                (engine, sites),
+                seed,
+                args.html.is_some(),
+                global,
+                &log,
+            )
+            .await?
+        }
+    };
+    let (mut outcome, not_checked) = match &store {
+        Some(store) => judge_on_store(&scenario, &plan, &played, store),
+        None => (judge(&scenario, &plan, &played), Vec::new()),
+    };
+    outcome.excuse(&findings, &scenario);
+    let report = ScenarioReport {
+        args,
+        scenario: &scenario,
+        plan: &plan,
+        played: &played,
+        outcome: &outcome,
+        findings: &findings,
+        seed,
+        recorded,
+        store: store.as_ref(),
+        not_checked,
+    };
+    report.write(global)
+}
+
+/// Reads the scenario for the store that the command line or the file chooses.
+fn read_with_engine(
+    args: &Run,
+    global: &GlobalArgs,
+) -> Result<(Script, Option<EngineSpec>, Option<Topology>), CliError> {
+    let invalid = |mistake| invalid(&args.file, &mistake);
+    let text = read_file(&args.file)?;
+    let mut source = ScenarioSource::parse(&text).map_err(invalid)?;
+    let engine = match args.program.spec(false, global)? {
+        None => load_engine(args, &source)?,
+        program => program,
+    };
+    if let Some(sites) = source.take_topology().map_err(invalid)? {
+        if args.sim {
+            let message = "--sim is not possible with leaders: the simulator runs only the modes with one leader";
+            return Err(CliError::usage(message).hint("leave --sim out"));
+        }
+        if engine.is_some() {
+            return Err(CliError::usage(
+                "the scenario has leaders in [cluster], so no other store can play it",
+            )
+            .hint("leave out --engine, --exec and --compose"));
+        }
+        return Ok((source.for_sites(sites).map_err(invalid)?, None, Some(sites)));
+    }
+    let Some(engine) = engine else {
+        return Ok((source.for_built_in(None).map_err(invalid)?, None, None));
+    };
+    if let Some(nodes) = engine.listed_nodes() {
+        source.set_ids(nodes.iter().map(|node| node.id.clone()).collect());
+    }
+    let ignored = source.built_in_keys().join(", ");
+    let scenario = source.for_store(&engine.store()).map_err(invalid)?;
+    if !ignored.is_empty() {
+        out::note(
+            global,
+            &format!("note: an engine ignores {ignored} in [cluster]"),
+        );
+    }
+    Ok((scenario, Some(engine), None))
+}
+
+fn load_engine(args: &Run, source: &ScenarioSource) -> Result<Option<EngineSpec>, CliError> {
+    let name = match (&args.engine, source.engine()) {
+        (Some(name), _) => name.clone(),
+        (None, Some(path)) if path.contains(['/', '.']) => {
+            args.file.with_file_name(path).display().to_string()
+        }
+        (None, Some(name)) => name.to_owned(),
+        (None, None) if args.settings.is_empty() => return Ok(None),
+        (None, None) => {
+            return Err(CliError::usage("--set needs an engine")
+                .hint("add --engine NAME, or leave --set out"));
+        }
+    };
+    if args.sim {
+        let message = format!(
+            "--sim is not possible with {name}: only the built-in store runs in virtual time"
+        );
+        return Err(CliError::usage(message).hint("leave --sim out"));
+    }
+    let settings = [source.settings(), &args.settings].concat();
+    EngineSpec::load(&name, &settings)
+        .map(Some)
+        .map_err(CliError::from)
+}
+
+pub(crate) fn invalid(path: &Path, mistake: &ParseError) -> CliError {
+    CliError::usage(format!("{}: {mistake}", path.display()))
+        .hint("for the format: cluster manual scenarios")
+}
+
+pub(crate) fn read_file(path: &Path) -> Result<String, CliError> {
+    read_text(path)
+        .map_err(|error| CliError::usage(format!("cannot read {}: {error}", path.display())))
+}
+
+fn read_text(path: &Path) -> std::io::Result<String> {
+    const MAX_BYTES: usize = 64 << 20;
+    let mut bytes = Vec::new();
+    std::fs::File::open(path)?
+        .take(MAX_BYTES as u64 + 1)
+        .read_to_end(&mut bytes)?;
+    if bytes.len() > MAX_BYTES {
+        return Err(std::io::Error::other(format!(
+            "it has more than {MAX_BYTES} bytes; split it into several scenarios"
+        )));
+    }
+    String::from_utf8(bytes)
+        .map_err(|_| std::io::Error::other("TOML must be UTF-8; save the file in that encoding"))
+}
+
+fn print_checked(file: &Path, scenario: &Scenario, global: &GlobalArgs) -> Result<(), CliError> {
+    let steps = scenario.steps.len();
+    match global.json {
+        true => out::print_json(&json!({"scenario": scenario.name, "steps": steps})),
+        false => out::print(&format!(
+            "{}: {}: {steps} steps",
+            file.display(),
+            scenario.name
+        )),
+    }
+}
+
+fn announce(scenario: &Scenario, run: &str, global: &GlobalArgs) {
+    out::note(global, &format!("{}\n{run}", scenario.name));
+    if let Some(source) = &scenario.source {
+        out::note(global, &format!("after {source}"));
+    }
+}
+
+type Played = (PlayedScenario, Findings);
+
+/// Returns the run, its recording, and the description of the engine after the run.
+async fn play_live(
+    scenario: &Script,
+    (engine, sites): (Option<EngineSpec>, Option<Topology>),
+    seed: u64,
+    is_drawn: bool,
+    global: &GlobalArgs,
+    log: scenario::LogFn<'_>,
+) -> Result<(Played, Option<String>, Option<StoreInfo>), CliError> {
+    let directory = TemporaryDirectory::for_scenario(scenario)?;
+    let path = directory.as_ref().map(TemporaryDirectory::path);
+    let path_to_remove = path.clone();
+    let interrupted = ShutdownSignal::new()?.into_token_with_message(move || {
+        path_to_remove
+            .iter()
+            .for_each(|path| remove_directory(path))
+    });
+    let options = ClusterOptions {
+        data_dir: path,
+        recorder: temporary_cluster::recorder(is_drawn),
+        ..temporary_cluster::setup_options(&scenario.setup, global)?
+    };
+    let booted = TemporaryCluster::boot(Launch {
+        servers: None,
+        variables: Vec::new(),
+        options,
+        engine,
+        sites,
+    })
+    .await
+    .map_err(CliError::before_verdict)?;
+    let control = booted.control.clone();
+    let played = scenario::play_script(scenario, control, seed, log, &interrupted).await;
+    let recorded = booted.recording(is_drawn).await;
+    let store = match &played {
+        Ok((played, _)) => store_after(&booted.control, &played.run).await,
+        Err(_) => Ok(None),
+    };
+    booted.stop().await;
+    out::detail(global, "the cluster is down");
+    let failed = |why| CliError::new("run-failed", why).before_verdict();
+    Ok((
+        played.map_err(failed)?,
+        recorded,
+        store.map_err(describe_error).map_err(failed)?,
+    ))
+}
+
+struct ScenarioReport<'a> {
+    args: &'a Run,
+    scenario: &'a Scenario,
+    plan: &'a Arc<Plan>,
+    played: &'a PlayedScenario,
+    outcome: &'a ScenarioOutcome,
+    findings: &'a Findings,
+    seed: u64,
+    /// The text of the cluster's recording, if there is one.
+    recorded: Option<String>,
+    /// `None`: the built-in store.
+    store: Option<&'a StoreInfo>,
+    not_checked: Vec<NotChecked>,
+}
+
+impl ScenarioReport<'_> {
+    /// Writes the files, prints the report, and returns the exit code of the verdict.
+    fn write(&self, global: &GlobalArgs) -> Result<(), CliError> {
+        let html = self.args.html.as_ref();
+        let drawn = html.map(|file| report::write_page(file, &self.page(), global));
+        let report = (&self.summary(), &*self.text());
+        report::finish(global, self.exit(), drawn, report)
+    }
+
+    fn exit(&self) -> u8 {
+        match self.outcome.is_as_expected() {
+            Some(true) => 0,
+            Some(false) => 1,
+            None if self.is_interrupted() => report::INTERRUPTED,
+            None => report::UNKNOWN,
+        }
+    }
+
+    fn is_interrupted(&self) -> bool {
+        self.played.run.final_state.is_interrupted
+    }
+
+    fn promise(&self) -> String {
+        match self.store {
+            Some(store) if self.plan.expect == Expect::Promised => store.engine.clone(),
+            _ => promise(self.plan),
+        }
+    }
+
+    /// Returns a headline about lost writes if the scenario does not mention them, but went as written. This happens
+    /// with weak modes, which keep their promise although writes are lost.
+    fn unexpected_losses(&self) -> Option<String> {
+        let is_unexpected = self.scenario.verdict == ExpectedVerdict::Kept;
+        let headline = self.outcome.losses.headline(
+            &self.promise(),
+            "promise = \"no-lost-acks\"; to expect it: verdict = \"lost\"",
+        );
+        headline.filter(|_| is_unexpected && self.outcome.is_as_expected() == Some(true))
+    }
+
+    /// Returns the reasons for the verdict, all lost writes, and what was not checked.
+    fn reasons(&self) -> Vec<String> {
+        let mut reasons: Vec<String> = verdict_reason(&self.outcome.verdict).into_iter().collect();
+        for number in &self.outcome.losses.lost {
+            let operation = &self.played.run.operations[*number];
+            let key = &self.played.run.keys[operation.key];
+            reasons.push(match &operation.call {
+                Call::Write(value) | Call::Cas(_, value) => {
+                    format!("lost: {key} = {value} was acknowledged, and is gone")
+                }
+                _ => format!("lost: a delete of {key} was acknowledged, and is undone"),
+            });
+        }
+        for schedule in &self.findings.schedules {
+            if schedule.outcome == ScheduleOutcome::Abandoned {
+                let line = schedule.line;
+                reasons.push(format!("note: in the schedule of line {line}, the nodes always closed their connections before the held messages arrived"));
+            }
+        }
+        reasons.extend(self.not_checked.iter().map(NotChecked::to_string));
+        // A reason can quote values that clients read, so control characters are escaped.
+        reasons.iter().map(|why| clean(why)).collect()
+    }
+
+    fn facts(&self) -> [String; 3] {
+        write_facts(&self.outcome.measures, &self.outcome.losses)
+    }
+
+    fn text(&self) -> String {
+        let name = &self.scenario.name;
+        let (verdict, facts) = (verdict_name(&self.outcome.verdict), self.facts().join(", "));
+        let mut lines = match (&self.outcome.failed, &self.outcome.undecided) {
+            (None, None) => vec![match self.unexpected_losses() {
+                Some(lost) => format!("{name}: {lost}"),
+                None => format!("AS WRITTEN: {name}"),
+            }],
+            (None, Some(why)) => {
+                let head = if self.is_interrupted() {
+                    "INTERRUPTED"
+                } else {
+                    "UNKNOWN"
+                };
+                let why = format!("  it is unknown whether the scenario goes as written: {why}");
+                vec![format!("{head}: {name}"), why]
+            }
+            (Some(failed), _) if failed.line == 0 => {
+                vec![
+                    format!("NOT AS WRITTEN: {name}"),
+                    format!("  {}", failed.what),
+                ]
+            }
+            (Some(failed), _) => {
+                let file = self.args.file.display();
+                let what = format!("  {file}:{}: {}", failed.line, failed.what);
+                vec![format!("NOT AS WRITTEN: {name}"), what]
+            }
+        };
+        lines.push(match self.unexpected_losses() {
+            Some(_) => format!("  all steps went as written: {facts}"),
+            None => format!("  the promise of {} is {verdict}: {facts}", self.promise()),
+        });
+        lines.extend(self.reasons().into_iter().map(|why| format!("  {why}")));
+        lines.extend(report::operations(
+            &self.outcome.verdict,
+            &self.findings.asked,
+        ));
+        lines.push(repeat_line(&self.repeat_command()));
+        lines.join("\n")
+    }
+
+    fn page(&self) -> String {
+        let promise = verdict_name(&self.outcome.verdict);
+        let verdict = match (&self.outcome.failed, &self.outcome.undecided) {
+            (None, None) => match self.unexpected_losses() {
+                Some(lost) => lost,
+                None => format!("as written; the promise is {promise}"),
+            },
+            (None, Some(why)) => format!("{why}; the promise is {promise}"),
+            (Some(failed), _) => format!("not as written: {}", failed.what),
+        };
+        let steps = self.played.steps.iter().map(|step| {
+            format!(
+                "{:7.3} s  line {:3}  {}",
+                step.at_ms as f64 / 1e3,
+                step.line,
+                step.what
+            )
+        });
+        let source = self
+            .scenario
+            .source
+            .iter()
+            .map(|source| format!("After {source}."));
+        let broken = broken_promise(&self.outcome.verdict);
+        let page = RunPage {
+            name: &self.scenario.name,
+            verdict: &verdict,
+            tone: match self.outcome.is_as_expected() {
+                Some(true) if self.unexpected_losses().is_none() => Tone::Good,
+                Some(true) => Tone::Unknown,
+                Some(false) => Tone::Bad,
+                None => Tone::Unknown,
+            },
+            facts: self.facts().into(),
+            why: source
+                .chain(self.reasons().iter().map(|why| to_sentence(why)))
+                .collect(),
+            explanation: broken.and_then(|broken| broken.explanation.as_ref()),
+            broken,
+            lost: &self.outcome.losses.lost,
+            run: &self.played.run,
+            measured: steps.collect::<Vec<_>>().join("\n"),
+            repeat_command: &self.repeat_command(),
+        };
+        let recorded = self.recorded.clone();
+        page.saved(recorded.unwrap_or_else(|| without_views(self.plan)))
+    }
+
+    fn repeat_command(&self) -> String {
+        let command = CommandLine::new("run").path(&self.args.file);
+        let command = command.flag("sim", self.args.sim);
+        let engine = self.args.engine.iter().map(|name| ("engine", name));
+        let settings = self.args.settings.iter().map(|setting| ("set", setting));
+        let command = engine
+            .chain(settings)
+            .map(|(name, value)| (name, value.clone()))
+            .chain(self.args.program.given())
+            .fold(command, |command, (name, value)| {
+                command.option(name, value)
+            });
+        command.option("seed", self.seed).to_string()
+    }
+
+    fn summary(&self) -> serde_json::Value {
+        let measures = &self.outcome.measures;
+        json!({
+            "scenario": self.scenario.name,
+            "asWritten": self.outcome.is_as_expected(),
+            "interrupted": self.is_interrupted(),
+            "failed": self.outcome.failed,
+            "verdict": verdict_name(&self.outcome.verdict),
+            "why": self.reasons(),
+            "acknowledged": measures.acknowledged,
+            "lost": self.outcome.losses.lost.len(),
+            "ambiguous": measures.ambiguous,
+            "leaderChanges": measures.leader_changes,
+            "mode": self.store.is_none().then(|| self.plan.mode.to_string()),
+            "engine": self.store.map(|store| &store.engine),
+            "notChecked": self.not_checked,
+            "nodes": self.plan.nodes,
+            "seed": self.seed,
+            "sim": self.args.sim,
+            "steps": self.played.steps,
+            "schedules": self.findings.schedules,
+        })
+    }
+}

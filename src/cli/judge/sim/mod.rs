@@ -1,0 +1,293 @@
+//! `sim`: runs the protocol in virtual time, under random faults or in every possible order.
+
+mod inspected_run;
+mod model_check;
+mod report;
+mod resume;
+pub(crate) mod search_config;
+
+use std::io::{IsTerminal, Write};
+use std::ops::Range;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use signal_hook::consts::{SIGINT, SIGTERM};
+
+use crate::cli::judge::sim::report::SearchReport;
+use crate::cli::judge::sim::search_config::SearchConfig;
+use crate::cli::shared::args::duration;
+use crate::cli::shared::mode_args::ModeFlags;
+use crate::cli::shared::{CliError, GlobalArgs};
+use crate::model::plan::{Expect, Plan};
+use crate::sim::{Tally, TraceEvent, generate_plan, run_seeds, trace_lines};
+
+/// Simulate the protocol in virtual time under random faults
+///
+/// The simulator runs the same protocol code as `up`, but nodes, disks, links, clocks and clients are simulated. Each
+/// seed gives another run, with other faults and other delays. The simulator checks the invariants of the protocol
+/// after every event, and the operations of all clients at the end. The same seed with the same options always repeats
+/// the run.
+///
+/// Exit code 0: every promise was kept; 1: a promise was broken, or too little happened to prove anything; 4: no
+/// promise was broken, but some runs could not be decided; 130: interrupted.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  cluster sim --raft --seeds 1000 --time 1m
+  cluster sim --seed 7 --raft --trace | less
+  cluster sim --expect no-lost-acks --until-found --explain   shows why lowest-id loses writes
+  cluster sim --expect linearizable --election bully --replication quorum --until-found --html story.html
+  cluster sim --exhaustive --raft --nodes 3 --depth 8   checks every possible order of 8 steps")]
+pub(crate) struct Sim {
+    /// Number of seeds (1000), or a range of seeds (5..900)
+    #[arg(long, value_name = "SEEDS", default_value = "100", value_parser = search_config::seeds)]
+    seeds: search_config::Seeds,
+    /// Run only this seed
+    #[arg(long, value_name = "SEED", conflicts_with = "seeds")]
+    seed: Option<u64>,
+    /// How long faults are injected, in virtual time
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = duration)]
+    time: Duration,
+    /// Number of nodes [default: random, from 1 to 7; with --exhaustive 3, and at most 5]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=9))]
+    nodes: Option<u8>,
+    #[command(flatten)]
+    mode: ModeFlags,
+    /// Kinds of faults: crash, partition, delay, drop, duplicate, reorder, pause, skew, disk, membership; or all, or
+    /// none
+    #[arg(long, value_name = "FAULTS", default_value = "all", value_parser = search_config::faults)]
+    faults: search_config::FaultKinds,
+    /// Number of clients [default: random, from 1 to 8]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=200))]
+    clients: Option<u16>,
+    /// Operations per virtual second, of all clients together (0: none) [default: random, from 2 to 60]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(..=100_000))]
+    ops: Option<u64>,
+    /// The promise to check
+    #[arg(long, value_enum, value_name = "WHAT", default_value_t)]
+    expect: Expect,
+    /// Number of threads [default: one for each core]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
+    jobs: Option<u16>,
+    /// Stop at the first seed that fails
+    #[arg(long)]
+    until_found: bool,
+    /// Print every event of the run (only with --seed)
+    #[arg(long, requires = "seed", conflicts_with_all = ["shrink", "stats", "keep"])]
+    trace: bool,
+    /// Remove events from the first failing run until it would no longer fail without any one of them
+    #[arg(long)]
+    shrink: bool,
+    /// Explain the first failing run, or the run of --seed, in sentences
+    #[arg(long, conflicts_with = "trace")]
+    explain: bool,
+    /// Write a page with a drawing of the first failing run, or of the run of --seed
+    #[arg(long, value_name = "FILE", conflicts_with = "trace", value_hint = clap::ValueHint::FilePath)]
+    html: Option<PathBuf>,
+    /// Print how often each fault and each branch of the protocol occurred
+    #[arg(long)]
+    stats: bool,
+    /// Save the progress in this file, and continue from there the next time
+    #[arg(long, value_name = "FILE", conflicts_with = "seed", value_hint = clap::ValueHint::FilePath)]
+    resume: Option<PathBuf>,
+    /// Repeat a run that was saved with --keep
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["seeds", "seed", "resume"], value_hint = clap::ValueHint::FilePath)]
+    replay: Option<PathBuf>,
+    /// Save the first failing run in this file, for --replay
+    #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
+    keep: Option<PathBuf>,
+    #[command(flatten)]
+    exhaustive: model_check::ModelCheckArgs,
+}
+
+pub(crate) fn run(args: &Sim, global: &GlobalArgs) -> Result<(), CliError> {
+    if args.exhaustive.is_enabled() {
+        return model_check::run(args, global);
+    }
+    if let Some(file) = &args.replay {
+        let plan = resume::read_plan(file)?;
+        return run_one(args, global, &Arc::new(plan), None);
+    }
+    if args.trace && global.json {
+        return Err(
+            CliError::usage("--trace prints text, not JSON").hint("leave out --json or --trace")
+        );
+    }
+    let config = SearchConfig::from_args(args)?;
+    if let Some(seed) = args.seed {
+        let plan = Arc::new(generate_plan(&config.options, seed));
+        return run_one(args, global, &plan, Some(&config));
+    }
+    run_many(args, global, &config)
+}
+
+fn run_one(
+    args: &Sim,
+    global: &GlobalArgs,
+    plan: &Arc<Plan>,
+    config: Option<&SearchConfig>,
+) -> Result<(), CliError> {
+    let is_closed = Arc::new(AtomicBool::new(false));
+    let sink: Option<Box<dyn FnMut(TraceEvent) + Send>> = match args.trace {
+        true => Some(trace_printer(is_closed.clone())),
+        false => None,
+    };
+    let outcome = crate::sim::run(plan, sink);
+    if args.trace {
+        // The trace is the whole output.
+        return match outcome.violation.is_some() && !is_closed.load(Ordering::Relaxed) {
+            true => Err(CliError::silent(1)),
+            false => Ok(()),
+        };
+    }
+    let mut tally = Tally::from(plan.seed);
+    tally.add(plan, &outcome);
+    let report = SearchReport {
+        args,
+        global,
+        config,
+        tally: &tally,
+        is_complete: true,
+    };
+    report.print_one(plan)
+}
+
+/// Returns a function that prints each event. It sets `is_closed` when the reader closes stdout, which is no failure.
+fn trace_printer(is_closed: Arc<AtomicBool>) -> Box<dyn FnMut(TraceEvent) + Send> {
+    let mut stdout = std::io::BufWriter::new(std::io::stdout());
+    Box::new(move |event| {
+        if !is_closed.load(Ordering::Relaxed)
+            && writeln!(stdout, "{}", trace_lines::line(&event)).is_err()
+        {
+            is_closed.store(true, Ordering::Relaxed);
+        }
+    })
+}
+
+/// Returns a flag that the next Ctrl-C sets.
+fn stop_flag() -> Result<Arc<AtomicBool>, CliError> {
+    let stop = Arc::new(AtomicBool::new(false));
+    for signal in [SIGINT, SIGTERM] {
+        signal_hook::flag::register(signal, stop.clone())
+            .map_err(|error| CliError::system("cannot listen for signals", &error))?;
+    }
+    Ok(stop)
+}
+
+/// Runs a search over many seeds. The report sums them up, and shows the first failing run.
+fn run_many(args: &Sim, global: &GlobalArgs, config: &SearchConfig) -> Result<(), CliError> {
+    let stop = stop_flag()?;
+    let seeds = args.seeds.0.clone();
+    let mut tally = match &args.resume {
+        Some(file) => resume::read(file, config, &seeds)?,
+        None => Tally::from(seeds.start),
+    };
+    if let Some(file) = &args.resume {
+        // If the file cannot be written, the user learns it now and not after hours.
+        resume::write(file, config, &tally)?;
+    }
+    let jobs = args.jobs.map_or_else(
+        || std::thread::available_parallelism().map_or(1, usize::from),
+        usize::from,
+    );
+    let mut progress = Progress::new(global);
+    let at_start = (tally.seeds, tally.virtual_time);
+    let mut saved = Ok(());
+    run_seeds(
+        &config.options,
+        &seeds,
+        jobs,
+        args.until_found,
+        &stop,
+        &mut tally,
+        |tally| {
+            let line =
+                |progress: &Progress| progress_line(tally, &seeds, at_start, progress.seconds());
+            if progress.print(line)
+                && let Some(file) = &args.resume
+                && saved.is_ok()
+            {
+                saved = resume::write(file, config, tally);
+            }
+        },
+    );
+    if let Some(file) = &args.resume {
+        saved = resume::write(file, config, &tally);
+    }
+    let is_found = args.until_found && !tally.violations.is_empty();
+    let report = SearchReport {
+        args,
+        global,
+        config: Some(config),
+        tally: &tally,
+        is_complete: tally.next >= seeds.end || is_found,
+    };
+    // The report is printed even if the progress could not be saved.
+    let printed = report.print_many();
+    saved.and(printed)
+}
+
+/// Formats the progress of a search. `at_start` has the number of seeds and the virtual time of earlier, resumed
+/// searches, which do not count for the speed.
+fn progress_line(tally: &Tally, seeds: &Range<u64>, at_start: (u64, u64), seconds: f64) -> String {
+    format!(
+        "{} of {} seeds, {:.0} a second, {:.0} × real time, {} violations",
+        tally.next - seeds.start,
+        seeds.end - seeds.start,
+        (tally.seeds - at_start.0) as f64 / seconds,
+        (tally.virtual_time - at_start.1) as f64 / 1e6 / seconds,
+        tally.violations.len()
+    )
+}
+
+/// Prints the progress of a search to stderr: on a terminal every second, always on the same line, otherwise every ten
+/// seconds.
+struct Progress {
+    started: Instant,
+    last_printed: Instant,
+    is_terminal: bool,
+    is_quiet: bool,
+}
+
+impl Progress {
+    fn new(global: &GlobalArgs) -> Progress {
+        Progress {
+            started: Instant::now(),
+            last_printed: Instant::now(),
+            is_terminal: std::io::stderr().is_terminal(),
+            is_quiet: global.quiet,
+        }
+    }
+
+    fn seconds(&self) -> f64 {
+        self.started.elapsed().as_secs_f64().max(1e-3)
+    }
+
+    /// Prints the line if enough time has passed, and returns whether it has.
+    fn print(&mut self, line: impl FnOnce(&Progress) -> String) -> bool {
+        let every = Duration::from_secs(if self.is_terminal { 1 } else { 10 });
+        if self.last_printed.elapsed() < every {
+            return false;
+        }
+        self.last_printed = Instant::now();
+        if !self.is_quiet {
+            let line = line(self);
+            let mut stderr = std::io::stderr().lock();
+            let _ = match self.is_terminal {
+                true => write!(stderr, "\r\x1b[K{line}\r"),
+                false => writeln!(stderr, "{line}"),
+            };
+        }
+        true
+    }
+}
+
+impl Drop for Progress {
+    fn drop(&mut self) {
+        if self.is_terminal && !self.is_quiet {
+            let _ = write!(std::io::stderr().lock(), "\r\x1b[K");
+        }
+    }
+}

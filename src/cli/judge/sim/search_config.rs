@@ -1,0 +1,114 @@
+//! The configuration of a search, and the flags that repeat it.
+
+use std::ops::Range;
+
+use clap::ValueEnum;
+
+use crate::cli::judge::sim::Sim;
+use crate::cli::shared::CliError;
+use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
+use crate::cli::shared::mode_args::ModeFlags;
+use crate::model::plan::{Expect, FaultKind};
+use crate::sim::Options;
+
+#[derive(Debug, Clone)]
+pub(super) struct Seeds(pub(super) Range<u64>);
+
+/// Each seed needs a few bytes of memory.
+const MAX_SEEDS: u64 = 100_000_000;
+
+/// Parses a number of seeds such as `1000`, or a range such as `5..900`.
+pub(super) fn seeds(text: &str) -> Result<Seeds, String> {
+    let number = |text: &str| text.trim().replace('_', "").parse::<u64>().ok();
+    let range = match text.split_once("..") {
+        Some((first, end)) => number(first).zip(number(end)),
+        None => number(text).map(|count| (0, count)),
+    };
+    match range {
+        Some((first, end)) if first < end && end - first <= MAX_SEEDS => Ok(Seeds(first..end)),
+        Some((first, end)) if first >= end => Err("the range contains no seed".to_owned()),
+        Some(_) => Err(format!("there can be at most {MAX_SEEDS} seeds")),
+        None => Err("write it as 1000, or as 5..900".to_owned()),
+    }
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct FaultKinds(pub(crate) Vec<FaultKind>);
+
+/// Parses kinds of faults separated by commas, or `all`, or `none`.
+pub(crate) fn faults(text: &str) -> Result<FaultKinds, String> {
+    match text {
+        "all" => return Ok(FaultKinds(FaultKind::ALL.to_vec())),
+        "none" => return Ok(FaultKinds(Vec::new())),
+        _ => {}
+    }
+    let kinds = text.split(',').map(|name| {
+        FaultKind::from_str(name.trim(), true).map_err(|_| {
+            let known: Vec<String> = FaultKind::ALL.iter().map(|kind| name_of(*kind)).collect();
+            format!(
+                "{name:?} is not a kind of fault; write {}, all or none",
+                known.join(", ")
+            )
+        })
+    });
+    let mut kinds = kinds.collect::<Result<Vec<FaultKind>, String>>()?;
+    kinds.sort();
+    kinds.dedup();
+    Ok(FaultKinds(kinds))
+}
+
+/// Formats kinds of faults as `faults` parses them.
+pub(crate) fn format_kinds(kinds: &[FaultKind]) -> String {
+    match kinds.len() {
+        0 => "none".to_owned(),
+        n if n == FaultKind::ALL.len() => "all".to_owned(),
+        _ => {
+            let names: Vec<String> = kinds.iter().map(|kind| name_of(*kind)).collect();
+            names.join(",")
+        }
+    }
+}
+
+pub(super) struct SearchConfig {
+    pub(super) options: Options,
+    pub(super) first: u64,
+    /// All flags that influence a run, except for its seed.
+    pub(super) flags: String,
+}
+
+impl SearchConfig {
+    pub(super) fn from_args(args: &Sim) -> Result<SearchConfig, CliError> {
+        let mode = args.mode.mode(None);
+        let raft_options = args.mode.raft_options(mode)?;
+        let options = Options {
+            nodes: args.nodes.map(usize::from),
+            mode,
+            raft_options,
+            faults: args.faults.0.clone(),
+            time: args.time.as_micros() as u64,
+            clients: args.clients.map(usize::from),
+            rate: args.ops,
+            expect: args.expect,
+        };
+        let mut flags = vec![ModeFlags::command_line(mode, raft_options)];
+        flags.extend(options.nodes.map(|nodes| format!("--nodes {nodes}")));
+        flags.push(format!("--time {}", format_duration(args.time)));
+        flags.push(format!("--faults {}", format_kinds(&options.faults)));
+        flags.extend(args.clients.map(|clients| format!("--clients {clients}")));
+        flags.extend(args.ops.map(|ops| format!("--ops {ops}")));
+        if args.expect != Expect::Promised {
+            flags.push(format!("--expect {}", name_of(args.expect)));
+        }
+        Ok(SearchConfig {
+            options,
+            first: args.seeds.0.start,
+            flags: flags.join(" "),
+        })
+    }
+
+    /// Returns the command that repeats the run of one seed.
+    pub(super) fn command(&self, seed: u64) -> String {
+        let command = CommandLine::new("sim").option("seed", seed);
+        command.args(&self.flags).to_string()
+    }
+}

@@ -1,0 +1,75 @@
+//! Finds what the points of a sweep leave untried, so that its result can say so.
+
+use serde::Serialize;
+
+use crate::base::text::format_count;
+use crate::cli::judge::sweep::Sweep;
+use crate::cli::shared::launch::Launch;
+use crate::hosts::cluster::requests::LoggedRequest;
+use crate::hosts::engines::Servers;
+use crate::model::wire::triggers::Moment;
+use crate::trials::sweep::runner::Baseline;
+
+#[derive(Default, Serialize)]
+pub(super) struct Limits {
+    /// With any of these, the sweep cannot pass.
+    pub(super) doubts: Vec<String>,
+    pub(super) notes: Vec<String>,
+}
+
+impl Limits {
+    pub(super) fn of(args: &Sweep, launch: &Launch, baseline: &Baseline) -> Limits {
+        let (mut limits, unwatched) = (Limits::default(), baseline.run.unwatched);
+        let connections = |count: usize| format_count(count, "connection", "connections");
+        let bypasses = baseline.run.store.bypasses.iter();
+        limits.doubts.extend(
+            bypasses.map(|bypass| format!("faults cannot reach the whole cluster: {bypass}")),
+        );
+        let requests = &baseline.run.requests;
+        for (node, name) in baseline
+            .run
+            .store
+            .nodes
+            .iter()
+            .zip(launch.servers.iter().flat_map(Servers::names))
+        {
+            if requests.iter().all(|logged| logged.request.node != node.id) {
+                limits.doubts.push(format!("the command sent no request to {name} through the proxy; check where it takes that address from, or leave the server out"));
+            }
+        }
+        if !baseline.is_repeatable {
+            limits.doubts.push("no two runs without faults took the same turns, so some may have met no fault; stop the client's pings and polls, or give it one connection at a time".to_owned());
+        }
+        if unwatched.of_unknown_senders > 0 {
+            limits.doubts.push(format!(
+                "{} met no fault, because the sender closed before the proxy could tell a client from a node; let the client wait for an answer, or use --nodes 1",
+                connections(unwatched.of_unknown_senders)
+            ));
+        }
+        if unwatched.with_unasked_bytes > 0 {
+            limits.notes.push(format!(
+                "on {}, the node also sent a stream or bytes unasked; no point loses only those",
+                connections(unwatched.with_unasked_bytes)
+            ));
+        }
+        if args.at.contains(&Moment::Applied) && !args.at.contains(&Moment::Answered) {
+            let is_left_out = |logged: &&LoggedRequest| logged.reached.contains(&Moment::Answered);
+            let left_out: Vec<_> = baseline.run.requests.iter().filter(is_left_out).collect();
+            // Turns and redirects are never `applied`, so this selection would pass their writes untried.
+            let hiding = left_out
+                .iter()
+                .find(|logged| logged.request.may_hide_effect());
+            let list = if hiding.is_some() {
+                &mut limits.doubts
+            } else {
+                &mut limits.notes
+            };
+            list.extend(hiding.or(left_out.first()).map(|example| format!(
+                "--at leaves out {} that may follow an effect, such as that to {}; add the moment answered",
+                format_count(left_out.len(), "answer", "answers"),
+                example.request
+            )));
+        }
+        limits
+    }
+}

@@ -1,0 +1,257 @@
+//! `grade`: runs checks on a student's node, and says what is wrong with it.
+
+mod folder;
+mod page;
+mod report;
+
+use std::path::PathBuf;
+
+use clap::{ArgGroup, Args, ValueHint};
+use futures_util::FutureExt;
+
+use crate::base::event::event_text::Lang;
+use crate::base::text::clean_lines;
+use crate::cli::learn::grade::report::Report;
+use crate::cli::shared::command_line::{CommandLine, name_of};
+use crate::cli::shared::launch::Launch;
+use crate::cli::shared::progress::Progress;
+use crate::cli::shared::report::INTERRUPTED;
+use crate::cli::shared::shutdown_signal::ShutdownSignal;
+use crate::cli::shared::{CliError, GlobalArgs, out, temporary_cluster};
+use crate::hosts::cluster::ClusterOptions;
+use crate::hosts::engines::{EngineSpec, compose};
+use crate::trials::grade::grader::{GradeSetup, Grader};
+use crate::trials::grade::{Check, Graded, schedule, suite};
+use crate::trials::harness::temporary_cluster::TemporaryCluster;
+use crate::trials::scenario::Setup;
+use crate::trials::scenario::check::Level;
+
+const DEFAULT_SEED: u64 = 1;
+/// With fewer, no majority survives the kill of a node.
+const MIN_NODES: usize = 3;
+
+/// Check a node that you wrote, and say what is wrong with it
+///
+/// Each check starts a new cluster of your program on free ports, with NODE_ID, PORT, PEERS, PEER_IDS and DATA_DIR.
+/// The program runs with your rights and without a sandbox. Checks that rest on a failed one are skipped. For what
+/// each level demands: cluster manual student.
+///
+/// Exit code 0: all checks passed; 1: one failed; 2: the command line or a file is wrong; 4: unknown; 130: interrupted.
+#[derive(Args)]
+#[command(group = ArgGroup::new("subject").required(true))]
+#[command(after_help = "Examples:
+  cluster grade --exec 'python3 node.py'
+  cluster grade --compose docker-compose.yml --lang fr
+  cluster grade --exec 'node node.js' --level raft --junit grade.xml
+  cluster grade --write-checks mine     then edit them, and use --checks mine")]
+pub(crate) struct Grade {
+    /// The shell command that starts one node
+    #[arg(long, value_name = "CMD", group = "subject")]
+    exec: Option<String>,
+    /// Take the nodes from a Compose file, and run them without Docker
+    #[arg(long, value_name = "FILE", group = "subject", value_hint = ValueHint::FilePath)]
+    compose: Option<PathBuf>,
+    /// Take only these services of the Compose file
+    #[arg(
+        long,
+        value_name = "NAMES",
+        requires = "compose",
+        value_delimiter = ','
+    )]
+    services: Vec<String>,
+    /// Talk to the nodes as this file says, and skip the checks that need more (see: cluster init routes)
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "write_checks")]
+    routes: Option<PathBuf>,
+    /// What to demand; each level includes those before it
+    #[arg(long, value_enum, default_value = "chapter")]
+    level: Level,
+    /// Run only this check, whatever its level
+    #[arg(long, value_name = "ID")]
+    check: Option<String>,
+    /// Use the .toml files of this folder instead of the built-in checks
+    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
+    checks: Option<PathBuf>,
+    /// Only copy the built-in checks into this folder; overwrites nothing
+    #[arg(long, value_name = "DIR", group = "subject", value_hint = ValueHint::DirPath)]
+    #[arg(conflicts_with_all = ["level", "check", "checks", "junit", "pages"])]
+    write_checks: Option<PathBuf>,
+    /// How many checks run side by side
+    #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u8).range(1..=64))]
+    jobs: u8,
+    /// Seed for the random choices of the checks
+    #[arg(long, value_name = "SEED", default_value_t = DEFAULT_SEED)]
+    seed: u64,
+    /// Language of the report
+    #[arg(long, value_enum, default_value_t)]
+    lang: Lang,
+    /// Also write the results as JUnit XML
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    junit: Option<PathBuf>,
+    /// Where to put the pages of failed checks [default: the temporary directory]
+    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
+    pages: Option<PathBuf>,
+}
+
+pub(crate) async fn run(args: &Grade, global: &GlobalArgs) -> Result<(), CliError> {
+    match &args.write_checks {
+        Some(directory) => folder::write_built_in(directory, global),
+        None => grade(args, global).await.map_err(CliError::before_verdict),
+    }
+}
+
+async fn grade(args: &Grade, global: &GlobalArgs) -> Result<(), CliError> {
+    let mut program = args.program(global)?;
+    if let Some(file) = &args.routes {
+        program = program.with_routes(file)?;
+    }
+    let checks = folder::load(args.checks.as_deref(), &program, args.level, args.seed)?;
+    let checks = args.select(checks)?;
+    out::check_writable(args.junit.as_ref())?;
+    let stop = ShutdownSignal::new()?.into_token();
+    let progress = Progress::new(global);
+    let start = |setup: &Setup, engine, recorder| {
+        let launch = temporary_cluster::setup_options(setup, global).map(|options| Launch {
+            servers: None,
+            variables: Vec::new(),
+            options: ClusterOptions {
+                recorder: Some(recorder),
+                ..options
+            },
+            engine: Some(engine),
+            sites: None,
+        });
+        async { Ok(TemporaryCluster::start(launch?).await?) }.boxed_local()
+    };
+    if program.has_routes() {
+        // The first start tries the routes. It waits for a leader, which would spoil a check that measures an election.
+        let launch = Launch {
+            engine: Some(program.clone()),
+            ..temporary_cluster::options("", global)?
+        };
+        let started = stop
+            .run_until_cancelled(TemporaryCluster::start(launch))
+            .await;
+        started.ok_or(CliError::silent(INTERRUPTED))??.stop().await;
+    }
+    let draw = |graded: &Graded, played: &_, recording| page::draw(args, graded, played, recording);
+    let log = |line: &str| out::detail(global, line);
+    let grader = Grader::new(GradeSetup {
+        program,
+        level: args.level,
+        seed: args.seed,
+        lang: args.lang,
+        jobs: args.jobs.into(),
+        start: &start,
+        log: &log,
+        draw: &draw,
+    });
+    let mut report = Report::begin(args, global, &checks);
+    if args.routes.is_some() && args.level < Level::Raft && args.check.is_none() {
+        out::note(
+            global,
+            "note: only --level raft looks for lost writes and stale reads",
+        );
+    }
+    let playing = schedule::play_all(
+        &checks,
+        args.jobs.into(),
+        &stop,
+        async |check, stop| {
+            progress
+                .during(&check.table.id, grader.grade(check, stop))
+                .await
+        },
+        |graded| {
+            progress.clear();
+            report.add(graded);
+        },
+    );
+    tokio::select! {
+        () = playing => progress.clear(),
+        never = progress.redraw() => match never {},
+    }
+    report.finish(&grader.warnings())
+}
+
+impl Grade {
+    fn program(&self, global: &GlobalArgs) -> Result<EngineSpec, CliError> {
+        if let Some(file) = &self.compose {
+            let compose = compose::load(file, &self.services)?;
+            for note in &compose.notes {
+                out::note(global, &clean_lines(note));
+            }
+            if compose.nodes.len() < MIN_NODES && self.checks.is_none() {
+                let message = format!(
+                    "the checks need at least {MIN_NODES} nodes, and {} has {}",
+                    file.display(),
+                    compose.nodes.len()
+                );
+                return Err(
+                    CliError::usage(message).hint("add services, or name the program with --exec")
+                );
+            }
+            return Ok(EngineSpec::of_nodes(compose.nodes));
+        }
+        let command = self
+            .exec
+            .as_deref()
+            .filter(|command| !command.trim().is_empty());
+        command.map(EngineSpec::exec).ok_or_else(|| {
+            CliError::usage("--exec is empty").hint("for example: --exec 'python3 node.py'")
+        })
+    }
+
+    fn select(&self, mut checks: Vec<Check>) -> Result<Vec<Check>, CliError> {
+        let ids = suite::ids(&checks);
+        let lacking = Vec::from_iter(
+            checks
+                .iter()
+                .filter(|it| it.lack.is_some())
+                .map(|it| it.table.id.clone()),
+        );
+        let is_needed = |check: &Check| {
+            check
+                .table
+                .instead_of
+                .as_ref()
+                .is_none_or(|id| lacking.contains(id))
+        };
+        checks.retain(|check| match &self.check {
+            Some(id) => check.table.id == *id,
+            None => check.table.level <= self.level && is_needed(check),
+        });
+        match &self.check {
+            _ if !checks.is_empty() => Ok(checks),
+            Some(id) => Err(CliError::usage(format!(
+                "unknown check {id:?} (checks: {ids})"
+            ))),
+            None => Err(
+                CliError::usage(format!("no check has the level {}", name_of(self.level)))
+                    .hint("to run them all, add --level raft"),
+            ),
+        }
+    }
+
+    fn repeat_command(&self, check: &Check) -> String {
+        let mut command = CommandLine::new("grade");
+        if let Some(exec) = &self.exec {
+            command = command.option("exec", exec);
+        }
+        for (flag, path) in [
+            ("--compose", &self.compose),
+            ("--routes", &self.routes),
+            ("--checks", &self.checks),
+        ] {
+            if let Some(path) = path {
+                command = command.arg(flag).path(path);
+            }
+        }
+        command
+            .option_unless_default("services", self.services.join(","), String::new())
+            .option_unless_default("level", name_of(self.level), name_of(Level::Chapter))
+            .option("check", &check.table.id)
+            .option_unless_default("seed", self.seed, DEFAULT_SEED)
+            .option_unless_default("lang", name_of(self.lang), name_of(Lang::En))
+            .to_string()
+    }
+}

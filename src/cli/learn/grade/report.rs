@@ -1,0 +1,320 @@
+//! Prints each result as it comes, and then the summary as text, JSON and JUnit XML.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use serde::Serialize;
+use serde_json::json;
+
+use crate::base::event::event_text::Lang;
+use crate::base::text::{clean, for_terminal};
+use crate::cli::learn::grade::Grade;
+use crate::cli::shared::command_line::name_of;
+use crate::cli::shared::report::{BROKEN, INTERRUPTED, UNKNOWN};
+use crate::cli::shared::{CliError, GlobalArgs, out, report};
+use crate::front::views::junit::{self, Outcome, TestCase};
+use crate::trials::grade::finding::Finding;
+use crate::trials::grade::grader::interrupted;
+use crate::trials::grade::{Check, Graded, Verdict, say};
+use crate::trials::scenario::check::Level;
+
+/// The columns before the text of a row.
+const MARGIN: usize = 15;
+
+pub(super) struct Report<'a> {
+    args: &'a Grade,
+    global: &'a GlobalArgs,
+    checks: &'a [Check],
+    began: Instant,
+    entries: Vec<Entry<'a>>,
+    /// The checks that the routes rule out, by the reason.
+    ruled_out: BTreeMap<String, Vec<&'a str>>,
+    /// Output that could not be written.
+    errors: Vec<CliError>,
+}
+
+/// An element of `checks` in the JSON.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Entry<'a> {
+    id: &'a str,
+    verdict: Verdict,
+    level: Level,
+    title: &'a str,
+    file: &'a str,
+    duration_ms: u64,
+    blocked_by: Option<&'a str>,
+    #[serde(flatten)]
+    finding: Finding,
+    repeat: Option<String>,
+    page: Option<String>,
+}
+
+impl<'a> Report<'a> {
+    pub(super) fn begin(
+        args: &'a Grade,
+        global: &'a GlobalArgs,
+        checks: &'a [Check],
+    ) -> Report<'a> {
+        let report = Report {
+            args,
+            global,
+            checks,
+            began: Instant::now(),
+            entries: Vec::new(),
+            ruled_out: BTreeMap::new(),
+            errors: Vec::new(),
+        };
+        let (level, count) = (report.level(), checks.len());
+        let s = if count == 1 { "" } else { "s" };
+        out::note(
+            global,
+            &say!(
+                args.lang,
+                "level {level}: {count} check{s}",
+                "niveau {level} : {count} vérification{s}"
+            ),
+        );
+        report
+    }
+
+    fn level(&self) -> String {
+        name_of(
+            self.checks
+                .iter()
+                .map(|check| check.table.level)
+                .fold(self.args.level, Level::max),
+        )
+    }
+
+    pub(super) fn add(&mut self, graded: Graded<'a>) {
+        let is_ruled_out = graded.check.lack.is_some();
+        let entry = self.entry(graded);
+        let headline = self.headline(&entry);
+        if is_ruled_out {
+            // They may be most of the checks, so each reason gets one line at the end.
+            self.ruled_out
+                .entry(entry.reason(self.args.lang))
+                .or_default()
+                .push(entry.id);
+        } else if self.global.json {
+            out::note(self.global, &headline);
+        } else {
+            let details = entry.details(self.args.lang, out::width());
+            self.errors.extend(out::print_fitted(&headline).err());
+            if !details.is_empty() {
+                self.errors.extend(out::print(&details).err());
+            }
+        }
+        self.entries.push(entry);
+    }
+
+    fn entry(&mut self, graded: Graded<'a>) -> Entry<'a> {
+        let Graded { check, verdict, .. } = graded;
+        let page = graded.page.map(|html| {
+            out::write_new_page(
+                self.args.pages.as_deref(),
+                &format!("grade-{}", check.table.id),
+                &html,
+            )
+        });
+        Entry {
+            id: &check.table.id,
+            verdict,
+            level: check.table.level,
+            title: check.title(self.args.lang),
+            file: &check.file,
+            duration_ms: graded.took.as_millis() as u64,
+            blocked_by: graded.blocked_by,
+            finding: graded.finding,
+            repeat: matches!(verdict, Verdict::Failed | Verdict::Unknown)
+                .then(|| self.args.repeat_command(check)),
+            page: page.and_then(|page| page.map_err(|error| self.errors.push(error)).ok()),
+        }
+    }
+
+    fn headline(&self, entry: &Entry) -> String {
+        let Entry { id, verdict, .. } = entry;
+        let width = self
+            .checks
+            .iter()
+            .map(|check| check.table.id.len())
+            .max()
+            .unwrap_or(0);
+        let word = verdict_word(*verdict, self.args.lang);
+        let symbol = match verdict {
+            Verdict::Passed => '✓',
+            Verdict::Failed => '✗',
+            Verdict::Unknown => '!',
+            Verdict::Skipped => {
+                return format!("- {id:width$}  {word:7}  {}", entry.reason(self.args.lang));
+            }
+        };
+        let seconds = entry.duration_ms as f64 / 1e3;
+        format!(
+            "{symbol} {id:width$}  {word:7}  {} ({seconds:.1} s)",
+            clean(entry.title)
+        )
+    }
+
+    fn count(&self, verdict: Verdict) -> usize {
+        self.entries
+            .iter()
+            .filter(|entry| entry.verdict == verdict)
+            .count()
+    }
+
+    /// Returns the exit code of the verdict. Checks without a result count as interrupted.
+    pub(super) fn finish(mut self, warnings: &[String]) -> Result<(), CliError> {
+        let unfinished = &self.checks[self.entries.len()..];
+        for check in unfinished {
+            let entry = self.entry(interrupted(check, self.args.lang));
+            self.entries.push(entry);
+        }
+        for (reason, ids) in self.ruled_out.iter().filter(|_| !self.global.json) {
+            let word = verdict_word(Verdict::Skipped, self.args.lang);
+            let line = format!("- {word}, {reason}: {}", ids.join(", "));
+            self.errors.extend(out::print_fitted(&line).err());
+        }
+        for warning in warnings {
+            out::warn(&format!("! {}", clean(warning)));
+        }
+        let (verdict, exit) = match (self.count(Verdict::Failed), self.count(Verdict::Unknown)) {
+            // The routes allowed no check.
+            (0, 0) if self.count(Verdict::Passed) == 0 => (Verdict::Unknown, UNKNOWN),
+            (0, 0) => (Verdict::Passed, 0),
+            (0, _) if unfinished.is_empty() => (Verdict::Unknown, UNKNOWN),
+            (0, _) => (Verdict::Unknown, INTERRUPTED),
+            _ => (Verdict::Failed, BROKEN),
+        };
+        let summary = json!({
+            "verdict": verdict,
+            "level": self.level(),
+            "seed": self.args.seed,
+            "interrupted": !unfinished.is_empty(),
+            "warnings": warnings,
+            "checks": self.entries,
+        });
+        let text = self.last_line(verdict);
+        let junit = self
+            .args
+            .junit
+            .as_ref()
+            .map(|file| out::write(file, &self.junit()));
+        let files = self.errors.into_iter().map(Err).chain(junit);
+        report::finish(self.global, exit, files, (&summary, &text))
+    }
+
+    fn last_line(&self, verdict: Verdict) -> String {
+        let lang = self.args.lang;
+        let counted = |verdict| {
+            let count = self.count(verdict);
+            let plural = if lang == Lang::Fr && count > 1 {
+                "s"
+            } else {
+                ""
+            };
+            (count > 0).then(|| format!("{count} {}{plural}", verdict_word(verdict, lang)))
+        };
+        let counts = [
+            Verdict::Passed,
+            Verdict::Failed,
+            Verdict::Unknown,
+            Verdict::Skipped,
+        ];
+        let counts = counts
+            .into_iter()
+            .filter_map(counted)
+            .collect::<Vec<_>>()
+            .join(", ");
+        let word = verdict_word(verdict, lang).to_uppercase();
+        let seconds = self.began.elapsed().as_secs_f64();
+        say!(
+            lang,
+            "{word}: {counts} in {seconds:.1} s",
+            "{word} : {counts} en {seconds:.1} s"
+        )
+    }
+
+    fn junit(&self) -> String {
+        let cases: Vec<TestCase> = self
+            .entries
+            .iter()
+            .map(|entry| entry.test_case(self.args.lang))
+            .collect();
+        junit::document(&format!("grade.{}", self.level()), &cases)
+    }
+}
+
+impl Entry<'_> {
+    fn reason(&self, lang: Lang) -> String {
+        match self.blocked_by {
+            Some(need) => say!(lang, "needs {need}", "dépend de {need}"),
+            None => self
+                .finding
+                .seen
+                .iter()
+                .flat_map(|seen| seen.lines())
+                .take(1)
+                .collect(),
+        }
+    }
+
+    fn details(&self, lang: Lang, width: Option<usize>) -> String {
+        // These are for copying, so they stay on one line.
+        let unbroken = [
+            (say!(lang, "again:", "relancer :"), self.repeat.as_slice()),
+            (say!(lang, "page:", "page :"), self.page.as_slice()),
+        ];
+        let passed = [
+            (say!(lang, "played:", "joué :"), &self.finding.schedules[..]),
+            (say!(lang, "note:", "note :"), &self.finding.notes[..]),
+        ];
+        rows(self.finding.parts(lang).into_iter().chain(passed), width) + &rows(unbroken, None)
+    }
+
+    fn test_case(&self, lang: Lang) -> TestCase {
+        TestCase {
+            name: self.id.to_owned(),
+            took: std::time::Duration::from_millis(self.duration_ms),
+            outcome: match self.verdict {
+                Verdict::Passed => Outcome::Passed,
+                Verdict::Failed => Outcome::Failure,
+                Verdict::Skipped => Outcome::Skipped,
+                Verdict::Unknown => Outcome::Error,
+            },
+            message: self.reason(lang),
+            details: self.details(lang, None),
+        }
+    }
+}
+
+/// Escapes the texts, and aligns their lines beside the labels, within `width` columns.
+fn rows<'a>(
+    parts: impl IntoIterator<Item = (String, &'a [String])>,
+    width: Option<usize>,
+) -> String {
+    let fit = |line| match width {
+        Some(width) => for_terminal(&clean(line), width.saturating_sub(MARGIN)),
+        None => clean(line),
+    };
+    let mut rows = String::new();
+    for (label, texts) in parts {
+        let mut label = format!("    {label}");
+        for fitted in texts.iter().flat_map(|text| text.lines()).map(fit) {
+            for line in fitted.lines() {
+                rows += &format!("{:MARGIN$}{line}\n", std::mem::take(&mut label));
+            }
+        }
+    }
+    rows
+}
+
+pub(super) fn verdict_word(verdict: Verdict, lang: Lang) -> String {
+    match verdict {
+        Verdict::Passed => say!(lang, "passed", "réussi"),
+        Verdict::Failed => say!(lang, "failed", "échec"),
+        Verdict::Skipped => say!(lang, "skipped", "ignoré"),
+        Verdict::Unknown => say!(lang, "unknown", "inconnu"),
+    }
+}

@@ -1,0 +1,96 @@
+//! `init`: writes a node for a student to complete.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write};
+use std::path::{Path, PathBuf};
+
+use clap::{Args, ValueEnum};
+use serde_json::json;
+
+use crate::base::shell::quote_path;
+use crate::cli::shared::command_line::{CommandLine, name_of};
+use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::hosts::client::store::routes;
+
+/// Write a starting point for a node of your own
+///
+/// The node is one file without dependencies. It serves the chapter's API on 127.0.0.1, and leaves election and
+/// replication to you. For a store that exists, `routes` writes a file in which you describe its API. This command never overwrites a file. For what a node must do: cluster manual student.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  cluster init python
+  cluster init javascript my-node
+  cluster init routes")]
+pub(crate) struct Init {
+    /// The language of the node, or routes
+    language: Language,
+    /// The directory, created if it is missing [default: the current one]
+    #[arg(value_name = "DIR", value_hint = clap::ValueHint::DirPath)]
+    directory: Option<PathBuf>,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Language {
+    /// node.py, for Python 3.9 or later
+    #[value(alias = "py")]
+    Python,
+    /// node.mjs, for Node.js 18 or later
+    #[value(alias = "js")]
+    Javascript,
+    /// routes.toml, for a store with routes of its own
+    Routes,
+}
+
+pub(crate) fn run(args: &Init, global: &GlobalArgs) -> Result<(), CliError> {
+    let (interpreter, name, source) = match args.language {
+        Language::Python => ("python3", "node.py", include_str!("node.py")),
+        Language::Javascript => ("node", "node.mjs", include_str!("node.mjs")),
+        Language::Routes => ("", "routes.toml", routes::CHAPTER),
+    };
+    let directory = args.directory.clone().unwrap_or_default();
+    let file = directory.join(name);
+    let written = fs::create_dir_all(&directory)
+        .map_err(|error| cannot_create(&directory, &error))
+        .and_then(|()| write_new(&file, source));
+    let elsewhere = format!("cluster init {} DIR", name_of(args.language));
+    written.map_err(|error| error.hint(format!("name another directory: {elsewhere}")))?;
+
+    if matches!(args.language, Language::Routes) {
+        return match global.json {
+            true => out::print_json(&json!({ "file": file.to_string_lossy() })),
+            false => out::print(&format!(
+                "wrote {}; change it to fit your store\n  then: cluster chaos --compose . --routes {}",
+                file.display(),
+                quote_path(&file)
+            )),
+        };
+    }
+    let exec = format!("{interpreter} {}", quote_path(&file));
+    if global.json {
+        return out::print_json(&json!({ "file": file.to_string_lossy(), "exec": exec }));
+    }
+    out::print(&format!(
+        "wrote {}; complete the five numbered steps in its comments\n  see what is missing: {}\n  run three nodes:     {}",
+        file.display(),
+        CommandLine::new("grade").option("exec", &exec),
+        CommandLine::for_cluster(global, "up").option("exec", &exec),
+    ))
+}
+
+fn write_new(path: &Path, source: &str) -> Result<(), CliError> {
+    let mut file = File::create_new(path).map_err(|error| cannot_create(path, &error))?;
+    file.write_all(source.as_bytes()).map_err(|error| {
+        // Half a file would block the next attempt.
+        let _ = fs::remove_file(path);
+        cannot_create(path, &error)
+    })
+}
+
+fn cannot_create(path: &Path, error: &io::Error) -> CliError {
+    let path = path.display();
+    if error.kind() == ErrorKind::AlreadyExists {
+        let message = format!("{path} already exists, and init overwrites nothing");
+        return CliError::new("exists", message);
+    }
+    CliError::system(&format!("cannot create {path}"), error)
+}

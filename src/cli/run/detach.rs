@@ -1,0 +1,301 @@
+//! `up --detach`: starts the same command again in the background, and returns once the cluster has a leader.
+
+use std::os::unix::process::CommandExt;
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use rustix::process::{Pid, Signal, kill_process};
+use tokio::time::Instant;
+
+use crate::base::shell;
+use crate::base::text::clean;
+use crate::cli::run::up::{CLIENTS_REACH, USE_PROXY, WithControl, addresses, control_address};
+use crate::cli::shared::command_line::CommandLine;
+use crate::cli::shared::launch::{is_ready, own_failover, repeat_notices};
+use crate::cli::shared::report::INTERRUPTED;
+use crate::cli::shared::shutdown_signal::{DETACHED, ShutdownSignal};
+use crate::cli::shared::target::RunningCluster;
+use crate::cli::shared::up_args::Up;
+use crate::cli::shared::{CliError, GlobalArgs, out, target};
+use crate::front::views::table::site_leaders;
+use crate::hosts::engines::ELECTION_HINT;
+use crate::hosts::registry::NewLog;
+use crate::model::wire::control::{ClusterStatus, ErrorBody, NodeRow, NodeState};
+use crate::model::wire::store::StoreInfo;
+use crate::trials::harness::cluster_observation::ClusterObservation;
+use crate::trials::harness::temporary_cluster::{BOOT_TIMEOUT, poll_interval};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// After this time the user learns what the command waits for.
+const NOTE_DELAY: Duration = Duration::from_secs(3);
+
+pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
+    // This checks the options before anything starts.
+    let launch = up.launch(global)?;
+    launch.announce_servers(CLIENTS_REACH);
+    let engine = launch.engine;
+    let is_own = (engine.as_ref()).is_some_and(|spec| spec.store().programs.is_some());
+    // The boot of an engine has limits of its own, and its error names what it waited for.
+    let boot_limit = BOOT_TIMEOUT
+        + engine
+            .as_ref()
+            .map_or(Duration::ZERO, |spec| spec.recipe.longest_boot());
+    let mut shutdown = ShutdownSignal::new()?;
+    if shutdown.is_received() {
+        return Err(CliError::silent(INTERRUPTED));
+    }
+    let name = global.cluster.clone().unwrap_or_default();
+    let log = NewLog::create(&name)?;
+    let mut child = spawn(&log)?;
+    let named = GlobalArgs {
+        cluster: Some(name),
+        quiet: true,
+        ..GlobalArgs::default()
+    };
+    let began = Instant::now();
+    let (mut answering_since, mut has_noted) = (None, false);
+    let (running, store, status) = loop {
+        if let Ok(Some(status)) = child.try_wait() {
+            let error = child_error(&log.text(), status.code());
+            log.discard();
+            return Err(error);
+        }
+        let observed = tokio::select! {
+            observed = observe(&named, child.id()) => observed,
+            () = shutdown.wait() => {
+                shutdown.exit_on_next_signal();
+                stop(&mut child).await;
+                log.discard();
+                out::note(global, "interrupted: the cluster was stopped before it had a leader");
+                return Err(CliError::silent(INTERRUPTED));
+            }
+        };
+        match observed {
+            StartupState::Ready(running, store, status) => break (running, store, status),
+            StartupState::Leaderless(running, store, status) => {
+                let waited = answering_since.get_or_insert_with(Instant::now).elapsed();
+                match own_failover(store.as_deref()) {
+                    Some(failover) if waited > 2 * failover => {
+                        return Err(no_election_error(&running, store.as_deref(), status));
+                    }
+                    None if waited > leader_timeout(&status) => {
+                        return Err(no_leader_error(&running, &status));
+                    }
+                    _ => {}
+                }
+            }
+            StartupState::NotRunning if began.elapsed() > boot_limit => {
+                let _ = child.kill();
+                let message = format!("the cluster did not start within {boot_limit:?}");
+                return Err(CliError::new("boot-failed", message)
+                    .hint(format!("see its log: {}", log.path().display())));
+            }
+            StartupState::NotRunning => {}
+        }
+        if is_own && began.elapsed() > NOTE_DELAY && !std::mem::replace(&mut has_noted, true) {
+            let what = answering_since.map_or("listen on PORT and answer", |_| "elect a leader");
+            out::note(global, &format!("waiting until the nodes {what}"));
+        }
+        tokio::time::sleep(poll_interval(began)).await;
+    };
+    for warning in store.iter().flat_map(|store| store.program_warnings()) {
+        out::note(global, &format!("warning: {warning}"));
+    }
+    let own_log = running.state.log.as_ref().map(std::fs::read_to_string);
+    repeat_notices(&own_log.and_then(Result::ok).unwrap_or_default());
+    // The background process warns only in its log.
+    up.warn(global);
+    let state = &running.state;
+    if global.json {
+        let nodes = state.nodes.iter().map(|node| WithControl::new(node, state));
+        return out::print_json(&nodes.collect::<Vec<_>>());
+    }
+    let is_incomplete = status.up < status.total;
+    if global.quiet {
+        // `-q` must not hide that a node is missing.
+        let warnings = status.warnings.iter().filter(|_| is_incomplete);
+        warnings.for_each(|warning| out::warn(&format!("! {}", clean(warning))));
+        return Ok(());
+    }
+    let leader = match &status.leader {
+        Some(_) if store.as_ref().is_some_and(|store| store.has_sites()) => {
+            format!("; {}", site_leaders(&status))
+        }
+        Some(leader) => format!("; {leader} leads"),
+        None => String::new(),
+    };
+    out::print(&format!(
+        "cluster {} runs in the background (pid {}){leader}",
+        state.name, state.pid
+    ))?;
+    if is_incomplete {
+        for warning in &status.warnings {
+            out::print(&format!("! {}", clean(warning)))?;
+        }
+    }
+    for node in &state.nodes {
+        out::print(&format!("  {}", addresses(node, store.as_deref())))?;
+    }
+    out::print(&format!("  {}", control_address(state)))?;
+    let data = match &up.data_dir {
+        Some(directory) => format!("its data is in {}", directory.display()),
+        None if launch.servers.is_some() => USE_PROXY.to_owned(),
+        None if store.is_some() => "its data is in a temporary directory".to_owned(),
+        None => "its data is in memory".to_owned(),
+    };
+    if let Some(store) = &store {
+        out::print(&clean(&format!("{}: {}", store.engine, store.promise.text)))?;
+    }
+    if let Some(mode) = &status.info.mode {
+        out::print(&format!("{}: {}", mode.mode(), mode.promise))?;
+    }
+    out::print(&format!(
+        "{data}; to see its events: {}; to stop it: {}",
+        CommandLine::for_cluster(global, "logs").arg("-f"),
+        CommandLine::for_cluster(global, "down")
+    ))
+}
+
+/// Ends the background process as `down` does, and waits for its end.
+async fn stop(child: &mut Child) {
+    // Both calls fail only if the process has already ended.
+    let _ = kill_process(Pid::from_child(child), Signal::TERM);
+    while let Ok(None) = child.try_wait() {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+fn spawn(log: &NewLog) -> Result<Child, CliError> {
+    let start_error = |error| CliError::system("cannot start in the background", &error);
+    let out = log.writer().map_err(start_error)?;
+    let errors = log.writer().map_err(start_error)?;
+    let program = std::env::current_exe().map_err(start_error)?;
+    let arguments = std::env::args_os()
+        .skip(1)
+        .filter(|argument| argument != "--detach");
+    Command::new(program)
+        .args(arguments)
+        .env(DETACHED, log.name())
+        .stdin(Stdio::null())
+        .stdout(out)
+        .stderr(errors)
+        // Its own process group does not receive the Ctrl-C of this terminal.
+        .process_group(0)
+        .spawn()
+        .map_err(start_error)
+}
+
+enum StartupState {
+    NotRunning,
+    /// The control server answers, but there is no leader yet.
+    Leaderless(RunningCluster, Option<Box<StoreInfo>>, ClusterStatus),
+    /// All nodes follow one leader.
+    Ready(RunningCluster, Option<Box<StoreInfo>>, ClusterStatus),
+}
+
+async fn observe(named: &GlobalArgs, pid: u32) -> StartupState {
+    let running = target::find_running(named).ok();
+    let Some(running) = running.filter(|running| running.state.pid == pid) else {
+        return StartupState::NotRunning;
+    };
+    let Ok(status) = running.control.status().await else {
+        return StartupState::NotRunning;
+    };
+    let Ok(store) = running.store().await else {
+        return StartupState::NotRunning;
+    };
+    // A silent node may still be starting.
+    if is_ready(&status, store.as_ref())
+        && status
+            .nodes
+            .iter()
+            .all(|row| row.state != NodeState::Silent)
+    {
+        StartupState::Ready(running, store.map(Box::new), status)
+    } else {
+        StartupState::Leaderless(running, store.map(Box::new), status)
+    }
+}
+
+/// Returns how long to wait for a leader. The wait is short if nodes cannot vote, because they lost their disks or did
+/// not start: then there may never be a leader.
+fn leader_timeout(status: &ClusterStatus) -> Duration {
+    let recovering = |row: &NodeRow| {
+        let detail = row
+            .answer
+            .as_ref()
+            .and_then(|answer| answer.detail.as_ref());
+        detail.is_some_and(|detail| detail.recovering)
+    };
+    let is_missing = |row: &NodeRow| row.state != NodeState::Up;
+    if status.nodes.iter().any(recovering) {
+        Duration::from_secs(5)
+    } else if status.nodes.iter().any(is_missing) {
+        Duration::from_secs(10)
+    } else {
+        BOOT_TIMEOUT
+    }
+}
+
+/// The cluster keeps running, because the user may be able to repair it.
+fn no_leader_error(running: &RunningCluster, status: &ClusterStatus) -> CliError {
+    no_leader(running, status)
+        .see_status()
+        .suggest("to stop it", CommandLine::new("down"))
+}
+
+fn no_leader(running: &RunningCluster, status: &ClusterStatus) -> CliError {
+    let (name, pid) = (&running.state.name, running.state.pid);
+    let why = status.warnings.join("; ");
+    let message =
+        format!("cluster {name} runs in the background (pid {pid}), but has no leader: {why}");
+    CliError::new("no-leader", message)
+}
+
+/// Says what each of a user's own programs believes, and names the usual cause.
+fn no_election_error(
+    running: &RunningCluster,
+    store: Option<&StoreInfo>,
+    mut status: ClusterStatus,
+) -> CliError {
+    status
+        .warnings
+        .retain(|warning| !warning.contains(ELECTION_HINT));
+    let beliefs = ClusterObservation::of(&status, store).describe();
+    status.warnings.insert(0, beliefs);
+    let command =
+        |name| CommandLine::new(name).in_cluster(shell::unless_default(&running.state.name));
+    no_leader(running, &status).hint(format!(
+        "{ELECTION_HINT}; to see the output: {}; to stop the cluster: {}",
+        command("logs"),
+        command("down")
+    ))
+}
+
+/// Turns the last lines of the background process's log into an error, and keeps its exit code.
+pub(crate) fn child_error(log: &str, code: Option<i32>) -> CliError {
+    let lines: Vec<&str> = log.trim().lines().collect();
+    // An error may quote the last lines of a process.
+    let start = lines.iter().rposition(|line| line.starts_with("cluster: "));
+    let lines = &lines[start.unwrap_or(lines.len().saturating_sub(3))..];
+    if let Some(error) = lines
+        .last()
+        .and_then(|line| serde_json::from_str(line).ok())
+    {
+        let ErrorBody { error } = error;
+        let cli_error = CliError::new("boot-failed", error.message);
+        return match error.hint {
+            Some(hint) => cli_error.hint(hint),
+            None => cli_error,
+        };
+    }
+    let message = lines.join("\n");
+    let message = message
+        .strip_prefix("cluster: ")
+        .unwrap_or(&message)
+        .to_owned();
+    let exit = code
+        .and_then(|code| u8::try_from(code).ok())
+        .filter(|code| *code != 0);
+    CliError::new("boot-failed", message).with_exit(exit.unwrap_or(1))
+}

@@ -1,0 +1,102 @@
+//! `down`: stops a cluster.
+
+use std::fs::File;
+use std::io::{self, Seek, SeekFrom};
+use std::time::Duration;
+
+use clap::Args;
+use tokio::time::Instant;
+
+use crate::cli::run::running_process::RunningProcess;
+use crate::cli::shared::command_line::CommandLine;
+use crate::cli::shared::launch::repeat_notices;
+use crate::cli::shared::{CliError, GlobalArgs, out, target};
+use crate::hosts::client::control::ControlError;
+use crate::hosts::registry::{self, ClusterName};
+
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// Stop the cluster; data in memory is lost
+///
+/// Processes of nodes get SIGTERM, and SIGKILL a few seconds later. An attached cluster is only detached: its nodes keep running.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  cluster down
+  cluster down second")]
+pub(crate) struct Down {
+    /// Name of the cluster, as with --cluster
+    #[arg(value_name = "NAME")]
+    name: Option<ClusterName>,
+}
+
+pub(crate) async fn run(args: &Down, global: &GlobalArgs) -> Result<(), CliError> {
+    let named = GlobalArgs {
+        cluster: args.name.clone().or_else(|| global.cluster.clone()),
+        ..global.clone()
+    };
+    let running = target::find_running(&named).map_err(|error| match &args.name {
+        Some(name) if is_node(name, global) => {
+            let name = name.as_str();
+            error
+                .hint(format!("{name} is a node"))
+                .suggest("to kill it", CommandLine::new("kill").operand(name))
+        }
+        _ => error,
+    })?;
+    let attached = running
+        .store()
+        .await?
+        .filter(|store| store.capabilities.attached);
+    let process = RunningProcess::open(running.state.pid);
+    let log = running.state.log.as_ref().map(File::open);
+    let log = log
+        .and_then(Result::ok)
+        .filter(|log| (&*log).seek(SeekFrom::End(0)).is_ok());
+    match running.control.down().await {
+        // The process may end before its response has left. The wait below shows whether it has stopped.
+        Ok(()) | Err(ControlError::Unreachable) => {}
+        Err(error) => return Err(running.to_error(error)),
+    }
+    let (name, pid) = (&running.state.name, running.state.pid);
+    let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
+    // The process releases its name a moment before it closes all its ports and files.
+    while registry::is_running(&running.state) || process.is_running() {
+        if Instant::now() > deadline {
+            let waited = humantime::format_duration(SHUTDOWN_TIMEOUT);
+            let message = format!("cluster {name} (pid {pid}) did not stop within {waited}");
+            return Err(
+                CliError::new("timeout", message).hint(format!("end its process: kill {pid}"))
+            );
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    if let Some(Ok(last_words)) = log.map(io::read_to_string) {
+        repeat_notices(&last_words);
+    }
+    if let Some(store) = attached {
+        if global.json {
+            return out::print_json(
+                &serde_json::json!({ "name": name, "pid": pid, "stopped": true, "detached": true }),
+            );
+        }
+        return out::print(&format!(
+            "cluster {name} is detached; {} keeps running, with its data",
+            store.engine
+        ));
+    }
+    match global.json {
+        true => out::print_json(&serde_json::json!({ "name": name, "pid": pid, "stopped": true })),
+        false => out::print(&format!("cluster {name} is down")),
+    }
+}
+
+fn is_node(name: &ClusterName, global: &GlobalArgs) -> bool {
+    let running = registry::find(global.cluster.as_ref());
+    running.is_ok_and(|state| {
+        state
+            .nodes
+            .iter()
+            .any(|node| node.id.as_str() == name.as_str())
+    })
+}

@@ -1,0 +1,87 @@
+//! `ls`: lists the running clusters.
+
+use clap::Args;
+use serde::Serialize;
+
+use crate::base::types::NodeId;
+use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::front::views::table;
+use crate::hosts::client::control::ControlClient;
+use crate::hosts::registry::{self, StateFile};
+use crate::model::wire::control::NodeAddress;
+
+/// List the running clusters and the URLs of their nodes
+#[derive(Args)]
+#[command(after_help = "Examples:
+  cluster ls
+  cluster ls --json | jq -r '.[0].nodes[].url'")]
+pub(crate) struct Ls {}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Row {
+    name: String,
+    pid: u32,
+    version: String,
+    started_at: String,
+    control: String,
+    leader: Option<NodeId>,
+    nodes: Vec<NodeAddress>,
+}
+
+pub(crate) async fn run(_: &Ls, global: &GlobalArgs) -> Result<(), CliError> {
+    let mut rows = Vec::new();
+    for state in registry::list()? {
+        rows.push(row(state).await);
+    }
+    if global.json {
+        return out::print_json(&rows);
+    }
+    if rows.is_empty() {
+        out::note(
+            global,
+            "no cluster is running; start one: cluster up --nodes 3",
+        );
+        return Ok(());
+    }
+    let mut list = table::plain_table(&["name", "nodes", "leader", "pid", "since", "control"]);
+    for row in &rows {
+        let leader = row
+            .leader
+            .as_ref()
+            .map_or("-".to_owned(), ToString::to_string);
+        list.add_row([
+            row.name.clone(),
+            row.nodes.len().to_string(),
+            leader,
+            row.pid.to_string(),
+            table::ago(&row.started_at),
+            row.control.clone(),
+        ]);
+    }
+    // `--json` has everything.
+    out::print(&table::fitted(list, out::width(), [4, 3]))?;
+    for row in &rows {
+        for node in &row.nodes {
+            out::print(&format!("{}  {}  {}", row.name, node.id, node.url))?;
+        }
+    }
+    Ok(())
+}
+
+async fn row(state: StateFile) -> Row {
+    // A running cluster is listed even if it does not answer.
+    let leader = match ControlClient::new(&state.control, &state.token) {
+        Ok(control) => control.status().await.ok().and_then(|status| status.leader),
+        Err(_) => None,
+    };
+    Row {
+        name: state.name,
+        pid: state.pid,
+        version: state.version,
+        started_at: state.started_at,
+        control: state.control,
+        leader,
+        nodes: state.nodes,
+    }
+}

@@ -1,0 +1,89 @@
+//! `add`, `remove`, `transfer`: change the members of a raft cluster, and its leader.
+
+use clap::Args;
+use clap_complete::engine::ArgValueCandidates;
+
+use crate::base::types::NodeId;
+use crate::cli::shared::target::{ROLES_HINT, RunningCluster, find_node};
+use crate::cli::shared::{CliError, GlobalArgs, out, target};
+use crate::model::faults::target::Target;
+
+/// Add a node (raft)
+///
+/// The new node first copies the data. The command returns once the node has caught up and may vote.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  cluster add
+  cluster add --json                   prints its name and URL")]
+pub(crate) struct Add {}
+
+/// Remove a node, even the leader (raft)
+///
+/// The node stops and no longer counts for a majority. With --data-dir, its directory is kept under another name.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  cluster remove node-3
+  cluster remove leader && cluster wait leader")]
+pub(crate) struct Remove {
+    /// The node to remove: its name, leader, follower or random
+    #[arg(value_name = "NODE", add = ArgValueCandidates::new(target::candidates))]
+    node: String,
+}
+
+/// Transfer leadership to another node (raft, etcd)
+///
+/// No write is lost. Writes wait only while the two nodes exchange a few messages.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  cluster transfer
+  cluster transfer node-3")]
+pub(crate) struct Transfer {
+    /// The new leader: its name, follower or random [default: the follower with the most complete log; of an engine, the first one]
+    #[arg(value_name = "NODE", add = ArgValueCandidates::new(target::candidates))]
+    node: Option<String>,
+}
+
+pub(crate) async fn add(_: &Add, global: &GlobalArgs) -> Result<(), CliError> {
+    let running = target::find_running(global)?;
+    let added = running.control.add().await;
+    let added = added.map_err(|error| running.to_error(error))?;
+    match global.json {
+        true => out::print_json(&added),
+        false => out::print(&format!("{} added at {}", added.id, added.url)),
+    }
+}
+
+pub(crate) async fn remove(args: &Remove, global: &GlobalArgs) -> Result<(), CliError> {
+    let running = target::find_running(global)?;
+    let node = resolve_node(&args.node, &running).await?;
+    let removed = running.control.remove(&node).await;
+    let removed = removed.map_err(|error| running.to_error(error))?;
+    match global.json {
+        true => out::print_json(&removed),
+        false => out::print(&format!("{} removed", removed.node)),
+    }
+}
+
+pub(crate) async fn transfer(args: &Transfer, global: &GlobalArgs) -> Result<(), CliError> {
+    let running = target::find_running(global)?;
+    let to = match &args.node {
+        Some(name) => Some(resolve_node(name, &running).await?),
+        None => None,
+    };
+    let transferred = running.control.transfer(to.as_ref()).await;
+    let transferred = transferred.map_err(|error| running.to_error(error))?;
+    match global.json {
+        true => out::print_json(&transferred),
+        false => out::print(&format!("{} leads", transferred.leader)),
+    }
+}
+
+/// Returns the node that a name or a role means now.
+pub(crate) async fn resolve_node(name: &str, running: &RunningCluster) -> Result<NodeId, CliError> {
+    let Some(role) = Target::role(name) else {
+        return find_node(name, &running.state.nodes).map_err(|error| error.hint(ROLES_HINT));
+    };
+    let seed = getrandom::u64().unwrap_or_default();
+    let node = running.status().await?.resolve(&role, seed);
+    node.map_err(|error| CliError::new("no-such-node", error.to_string()).see_status())
+}

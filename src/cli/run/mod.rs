@@ -1,0 +1,17 @@
+//! The commands that start, show, change and stop a cluster.
+
+pub(super) mod attach;
+pub(super) mod detach;
+pub(super) mod down;
+pub(super) mod engines;
+pub(super) mod ls;
+pub(super) mod members;
+pub(super) mod node;
+pub(super) mod open;
+mod running_process;
+pub(super) mod save;
+pub(super) mod status;
+pub(super) mod up;
+pub(super) mod up_command;
+pub(super) mod wait;
+pub(super) mod watch;

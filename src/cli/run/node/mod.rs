@@ -1,0 +1,328 @@
+//! `node`: runs a single node in its own process, configured as in the course chapter's compose file.
+
+mod peer_list;
+
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+use std::sync::{Arc, RwLock};
+
+use clap::Args;
+use tokio::net::TcpListener;
+
+use crate::base::event::Event;
+use crate::base::rng::Rng;
+use crate::base::server::Connections;
+use crate::base::types::{Config, DiskId, Election, Mode, NodeId};
+use crate::cli::run::node::peer_list::PeerList;
+use crate::cli::shared::args::{Timing, bytes};
+use crate::cli::shared::boot_errors::disk_failure;
+use crate::cli::shared::mode_args::ProtocolArgs;
+use crate::cli::shared::shutdown_signal::ShutdownSignal;
+use crate::cli::shared::up_args::{host, warn_about_descriptors, warn_about_network};
+use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::front::views::lines::EventFormatter;
+use crate::hosts::cluster::BootError;
+use crate::hosts::cluster::clock::Clock;
+use crate::hosts::cluster::events::EventLog;
+use crate::hosts::cluster::net::Network;
+use crate::hosts::cluster::{boot, descriptors};
+use crate::hosts::tasks::NodeSetup;
+use crate::hosts::tasks::node_task;
+use crate::hosts::tasks::pause::NodePause;
+use crate::hosts::tasks::setup::NodeContext;
+use crate::replica::disk::files::{self, FileDisk};
+use crate::replica::disk::io::Io;
+use crate::replica::disk::memory::MemoryDisk;
+use crate::replica::disk::meta::{self, FORMAT, Meta};
+use crate::replica::disk::{Disk, DiskError};
+use crate::replica::protocol::WalOp;
+
+/// Run a single node in its own process
+///
+/// The node reads NODE_ID, PORT and PEERS, as in the course chapter. Several such nodes form a cluster like that of
+/// `up`. Without --data-dir, the data is in memory and is lost when the node stops.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  NODE_ID=node-1 PORT=4001 PEERS=http://127.0.0.1:4002,http://127.0.0.1:4003 cluster node
+  cluster node --id node-2 --port 4002 --peers http://127.0.0.1:4001,http://127.0.0.1:4003
+  cluster status --peers http://127.0.0.1:4001,http://127.0.0.1:4002")]
+pub(crate) struct Node {
+    /// Name of this node
+    #[arg(long, value_name = "NAME", env = "NODE_ID", default_value = "node-1")]
+    id: NodeId,
+    /// Port of this node
+    #[arg(long, env = "PORT", default_value_t = 4000)]
+    port: u16,
+    /// URLs of the other nodes, separated by commas; write NAME=URL if you know a node's name
+    #[arg(long, value_name = "URL,…", env = "PEERS", value_delimiter = ',')]
+    peers: Vec<String>,
+    /// Names of the nodes in --peers, in the same order
+    #[arg(long, value_name = "NAME,…", env = "PEER_IDS", value_delimiter = ',')]
+    peer_ids: Vec<String>,
+    /// Address that the node listens on; peers on other machines or in containers need 0.0.0.0
+    #[arg(long, value_name = "ADDRESS", env = "CLUSTER_HOST", default_value = "127.0.0.1", value_parser = host)]
+    host: IpAddr,
+    /// Store the data in this directory, in a folder named after the node [default: in memory]
+    #[arg(long, value_name = "DIR", value_hint = clap::ValueHint::DirPath)]
+    data_dir: Option<PathBuf>,
+    /// The node has lost its disk, or has an old copy of it: with --raft it copies the data of the other nodes before
+    /// it votes; give this option for one start only
+    #[arg(long)]
+    lost_disk: bool,
+    /// Let this node vote although it lost its disk, because most nodes lost theirs; writes that only lost disks held
+    /// are then gone for good
+    #[arg(long, conflicts_with = "lost_disk")]
+    bootstrap: bool,
+    #[command(flatten)]
+    rules: ProtocolArgs,
+    #[command(flatten)]
+    timing: Timing,
+    /// Largest value that a client may write
+    #[arg(long, value_name = "SIZE", default_value = "1MiB", value_parser = bytes)]
+    max_value: usize,
+}
+
+impl Node {
+    /// Returns the peers as `NAME=URL`, if there is a name for each.
+    fn named_peers(&self) -> Vec<String> {
+        if self.peer_ids.len() != self.peers.len() {
+            return self.peers.clone();
+        }
+        let named = |(id, peer): (&String, &String)| {
+            if id.is_empty() || peer.contains('=') {
+                peer.clone()
+            } else {
+                format!("{}={}", id.trim(), peer.trim())
+            }
+        };
+        self.peer_ids.iter().zip(&self.peers).map(named).collect()
+    }
+
+    /// Returns the mode in which the node's disk was last used.
+    fn last_mode(&self) -> Result<Option<Mode>, CliError> {
+        let Some(directory) = &self.data_dir else {
+            return Ok(None);
+        };
+        let meta = meta::read_meta(&directory.join(self.id.as_str()));
+        let meta = meta.map_err(|error| unreadable(&error))?;
+        Ok(meta.and_then(|meta| meta.mode.parse().ok()))
+    }
+
+    /// Opens the node's disk. It has a directory of its own, so that several nodes can share `--data-dir`.
+    fn disk(
+        &self,
+        config: &Config,
+        peers: &PeerList,
+        disk_id: DiskId,
+    ) -> Result<Box<dyn Disk>, CliError> {
+        // With an empty disk, this process cannot know whether the cluster is new or the node has lost its data. In
+        // `lowest-id` and `bully`, such a node gives precedence to nodes with data. A raft node must vote, or a new
+        // cluster would never elect a leader; so the user has to say that a disk was lost, unless the file beside its
+        // directory shows it.
+        let is_raft = config.mode.election == Election::Raft;
+        let had_disk = |directory: &PathBuf| {
+            let directory = directory.join(self.id.as_str());
+            !directory.join("meta.json").exists() && files::last_synced_entry(&directory).is_some()
+        };
+        let is_lost = self.lost_disk || self.data_dir.as_ref().is_some_and(had_disk);
+        let is_behind = (is_lost || !is_raft) && config.members.iter().count() > 1;
+        let Some(directory) = &self.data_dir else {
+            let mut memory = MemoryDisk::new(disk_id);
+            memory
+                .wipe(disk_id, is_behind)
+                .map_err(|error| unreadable(&error))?;
+            return Ok(Box::new(memory));
+        };
+        let directory = directory.join(self.id.as_str());
+        let members: Vec<NodeId> = config.members.iter().cloned().collect();
+        let found = meta::read_meta(&directory).map_err(|error| unreadable(&error))?;
+        if let Some(meta) = found
+            && contradicts_members(&meta.members, &members)
+            && !peers.is_spelled_as(&meta.members)
+        {
+            let known: Vec<&str> = meta.members.iter().map(NodeId::as_str).collect();
+            return Err(CliError::new(
+                "other-members",
+                format!(
+                    "{} belongs to a cluster of {}, but --peers names other nodes",
+                    directory.display(),
+                    known.join(", ")
+                ),
+            )
+            .hint("start the node with the PEERS that it had; use a new --data-dir only if all nodes of a new cluster get one"));
+        }
+        let meta = Meta {
+            format: FORMAT,
+            id: self.id.clone(),
+            members,
+            disk_id,
+            mode: config.mode.to_string(),
+            recovering: is_behind,
+            cluster: None,
+            has_all_voters: false,
+            wiping: false,
+        };
+        let files = FileDisk::open(&directory, meta, Io::default());
+        Ok(Box::new(files.map_err(|error| unreadable(&error))?))
+    }
+}
+
+/// Explains why the node's disk cannot be used. The disk was not changed. The other nodes may still have the data.
+fn unreadable(error: &DiskError) -> CliError {
+    match error {
+        DiskError::Damaged { .. } => CliError::new("damaged", error.to_string()).hint(
+            "nothing was changed; if other nodes have the data, move this node's directory to another place and start the node with --lost-disk: it copies their data",
+        ),
+        DiskError::OldCopy { .. } => CliError::new("old-copy", error.to_string()).hint(
+            "nothing was changed; put the newer directory back; or move this one to another place and start the node with --lost-disk: it copies the data of the others",
+        ),
+        _ => disk_failure(error),
+    }
+}
+
+/// Returns whether two lists of members must name different nodes. An id can be a URL, and then it may stand for any
+/// name: in this case only the lengths are compared.
+fn contradicts_members(known: &[NodeId], given: &[NodeId]) -> bool {
+    let unnamed = |ids: &[NodeId]| ids.iter().any(NodeId::is_address);
+    let same = || known.iter().all(|id| given.contains(id));
+    known.len() != given.len() || (!unnamed(known) && !unnamed(given) && !same())
+}
+
+pub(crate) async fn run(node: &Node, global: &GlobalArgs) -> Result<(), CliError> {
+    let mut shutdown = ShutdownSignal::new()?;
+    if shutdown.is_received() {
+        return Ok(());
+    }
+    if node.id.as_str().contains('/') || node.id.as_str().starts_with('.') {
+        let message = format!(
+            "a node cannot be called {:?}: its name is also the name of a directory",
+            node.id.as_str()
+        );
+        return Err(CliError::usage(message).hint("choose a name such as node-1"));
+    }
+    warn_about_network(global, node.host);
+    let listener = SocketAddr::new(node.host, node.port);
+    let peer_list = PeerList::resolve(node.id.clone(), listener, &node.named_peers()).await?;
+    let peers = peer_list.others()?;
+    if let Some(warning) = peer_list.host_warning() {
+        out::note(global, &warning);
+    }
+    let members: Vec<NodeId> = peers.keys().cloned().chain([node.id.clone()]).collect();
+    let (heartbeat, election_timeout) = node.timing.resolve(members.len())?;
+    let few = |few: descriptors::TooFewDescriptors| CliError::from(BootError::from(few));
+    let client_limit = descriptors::reserve(members.len(), node.data_dir.is_some()).map_err(few)?;
+    warn_about_descriptors(global, client_limit);
+    let connections = Connections::new(client_limit.connections);
+    let reserved = boot::reserve_port(listener, node.id.as_str())?;
+    let cannot = |error| CliError::system("cannot listen", &error);
+    let address = reserved.address().map_err(cannot)?;
+    let mut rng = Rng::new(boot::random_seed()?);
+    let events = Arc::new(EventLog::default());
+    let log = events.clone();
+    let last = node.last_mode()?;
+    let config = Config {
+        heartbeat,
+        election_timeout,
+        ..Config::new(node.id.clone(), members)
+    };
+    let config = node.rules.apply(config, last)?;
+    let members = config.members.clone();
+    events
+        .acknowledged()
+        .set_mode(config.mode, last, config.members.iter().count());
+    if let Some(was) = last.filter(|was| *was != config.mode) {
+        let (was, is) = (was.to_string(), config.mode.to_string());
+        events.add(Some(node.id.clone()), Event::OtherMode { was, is });
+    }
+    if node.data_dir.is_none() && config.mode.is_linearizable() {
+        let note = "note: without --data-dir this node forgets its votes when it stops; if you start it again, raft's guarantees may not hold";
+        out::note(global, note);
+    }
+    let mut disk = node.disk(&config, &peer_list, DiskId(rng.id()))?;
+    let mut recovered = disk.recover().map_err(|error| unreadable(&error))?;
+    if node.lost_disk && !recovered.recovering && !peers.is_empty() {
+        // An old copy has forgotten votes and entries, as an empty disk has. The mark must outlast this process.
+        disk.write(&[WalOp::Recovering(true)])
+            .map_err(|error| unreadable(&error))?;
+        recovered.recovering = true;
+        events.add(Some(node.id.clone()), Event::Wiped);
+    }
+    let is_recovering = recovered.recovering;
+    let setup = NodeSetup {
+        config,
+        peers: Arc::new(RwLock::new(peers)),
+        listener: reserved
+            .listen()
+            .and_then(TcpListener::from_std)
+            .map_err(cannot)?,
+        disk,
+        context: NodeContext {
+            clock: Clock::start(),
+            acknowledged: events.acknowledged(),
+            events: Arc::new(move |node, event| log.add(Some(node.clone()), event)),
+            pause: NodePause::default(),
+            net: Network::default(),
+            connections,
+            max_value: node.max_value,
+            log_requests: node.timing.course,
+            observer: None,
+            recorder: None,
+        },
+    };
+    let mut running = node_task::start(setup, recovered, rng.draw());
+    let crash = running.crash();
+    events.add(
+        Some(node.id.clone()),
+        Event::Listening {
+            url: format!("http://{address}"),
+        },
+    );
+    running.start(false).await;
+    if node.bootstrap && is_recovering {
+        running.force_voter(members.clone()).await;
+    }
+    let force_voter = || running.force_voter(members.clone());
+    let shown = tokio::select! {
+        shown = show(node, global, &events, &mut shutdown, force_voter) => shown,
+        Some(why) = crash => Err(CliError::new(
+            "crashed",
+            format!("{} crashed because of a bug in this program: {why}", node.id),
+        )
+        .hint("to restart the node, type the same command again")),
+    };
+    shutdown.exit_on_next_signal();
+    running.kill().await;
+    shown
+}
+
+/// Prints events until the process must end. `force_voter` makes the node vote, if it learns only now that it lost its
+/// disk.
+async fn show<F: Future<Output = bool>>(
+    node: &Node,
+    global: &GlobalArgs,
+    events: &EventLog,
+    shutdown: &mut ShutdownSignal,
+    force_voter: impl Fn() -> F,
+) -> Result<(), CliError> {
+    const PAGE: usize = 1000;
+    let mut lines = EventFormatter::new(node.timing.lang, node.timing.course);
+    let mut seq = 0;
+    loop {
+        for record in events.after(seq, PAGE) {
+            seq = record.seq;
+            if node.bootstrap && record.event == Event::Wiped {
+                force_voter().await;
+            }
+            match lines.format(&record) {
+                _ if global.json => out::print_json(&record)?,
+                Some(line) => out::print(&line)?,
+                None => {}
+            }
+        }
+        tokio::select! {
+            () = events.wait_after(seq) => {}
+            () = shutdown.wait() => return Ok(()),
+            () = out::stdout_closed() => return Ok(()),
+        }
+    }
+}

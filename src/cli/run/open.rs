@@ -1,0 +1,87 @@
+//! `open`: opens the live page in a browser.
+
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use clap::Args;
+
+use crate::cli::shared::{CliError, GlobalArgs, out, target};
+
+/// Open the live page of the cluster in a browser
+///
+/// The variable BROWSER chooses the browser: commands separated by colons, which are tried in turn. The address
+/// replaces %s, or else is the last argument.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  cluster open
+  cluster open --print        on a machine without a browser")]
+pub(crate) struct Open {
+    /// Print the address instead. It works once, within two minutes
+    #[arg(long)]
+    print: bool,
+}
+
+pub(crate) async fn run(args: &Open, global: &GlobalArgs) -> Result<(), CliError> {
+    let running = target::find_running(global)?;
+    let ticket = running.control.ticket().await;
+    let ticket = ticket.map_err(|error| running.to_error(error))?;
+    let address = format!("{}/#ticket={ticket}", running.state.control);
+    if args.print {
+        return out::print(&address);
+    }
+    let opened = match std::env::var("BROWSER") {
+        Ok(browsers) if !browsers.trim().is_empty() => open_with(&browsers, &address),
+        _ => open_with_default(&address),
+    };
+    opened.map_err(|why| {
+        CliError::new("no-browser", why)
+            .hint(format!("open this address, within two minutes: {address}"))
+    })?;
+    out::note(global, &format!("opened {}", running.state.control));
+    Ok(())
+}
+
+/// Tries the commands of `BROWSER`. They keep the terminal, which a text browser needs.
+fn open_with(browsers: &str, address: &str) -> Result<(), String> {
+    let mut commands = browsers
+        .split(':')
+        .filter_map(|browser| browser_command(browser, address));
+    if commands.any(|mut command| succeeds(&mut command)) {
+        return Ok(());
+    }
+    Err(format!(
+        "BROWSER is {browsers:?}, which did not open the page"
+    ))
+}
+
+fn browser_command(browser: &str, address: &str) -> Option<Command> {
+    // The paths of programs on macOS often contain spaces.
+    let words = match Path::new(browser).is_file() {
+        true => vec![browser.to_owned()],
+        false => shlex::split(browser)?,
+    };
+    let (program, arguments) = words.split_first()?;
+    let mut command = Command::new(program);
+    command.args(arguments.iter().map(|word| word.replace("%s", address)));
+    if !arguments.iter().any(|word| word.contains("%s")) {
+        command.arg(address);
+    }
+    Some(command)
+}
+
+fn open_with_default(address: &str) -> Result<(), String> {
+    let opener = match cfg!(target_os = "macos") {
+        true => "open",
+        false => "xdg-open",
+    };
+    let mut command = Command::new(opener);
+    command.arg(address).stdin(Stdio::null());
+    if succeeds(command.stdout(Stdio::null()).stderr(Stdio::null())) {
+        return Ok(());
+    }
+    Err(format!("{opener} found no browser, and BROWSER names none"))
+}
+
+fn succeeds(command: &mut Command) -> bool {
+    command.status().is_ok_and(|status| status.success())
+}

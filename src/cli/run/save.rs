@@ -1,0 +1,36 @@
+//! `save`: writes the cluster's recording as a web page.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use serde_json::json;
+
+use crate::cli::shared::{CliError, GlobalArgs, out, target};
+use crate::model::recording::page;
+
+/// Save what happened as a web page that works without a server
+///
+/// The page shows the same as `cluster open`, at every recorded moment. `cluster up --record` limits how far back the
+/// recording reaches.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  cluster save run.html
+  cluster up --record 256MiB        records more, for a later cluster save")]
+pub(crate) struct Save {
+    /// The file
+    #[arg(value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
+    file: PathBuf,
+}
+
+pub(crate) async fn run(args: &Save, global: &GlobalArgs) -> Result<(), CliError> {
+    out::check_writable(Some(&args.file))?;
+    let running = target::find_running(global)?;
+    let recording = running.control.recorded_text(Duration::MAX).await;
+    let recording = recording.map_err(|error| running.to_error(error))?;
+    out::write(&args.file, &page::saved(&recording))?;
+    match global.json {
+        true => out::print_json(&json!({ "saved": args.file })),
+        false => out::print(&format!("saved in {}", args.file.display())),
+    }
+}

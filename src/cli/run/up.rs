@@ -1,0 +1,263 @@
+//! `up`: runs a cluster in this process, with a control server and a state file, and prints its events.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::io::IsTerminal;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::LocalBoxFuture;
+use serde::Serialize;
+use tokio_util::sync::CancellationToken;
+
+use crate::base::task;
+use crate::cli::shared::command_line::CommandLine;
+use crate::cli::shared::shutdown_signal::DETACHED;
+use crate::cli::shared::shutdown_signal::ShutdownSignal;
+use crate::cli::shared::state_file::{republish, state_file};
+use crate::cli::shared::up_args::Up;
+use crate::cli::shared::{CliError, GlobalArgs, out};
+
+use crate::front::control;
+use crate::front::views::lines::EventFormatter;
+use crate::front::views::table::describe_sites;
+use crate::hosts::cluster::boot::{self};
+use crate::hosts::cluster::host::NodeHost;
+use crate::hosts::registry::{self, StateFile};
+use crate::model::wire::control::NodeAddress;
+use crate::model::wire::store::StoreInfo;
+
+pub(crate) const CLIENTS_REACH: &str = "clients of the proxy reach this server";
+
+pub(crate) const USE_PROXY: &str = "put the host and the port of the proxy into your own URL";
+
+pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
+    let shutdown = ShutdownSignal::new()?;
+    up.warn(global);
+    let launch = up.recorded_launch(global)?;
+    launch.announce_servers(CLIENTS_REACH);
+    let address = SocketAddr::new(up.control_host(), up.control_port);
+    let lines = EventFormatter::new(up.timing.lang, up.timing.course);
+    serve(global, address, lines, shutdown, Box::pin(launch.boot())).await
+}
+
+/// Boots a host, and serves it at `address` under the cluster's name until it is to stop.
+pub(crate) async fn serve(
+    global: &GlobalArgs,
+    address: SocketAddr,
+    mut lines: EventFormatter,
+    mut shutdown: ShutdownSignal,
+    host: LocalBoxFuture<'_, Result<Arc<dyn NodeHost>, CliError>>,
+) -> Result<(), CliError> {
+    if shutdown.is_received() {
+        return Ok(());
+    }
+    let name_lock = registry::claim_name(&global.cluster.clone().unwrap_or_default())?;
+    let boot = async {
+        // All ports are bound before a node starts, so that a taken port leaves nothing behind.
+        let control = boot::reserve_port(address, "the control server")?;
+        let cluster = host.await?;
+        let listener = control.listen().and_then(tokio::net::TcpListener::from_std);
+        let listener = listener.map_err(|error| CliError::system("cannot serve", &error))?;
+        Ok::<_, CliError>((cluster, listener))
+    };
+    let (cluster, listener) = tokio::select! {
+        booted = boot => booted?,
+        () = shutdown.wait() => return Ok(()),
+    };
+    let (down, stop) = (CancellationToken::new(), CancellationToken::new());
+    let log = std::env::var(DETACHED)
+        .ok()
+        .map(|log| name_lock.adopt_log(&log));
+    let state = StateFile {
+        log: log.transpose()?,
+        ..state_file(&*cluster, &listener)?
+    };
+    let name_lock = Arc::new(name_lock);
+    let engine = cluster.store().map(|store| store.engine);
+    name_lock.publish_with(&state, engine)?;
+    let access = control::Access {
+        token: state.token.clone(),
+        members_changed: republish(&cluster, &name_lock, &state),
+    };
+    let server = control::serve_host(
+        cluster.clone(),
+        listener,
+        access,
+        down.clone(),
+        stop.clone(),
+    );
+    let server = task::spawn(server);
+    let shown = print_events(&mut lines, global, &cluster, &state, &down, &mut shutdown).await;
+    shutdown.exit_on_next_signal();
+    cluster.stop().await;
+    let last = match &shown {
+        Ok(seq) => print_from(*seq, &mut lines, global, &*cluster, &state).map(drop),
+        Err(_) => Ok(()),
+    };
+    stop.cancel();
+    // The server ends by itself after the cancellation. How it ended does not matter.
+    let _ = server.await;
+    drop(name_lock);
+    shown.and(last)
+}
+
+/// Prints the banner, then events until the cluster is to stop. Returns the sequence number of the last printed event.
+async fn print_events(
+    lines: &mut EventFormatter,
+    global: &GlobalArgs,
+    cluster: &Arc<dyn NodeHost>,
+    state: &StateFile,
+    down: &CancellationToken,
+    shutdown: &mut ShutdownSignal,
+) -> Result<u64, CliError> {
+    if !global.json {
+        out::print(&banner(global, &**cluster, state))?;
+    }
+    let mut seq = 0;
+    let mut warnings = std::pin::pin!(print_warnings(global, &**cluster));
+    loop {
+        seq = print_from(seq, lines, global, &**cluster, state)?;
+        tokio::select! {
+            () = cluster.core().events.wait_after(seq) => {}
+            never = &mut warnings => match never {},
+            () = down.cancelled() => return Ok(seq),
+            () = shutdown.wait() => return Ok(seq),
+            // Without events nothing is written, so a closed stdout would not be noticed.
+            () = out::stdout_closed(), if !global.json => return Ok(seq),
+        }
+    }
+}
+
+/// An object of `up --json`, with what a program needs to control and to stop the cluster.
+#[derive(Serialize)]
+pub(crate) struct WithControl<'a, T> {
+    #[serde(flatten)]
+    object: T,
+    control: &'a str,
+    pid: u32,
+}
+
+impl<'a, T> WithControl<'a, T> {
+    pub(crate) fn new(object: T, state: &'a StateFile) -> WithControl<'a, T> {
+        WithControl {
+            object,
+            control: &state.control,
+            pid: state.pid,
+        }
+    }
+}
+
+/// Prints each warning about a user's own programs when it first appears.
+async fn print_warnings(global: &GlobalArgs, cluster: &dyn NodeHost) -> Infallible {
+    let mut shown = BTreeSet::new();
+    while let Some(programs) = cluster.store().and_then(|store| store.programs) {
+        let former = std::mem::take(&mut shown);
+        for warning in programs.warnings {
+            // The details after the first clause change all the time.
+            let topic = warning.split([':', ';']).next().map(str::to_owned);
+            if !former.contains(&topic) {
+                out::note(global, &format!("warning: {warning}"));
+            }
+            shown.insert(topic);
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    std::future::pending().await
+}
+
+fn print_from(
+    mut seq: u64,
+    lines: &mut EventFormatter,
+    global: &GlobalArgs,
+    cluster: &dyn NodeHost,
+    state: &StateFile,
+) -> Result<u64, CliError> {
+    const PAGE: usize = 1000;
+    loop {
+        let page = cluster.core().events.after(seq, PAGE);
+        let Some(last) = page.last() else {
+            return Ok(seq);
+        };
+        seq = last.seq;
+        for record in &page {
+            if global.json {
+                // A program may read only the addresses, close the pipe, and go on using the cluster.
+                CliError::ignore_broken_pipe(out::print_json(&WithControl::new(record, state)))?;
+                continue;
+            }
+            if let Some(line) = lines.format(record) {
+                out::print(&line)?;
+            }
+        }
+    }
+}
+
+fn banner(global: &GlobalArgs, cluster: &dyn NodeHost, state: &StateFile) -> String {
+    let info = cluster.info();
+    let store = cluster.store();
+    let mode = store.as_ref().map_or_else(
+        || info.mode.mode().to_string(),
+        |store| store.engine.clone(),
+    );
+    let nodes = if info.nodes.len() == 1 {
+        "1 node".to_owned()
+    } else {
+        format!("{} nodes", info.nodes.len())
+    };
+    let has_servers = store
+        .as_ref()
+        .is_some_and(|store| store.capabilities.servers);
+    let data = match info.storage.as_str() {
+        _ if has_servers => USE_PROXY.to_owned(),
+        "memory" => "data in memory, gone when this ends".to_owned(),
+        directory => format!("data in {directory}"),
+    };
+    let mut head = format!("cluster {}: {nodes}, {mode}; {data}\n", info.name);
+    for node in &info.nodes {
+        head.push_str(&format!("\n  {}", addresses(node, store.as_ref())));
+    }
+    if let Some(store) = store.as_ref().filter(|store| store.has_sites()) {
+        head.push_str(&format!("\n  {}", describe_sites(store)));
+    }
+    let command = |name| CommandLine::for_cluster(global, name);
+    if has_servers {
+        return format!(
+            "{head}\n  {}\n\nnext, in another terminal:\n  {} reset\n  {} node-1 --outage --for 2s\n  {}\n",
+            control_address(state),
+            command("trigger"),
+            command("client"),
+            command("heal")
+        );
+    }
+    head.push_str(&format!(
+        "\n  {}\n\npromised: {}\nnext, in another terminal:\n  {} name Alice\n  {}\n  {} leader\n",
+        control_address(state),
+        info.mode.promise,
+        command("put"),
+        command("status"),
+        command("kill")
+    ));
+    head
+}
+
+/// Returns the addresses at which clients reach `node`.
+pub(crate) fn addresses(node: &NodeAddress, store: Option<&StoreInfo>) -> String {
+    let further = store
+        .and_then(|store| store.addresses.get(&node.id))
+        .into_iter()
+        .flatten();
+    further.fold(node.url.clone(), |line, (name, url)| {
+        format!("{line}  {name}: {url}")
+    })
+}
+
+/// Returns the line with the address of the control server. In a terminal, the address opens the live page with the
+/// right to change the cluster. A log must not contain this secret.
+pub(crate) fn control_address(state: &StateFile) -> String {
+    match std::io::stdout().is_terminal() {
+        true => format!("{}/#token={}  (live page)", state.control, state.token),
+        false => format!("{}  (control)", state.control),
+    }
+}

@@ -1,0 +1,50 @@
+//! `up -- COMMAND`: runs a cluster for the length of a command.
+
+use tokio_util::sync::CancellationToken;
+
+use crate::cli::run::up::CLIENTS_REACH;
+use crate::cli::shared::client_command::{ClientCommand, Signals, exit_code};
+use crate::cli::shared::temporary_cluster::claim_unique_name;
+use crate::cli::shared::up_args::Up;
+use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::hosts::registry;
+use crate::model::recording::page;
+use crate::trials::harness::temporary_cluster::TemporaryCluster;
+
+pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
+    let not_started =
+        |error: CliError| error.with_exit(ClientCommand::exit_code_of_shell(&up.command));
+    let command = ClientCommand::new(&up.command).map_err(not_started)?;
+    let command = command.expect("the caller has seen a command");
+    out::check_writable(up.html.as_ref())?;
+    let mut signals = Signals::listen()?;
+    up.warn(global);
+    let launch = up.recorded_launch(global)?;
+    launch.announce_servers(CLIENTS_REACH);
+    let command = command.on(&launch);
+    // A name in the environment belongs to another cluster, such as that of an outer command.
+    let inherited = std::env::var("CLUSTER_NAME").ok();
+    let name_lock = match &global.cluster {
+        Some(name) if Some(name.as_str()) != inherited.as_deref() => {
+            registry::claim_name(name)?.into()
+        }
+        _ => claim_unique_name()?,
+    };
+    let down = CancellationToken::new();
+    let cluster = tokio::select! {
+        cluster = TemporaryCluster::boot_named(launch.clone(), name_lock, down.clone()) => cluster?,
+        code = signals.exit_code() => return Err(CliError::silent(code)),
+    };
+    let command = command.direct(&cluster.state, cluster.host().store().as_ref());
+    let status = signals.run(command, Some(&down)).await;
+    let recording = cluster.recording(up.html.is_some()).await;
+    cluster.stop_gently().await;
+    let saved = up.html.as_ref().map(|file| match &recording {
+        Some(recording) => out::write(file, &page::saved(recording)),
+        None => Err(
+            CliError::new("no-recording", "the cluster has no recording for --html")
+                .hint("leave out --record 0"),
+        ),
+    });
+    CliError::after_verdict(exit_code(status.map_err(not_started)?), global.json, saved)
+}

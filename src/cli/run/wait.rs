@@ -1,0 +1,169 @@
+//! `wait`: waits until conditions hold, for scripts.
+
+use std::fmt;
+use std::time::Duration;
+
+use clap::Args;
+use tokio::time::Instant;
+
+use crate::cli::run::status::{self, status_table};
+use crate::cli::shared::args::duration;
+use crate::cli::shared::target::{Peers, unknown_node};
+use crate::cli::shared::{CliError, GlobalArgs, out, target};
+use crate::hosts::client::cluster_status::Remedy;
+use crate::hosts::client::control::ControlError;
+use crate::model::faults::target::Target;
+use crate::model::wire::control::ClusterStatus;
+use crate::model::wire::store::{NOT_OBSERVED, StoreInfo};
+use crate::model::wire::visible::{Visible, WithStore};
+use crate::trials::harness::cluster_observation::ClusterObservation;
+use crate::trials::harness::condition::{
+    Condition, NO_ROLES, NOT_COMPARED, POLL_INTERVAL, default_timeout, with_cause,
+};
+
+/// Wait for a leader, for equal data, or for the state of a node
+///
+/// `leader`: all running nodes follow one leader. `equal`: all running nodes have the same data. `NODE=STATE`: the node
+/// is leader, follower, candidate, up or killed. Several conditions must hold at the same time. A role as NODE
+/// means the node that has it when the command starts.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  cluster wait leader
+  cluster wait node-1=follower equal --timeout 5s
+  cluster kill leader && cluster wait leader && cluster put k v")]
+pub(crate) struct Wait {
+    /// leader, equal, or NODE=STATE such as node-1=follower [default: leader]
+    #[arg(value_name = "CONDITION")]
+    conditions: Vec<Condition>,
+    /// How long to wait before the command fails [default: 10s, or the time that an engine needs to settle]
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    timeout: Option<Duration>,
+    #[command(flatten)]
+    pub(crate) peers: Peers,
+}
+
+/// Checks the name of the node, and replaces a role by the node that has it now.
+fn resolve(condition: &Condition, status: &ClusterStatus) -> Result<Condition, CliError> {
+    let ids = || status.nodes.iter().map(|row| &row.id);
+    match condition {
+        Condition::Node(name, what) if ids().all(|id| id.as_str() != name) => {
+            let role = Target::role(name).ok_or_else(|| unknown_node(name, ids()))?;
+            let node = status.resolve(&role, getrandom::u64().unwrap_or_default());
+            let node = node.map_err(|error| CliError::new("no-such-node", error.to_string()))?;
+            Ok(Condition::Node(node.to_string(), *what))
+        }
+        _ => Ok(condition.clone()),
+    }
+}
+
+pub(crate) async fn run(args: &Wait, global: &GlobalArgs) -> Result<(), CliError> {
+    let conditions = match args.conditions.as_slice() {
+        [] => &[Condition::Leader][..],
+        given => given,
+    };
+    let first = target::status(global, &args.peers).await?;
+    let conditions = conditions
+        .iter()
+        .map(|condition| resolve(condition, &first));
+    let conditions = conditions.collect::<Result<Vec<_>, _>>()?;
+    let store = status::store(global, &args.peers).await?;
+    let store = store.as_ref();
+    if !Visible::of(store).roles && conditions.iter().any(Condition::needs_roles) {
+        let error = CliError::new("unsupported", NO_ROLES);
+        return Err(error.hint("wait for NODE=up or NODE=killed"));
+    }
+    let limit = Deadline::new(args.timeout.unwrap_or(default_timeout(store)));
+    let status = poll_until(first, global, &args.peers, limit, async |status| {
+        let is_equal = if conditions.contains(&Condition::Equal) {
+            let compared = compare(status, store, global).await?.transpose();
+            compared.ok_or_else(|| CliError::new("unsupported", NOT_COMPARED))?
+        } else {
+            Ok(false)
+        };
+        let unmet = Condition::unmet(&conditions, status, store, is_equal == Ok(true));
+        Ok(unmet.map(|unmet| with_cause(unmet, is_equal.as_ref().err())))
+    })
+    .await?;
+    match global.json {
+        true => out::print_json(&WithStore {
+            object: &status,
+            store,
+        }),
+        false => Ok(()),
+    }
+}
+
+/// Returns whether the running nodes are known to hold the same data; `None` if waiting will not show that.
+pub(crate) async fn has_equal_data(
+    status: &ClusterStatus,
+    store: Option<&StoreInfo>,
+    global: &GlobalArgs,
+) -> Result<Option<bool>, CliError> {
+    Ok(compare(status, store, global).await?.unwrap_or(Some(false)))
+}
+
+/// The inner error says why a node cannot be read at present.
+async fn compare(
+    status: &ClusterStatus,
+    store: Option<&StoreInfo>,
+    global: &GlobalArgs,
+) -> Result<Result<Option<bool>, String>, CliError> {
+    if store.is_none() {
+        return Ok(Ok(Some(ClusterObservation::from(status).has_equal_logs())));
+    }
+    let running = target::find_running(global)?;
+    match running.control.has_equal_data().await {
+        Err(ControlError::Rejected(error)) if error.code == NOT_OBSERVED => Ok(Err(error.message)),
+        answer => answer.map(Ok).map_err(|error| running.to_error(error)),
+    }
+}
+
+/// A timeout, and the moment at which it ends.
+#[derive(Clone, Copy)]
+pub(crate) struct Deadline {
+    timeout: Duration,
+    pub(crate) deadline: Instant,
+}
+
+impl Deadline {
+    pub(crate) fn new(timeout: Duration) -> Deadline {
+        let deadline = Instant::now() + timeout;
+        Deadline { timeout, deadline }
+    }
+}
+
+impl fmt::Display for Deadline {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        humantime::format_duration(self.timeout).fmt(f)
+    }
+}
+
+/// Polls the status until `unmet` names no condition. After the deadline, fails with it and the last status.
+pub(crate) async fn poll_until(
+    first: ClusterStatus,
+    global: &GlobalArgs,
+    peers: &Peers,
+    limit: Deadline,
+    unmet: impl AsyncFn(&ClusterStatus) -> Result<Option<String>, CliError>,
+) -> Result<ClusterStatus, CliError> {
+    let mut status = first;
+    while let Some(condition) = unmet(&status).await? {
+        if Instant::now() >= limit.deadline {
+            let store = status::store(global, peers).await?;
+            let table = status_table(&status, store.as_ref(), global);
+            let message = format!(
+                "the condition did not hold within {limit}: {condition}; the status now:\n{table}"
+            );
+            let error = CliError::new("timeout", message);
+            // No command can revive nodes that run as separate processes.
+            let remedy = Remedy::find(&status).filter(|_| peers.peers.is_empty());
+            return Err(match remedy.map(Remedy::advice) {
+                Some((purpose, command)) => error.suggest(purpose, command),
+                None => error,
+            });
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+        status = target::status(global, peers).await?;
+    }
+    Ok(status)
+}

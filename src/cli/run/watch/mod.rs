@@ -1,0 +1,335 @@
+//! `watch` and `logs`: show what happens in a running cluster.
+
+mod board;
+mod output;
+mod screen;
+
+use std::cell::RefCell;
+use std::future::Future;
+use std::io::IsTerminal;
+use std::time::{Duration, SystemTime};
+
+use clap::Args;
+use clap_complete::engine::ArgValueCandidates;
+
+use crate::base::event::Event;
+use crate::base::event::event_text::Lang;
+use crate::base::types::NodeId;
+use crate::cli::run::members::resolve_node;
+use crate::cli::run::status::status_table;
+use crate::cli::run::watch::output::OutputReader;
+use crate::cli::shared::args::duration;
+use crate::cli::shared::target::RunningCluster;
+use crate::cli::shared::{CliError, GlobalArgs, out, target};
+use crate::front::views::lines::{EventFormatter, output_line};
+use crate::hosts::client::control::{ControlError, Start};
+use crate::hosts::registry::{self, StateFile};
+use crate::model::wire::control::EventRecord;
+use crate::model::wire::store::OutputLine;
+
+/// Pause before reconnecting to a control server that closed the connection.
+const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
+const OUTPUT_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Show nodes, faults, writes and events as they happen
+///
+/// In a terminal, the command fills the screen with a board, whose keys kill, revive, pause and isolate nodes: press ?
+/// for help.
+///
+/// Into a pipe or a file, and with --plain, it prints the status and then a line for each event. It then ends when the
+/// cluster stops; the exit code is 1 if the cluster crashed, otherwise 0. With --json, the first line is the status,
+/// and each following line is an event.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  cluster watch
+  cluster watch --plain
+  cluster watch --json | jq -c 'select(.event == \"leader\")'")]
+pub(crate) struct Watch {
+    /// Print lines in a terminal, too
+    #[arg(long)]
+    plain: bool,
+}
+
+pub(crate) async fn watch(args: &Watch, global: &GlobalArgs) -> Result<(), CliError> {
+    let running = target::find_running(global)?;
+    if !args.plain && !global.json && has_screen() {
+        // The board shows a recording. A cluster without one, or of an older version, has only events.
+        match running.control.recording(Start::After(u64::MAX)).await {
+            Ok(_) => return board::run(running, global).await,
+            Err(ControlError::Rejected(reason)) => {
+                let hint = reason
+                    .hint
+                    .map(|hint| format!("; {hint}"))
+                    .unwrap_or_default();
+                let message = reason.message;
+                out::note(global, &format!("note: no board, because {message}{hint}"));
+            }
+            Err(error) => return Err(running.to_error(error)),
+        }
+    }
+    let mut formatter = event_formatter(&running).await?;
+    let status = running.status().await?;
+    match global.json {
+        true => out::print_json(&status)?,
+        false => out::print_fitted(&format!(
+            "{}\n",
+            status_table(&status, running.store().await?.as_ref(), global)
+        ))?,
+    }
+    let show = |record: &EventRecord| show(record, &mut formatter, global);
+    follow_while_read(follow(&running, status.last_event, show)).await
+}
+
+/// Returns whether the user sees the output in a terminal that can show more than lines, and can press keys.
+fn has_screen() -> bool {
+    let is_dumb = std::env::var_os("TERM").is_none_or(|term| term.is_empty() || term == "dumb");
+    std::io::stdout().is_terminal() && std::io::stdin().is_terminal() && !is_dumb
+}
+
+/// Returns a formatter with the wording and the language that the cluster itself uses.
+async fn event_formatter(running: &RunningCluster) -> Result<EventFormatter, CliError> {
+    let info = running
+        .control
+        .info()
+        .await
+        .map_err(|error| running.to_error(error))?;
+    let lang = if info.lang == "fr" {
+        Lang::Fr
+    } else {
+        Lang::En
+    };
+    Ok(EventFormatter::new(lang, info.course))
+}
+
+fn show(
+    record: &EventRecord,
+    formatter: &mut EventFormatter,
+    global: &GlobalArgs,
+) -> Result<(), CliError> {
+    match Shown::of(record, formatter, global) {
+        Some(shown) => shown.print(),
+        None => Ok(()),
+    }
+}
+
+/// An event or a line of a process, ready to be printed.
+enum Shown<'a> {
+    Json(&'a EventRecord),
+    OutputJson(&'a OutputLine),
+    Line(String),
+}
+
+impl Shown<'_> {
+    /// Returns `None` for an event that is shown only as JSON.
+    fn of<'a>(
+        record: &'a EventRecord,
+        formatter: &mut EventFormatter,
+        global: &GlobalArgs,
+    ) -> Option<Shown<'a>> {
+        // Called for JSON, too: the wording of an event can depend on earlier events.
+        let line = formatter.format(record);
+        match global.json {
+            true => Some(Shown::Json(record)),
+            false => line.map(Shown::Line),
+        }
+    }
+
+    fn print(&self) -> Result<(), CliError> {
+        match self {
+            Shown::Json(record) => out::print_json(record),
+            Shown::OutputJson(line) => out::print_json(&serde_json::json!({
+                "event": "output",
+                "time": line.time,
+                "node": line.node,
+                "process": line.process,
+                "text": line.text,
+            })),
+            Shown::Line(line) => out::print(line),
+        }
+    }
+}
+
+/// Ends `following` when the reader of stdout has closed it. Without events nothing is written, so a closed stdout
+/// would not be noticed.
+async fn follow_while_read(
+    following: impl Future<Output = Result<(), CliError>>,
+) -> Result<(), CliError> {
+    tokio::select! {
+        followed = following => followed,
+        () = out::stdout_closed() => Ok(()),
+    }
+}
+
+/// Calls `on_event` for every event after `seq` until the cluster stops, and reconnects if the connection breaks. Fails
+/// if the cluster ends without a `Stopping` event.
+async fn follow(
+    running: &RunningCluster,
+    mut seq: u64,
+    mut on_event: impl FnMut(&EventRecord) -> Result<(), CliError>,
+) -> Result<(), CliError> {
+    loop {
+        if let Ok(mut events) = running.control.events(seq, true).await {
+            while let Some(record) = events.next().await {
+                seq = record.seq;
+                on_event(&record)?;
+                if record.event == Event::Stopping {
+                    return Ok(());
+                }
+            }
+        }
+        // The state file shows whether the cluster still runs.
+        if !registry::is_running(&running.state) {
+            let StateFile { name, pid, .. } = &running.state;
+            let message = format!("cluster {name} (pid {pid}) crashed, or was killed");
+            return Err(CliError::new("crashed", message));
+        }
+        tokio::time::sleep(RECONNECT_PAUSE).await;
+    }
+}
+
+/// Show the events that `up` printed, also after `up --detach`
+///
+/// With an engine, the lines that its processes printed stand between the events. The cluster keeps the latest 262,144
+/// bytes for each node, and 4,096 bytes of a line. With --json, such a line is the event "output", with time, node,
+/// process and text.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  cluster logs
+  cluster logs --tail 5
+  cluster logs --since 10s
+  cluster logs -f node-2")]
+pub(crate) struct Logs {
+    /// Show only the lines of this node: its name, leader, follower or random
+    #[arg(value_name = "NODE", add = ArgValueCandidates::new(target::candidates))]
+    node: Option<String>,
+    /// Keep running, and show new lines as they come
+    #[arg(short, long)]
+    follow: bool,
+    /// Show only the last N past lines
+    #[arg(short = 'n', long, value_name = "N")]
+    tail: Option<usize>,
+    /// Show only past lines that are not older than this
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    since: Option<Duration>,
+    /// Leave out what the processes of an engine printed
+    #[arg(long)]
+    events: bool,
+}
+
+pub(crate) async fn logs(args: &Logs, global: &GlobalArgs) -> Result<(), CliError> {
+    let running = target::find_running(global)?;
+    let node = match &args.node {
+        Some(name) => Some(resolve_node(name, &running).await?),
+        None => None,
+    };
+    let formatter = event_formatter(&running).await?;
+    let mut printer = LogPrinter {
+        node,
+        formatter,
+        global,
+    };
+    let (control, failed) = (&running.control, |error| running.to_error(error));
+    let has_output = !args.events && control.store().await.map_err(failed)?.is_some();
+    let past = control
+        .events(0, false)
+        .await
+        .map_err(failed)?
+        .collect()
+        .await;
+    let (mut reader, mut output) = (OutputReader::default(), Vec::new());
+    if has_output {
+        output = reader.read(control, global).await.map_err(failed)?;
+    }
+    print_past(args, printer.merge(&past, &output))?;
+    let seq = past.last().map_or(0, |record| record.seq);
+    if !args.follow {
+        Ok(())
+    } else if has_output {
+        follow_while_read(follow_with_output(&running, seq, reader, printer)).await
+    } else {
+        let show = |record: &EventRecord| printer.print(std::slice::from_ref(record), &[]);
+        follow_while_read(follow(&running, seq, show)).await
+    }
+}
+
+fn print_past(args: &Logs, mut lines: Vec<(&str, Shown)>) -> Result<(), CliError> {
+    if let Some(from) = args
+        .since
+        .and_then(|time| SystemTime::now().checked_sub(time))
+    {
+        lines.retain(|(time, _)| !humantime::parse_rfc3339(time).is_ok_and(|at| at < from));
+    }
+    let skipped = args.tail.map_or(0, |tail| lines.len().saturating_sub(tail));
+    lines[skipped..]
+        .iter()
+        .try_for_each(|(_, line)| line.print())
+}
+
+/// Holds events back until the next poll, so that the last lines of a process stand before its exit.
+async fn follow_with_output(
+    running: &RunningCluster,
+    seq: u64,
+    mut reader: OutputReader,
+    mut printer: LogPrinter<'_>,
+) -> Result<(), CliError> {
+    let events = RefCell::new(Vec::new());
+    let mut following = std::pin::pin!(follow(running, seq, |record| {
+        events.borrow_mut().push(record.clone());
+        Ok(())
+    }));
+    loop {
+        let ended = tokio::time::timeout(OUTPUT_POLL_INTERVAL, &mut following).await;
+        // The next poll repeats a failed one, and `follow` notices a cluster that is gone.
+        let output = reader.read(&running.control, printer.global).await;
+        printer.print(&events.take(), &output.unwrap_or_default())?;
+        if let Ok(result) = ended {
+            return result;
+        }
+    }
+}
+
+struct LogPrinter<'a> {
+    /// `None`: all nodes.
+    node: Option<NodeId>,
+    formatter: EventFormatter,
+    global: &'a GlobalArgs,
+}
+
+impl LogPrinter<'_> {
+    /// Returns the selected lines with their times. Both lists keep their own order, even if the clock was set back.
+    fn merge<'a>(
+        &mut self,
+        events: &'a [EventRecord],
+        output: &'a [OutputLine],
+    ) -> Vec<(&'a str, Shown<'a>)> {
+        let is_selected = |node: Option<&NodeId>| self.node.is_none() || node == self.node.as_ref();
+        let show = |line: &'a OutputLine| match self.global.json {
+            true => (&*line.time, Shown::OutputJson(line)),
+            false => (&*line.time, Shown::Line(output_line(line))),
+        };
+        let mut output = output
+            .iter()
+            .filter(|line| is_selected(Some(&line.node)))
+            .map(show)
+            .peekable();
+        let mut merged = Vec::new();
+        for record in events
+            .iter()
+            .filter(|record| is_selected(record.node.as_ref()))
+        {
+            let time = &*record.time;
+            merged.extend(std::iter::from_fn(|| output.next_if(|(at, _)| *at <= time)));
+            merged.extend(
+                Shown::of(record, &mut self.formatter, self.global).map(|shown| (time, shown)),
+            );
+        }
+        merged.extend(output);
+        merged
+    }
+
+    fn print(&mut self, events: &[EventRecord], output: &[OutputLine]) -> Result<(), CliError> {
+        self.merge(events, output)
+            .iter()
+            .try_for_each(|(_, line)| line.print())
+    }
+}

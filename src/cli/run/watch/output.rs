@@ -1,0 +1,41 @@
+//! Fetches what the processes of an engine print, for `logs`.
+
+use std::time::SystemTime;
+
+use crate::cli::shared::{GlobalArgs, out};
+use crate::hosts::client::control::{ControlClient, ControlError};
+use crate::hosts::cluster::clock::rfc3339;
+use crate::model::wire::store::OutputLine;
+
+#[derive(Default)]
+pub(super) struct OutputReader {
+    seq: u64,
+    has_noted_gap: bool,
+}
+
+impl OutputReader {
+    /// Returns the new lines up to now. During a flood no page is empty, so the time ends the reading.
+    pub(super) async fn read(
+        &mut self,
+        control: &ControlClient,
+        global: &GlobalArgs,
+    ) -> Result<Vec<OutputLine>, ControlError> {
+        let now = rfc3339(SystemTime::now());
+        let (mut lines, mut seq) = (Vec::<OutputLine>::new(), self.seq);
+        while lines.last().is_none_or(|line| line.time <= now) {
+            let page = control.output(seq).await?;
+            let Some(last) = page.last() else { break };
+            seq = last.seq;
+            lines.extend(page);
+        }
+        if seq > self.seq + lines.len() as u64 && !self.has_noted_gap {
+            self.has_noted_gap = true;
+            out::note(
+                global,
+                "note: lines are missing, because the cluster keeps only the latest output of each node",
+            );
+        }
+        self.seq = seq;
+        Ok(lines)
+    }
+}

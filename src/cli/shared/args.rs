@@ -1,0 +1,173 @@
+//! Options that several commands share, and parsers for option values.
+
+use std::time::Duration;
+
+use anstream::ColorChoice;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::{Args, ValueEnum};
+
+use crate::cli::shared::CliError;
+use crate::hosts::registry::ClusterName;
+
+pub(crate) const GLOBAL: &str = "Global options";
+
+/// The options that every command takes.
+#[derive(Args, Clone, Default)]
+pub(crate) struct GlobalArgs {
+    /// Name of the cluster; needed only if several are running
+    #[arg(long, global = true, help_heading = GLOBAL, value_name = "NAME", env = "CLUSTER_NAME")]
+    pub(crate) cluster: Option<ClusterName>,
+    /// Print results as JSON, and errors as JSON on stderr
+    #[arg(long, global = true, help_heading = GLOBAL)]
+    pub(crate) json: bool,
+    /// Print more about what the command does
+    #[arg(short, long, global = true, help_heading = GLOBAL)]
+    pub(crate) verbose: bool,
+    /// Print only results and errors, no notes
+    #[arg(short, long, global = true, help_heading = GLOBAL, conflicts_with = "verbose")]
+    pub(crate) quiet: bool,
+    /// When to use colours
+    #[arg(long, global = true, help_heading = GLOBAL, value_name = "WHEN", value_enum, default_value_t)]
+    pub(crate) color: Colour,
+}
+
+#[derive(Clone, Copy, Default, ValueEnum)]
+pub(crate) enum Colour {
+    #[default]
+    Auto,
+    Always,
+    Never,
+}
+
+impl GlobalArgs {
+    pub(crate) fn cluster_name(&self) -> Option<&str> {
+        self.cluster.as_ref().map(ClusterName::as_str)
+    }
+
+    pub(crate) fn choose_colour(&self) {
+        match self.color {
+            // The `anstream` crate then respects NO_COLOR, and prints colours only to a terminal.
+            Colour::Auto => ColorChoice::Auto,
+            Colour::Always => ColorChoice::Always,
+            Colour::Never => ColorChoice::Never,
+        }
+        .write_global();
+    }
+}
+
+/// Parses a duration above zero and up to a day, such as `50ms` or `2s`.
+pub(crate) fn duration(text: &str) -> Result<Duration, String> {
+    match humantime::parse_duration(text) {
+        Ok(duration) if duration.is_zero() => Err("it must be above zero".to_owned()),
+        Ok(duration) if duration > Duration::from_secs(24 * 3600) => {
+            Err("it must be at most a day".to_owned())
+        }
+        Ok(duration) => Ok(duration),
+        Err(error) => Err(format!("{error}; write it as 50ms or 2s")),
+    }
+}
+
+/// Parses a percentage, such as `10%` or `0.5%`. A number without the sign is a percentage too. It gets a note, because
+/// the user may have meant `0.1` as a probability.
+pub(crate) fn percent(text: &str) -> Result<f64, String> {
+    let number = text.trim().trim_end_matches('%').trim();
+    let percent: f64 = number.parse().map_err(|_| "write it as 10% or 0.5%")?;
+    if !(0.0..=100.0).contains(&percent) {
+        return Err("it must be between 0% and 100%".to_owned());
+    }
+    if !text.contains('%') {
+        crate::cli::shared::out::warn(&format!(
+            "note: {number} has no unit, and is read as {percent}%"
+        ));
+    }
+    Ok(percent)
+}
+
+/// Parses a size from 1 byte to 32 MiB, such as `65536`, `64KiB` or `1MiB`.
+pub(crate) fn bytes(text: &str) -> Result<usize, String> {
+    let size = size(text)?;
+    match (1..=32 << 20).contains(&size) {
+        true => Ok(size),
+        false => Err("it must be between 1 byte and 32MiB".to_owned()),
+    }
+}
+
+/// Parses the size of a recording: 0 for none, or at least 1 MiB.
+pub(crate) fn recording_size(text: &str) -> Result<usize, String> {
+    match size(text)? {
+        size if size == 0 || size >= 1 << 20 => Ok(size),
+        _ => Err("it must be at least 1MiB, or 0 for no recording".to_owned()),
+    }
+}
+
+fn size(text: &str) -> Result<usize, String> {
+    let units = [("MiB", 1 << 20), ("KiB", 1 << 10), ("B", 1), ("", 1)];
+    let parsed = units.iter().find_map(|(unit, factor)| {
+        let number: usize = text.strip_suffix(unit)?.trim().parse().ok()?;
+        number.checked_mul(*factor)
+    });
+    parsed.ok_or_else(|| "write it as 65536, 64KiB or 1MiB".to_owned())
+}
+
+#[derive(Args)]
+pub(crate) struct Timing {
+    /// Time between two heartbeats of the leader [default: 50ms, or 1ms for each node if that is longer]
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    heartbeat: Option<Duration>,
+    /// How long a follower waits for a heartbeat before it starts an election [default: six heartbeats]
+    ///
+    /// An election succeeds only if a message and its answer take less than half of this time. If a disk needs this
+    /// long to sync, the first elections fail. Give a longer time for slow links and slow disks.
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    election_timeout: Option<Duration>,
+    /// Use the timing (2s and 6s) and the exact log lines of the course chapter
+    #[arg(long)]
+    pub(crate) course: bool,
+    /// Language of the log lines
+    #[arg(long, value_enum, default_value_t)]
+    pub(crate) lang: crate::base::event::event_text::Lang,
+}
+
+impl Timing {
+    /// Returns the heartbeat interval and the election timeout for a cluster of `nodes` nodes.
+    pub(crate) fn resolve(&self, nodes: usize) -> Result<(Duration, Duration), CliError> {
+        let default = match self.course {
+            true => Duration::from_secs(2),
+            false => crate::base::types::Config::default_heartbeat(nodes),
+        };
+        let heartbeat = self.heartbeat.unwrap_or(default);
+        let has_course_heartbeat = self.course && self.heartbeat.is_none();
+        let default = match has_course_heartbeat {
+            true => Duration::from_secs(6),
+            false => crate::base::types::Config::default_election_timeout(heartbeat),
+        };
+        let timeout = self.election_timeout.unwrap_or(default);
+        if timeout <= heartbeat {
+            let (timeout, heartbeat) = (
+                humantime::format_duration(timeout),
+                humantime::format_duration(heartbeat),
+            );
+            return Err(CliError::usage(format!(
+                "the election timeout ({timeout}) must be longer than the heartbeat \
+                ({heartbeat}); otherwise followers start elections while the leader is alive"
+            ))
+            .hint("make --election-timeout a few times --heartbeat"));
+        }
+        Ok((heartbeat, timeout))
+    }
+
+    pub(crate) fn lang_name(&self) -> String {
+        match self.lang {
+            crate::base::event::event_text::Lang::En => "en".to_owned(),
+            crate::base::event::event_text::Lang::Fr => "fr".to_owned(),
+        }
+    }
+}
+
+/// Parses some of the values of an enum.
+pub(crate) fn one_of<T: ValueEnum + Send + Sync + 'static>(
+    values: &[T],
+) -> impl TypedValueParser<Value = T> {
+    PossibleValuesParser::new(values.iter().filter_map(T::to_possible_value))
+        .try_map(|name| T::from_str(&name, false))
+}

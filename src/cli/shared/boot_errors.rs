@@ -1,0 +1,113 @@
+//! Adds hints and exit codes to the reasons why a cluster does not start.
+
+use crate::base::shell::{CommandLine, quote_path};
+use crate::cli::shared::CliError;
+use crate::hosts::cluster::BootError;
+use crate::hosts::engines::StartError;
+use crate::hosts::registry::{RegistryError, UnsafeReason};
+use crate::replica::disk::DiskError;
+
+impl From<RegistryError> for CliError {
+    fn from(error: RegistryError) -> CliError {
+        let message = error.to_string();
+        match error {
+        RegistryError::Running { name, .. } => {
+            let down = CommandLine::new("down").operand(name);
+            CliError::new("name-taken", message).hint(format!(
+                "stop that one: {down}; or give this one another name and free ports: \
+                --cluster NAME --port 0 --control-port 0"
+            ))
+        }
+        RegistryError::Untrusted {
+            path,
+            why: UnsafeReason::Mode(_),
+        } => CliError::new("no-state-directory", message)
+            .hint(format!("if only you use this directory: chmod 700 {}", quote_path(&path))),
+        RegistryError::Untrusted { .. }
+        | RegistryError::Directory { .. }
+        | RegistryError::Write { .. } => CliError::new("no-state-directory", message).hint(
+            "use your own directory, in every terminal: mkdir -p ~/.cluster; export XDG_RUNTIME_DIR=~/.cluster",
+        ),
+    }
+    }
+}
+
+impl From<BootError> for CliError {
+    fn from(error: BootError) -> CliError {
+        let message = error.to_string();
+        match error {
+        BootError::PortTaken { node, .. } if node == "the control server" => {
+            CliError::new("port-taken", message)
+                .hint("choose another port: --control-port 4200, or 0 for any free port")
+        }
+        BootError::PortTaken { .. } => CliError::new("port-taken", message)
+            .hint("choose other ports: --port 4201, or 0 for any free ports"),
+        BootError::Listen { .. } => {
+            CliError::new("cannot-listen", message).hint("choose another --host or --port")
+        }
+        BootError::Descriptors(few) => CliError::new("too-few-descriptors", message)
+            .hint(format!("raise the limit: ulimit -n {}", few.needed)),
+        BootError::MemberMismatch { .. } => CliError::new("other-members", message)
+            .hint("leave --nodes out to start the existing nodes, or choose another --data-dir"),
+        BootError::ModeChange { .. } => CliError::new("damaged", message).hint(
+            "start the cluster without mode options, and repair that node as the status says; then change the mode",
+        ),
+        BootError::Disk(error) => disk_failure(&error),
+        BootError::Random(_) => CliError::new("system", message),
+    }
+    }
+}
+
+/// Explains why a disk cannot be used. The disk was not changed.
+pub(crate) fn disk_failure(error: &DiskError) -> CliError {
+    let message = error.to_string();
+    match error {
+        DiskError::InUse { .. } => CliError::new("in-use", message)
+            .hint("stop the other cluster (see: cluster ls), or choose another --data-dir"),
+        DiskError::TooNew { .. } => CliError::new("too-new", message)
+            .hint("nothing was changed; use the version of cluster that wrote it"),
+        DiskError::WrongNode { path, found, .. } => {
+            let (place, right) = (quote_path(path), path.with_file_name(found));
+            // `mv` would put one directory into the other.
+            let command = match (right.exists(), quote_path(&right)) {
+                (false, right) => format!("mv {place} {right}"),
+                (true, right) => format!(
+                    "stop both nodes, and exchange the two: mv {place} {place}.moved; mv {right} {place}; mv {place}.moved {right}"
+                ),
+            };
+            CliError::new("foreign-disk", message).hint(format!(
+                "nothing was changed; each directory in --data-dir must have the name of its node: {command}"
+            ))
+        }
+        DiskError::OldCopy { .. } => CliError::new("old-copy", message)
+            .hint("nothing was changed; put the newer directory back; or, to give up what was written since, move this one alone into a new --data-dir"),
+        DiskError::WrongCluster { .. } => CliError::new("foreign-disk", message)
+            .hint("put the directory that this node had in its place"),
+        DiskError::Damaged { path, .. } if path.ends_with("nodes.json") => {
+            CliError::new("damaged", message).hint(
+                "nothing was changed; move this file away, and start \
+                again: it is rebuilt from the directories of the nodes",
+            )
+        }
+        DiskError::Damaged { .. } => CliError::new("damaged", message).hint(
+            "nothing was changed, and no node was started; restore the \
+            directory from a backup, or data that only this node has is lost",
+        ),
+        DiskError::Io { .. } => CliError::new("disk", message)
+            .hint("check that you may write to the directory, and that the disk has free space"),
+    }
+}
+
+impl From<StartError> for CliError {
+    fn from(error: StartError) -> CliError {
+        match error {
+            StartError::Boot(error) => error.into(),
+            StartError::Invalid { message, hint } => CliError::usage(message).hint(hint),
+            StartError::Failed {
+                code,
+                message,
+                hint,
+            } => CliError::new(code, message).hint(hint),
+        }
+    }
+}

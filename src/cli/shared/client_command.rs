@@ -1,0 +1,261 @@
+//! The user's command after `--`, which runs as a client of a cluster.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::os::fd::AsFd;
+use std::os::unix::process::ExitStatusExt;
+use std::path::Path;
+use std::process::ExitStatus;
+
+use futures_util::future::OptionFuture;
+use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
+use signal_hook::iterator::SignalsInfo;
+use signal_hook::iterator::exfiltrator::WithRawSiginfo;
+use tokio::process::Command;
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+
+use crate::cli::shared::CliError;
+use crate::cli::shared::launch::Launch;
+use crate::cli::shared::shutdown_signal::IGNORES_HANGUP;
+use crate::hosts::engines::OTHER_WAYS_OF_LIBPQ;
+use crate::hosts::process::{Process, STOP_GRACE, find_program};
+use crate::hosts::registry::StateFile;
+use crate::model::wire::store::StoreInfo;
+
+/// The exit codes of shells for a program that cannot start, and for one that does not exist.
+const CANNOT_START: u8 = 126;
+const NOT_FOUND: u8 = 127;
+
+/// The exit codes of `timeout`, and of a shell whose command was killed by SIGKILL or SIGTERM.
+const TIMED_OUT: [i32; 3] = [124, 128 + 9, 128 + 15];
+
+/// Linux's `SI_KERNEL`, which marks a signal from the keys of a terminal.
+const FROM_TERMINAL: i32 = 0x80;
+
+#[derive(Clone, Copy)]
+pub(crate) struct ClientCommand<'a> {
+    words: &'a [OsString],
+    launch: Option<&'a Launch>,
+}
+
+impl<'a> ClientCommand<'a> {
+    /// Returns `None` without words. Fails if the program does not exist, so that no cluster boots for it.
+    pub(crate) fn new(words: &'a [OsString]) -> Result<Option<ClientCommand<'a>>, CliError> {
+        let Some(program) = words.first() else {
+            return Ok(None);
+        };
+        match program.to_str() {
+            Some(name) if name != "cluster" && find_program(name).is_none() => {
+                let hint = if name.contains(' ') {
+                    "no shell reads the command: leave out the quotes, or write -- sh -c '…'"
+                } else {
+                    "check its spelling, PATH, and that the file is executable"
+                };
+                Err(CliError::usage(format!(
+                    "cannot run {name:?}: there is no such executable file"
+                ))
+                .hint(hint))
+            }
+            _ => Ok(Some(ClientCommand {
+                words,
+                launch: None,
+            })),
+        }
+    }
+
+    /// Gives the command the variables that `launch` asks for.
+    pub(crate) fn on(self, launch: &'a Launch) -> ClientCommand<'a> {
+        ClientCommand {
+            launch: Some(launch),
+            ..self
+        }
+    }
+
+    fn set_variables(self, command: &mut Command, state: &StateFile, store: Option<&StoreInfo>) {
+        command.envs(environment(state, store));
+        let engine = self.launch.and_then(|launch| launch.engine.as_ref());
+        if engine.is_some_and(|engine| engine.recipe.reads_postgres()) {
+            for name in OTHER_WAYS_OF_LIBPQ {
+                command.env_remove(name);
+            }
+        }
+        command.envs(
+            self.launch
+                .iter()
+                .flat_map(|launch| launch.variables(&state.nodes)),
+        );
+    }
+
+    /// Returns the exit code of a shell for `words` that did not start.
+    pub(crate) fn exit_code_of_shell(words: &[OsString]) -> u8 {
+        let program = words[0].to_string_lossy();
+        let exists = find_program(&program).is_some()
+            || (program.contains('/') && Path::new(&words[0]).exists());
+        if exists { CANNOT_START } else { NOT_FOUND }
+    }
+
+    pub(crate) fn direct(self, state: &StateFile, store: Option<&StoreInfo>) -> ForegroundCommand {
+        let mut command = Command::new(&self.words[0]);
+        self.set_variables(command.args(&self.words[1..]), state, store);
+        ForegroundCommand {
+            command,
+            prints_to_stderr: false,
+        }
+    }
+
+    /// Puts a shell above the command. That gives it no input, and joins its two outputs.
+    pub(crate) fn below_shell(self, state: &StateFile, store: Option<&StoreInfo>) -> Command {
+        let mut command = Command::new("/bin/sh");
+        command
+            .args([
+                "-c",
+                "exec </dev/null 2>/dev/null; \"$@\" 2>&1; exit $?",
+                "sh",
+            ])
+            .args(self.words);
+        self.set_variables(&mut command, state, store);
+        command
+    }
+}
+
+/// A command that shares our terminal.
+pub(crate) struct ForegroundCommand {
+    command: Command,
+    prints_to_stderr: bool,
+}
+
+fn environment(state: &StateFile, store: Option<&StoreInfo>) -> Vec<(String, OsString)> {
+    let mut urls: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for node in &state.nodes {
+        urls.entry("CLUSTER_URLS".to_owned())
+            .or_default()
+            .push(&node.url);
+        for (name, url) in store
+            .and_then(|store| store.addresses.get(&node.id))
+            .into_iter()
+            .flatten()
+        {
+            let name = name
+                .to_uppercase()
+                .replace(|c: char| !c.is_ascii_alphanumeric(), "_");
+            urls.entry(format!("CLUSTER_{name}_URLS"))
+                .or_default()
+                .push(url);
+        }
+    }
+    let texts = [
+        ("CLUSTER_NAME", &state.name),
+        ("CLUSTER_CONTROL_URL", &state.control),
+        ("CLUSTER_TOKEN", &state.token),
+    ];
+    let texts = texts
+        .into_iter()
+        .map(|(name, text)| (name.to_owned(), text.into()));
+    let urls = urls
+        .into_iter()
+        .map(|(name, urls)| (name, urls.join(",").into()));
+    texts.chain(urls).chain(path_with_this_program()).collect()
+}
+
+/// Lets the command call `cluster`, also after `cargo run`.
+fn path_with_this_program() -> Option<(String, OsString)> {
+    let directory = std::env::current_exe().ok()?.parent()?.to_owned();
+    let path = std::env::var_os("PATH")?;
+    let path = std::env::join_paths(std::env::split_paths(&path).chain([directory]));
+    Some(("PATH".to_owned(), path.ok()?))
+}
+
+/// Sends the standard output of `command` to our standard error, which keeps a report in JSON apart from it.
+pub(crate) fn print_to_stderr(command: &mut ForegroundCommand) {
+    command.prints_to_stderr = true;
+}
+
+/// Returns the exit code that a shell would report.
+pub(crate) fn exit_code(status: ExitStatus) -> u8 {
+    let code = status.code().or(status.signal().map(|signal| 128 + signal));
+    code.unwrap_or(1) as u8
+}
+
+/// The signals that this process receives from now on.
+pub(crate) struct Signals(mpsc::UnboundedReceiver<Received>);
+
+struct Received {
+    signal: i32,
+    /// The terminal signals the whole process group, so the command has got this one already.
+    is_from_keys: bool,
+}
+
+impl Signals {
+    pub(crate) fn listen() -> Result<Signals, CliError> {
+        let mut wanted = vec![SIGINT, SIGTERM, SIGQUIT, SIGUSR1, SIGUSR2];
+        // Under `nohup`, the command must inherit that this signal is ignored.
+        wanted.extend((!*IGNORES_HANGUP).then_some(SIGHUP));
+        let signals = SignalsInfo::<WithRawSiginfo>::new(wanted);
+        let mut signals =
+            signals.map_err(|error| CliError::system("cannot listen for signals", &error))?;
+        let (sender, received) = mpsc::unbounded_channel();
+        std::thread::spawn(move || {
+            for info in &mut signals {
+                let _ = sender.send(Received {
+                    signal: info.si_signo,
+                    is_from_keys: info.si_code == FROM_TERMINAL && info.si_signo != SIGHUP,
+                });
+            }
+        });
+        Ok(Signals(received))
+    }
+
+    /// Waits for a signal, and returns the exit code of a process that it has ended.
+    pub(crate) async fn exit_code(&mut self) -> u8 {
+        self.0
+            .recv()
+            .await
+            .map_or(1, |received| (128 + received.signal) as u8)
+    }
+
+    /// Runs `command` with our terminal, and passes on all signals. `terminate` sends it SIGTERM.
+    ///
+    /// Its descendants end with it. They run on only after an undisturbed success, since one may be the user's browser
+    /// or build server.
+    pub(crate) async fn run(
+        mut self,
+        command: ForegroundCommand,
+        mut terminate: Option<&CancellationToken>,
+    ) -> Result<ExitStatus, CliError> {
+        let (stdout, stderr) = (std::io::stdout(), std::io::stderr());
+        let output = if command.prints_to_stderr {
+            stderr.as_fd()
+        } else {
+            stdout.as_fd()
+        };
+        let process = Process::foreground(&command.command, output).map_err(|error| {
+            CliError::system("cannot run the command", &error)
+                .hint("a script needs a first line that names its interpreter, such as #!/bin/sh")
+        })?;
+        let mut is_disturbed = false;
+        let status = loop {
+            let signal = tokio::select! {
+                biased;
+                Some(received) = self.0.recv() => Some(received.signal).filter(|_| !received.is_from_keys),
+                Some(()) = OptionFuture::from(terminate.map(CancellationToken::cancelled)) => {
+                    terminate = None;
+                    Some(SIGTERM)
+                }
+                status = process.program_exited() => break status,
+            };
+            is_disturbed = true;
+            if let Some(signal) = signal {
+                process.signal(signal);
+            }
+        };
+        // After any other end, a descendant such as `tee` may still have output to write.
+        let has_timed_out = status.code().is_none_or(|code| TIMED_OUT.contains(&code));
+        if !has_timed_out && !is_disturbed {
+            process.release().await;
+        } else {
+            process.stop(STOP_GRACE).await;
+        }
+        Ok(status)
+    }
+}

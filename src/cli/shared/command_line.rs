@@ -1,0 +1,45 @@
+//! Turns the user's arguments back into the commands that hints and reports suggest.
+
+use std::time::Duration;
+
+use clap::ValueEnum;
+
+pub(crate) use crate::base::shell::CommandLine;
+use crate::cli::shared::GlobalArgs;
+use crate::model::faults::fault_text;
+use crate::model::wire::faults::ActiveFault;
+
+impl CommandLine {
+    /// Begins a command for the running cluster that `global` selects.
+    pub(crate) fn for_cluster(global: &GlobalArgs, name: &str) -> CommandLine {
+        CommandLine::new(name).in_cluster(global.cluster_name())
+    }
+}
+
+impl GlobalArgs {
+    /// Formats a command for the cluster that the user selected.
+    pub(crate) fn format(&self, command: CommandLine) -> String {
+        command.in_cluster(self.cluster_name()).to_string()
+    }
+}
+
+/// Builds the commands that heal these faults anew, for the cluster that `global` selects.
+pub(crate) fn add_cluster_name(faults: &mut [ActiveFault], global: &GlobalArgs) {
+    for active in faults {
+        active.undo =
+            fault_text::heal_command_in(global.cluster_name(), &active.fault, &active.name);
+    }
+}
+
+/// Formats a duration without spaces, as flags need it: `1m30s`.
+pub(crate) fn format_duration(time: Duration) -> String {
+    humantime::format_duration(time)
+        .to_string()
+        .replace(' ', "")
+}
+
+/// Returns the name of a value as the command line takes it.
+pub(crate) fn name_of(value: impl ValueEnum) -> String {
+    let value = value.to_possible_value();
+    value.map_or_else(String::new, |value| value.get_name().to_owned())
+}

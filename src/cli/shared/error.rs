@@ -1,0 +1,312 @@
+//! Errors of commands: a message, a hint what to type next, and an exit code.
+
+use std::fmt::Display;
+use std::io::{self, IsTerminal};
+use std::process::ExitCode;
+
+use clap::error::ErrorKind;
+
+use crate::base::secrets::mask_passwords;
+use crate::base::text::{clean, for_terminal, safe_json};
+use crate::cli::shared::GlobalArgs;
+use crate::cli::shared::command_line::CommandLine;
+use crate::cli::shared::report::UNKNOWN;
+use crate::model::wire::control::{ErrorBody, ErrorDetail};
+
+/// The error code for a closed stdout.
+const BROKEN_PIPE: &str = "broken-pipe";
+
+#[derive(Debug)]
+pub(crate) struct CliError {
+    code: &'static str,
+    message: String,
+    hint: Vec<Advice>,
+    exit: u8,
+}
+
+/// A part of a hint.
+#[derive(Debug)]
+enum Advice {
+    Text(String),
+    /// A purpose, and the command for it.
+    Command(&'static str, CommandLine),
+}
+
+impl Advice {
+    fn for_target(self, cluster: Option<&str>, peers: &[String]) -> Advice {
+        let Advice::Command(purpose, command) = self else {
+            return self;
+        };
+        if peers.is_empty() {
+            return Advice::Command(purpose, command.in_cluster(cluster));
+        }
+        match command.name() {
+            "revive" => Advice::Text(format!("{purpose}, repeat its command: cluster node …")),
+            _ => Advice::Command(purpose, command.option("peers", peers.join(","))),
+        }
+    }
+}
+
+impl From<CliError> for String {
+    fn from(error: CliError) -> String {
+        error.into_message()
+    }
+}
+
+impl CliError {
+    /// Creates an error with exit code 1: the command failed.
+    pub(crate) fn new(code: &'static str, message: impl Into<String>) -> CliError {
+        CliError {
+            code,
+            message: message.into(),
+            hint: Vec::new(),
+            exit: 1,
+        }
+    }
+
+    /// Creates an error with exit code 2: the command line is wrong.
+    pub(crate) fn usage(message: impl Into<String>) -> CliError {
+        CliError {
+            exit: 2,
+            ..CliError::new("usage", message)
+        }
+    }
+
+    /// Creates an error with exit code 3: no such cluster is running.
+    pub(crate) fn no_cluster(message: impl Into<String>) -> CliError {
+        CliError {
+            exit: 3,
+            ..CliError::new("no-cluster", message)
+        }
+    }
+
+    /// Wraps an error of the operating system. `failure` says what did not work: `cannot read stdin`.
+    pub(crate) fn system(failure: &str, error: &dyn Display) -> CliError {
+        CliError::new("system", format!("{failure}: {error}"))
+    }
+
+    /// Creates an error without a message, for a command whose output on stdout already explains its exit code.
+    pub(crate) fn silent(exit: u8) -> CliError {
+        CliError {
+            exit,
+            ..CliError::new("silent", "")
+        }
+    }
+
+    /// Creates the error for a closed stdout. Its exit code is 0, because `cluster logs | head` is no failure.
+    fn broken_pipe() -> CliError {
+        CliError {
+            exit: 0,
+            ..CliError::new(BROKEN_PIPE, "")
+        }
+    }
+
+    /// Sets the hint, which says what to do next. It is printed as it is.
+    pub(crate) fn hint(self, hint: impl Into<String>) -> CliError {
+        CliError {
+            hint: vec![Advice::Text(hint.into())],
+            ..self
+        }
+    }
+
+    /// Adds a command for the running cluster to the hint. It gets the user's `--cluster` or `--peers` later.
+    pub(crate) fn suggest(mut self, purpose: &'static str, command: CommandLine) -> CliError {
+        self.hint.push(Advice::Command(purpose, command));
+        self
+    }
+
+    pub(crate) fn see_status(self) -> CliError {
+        self.suggest("see", CommandLine::new("status"))
+    }
+
+    /// Puts `context` and a colon before the message.
+    pub(crate) fn context(self, context: &str) -> CliError {
+        let message = format!("{context}: {}", self.message);
+        CliError { message, ..self }
+    }
+
+    pub(crate) fn with_exit(self, exit: u8) -> CliError {
+        CliError { exit, ..self }
+    }
+
+    /// Replaces exit code 1 by [`UNKNOWN`] if the command failed before it reached a verdict. `chaos` uses exit code 1
+    /// for a broken promise.
+    pub(crate) fn before_verdict(self) -> CliError {
+        match self.exit == 1 && !self.message.is_empty() {
+            true => self.with_exit(UNKNOWN),
+            false => self,
+        }
+    }
+
+    /// Ignores a closed stdout. The verdict, and so the exit code, does not depend on it.
+    pub(crate) fn ignore_broken_pipe(written: Result<(), CliError>) -> Result<(), CliError> {
+        match written {
+            Err(error) if error.code == BROKEN_PIPE => Ok(()),
+            written => written,
+        }
+    }
+
+    /// Ends a command with the exit code of its verdict, after it has `written` its output. Errors in `written` are
+    /// printed. They change a good verdict (0) to [`UNKNOWN`], because a part of the output is missing.
+    pub(crate) fn after_verdict(
+        exit: u8,
+        json: bool,
+        written: impl IntoIterator<Item = Result<(), CliError>>,
+    ) -> Result<(), CliError> {
+        let written = written.into_iter().map(CliError::ignore_broken_pipe);
+        let mut is_complete = true;
+        for error in written.filter_map(Result::err) {
+            error.print(json);
+            is_complete = false;
+        }
+        match (exit, is_complete) {
+            (0, true) => Ok(()),
+            (0, false) => Err(CliError::silent(UNKNOWN)),
+            (exit, _) => Err(CliError::silent(exit)),
+        }
+    }
+
+    /// Directs the suggested commands to the cluster or to the `peers` that the user named.
+    pub(crate) fn for_target(self, global: &GlobalArgs, peers: &[String]) -> CliError {
+        let direct = |advice: Advice| advice.for_target(global.cluster_name(), peers);
+        let hint = self.hint.into_iter().map(direct).collect();
+        CliError { hint, ..self }
+    }
+
+    fn hint_text(&self) -> Option<String> {
+        let parts = self.hint.iter().map(|advice| match advice {
+            Advice::Text(text) => text.clone(),
+            Advice::Command(purpose, command) => format!("{purpose}: {command}"),
+        });
+        parts.reduce(|hint, part| format!("{hint}; {part}"))
+    }
+
+    pub(crate) fn into_message(self) -> String {
+        self.message
+    }
+
+    /// Returns the message and the hint in one line.
+    pub(crate) fn into_line(self) -> String {
+        match self.hint_text() {
+            Some(hint) => format!("{}; {hint}", self.message),
+            None => self.message,
+        }
+    }
+
+    /// Prints the error to stderr and returns the exit code.
+    pub(crate) fn print(self, json: bool) -> ExitCode {
+        if !self.message.is_empty() {
+            print_error(json, self.code, &self.message, self.hint_text().as_deref());
+        }
+        ExitCode::from(self.exit)
+    }
+}
+
+impl From<io::Error> for CliError {
+    fn from(error: io::Error) -> CliError {
+        match error.kind() {
+            io::ErrorKind::BrokenPipe => CliError::broken_pipe(),
+            _ => CliError::system("cannot write the output", &error),
+        }
+    }
+}
+
+fn print_error(json: bool, code: &str, message: &str, hint: Option<&str>) {
+    use std::io::Write;
+    let mut stderr = anstream::stderr().lock();
+    // A URL may have slipped into any option.
+    let message = &mask_passwords(message);
+    // If stderr fails, there is no place left to report it.
+    let _ = match json {
+        true => {
+            let (code, message) = (code.to_owned(), message.to_owned());
+            let error = ErrorDetail {
+                code,
+                message,
+                hint: hint.map(str::to_owned),
+            };
+            let body = serde_json::to_string(&ErrorBody { error }).unwrap_or_default();
+            writeln!(stderr, "{}", safe_json(&body))
+        }
+        false => {
+            let hint = hint.map(|hint| format!("\n  {hint}")).unwrap_or_default();
+            // The text may quote a server or a file, so its control characters are escaped.
+            let text = format!("{message}{hint}");
+            let lines: Vec<String> = text.lines().map(clean).collect();
+            let text = format!("cluster: {}", lines.join("\n"));
+            let text = match io::stderr().is_terminal().then(crossterm::terminal::size) {
+                Some(Ok((width @ 1.., _))) => for_terminal(&text, width.into()),
+                _ => text,
+            };
+            let style = anstyle::AnsiColor::Red.on_default().bold();
+            let message = text.strip_prefix("cluster:").unwrap_or(&text);
+            writeln!(stderr, "{style}cluster:{style:#}{message}")
+        }
+    };
+}
+
+/// Returns in one line why clap refuses a command line. The reason is the first paragraph of clap's text; usage and
+/// tips follow it.
+pub(crate) fn clap_message(error: &clap::Error) -> String {
+    let text = error.render().to_string();
+    let lines = text.lines().map(str::trim);
+    let lines: Vec<&str> = lines.take_while(|line| !line.is_empty()).collect();
+    let reason = lines.join(" ");
+    reason.strip_prefix("error: ").unwrap_or(&reason).to_owned()
+}
+
+/// Prints clap's text. Help and version are results; everything else is a usage error.
+pub(crate) fn usage(error: &clap::Error) -> ExitCode {
+    let wants_json = std::env::args_os().any(|argument| argument == "--json");
+    match error.kind() {
+        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => {
+            let _ = error.print();
+            ExitCode::SUCCESS
+        }
+        _ if wants_json => {
+            let message = clap_message(error);
+            CliError::usage(message).hint("cluster --help").print(true)
+        }
+        _ if mask_passwords(&clap_message(error)) != clap_message(error) => {
+            let hint = "give the URL of your server with --server URL or --env NAME";
+            CliError::usage(clap_message(error)).hint(hint).print(false)
+        }
+        _ => {
+            let _ = error.print();
+            ExitCode::from(2)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    use super::*;
+    use crate::cli::Cli;
+
+    #[test]
+    fn cluster_name_enters_commands_and_never_prose() {
+        let global = GlobalArgs {
+            cluster: "x".parse().ok(),
+            ..GlobalArgs::default()
+        };
+        let error = CliError::usage("no")
+            .hint("nodes of a new cluster get one")
+            .see_status();
+        assert_eq!(
+            error.for_target(&global, &[]).into_line(),
+            "no; nodes of a new cluster get one; see: cluster --cluster x status"
+        );
+    }
+
+    #[test]
+    fn usage_error_names_the_missing_arguments() {
+        let parse = |line: &str| Cli::command().try_get_matches_from(line.split(' '));
+        let reason = |line| clap_message(&parse(line).expect_err("a usage error"));
+        let missing = reason("cluster put a --json");
+        assert!(missing.ends_with("not provided: <VALUE>"), "{missing}");
+        let unknown = reason("cluster get a --consistency strong");
+        assert!(unknown.contains("possible values: "), "{unknown}");
+    }
+}

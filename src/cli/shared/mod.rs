@@ -1,0 +1,23 @@
+//! What several groups of commands use: their common flags, their output, and the way to find or start a cluster.
+
+pub(super) mod args;
+pub(super) mod boot_errors;
+pub(super) mod client_command;
+pub(super) mod command_line;
+pub(super) mod error;
+pub(super) mod launch;
+pub(super) mod mode_args;
+pub(super) mod out;
+pub(super) mod own_program;
+pub(super) mod progress;
+pub(super) mod report;
+pub(super) mod server_args;
+pub(super) mod shutdown_signal;
+mod site_args;
+pub(super) mod state_file;
+pub(super) mod target;
+pub(super) mod temporary_cluster;
+pub(super) mod up_args;
+
+pub(super) use args::GlobalArgs;
+pub(super) use error::CliError;

@@ -1,0 +1,152 @@
+//! Options for the mode of a cluster: `--election`, `--replication`, `--raft`, and flags that disable parts of raft.
+
+use std::time::Duration;
+
+use clap::Args;
+
+use crate::base::types::{Config, Election, Mode, RaftOptions, Replication};
+use crate::cli::shared::CliError;
+use crate::cli::shared::args::duration;
+use crate::cli::shared::command_line::name_of;
+
+#[derive(Args, Clone)]
+pub(crate) struct ModeFlags {
+    /// How the nodes elect a leader [default: lowest-id, or the last one used in --data-dir]
+    #[arg(long, value_enum, value_name = "HOW")]
+    election: Option<Election>,
+    /// When the leader acknowledges a write [default: async, or the last one used in --data-dir]
+    #[arg(long, value_enum, value_name = "WHEN")]
+    replication: Option<Replication>,
+    /// Same as --election raft --replication quorum
+    #[arg(long, conflicts_with_all = ["election", "replication"])]
+    raft: bool,
+    /// Disable raft's random election timeouts: candidates can split the votes again and again
+    #[arg(long)]
+    fixed_timeout: bool,
+    /// Disable raft's pre-vote: a node that returns can depose a healthy leader
+    #[arg(long)]
+    no_pre_vote: bool,
+    /// Disable raft's check-quorum: a leader without a majority does not step down
+    #[arg(long)]
+    no_check_quorum: bool,
+}
+
+#[derive(Args)]
+pub(crate) struct ProtocolArgs {
+    #[command(flatten)]
+    mode: ModeFlags,
+    /// How long a write waits for other nodes to store it
+    #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = duration)]
+    pub(crate) write_timeout: Duration,
+    /// Number of log entries between two snapshots [default: depends on the size of the store, at least 10000]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    snapshot_every: Option<u32>,
+}
+
+impl ModeFlags {
+    /// Returns the mode that the flags select. Without flags, it is the `last` mode of the data, so that a forgotten
+    /// `--raft` does not weaken the guarantees.
+    pub(crate) fn mode(&self, last: Option<Mode>) -> Mode {
+        match (self.raft, self.election, self.replication) {
+            (true, ..) => Mode::RAFT,
+            (false, None, None) => last.unwrap_or_default(),
+            (false, election, replication) => Mode {
+                election: election.unwrap_or_default(),
+                replication: replication.unwrap_or_default(),
+            },
+        }
+    }
+
+    /// Returns the options of raft elections. Fails if a flag would disable a part of raft, but the mode has another
+    /// election.
+    pub(crate) fn raft_options(&self, mode: Mode) -> Result<RaftOptions, CliError> {
+        let flags = [
+            (self.fixed_timeout, "--fixed-timeout"),
+            (self.no_pre_vote, "--no-pre-vote"),
+            (self.no_check_quorum, "--no-check-quorum"),
+        ];
+        let flag = flags.iter().find(|(is_given, _)| *is_given);
+        if let Some((_, flag)) = flag
+            && mode.election != Election::Raft
+        {
+            return Err(CliError::usage(format!(
+                "{flag} works only with raft elections, but the mode is {mode}"
+            ))
+            .hint("add --raft"));
+        }
+        Ok(RaftOptions {
+            random_timeout: !self.fixed_timeout,
+            pre_vote: !self.no_pre_vote,
+            check_quorum: !self.no_check_quorum,
+        })
+    }
+
+    /// Returns the flags that select this mode and these options.
+    pub(crate) fn command_line(mode: Mode, raft_options: RaftOptions) -> String {
+        let mut flags = match mode {
+            Mode::RAFT => "--raft".to_owned(),
+            Mode {
+                election,
+                replication,
+            } => format!(
+                "--election {} --replication {}",
+                name_of(election),
+                name_of(replication)
+            ),
+        };
+        let parts = [
+            (raft_options.random_timeout, " --fixed-timeout"),
+            (raft_options.pre_vote, " --no-pre-vote"),
+            (raft_options.check_quorum, " --no-check-quorum"),
+        ];
+        let disabled = parts.iter().filter(|(is_enabled, _)| !is_enabled);
+        flags.extend(disabled.map(|(_, flag)| *flag));
+        flags
+    }
+}
+
+impl ProtocolArgs {
+    pub(crate) fn mode(&self, last: Option<Mode>) -> Mode {
+        self.mode.mode(last)
+    }
+
+    pub(crate) fn raft_options(&self, mode: Mode) -> Result<RaftOptions, CliError> {
+        self.mode.raft_options(mode)
+    }
+
+    /// Names an option that needs a single leader, with the reason.
+    pub(crate) fn why_single_leader(&self) -> Option<&'static str> {
+        if self.mode.raft {
+            Some("--raft, which lets only one node lead")
+        } else if self.mode.election.is_some() {
+            Some("--election, because the lowest living id of each site leads")
+        } else if self
+            .mode
+            .replication
+            .is_some_and(|when| when != Replication::Async)
+        {
+            Some(
+                "--replication quorum or sync, because each leader acknowledges writes alone, even in a partition",
+            )
+        } else {
+            self.snapshot_every
+                .map(|_| "--snapshot-every, because the nodes exchange keys and no log")
+        }
+    }
+
+    pub(crate) fn snapshot_every(&self) -> Option<usize> {
+        self.snapshot_every.map(|every| every as usize)
+    }
+
+    /// Returns `config` with these options applied.
+    pub(crate) fn apply(&self, config: Config, last: Option<Mode>) -> Result<Config, CliError> {
+        let mode = self.mode(last);
+        Ok(Config {
+            mode,
+            raft_options: self.raft_options(mode)?,
+            write_timeout: self.write_timeout,
+            snapshot_every: self.snapshot_every(),
+            ..config
+        })
+    }
+}

@@ -1,0 +1,197 @@
+//! Results go to stdout, everything else to stderr.
+
+use std::fs::OpenOptions;
+use std::io::{IsTerminal, Write};
+use std::os::fd::AsFd;
+use std::path::{Path, PathBuf};
+
+use serde::Serialize;
+use serde_json::{Map, Value};
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
+
+use crate::base::text::{for_terminal, safe, safe_json};
+use crate::cli::shared::{CliError, GlobalArgs};
+
+/// Prints text of this program to stdout. It may contain colours; other control characters are escaped.
+pub(crate) fn print(text: &str) -> Result<(), CliError> {
+    let mut stdout = anstream::stdout().lock();
+    writeln!(stdout, "{}", safe(text))?;
+    stdout.flush()?;
+    Ok(())
+}
+
+/// Returns how many columns the terminal has; `None` if stdout is no terminal.
+pub(crate) fn width() -> Option<usize> {
+    let is_terminal = std::io::stdout().is_terminal();
+    let size = is_terminal.then(crossterm::terminal::size)?.ok()?;
+    Some(size.0.into()).filter(|width| *width > 0)
+}
+
+/// Prints text like [`print`]. In a terminal, prose breaks at words, and symbols have colours.
+pub(crate) fn print_fitted(text: &str) -> Result<(), CliError> {
+    match width() {
+        Some(width) => print(&for_terminal(text, width)),
+        None => print(text),
+    }
+}
+
+/// Prints text that a client wrote, such as a key or a value. A pipe or a file gets the exact bytes. A terminal would
+/// obey control characters in it, so there `clean` escapes them.
+pub(crate) fn print_exactly(text: &str, clean: fn(&str) -> String) -> Result<(), CliError> {
+    let mut stdout = std::io::stdout().lock();
+    match stdout.is_terminal() {
+        true => writeln!(stdout, "{}", clean(text))?,
+        false => writeln!(stdout, "{text}")?,
+    }
+    stdout.flush()?;
+    Ok(())
+}
+
+/// Prints a result as one line of JSON.
+pub(crate) fn print_json(value: &impl Serialize) -> Result<(), CliError> {
+    let json = serde_json::to_string(value)
+        .map_err(|error| CliError::system("cannot write the output", &error))?;
+    print_exactly(&json, safe_json)
+}
+
+/// Prints a report as one line of JSON. Fields have camel-case names (`leaderChanges`), as in all other JSON. Their old
+/// names (`leader_changes`) remain beside them for good.
+pub(crate) fn print_report(report: &impl Serialize) -> Result<(), CliError> {
+    let report = serde_json::to_value(report)
+        .map_err(|error| CliError::system("cannot write the output", &error))?;
+    print_json(&with_new_names(report))
+}
+
+fn with_new_names(value: Value) -> Value {
+    match value {
+        Value::Object(fields) => {
+            let mut named = Map::new();
+            for (name, value) in fields {
+                let value = with_new_names(value);
+                let new = camel_case(&name);
+                if new != name {
+                    named.insert(name, value.clone());
+                }
+                named.insert(new, value);
+            }
+            Value::Object(named)
+        }
+        Value::Array(values) => values.into_iter().map(with_new_names).collect(),
+        other => other,
+    }
+}
+
+/// Converts `leader_changes` to `leaderChanges`.
+fn camel_case(name: &str) -> String {
+    let mut words = name.split('_');
+    let mut joined = words.next().unwrap_or_default().to_owned();
+    for word in words {
+        let mut letters = word.chars();
+        joined.extend(letters.next().map(|first| first.to_ascii_uppercase()));
+        joined.push_str(letters.as_str());
+    }
+    joined
+}
+
+pub(crate) fn write(file: &Path, text: &str) -> Result<(), CliError> {
+    let written = std::fs::write(file, text);
+    written.map_err(|error| CliError::system(&cannot_write(file), &error))
+}
+
+/// Writes a page with a new name into `directory` or the temporary directory, and returns its path.
+pub(crate) fn write_new_page(
+    directory: Option<&Path>,
+    name: &str,
+    html: &str,
+) -> Result<String, CliError> {
+    let directory = directory.map_or_else(std::env::temp_dir, Path::to_owned);
+    let write = || -> std::io::Result<String> {
+        std::fs::create_dir_all(&directory)?;
+        let prefix = format!("cluster-{name}-");
+        let mut file = tempfile::Builder::new()
+            .prefix(&prefix)
+            .suffix(".html")
+            .tempfile_in(&directory)?;
+        file.write_all(html.as_bytes())?;
+        Ok(file.keep()?.1.display().to_string())
+    };
+    write().map_err(|error| {
+        CliError::system(
+            &format!("cannot write a page into {}", directory.display()),
+            &error,
+        )
+        .hint("choose another folder with --pages")
+    })
+}
+
+/// Fails if a file cannot be written, so that the user learns it before a long run and not after it.
+pub(crate) fn check_writable(file: Option<&PathBuf>) -> Result<(), CliError> {
+    let Some(file) = file else { return Ok(()) };
+    let mut options = OpenOptions::new();
+    let opened = match std::fs::metadata(file) {
+        // The contents must survive if the run is interrupted.
+        Ok(found) if found.is_file() || found.is_dir() => options.append(true).open(file),
+        // A pipe may be opened only once, for the output itself.
+        Ok(_) => return Ok(()),
+        Err(_) => {
+            let created = options.write(true).create_new(true).open(file);
+            created.inspect(|_| drop(std::fs::remove_file(file)))
+        }
+    };
+    let usage_error = |error| CliError::usage(format!("{}: {error}", cannot_write(file)));
+    opened.map(drop).map_err(usage_error)
+}
+
+fn cannot_write(file: &Path) -> String {
+    format!("cannot write {}", file.display())
+}
+
+/// Prints a note to stderr, unless `-q` was given.
+pub(crate) fn note(global: &GlobalArgs, text: &str) {
+    if !global.quiet {
+        warn(text);
+    }
+}
+
+/// Prints a warning to stderr, even with `-q`.
+pub(crate) fn warn(text: &str) {
+    // If stderr fails, there is no place left to report it.
+    let _ = writeln!(anstream::stderr().lock(), "{}", safe(text));
+}
+
+/// Prints a detail to stderr, if `-v` was given.
+pub(crate) fn detail(global: &GlobalArgs, text: &str) {
+    if global.verbose {
+        let _ = writeln!(anstream::stderr().lock(), "{}", safe(text));
+    }
+}
+
+/// Returns when the reader of stdout has closed it. Waits for ever if that cannot happen, for example with a file.
+#[expect(
+    deprecated,
+    reason = "it is unsound only for types that do not own their descriptor; this one owns it"
+)]
+pub(crate) async fn stdout_closed() {
+    if let Ok(stdout) = std::io::stdout().as_fd().try_clone_to_owned()
+        && let Ok(stdout) = AsyncFd::with_interest(stdout, Interest::ERROR)
+        && stdout.ready(Interest::ERROR).await.is_ok()
+    {
+        return;
+    }
+    std::future::pending().await
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn report_has_old_field_names_beside_new_ones() {
+        let report = json!({"verdict": "kept", "faults": [{"from_ms": 1}]});
+        let named = json!({"verdict": "kept", "faults": [{"fromMs": 1, "from_ms": 1}]});
+        assert_eq!(with_new_names(report), named);
+    }
+}

@@ -1,0 +1,142 @@
+//! What the reports of `chaos`, `run`, `check`, `sim` and `compare` have in common.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde::Serialize;
+
+use crate::base::text::format_count;
+use crate::base::types::NodeId;
+use crate::check::Explanation;
+use crate::check::history::Operation;
+use crate::cli::shared::command_line::name_of;
+use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::front::views::intervals;
+use crate::model::plan::{Expect, Plan};
+use crate::trials::chaos::losses::Losses;
+use crate::trials::chaos::measures::Measures;
+use crate::trials::chaos::verdict::{BrokenPromise, Verdict};
+
+/// Exit code: a promise was broken.
+pub(crate) const BROKEN: u8 = 1;
+/// Exit code: it is unknown whether the promise was kept.
+pub(crate) const UNKNOWN: u8 = 4;
+/// Exit code: interrupted before there was a verdict.
+pub(crate) const INTERRUPTED: u8 = 130;
+
+/// Prints a report, and ends the command with the exit code of its verdict. `files` says whether the files of the
+/// report were written. They come first, so that they exist even if the reader closes stdout.
+pub(crate) fn finish(
+    global: &GlobalArgs,
+    exit: u8,
+    files: impl IntoIterator<Item = Result<(), CliError>>,
+    (summary, text): (&impl Serialize, &str),
+) -> Result<(), CliError> {
+    let printed = match global.json {
+        true => out::print_report(summary),
+        false => out::print(text),
+    };
+    CliError::after_verdict(exit, global.json, files.into_iter().chain([printed]))
+}
+
+/// Describes a run: `raft + quorum, 5 nodes, seed 7, simulated`.
+pub(crate) fn run_name(plan: &Plan, is_simulated: bool) -> String {
+    let nodes = format_count(plan.nodes, "node", "nodes");
+    let simulated = if is_simulated { ", simulated" } else { "" };
+    format!("{}, {nodes}, seed {}{simulated}", plan.mode, plan.seed)
+}
+
+/// Counts the writes of a run by their outcome.
+pub(crate) fn write_facts(measures: &Measures, losses: &Losses) -> [String; 3] {
+    [
+        format_count(
+            measures.acknowledged,
+            "acknowledged write",
+            "acknowledged writes",
+        ),
+        format!("{} lost", losses.lost.len()),
+        format!("{} with unknown outcome", measures.ambiguous),
+    ]
+}
+
+/// Returns the last line of a report.
+pub(crate) fn repeat_line(command: &str) -> String {
+    format!("  again: {command}")
+}
+
+/// Like [`repeat_line`], for results that depend on the version of the program.
+pub(crate) fn repeat_line_with_version(command: &str) -> String {
+    let version = env!("CARGO_PKG_VERSION");
+    repeat_line(&format!("{command}   (version {version})"))
+}
+
+/// Writes an HTML page, and notes the name of the file.
+pub(crate) fn write_page(file: &Path, html: &str, global: &GlobalArgs) -> Result<(), CliError> {
+    out::write(file, html)?;
+    out::note(global, &format!("drawn in {}", file.display()));
+    Ok(())
+}
+
+/// Returns a short name of the promise that was checked: the mode, or the value of `--expect`.
+pub(crate) fn promise(plan: &Plan) -> String {
+    match plan.expect {
+        Expect::Promised => plan.mode.to_string(),
+        other => name_of(other),
+    }
+}
+
+pub(crate) fn verdict_name(verdict: &Verdict) -> &'static str {
+    match verdict {
+        Verdict::Kept => "kept",
+        Verdict::Broken(_) => "broken",
+        Verdict::Unknown(_) => "unknown",
+    }
+}
+
+pub(crate) fn verdict_reason(verdict: &Verdict) -> Option<String> {
+    match verdict {
+        Verdict::Kept => None,
+        Verdict::Broken(broken) => Some(format!("{}: {}", broken.invariant, broken.description)),
+        Verdict::Unknown(why) => Some(why.clone()),
+    }
+}
+
+pub(crate) fn broken_promise(verdict: &Verdict) -> Option<&BrokenPromise> {
+    match verdict {
+        Verdict::Broken(broken) => Some(broken),
+        Verdict::Kept | Verdict::Unknown(_) => None,
+    }
+}
+
+/// Draws the operations that show a violation, each with the node in `asked` that it went to.
+pub(crate) fn operations(verdict: &Verdict, asked: &BTreeMap<usize, NodeId>) -> Option<String> {
+    let place = |operation: &Operation| {
+        asked
+            .get(&operation.invoked)
+            .map(|node| format!(", at {node}"))
+            .unwrap_or_default()
+    };
+    Some(intervals::explanation_with(
+        broken_promise(verdict)?.explanation.as_ref()?,
+        &place,
+    ))
+}
+
+/// Explains in sentences why a few operations contradict each other.
+pub(crate) fn explanation_text(explanation: &Explanation) -> String {
+    let texts = intervals::describe_explanation(explanation);
+    let sentences: Vec<String> = texts.iter().map(|text| to_sentence(text)).collect();
+    sentences.join(" ")
+}
+
+/// Adds a capital letter and a full stop.
+pub(crate) fn to_sentence(text: &str) -> String {
+    let inside = text
+        .strip_prefix('(')
+        .and_then(|text| text.strip_suffix(')'));
+    let mut characters = inside.unwrap_or(text).chars();
+    let first = characters
+        .next()
+        .map_or_else(String::new, |c| c.to_uppercase().to_string());
+    format!("{first}{}.", characters.as_str())
+}

@@ -1,0 +1,110 @@
+//! The signals that stop a server.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
+
+use futures_util::future::OptionFuture;
+use signal_hook::consts::{SIGINT, SIGTERM, SIGXFSZ};
+use signal_hook::{flag, low_level};
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio_util::sync::CancellationToken;
+
+use crate::base::task;
+use crate::cli::shared::CliError;
+
+/// Environment variable that `up --detach` sets for the background process: the name of its log file.
+pub(crate) const DETACHED: &str = "CLUSTER_DETACHED";
+
+/// Waits for Ctrl-C, SIGTERM, or the end of the terminal.
+pub(crate) struct ShutdownSignal {
+    interrupt: Signal,
+    terminate: Signal,
+    /// Absent under `nohup`, because child processes must inherit that the signal is ignored.
+    hangup: Option<Signal>,
+    /// Whether the server outlives its terminal, as under `nohup` or after `--detach`.
+    ignores_hangup: bool,
+    is_received: bool,
+}
+
+/// Whether this process was started with SIGHUP ignored, as `nohup` does.
+pub(crate) static IGNORES_HANGUP: LazyLock<bool> = LazyLock::new(|| {
+    // Only Linux offers this file. On other systems, SIGHUP always ends the server.
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
+    mask.is_some_and(|mask| mask & 1 != 0)
+});
+
+impl ShutdownSignal {
+    pub(crate) fn new() -> Result<ShutdownSignal, CliError> {
+        // This must come first: once the process listens for SIGHUP, the system no longer ignores it.
+        let ignores_hangup = *IGNORES_HANGUP || std::env::var_os(DETACHED).is_some();
+        // A node that writes beyond the file size limit causes SIGXFSZ, which would end the process with all nodes.
+        // With a handler, only the write fails, and only this node stops.
+        flag::register(SIGXFSZ, Arc::default())
+            .map_err(|error| CliError::system("cannot listen for signals", &error))?;
+        let listen = |kind| {
+            signal(kind).map_err(|error| CliError::system("cannot listen for signals", &error))
+        };
+        // Tokio loses a signal that arrives before `listen` returns. A flag catches it.
+        let caught = Arc::new(AtomicBool::new(false));
+        let flags = [SIGINT, SIGTERM].map(|signal| flag::register(signal, caught.clone()));
+        let mut shutdown = ShutdownSignal {
+            interrupt: listen(SignalKind::interrupt())?,
+            terminate: listen(SignalKind::terminate())?,
+            hangup: (!*IGNORES_HANGUP)
+                .then(|| listen(SignalKind::hangup()))
+                .transpose()?,
+            ignores_hangup,
+            is_received: false,
+        };
+        for flag in flags.into_iter().flatten() {
+            low_level::unregister(flag);
+        }
+        shutdown.is_received = caught.load(Ordering::SeqCst);
+        Ok(shutdown)
+    }
+
+    /// Returns whether a signal arrived before the server started.
+    pub(crate) fn is_received(&self) -> bool {
+        self.is_received
+    }
+
+    /// Returns when a signal arrives.
+    pub(crate) async fn wait(&mut self) {
+        tokio::select! {
+            _ = self.interrupt.recv() => {}
+            _ = self.terminate.recv() => {}
+            Some(_) = OptionFuture::from(self.hangup.as_mut().map(Signal::recv)), if !self.ignores_hangup => {}
+        }
+    }
+
+    /// Returns a token that the first signal cancels. A second signal ends the process at once.
+    pub(crate) fn into_token(self) -> CancellationToken {
+        self.into_token_with_message(|| ())
+    }
+
+    /// Like [`ShutdownSignal::into_token`], but calls `before_exit` when the second signal arrives.
+    pub(crate) fn into_token_with_message(
+        mut self,
+        before_exit: impl FnOnce() + Send + 'static,
+    ) -> CancellationToken {
+        let token = CancellationToken::new();
+        let cancelled = token.clone();
+        task::spawn(async move {
+            self.wait().await;
+            cancelled.cancel();
+            self.wait().await;
+            before_exit();
+            std::process::exit(130);
+        });
+        token
+    }
+
+    pub(crate) fn exit_on_next_signal(mut self) {
+        task::spawn(async move {
+            self.wait().await;
+            std::process::exit(130);
+        });
+    }
+}

@@ -1,0 +1,340 @@
+//! Finds the cluster that a command is for, and its nodes.
+
+use std::time::Duration;
+
+use clap::Args;
+use clap_complete::engine::CompletionCandidate;
+
+use crate::base::shell;
+use crate::base::types::NodeId;
+use crate::cli::shared::command_line::CommandLine;
+use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::hosts::client::cluster_status::Remedy;
+use crate::hosts::client::control::{ControlClient, ControlError};
+use crate::hosts::client::data::DataClient;
+use crate::hosts::client::{cluster_status, peer_status};
+use crate::hosts::registry::{self, FindError, StateFile};
+use crate::model::engine::DesiredState;
+use crate::model::wire::control::{ClusterInfoBrief, ClusterStatus, NodeAddress, NodeRow};
+use crate::model::wire::store::StoreInfo;
+
+/// How long a node may take to answer, unless a command sets another timeout.
+pub(crate) const NODE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The hint where a command takes one node.
+pub(crate) const ROLES_HINT: &str = "or write a role: leader, follower, random";
+
+/// Nodes without a state file, started with `cluster node`.
+#[derive(Args, Clone, Default)]
+pub(crate) struct Peers {
+    /// URLs of nodes that were started with `cluster node`, separated by commas
+    #[arg(long, value_name = "URL,…", value_delimiter = ',')]
+    pub(crate) peers: Vec<String>,
+}
+
+pub(crate) struct RunningCluster {
+    pub(crate) state: StateFile,
+    pub(crate) control: ControlClient,
+}
+
+/// Finds the running cluster that `global` names, or the only one. Notes if it runs another version of this program.
+pub(crate) fn find_running(global: &GlobalArgs) -> Result<RunningCluster, CliError> {
+    let state = registry::find(global.cluster.as_ref()).map_err(not_found)?;
+    let own = env!("CARGO_PKG_VERSION");
+    if state.version != own {
+        out::note(
+            global,
+            &format!(
+                "note: cluster {} runs version {}, but this command has version {own}; its output may be incomplete",
+                state.name, state.version
+            ),
+        );
+    }
+    connect(state)
+}
+
+/// Finds the next run of the cluster called `name`.
+pub(crate) fn find_again(name: &str) -> Result<RunningCluster, CliError> {
+    let name = name.parse().ok();
+    connect(registry::find(name.as_ref()).map_err(not_found)?)
+}
+
+fn connect(state: StateFile) -> Result<RunningCluster, CliError> {
+    let control = ControlClient::new(&state.control, &state.token)
+        .map_err(|error| CliError::system("cannot start a client", &error))?;
+    Ok(RunningCluster { state, control })
+}
+
+fn not_found(error: FindError) -> CliError {
+    match error {
+        FindError::Directory(error) => error.into(),
+        FindError::NotRunning { name: None, .. } => {
+            CliError::no_cluster("no cluster is running").hint("start one: cluster up --nodes 3")
+        }
+        FindError::NotRunning {
+            name: Some(name),
+            others,
+        } if others.is_empty() => {
+            CliError::no_cluster(format!("no cluster called {name} is running")).hint(format!(
+                "start it: {}",
+                CommandLine::new("up").option("cluster", &name)
+            ))
+        }
+        FindError::NotRunning {
+            name: Some(name),
+            others,
+        } => CliError::no_cluster(format!(
+            "no cluster called {name} is running; the running clusters are {}",
+            others.join(", ")
+        )),
+        FindError::Several(names) => {
+            let first = names.first().cloned().unwrap_or_default();
+            CliError::no_cluster(format!(
+                "several clusters are running: {}",
+                names.join(", ")
+            ))
+            .hint(format!("choose one: {}", shell::option("cluster", &first)))
+        }
+    }
+}
+
+impl RunningCluster {
+    /// Explains why a request to the control server failed.
+    pub(crate) fn to_error(&self, error: ControlError) -> CliError {
+        let StateFile { name, pid, .. } = &self.state;
+        match error {
+            ControlError::Rejected(detail) => {
+                let code = match detail.code.as_str() {
+                    "unknown-node" => "unknown-node",
+                    "unauthorized" => "unauthorized",
+                    "stopping" => "stopping",
+                    "unsupported" => "unsupported",
+                    "outcome-unknown" => "outcome-unknown",
+                    _ => "refused",
+                };
+                let error = CliError::new(code, detail.message);
+                let hint = match code {
+                    // The server's hint is for programs that send requests themselves.
+                    "unauthorized" => Some(format!(
+                        "the state file of cluster {name} holds another token: to get a new one, restart the cluster"
+                    )),
+                    _ => detail.hint,
+                };
+                match hint {
+                    Some(_) if code == "outcome-unknown" => error.see_status(),
+                    Some(hint) => error.hint(hint),
+                    None => error,
+                }
+            }
+            ControlError::TimedOut if is_suspended(*pid) => CliError::new(
+                "suspended",
+                format!("cluster {name} (pid {pid}) is suspended and does not answer"),
+            )
+            .hint(format!(
+                "to continue it: kill -CONT {pid}, or type fg in its terminal"
+            )),
+            ControlError::TimedOut => CliError::new(
+                "silent",
+                format!("cluster {name} (pid {pid}) does not answer"),
+            )
+            .hint(format!("to end its process: kill {pid}")),
+            ControlError::Unreachable => CliError::no_cluster(format!(
+                "cluster {name} (pid {pid}) has stopped, or is stopping"
+            )),
+            ControlError::UnexpectedResponse(response) => {
+                let response: String = response.chars().take(80).collect();
+                let version = &self.state.version;
+                CliError::new(
+                    "strange",
+                    format!(
+                        "cannot read the response of cluster {name} (version {version}): {response}"
+                    ),
+                )
+            }
+        }
+    }
+
+    /// Describes the store, unless it is the built-in one. That one answers even if its control server does not.
+    pub(crate) async fn store(&self) -> Result<Option<StoreInfo>, CliError> {
+        if registry::engine(&self.state).is_none() {
+            return Ok(None);
+        }
+        self.control
+            .store()
+            .await
+            .map_err(|error| self.to_error(error))
+    }
+
+    /// Returns the nodes with the URLs that a data client needs. These may hold the token.
+    pub(crate) async fn data_nodes(&self) -> Result<Vec<NodeAddress>, CliError> {
+        let mut nodes = self.state.nodes.clone();
+        if let Some(store) = self.store().await? {
+            if let Some(why) = store.capabilities.operation_refusal() {
+                return Err(CliError::new("unsupported", why));
+            }
+            for node in &mut nodes {
+                node.url = self.control.gateway_url(&node.id);
+            }
+        }
+        Ok(nodes)
+    }
+
+    pub(crate) async fn status(&self) -> Result<ClusterStatus, CliError> {
+        self.control
+            .status()
+            .await
+            .map_err(|error| self.to_error(error))
+    }
+}
+
+/// Returns the error for a cluster without any node that answers. Its process may be suspended.
+pub(crate) async fn no_answer_error(global: &GlobalArgs, peers: &Peers) -> CliError {
+    let running = find_running(global).ok().filter(|_| peers.peers.is_empty());
+    match running {
+        Some(running) if is_suspended(running.state.pid) => {
+            running.to_error(ControlError::TimedOut)
+        }
+        _ => CliError::new("no-node", "no node answers").hint(remedy(global, peers).await),
+    }
+}
+
+/// Returns a hint for a cluster without a leader or without any answer.
+pub(crate) async fn remedy(global: &GlobalArgs, peers: &Peers) -> String {
+    // No command can revive nodes that run as separate processes.
+    if !peers.peers.is_empty() {
+        let status = CommandLine::new("status").option("peers", peers.peers.join(","));
+        return format!("see: {status}");
+    }
+    let status = status(global, peers).await.ok();
+    let (purpose, command) = match status.as_ref().and_then(Remedy::find) {
+        Some(remedy) => remedy.advice(),
+        None => ("see", CommandLine::new("status")),
+    };
+    format!("{purpose}: {}", command.in_cluster(global.cluster_name()))
+}
+
+/// Returns whether a process is suspended, for example by Ctrl-Z.
+fn is_suspended(pid: u32) -> bool {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok();
+    let state = stat.and_then(|stat| Some(stat.rsplit_once(')')?.1.trim().to_owned()));
+    let state = state.or_else(|| {
+        let mut ps = std::process::Command::new("ps");
+        let output = ps
+            .args(["-o", "stat=", "-p", &pid.to_string()])
+            .output()
+            .ok()?;
+        Some(String::from_utf8_lossy(&output.stdout).trim().to_owned())
+    });
+    state.is_some_and(|state| state.starts_with('T'))
+}
+
+/// Returns the nodes of the running cluster, or those of `--peers` with the names that they report.
+pub(crate) async fn nodes(
+    global: &GlobalArgs,
+    peers: &Peers,
+) -> Result<Vec<NodeAddress>, CliError> {
+    if peers.peers.is_empty() {
+        return find_running(global)?.data_nodes().await;
+    }
+    let rows = rows(peers).await?;
+    Ok(rows
+        .into_iter()
+        .map(|row| NodeAddress {
+            id: row.id,
+            url: row.url,
+        })
+        .collect())
+}
+
+/// Parses `URL` or `NAME=URL`. Without a name, the URL is also the id.
+pub(crate) fn peer(url: &str) -> Result<NodeAddress, CliError> {
+    let url = url.trim().trim_end_matches('/');
+    let (name, url) = match url.split_once('=') {
+        Some((name, url)) => (name, url),
+        None => (url, url),
+    };
+    let host = url.strip_prefix("http://").unwrap_or_default();
+    let is_base = !host.is_empty() && !host.contains(['/', '?', '#', ' ', '@']);
+    match NodeId::new(name) {
+        Ok(id) if is_base => Ok(NodeAddress {
+            id,
+            url: url.to_owned(),
+        }),
+        _ => Err(CliError::usage(format!("{url:?} is not the URL of a node"))
+            .hint("write it as http://127.0.0.1:4001")),
+    }
+}
+
+/// Asks the nodes of `--peers` for their status.
+async fn rows(peers: &Peers) -> Result<Vec<NodeRow>, CliError> {
+    let desired = |url: &String| {
+        let NodeAddress { id, url } = peer(url)?;
+        Ok(DesiredState {
+            id,
+            url,
+            alive: true,
+            paused: false,
+            since: String::new(),
+            crash: None,
+            cannot_start: None,
+        })
+    };
+    let nodes = peers
+        .peers
+        .iter()
+        .map(desired)
+        .collect::<Result<Vec<DesiredState>, CliError>>()?;
+    Ok(cluster_status::query_nodes(&data_client(Duration::from_secs(1))?, nodes).await)
+}
+
+pub(crate) fn find_node(name: &str, nodes: &[NodeAddress]) -> Result<NodeId, CliError> {
+    let mut ids = nodes.iter().map(|node| &node.id);
+    let found = ids.find(|id| id.as_str() == name).cloned();
+    found.ok_or_else(|| unknown_node(name, nodes.iter().map(|node| &node.id)))
+}
+
+/// Returns the error for a node that does not exist. It lists the nodes that do.
+pub(crate) fn unknown_node<'a>(name: &str, ids: impl Iterator<Item = &'a NodeId>) -> CliError {
+    let ids: Vec<&str> = ids.map(NodeId::as_str).collect();
+    let ids = match ids.as_slice() {
+        [first, .., last] if ids.len() > 12 => format!("{first} to {last}"),
+        few => few.join(", "),
+    };
+    CliError::new(
+        "unknown-node",
+        format!("unknown node {name:?} (nodes: {ids})"),
+    )
+}
+
+/// Returns the status of the running cluster, or of the nodes of `--peers`.
+pub(crate) async fn status(global: &GlobalArgs, peers: &Peers) -> Result<ClusterStatus, CliError> {
+    if peers.peers.is_empty() {
+        return find_running(global)?.status().await;
+    }
+    let mut rows = rows(peers).await?;
+    rows.sort_by(|a, b| a.id.cmp(&b.id));
+    let info = ClusterInfoBrief {
+        program: env!("CARGO_PKG_VERSION").to_owned(),
+        name: "peers".to_owned(),
+        pid: None,
+        started_at: None,
+        mode: None,
+        storage: None,
+    };
+    Ok(peer_status::summarize(info, rows))
+}
+
+pub(crate) fn data_client(timeout: Duration) -> Result<DataClient, CliError> {
+    DataClient::new(timeout).map_err(|error| CliError::system("cannot start a client", &error))
+}
+
+/// Returns the names of running nodes, for tab completion.
+pub(crate) fn candidates() -> Vec<CompletionCandidate> {
+    let nodes = registry::find(None)
+        .map(|state| state.nodes)
+        .unwrap_or_default();
+    nodes
+        .iter()
+        .map(|node| CompletionCandidate::new(node.id.as_str()))
+        .collect()
+}

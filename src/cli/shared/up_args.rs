@@ -1,0 +1,364 @@
+//! The flags of `up`, which other commands take in `--up`, and the [`Launch`] that they ask for.
+
+use std::ffi::OsString;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
+use std::path::PathBuf;
+
+use clap::Args;
+
+use crate::base::event::Event;
+use crate::base::types::Mode;
+use crate::cli::shared::args::{Timing, bytes, recording_size};
+use crate::cli::shared::launch::Launch;
+use crate::cli::shared::mode_args::ProtocolArgs;
+use crate::cli::shared::own_program::OwnProgram;
+use crate::cli::shared::server_args::ServerArgs;
+use crate::cli::shared::site_args::SiteArgs;
+use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::front::views::lines::event_line;
+use crate::hosts::cluster::ClusterOptions;
+use crate::hosts::cluster::descriptors::{self, ClientLimit};
+use crate::hosts::engines::{EngineSpec, Servers};
+use crate::hosts::tasks::layout::ClusterLayout;
+use crate::model::recording::Recorder;
+
+const DEFAULT_PORT: u16 = 4001;
+
+/// The options that have no effect on other programs.
+const BUILT_IN_ONLY: [&str; 14] = [
+    "record_inputs",
+    "host",
+    "election",
+    "replication",
+    "raft",
+    "fixed_timeout",
+    "no_pre_vote",
+    "no_check_quorum",
+    "write_timeout",
+    "snapshot_every",
+    "heartbeat",
+    "election_timeout",
+    "course",
+    "max_value",
+];
+
+/// Start a cluster of N nodes in this process
+///
+/// Each node listens on its own port. The command prints the addresses and what to type next. Ctrl-C stops the cluster.
+/// Without --data-dir, the data is in memory and is lost then.
+///
+/// With a COMMAND after --, the cluster runs on free ports under a unique name, and ends with that command. The command
+/// gets CLUSTER_URLS, CLUSTER_NAME, CLUSTER_CONTROL_URL and CLUSTER_TOKEN, and its exit code is passed on. Its
+/// descendants end with it if it fails or gets a signal.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  cluster up --nodes 3
+  cluster up --raft --nodes 5          linearizable: raft elections, writes on a majority
+  cluster up --nodes 5 --port 4201 --control-port 4200 --cluster second
+  cluster up --raft --data-dir data    data on disk: the same command continues with it
+  cluster up --nodes 4 --leaders 2     two sites, each with a leader that accepts writes
+  cluster up --course --lang fr        the course chapter's timing and log lines
+  cluster up --engine etcd             real etcd processes, from PATH
+  cluster up --exec 'python3 node.py'  your own program as each node
+  cluster up --compose compose.yml     the services of a Compose file, without Docker
+  cluster up --env DATABASE_URL        a proxy in front of your server, for faults by hand
+  cluster up --raft -- pytest tests/   for the length of a command, on free ports
+  cluster up --detach                  in the background; stop it with: cluster down")]
+#[command(mut_arg("exec", |arg| arg.conflicts_with_all(BUILT_IN_ONLY)))]
+#[command(mut_arg("compose", |arg| arg.conflicts_with_all(BUILT_IN_ONLY).conflicts_with("nodes")))]
+#[command(mut_arg("urls", |arg| arg.conflicts_with_all(BUILT_IN_ONLY).conflicts_with_all(["engine", "exec", "compose"])))]
+#[command(mut_arg("variables", |arg| arg.conflicts_with_all(BUILT_IN_ONLY)))]
+pub(crate) struct Up {
+    /// Number of nodes, 1 to 1000 [default: the nodes found in --data-dir, or 3]
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1000))]
+    pub(crate) nodes: Option<u16>,
+    /// Store the data in this directory [default: in memory]
+    #[arg(long, value_name = "DIR", value_hint = clap::ValueHint::DirPath)]
+    pub(crate) data_dir: Option<PathBuf>,
+    /// Port of the first node; the other nodes take the next ports (0: any free ports) [default: 4001]
+    #[arg(long, value_name = "PORT")]
+    port: Option<u16>,
+    /// Port of the control server, which the other commands use (0: any free port)
+    #[arg(long, value_name = "PORT", default_value_t = 4000)]
+    pub(crate) control_port: u16,
+    /// Address that the nodes listen on
+    #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1", value_parser = host)]
+    host: IpAddr,
+    /// Address that the control server listens on [default: --host if that is a loopback address, otherwise 127.0.0.1]
+    #[arg(long, value_name = "ADDRESS", value_parser = host)]
+    control_host: Option<IpAddr>,
+    /// Run another store as processes: etcd, redis, valkey, postgres, patroni, or a recipe FILE.toml (see: cluster engines)
+    #[arg(long, value_name = "NAME|FILE", conflicts_with_all = BUILT_IN_ONLY)]
+    pub(crate) engine: Option<String>,
+    #[command(flatten)]
+    pub(crate) program: OwnProgram,
+    #[command(flatten)]
+    servers: ServerArgs,
+    /// Pass a setting to the engine; PROCESS.NAME=VALUE goes to another process than its first
+    #[arg(long = "set", value_name = "NAME=VALUE", requires = "engine")]
+    pub(crate) settings: Vec<String>,
+    #[command(flatten)]
+    rules: ProtocolArgs,
+    #[command(flatten)]
+    sites: SiteArgs,
+    #[command(flatten)]
+    pub(crate) timing: Timing,
+    /// Largest value that a client may write
+    #[arg(long, value_name = "SIZE", default_value = "1MiB", value_parser = bytes)]
+    max_value: usize,
+    /// How much of the recent past to keep (0: nothing); `cluster status` says how far back it reaches
+    #[arg(long, value_name = "SIZE", default_value = "64MiB", value_parser = recording_size)]
+    record: usize,
+    /// Also keep every input of every node in the recording, which makes writes slower (built-in store, one leader)
+    #[arg(long)]
+    record_inputs: bool,
+    /// Run the cluster in the background, and return once it has a leader
+    #[arg(long)]
+    pub(crate) detach: bool,
+    /// When the command ends, write the page of the cluster to this file
+    #[arg(long, value_name = "FILE", requires = "command", value_hint = clap::ValueHint::FilePath)]
+    pub(crate) html: Option<PathBuf>,
+    /// Run this command with its arguments, and end the cluster with it
+    #[arg(last = true, value_name = "COMMAND", conflicts_with_all = ["detach", "control_port", "control_host"])]
+    pub(crate) command: Vec<OsString>,
+}
+
+/// Parses an IP address, or `localhost`.
+pub(crate) fn host(text: &str) -> Result<IpAddr, String> {
+    match text {
+        "localhost" => Ok(IpAddr::from([127, 0, 0, 1])),
+        _ => text
+            .parse()
+            .map_err(|_| "write an IP address, such as 127.0.0.1".to_owned()),
+    }
+}
+
+impl Up {
+    fn port(&self) -> u16 {
+        self.port.unwrap_or(if self.command.is_empty() {
+            DEFAULT_PORT
+        } else {
+            0
+        })
+    }
+
+    /// Returns the number of nodes, and the mode in which their disks were last used.
+    fn nodes_and_last_mode(&self) -> (usize, Option<Mode>) {
+        let found = self.data_dir.as_deref().map(ClusterLayout::from_disk);
+        // An unreadable directory is reported when the nodes open it.
+        let found = found.and_then(|found| found.ok().flatten());
+        let mode = found.as_ref().and_then(|found| found.mode);
+        let count = match (self.nodes, &found) {
+            (Some(nodes), _) => nodes.into(),
+            (None, Some(found)) => found.nodes.len(),
+            (None, None) => 3,
+        };
+        (count, mode)
+    }
+
+    pub(crate) fn launch(&self, global: &GlobalArgs) -> Result<Launch, CliError> {
+        let engine = self
+            .engine
+            .as_ref()
+            .map(|engine| EngineSpec::load(engine, &self.settings));
+        let engine = engine.transpose()?;
+        let engine = engine.or(self.program.spec(self.port() == DEFAULT_PORT, global)?);
+        let servers = self.servers(engine.is_some())?;
+        let sites = match engine.is_some() || servers.is_some() {
+            true => None,
+            false => self
+                .sites
+                .topology(self.nodes, self.data_dir.as_deref(), &self.rules)?,
+        };
+        if self.record_inputs && (sites.is_some() || self.record == 0) {
+            let what = "--record-inputs needs a cluster with one leader, and a --record above 0";
+            return Err(CliError::usage(what).hint("leave out --record-inputs"));
+        }
+        Ok(Launch {
+            options: self.options(global, sites.map(|sites| sites.nodes))?,
+            engine,
+            sites,
+            servers,
+            variables: self.servers.variables.clone(),
+        })
+    }
+
+    fn servers(&self, has_engine: bool) -> Result<Option<Servers>, CliError> {
+        let ServerArgs {
+            urls,
+            variables,
+            remote,
+        } = &self.servers;
+        self.servers.check_variables()?;
+        if has_engine || (urls.is_empty() && variables.is_empty()) {
+            return match remote {
+                true => Err(
+                    CliError::usage("--remote is for a server that already runs")
+                        .hint("leave it out, or give --server URL or --env NAME without an engine"),
+                ),
+                false => Ok(None),
+            };
+        }
+        if self.nodes.is_some() || self.data_dir.is_some() {
+            let message = "each server is one node, and keeps its own data";
+            return Err(CliError::usage(message).hint("leave out --nodes and --data-dir"));
+        }
+        Servers::new(urls, variables, *remote)
+            .map(Some)
+            .map_err(CliError::from)
+    }
+
+    fn options(
+        &self,
+        global: &GlobalArgs,
+        site_nodes: Option<usize>,
+    ) -> Result<ClusterOptions, CliError> {
+        let (count, last_mode) =
+            site_nodes.map_or_else(|| self.nodes_and_last_mode(), |nodes| (nodes, None));
+        let mode = self.rules.mode(last_mode);
+        let (heartbeat, election_timeout) = self.timing.resolve(count)?;
+        let nodes = count as u32;
+        let last = u32::from(self.port()) + nodes - 1;
+        if self.port() != 0 && last > 65535 {
+            return Err(CliError::usage(format!(
+                "{} nodes from port {} on need ports up to {last}, but the highest port is 65535",
+                nodes,
+                self.port()
+            ))
+            .hint(format!(
+                "choose --port {} or lower, or --port 0 for any free ports",
+                65536 - nodes
+            )));
+        }
+        let control = u32::from(self.control_port);
+        if self.command.is_empty()
+            && self.port() != 0
+            && control != 0
+            && (self.port().into()..=last).contains(&control)
+        {
+            return Err(CliError::usage(format!(
+                "port {control} is needed by a node, so the control server cannot use it"
+            ))
+            .hint("choose another --control-port"));
+        }
+        Ok(ClusterOptions {
+            name: global
+                .cluster
+                .clone()
+                .unwrap_or_default()
+                .as_str()
+                .to_owned(),
+            nodes: self.nodes.map(usize::from),
+            data_dir: self.data_dir.clone(),
+            mode,
+            raft: self.rules.raft_options(mode)?,
+            write_timeout: self.rules.write_timeout,
+            snapshot_every: self.rules.snapshot_every(),
+            host: self.host,
+            port: self.port(),
+            heartbeat,
+            election_timeout,
+            max_value: self.max_value,
+            log_requests: self.timing.course,
+            lang: self.timing.lang_name(),
+            observer: None,
+            recorder: None,
+        })
+    }
+
+    /// Like [`Up::launch`], with the recording that `--record` asks for.
+    pub(crate) fn recorded_launch(&self, global: &GlobalArgs) -> Result<Launch, CliError> {
+        let (mut launch, lang) = (self.launch(global)?, self.timing.lang);
+        if let Some(engine) = &mut launch.engine {
+            engine.may_lack_status = !self.program.names_contract();
+        }
+        let words = move |event: &Event| event_line(lang, event);
+        launch.options.recorder = (self.record > 0).then(|| match self.record_inputs {
+            true => Recorder::with_inputs(self.record, words),
+            false => Recorder::new(self.record, words),
+        });
+        Ok(launch)
+    }
+
+    /// The control server can kill nodes and destroy disks, so it listens on a network only if `--control-host` says
+    /// so.
+    pub(crate) fn control_host(&self) -> IpAddr {
+        let loopback = match self.host.is_loopback() {
+            true => self.host,
+            false => Ipv4Addr::LOCALHOST.into(),
+        };
+        self.control_host.unwrap_or(loopback)
+    }
+
+    /// Warns if other machines can reach the nodes or the control server, or if clients get few connections.
+    pub(crate) fn warn(&self, global: &GlobalArgs) {
+        let (nodes, _) = self.nodes_and_last_mode();
+        // If the limit is too low for any clients, the boot fails and says so.
+        if let Ok(limit) = descriptors::reserve(nodes, self.data_dir.is_some()) {
+            warn_about_descriptors(global, limit);
+        }
+        warn_about_network(global, self.host);
+        if !self.control_host().is_loopback() {
+            let text = format!(
+                "warning: the control server listens on {}: other machines can read its state. With \
+                the token from the state file, which is sent unencrypted, they can also change it",
+                listening_on(self.control_host())
+            );
+            out::note(global, &text);
+        }
+    }
+
+    /// Replaces the default ports by any free ones.
+    pub(crate) fn on_free_ports(self) -> Up {
+        Up {
+            port: self.port.or(Some(0)),
+            control_port: 0,
+            ..self
+        }
+    }
+}
+
+/// Says that clients get fewer connections because the process may open few files.
+pub(crate) fn warn_about_descriptors(global: &GlobalArgs, limit: ClientLimit) {
+    if let Some(allowed) = limit.reduced_by {
+        let text = format!(
+            "note: this process may open only {allowed} files, so clients get {} connections; for more: ulimit -n 4096",
+            limit.connections
+        );
+        out::note(global, &text);
+    }
+}
+
+/// Returns `host` in words. If it stands for all addresses, names the one that other machines probably reach.
+fn listening_on(host: IpAddr) -> String {
+    match network_address(host) {
+        Some(address) => format!("{host}, which other machines reach as {address}"),
+        None => host.to_string(),
+    }
+}
+
+/// Returns this machine's address in the network if `host` stands for all addresses.
+fn network_address(host: IpAddr) -> Option<IpAddr> {
+    // An address for documentation (RFC 5737 and 3849). Nothing is sent to it: to connect a UDP socket only chooses the
+    // route.
+    let elsewhere: IpAddr = match host {
+        IpAddr::V4(_) => Ipv4Addr::new(192, 0, 2, 1).into(),
+        IpAddr::V6(_) => Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1).into(),
+    };
+    let socket = UdpSocket::bind((host, 0)).ok()?;
+    socket.connect((elsewhere, 9)).ok()?;
+    let address = socket.local_addr().ok()?.ip();
+    host.is_unspecified().then_some(address)
+}
+
+/// Warns if other machines can reach nodes that listen on `host`.
+pub(crate) fn warn_about_network(global: &GlobalArgs, host: IpAddr) {
+    if !host.is_loopback() {
+        let text = format!(
+            "warning: the nodes listen on {}: every machine that reaches their ports can read and write \
+            all keys, and can replace all data through /internal. Do this only in a network that you trust",
+            listening_on(host)
+        );
+        out::note(global, &text);
+    }
+}
