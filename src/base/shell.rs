@@ -88,6 +88,11 @@ impl CommandLine {
         self.push(option(name, &value.to_string()))
     }
 
+    pub(crate) fn options(self, options: Vec<(&str, String)>) -> CommandLine {
+        let add = |command: CommandLine, (name, value)| command.option(name, value);
+        options.into_iter().fold(self, add)
+    }
+
     /// Adds an option that takes the flags of another command: `--up '--raft'`.
     pub(crate) fn option_with_flags(self, name: &str, flags: &str) -> CommandLine {
         self.push(match quote(flags) {

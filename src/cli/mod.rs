@@ -41,7 +41,7 @@ use crate::cli::run::{
     watch,
 };
 use crate::cli::shared::{CliError, GlobalArgs};
-use crate::cli::shared::{error, launch, up_args};
+use crate::cli::shared::{error, notices, up_args};
 use crate::hosts::process;
 
 /// Run, break, watch and judge a replicated key-value store on one machine, in one process.
@@ -136,7 +136,7 @@ pub fn main() -> ExitCode {
     cli.global.choose_colour();
     let result = run(&cli);
     if let Some(sentence) = process::left_behind() {
-        launch::notify(sentence);
+        notices::notify(sentence);
     }
     match result {
         Ok(()) => ExitCode::SUCCESS,

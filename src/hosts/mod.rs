@@ -7,6 +7,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `hosted` | any node host as an `Engine`, for the control server |
+//! | `launch` | what a new cluster runs; boots it on one of the three hosts below |
 //! | `engines` | other stores as processes, from recipes, or attached; a user's servers |
 //! | `sites` | multi-leader nodes: Tokio tasks, each with a port and a disk |
 //! | `tasks` | the built-in nodes: Tokio tasks, each with a port and a disk |
@@ -21,6 +22,7 @@ pub mod client;
 pub(crate) mod cluster;
 pub(crate) mod engines;
 pub(crate) mod hosted;
+pub(crate) mod launch;
 pub(crate) mod monitor;
 pub(crate) mod process;
 pub(crate) mod proxy;

@@ -865,7 +865,7 @@ async fn wait_after_fault(
     let store = running.store().await?;
     let visible = Visible::of(store.as_ref());
     let quiet_time = match store {
-        Some(store) => QUIET_FAILOVERS * Duration::from_millis(store.timers.failover_ms),
+        Some(store) => QUIET_FAILOVERS * store.failover(),
         None => QUIET_TIMEOUTS * Duration::from_millis(info.election_timeout_ms),
     };
     let mut seq = running.status().await?.last_event;

@@ -140,10 +140,7 @@ async fn run(args: &Nodes, global: &GlobalArgs, change: NodeChange) -> Result<()
         changed.map_err(|error| running.to_error(error))
     };
     // The processes of one node may wait for those of another.
-    let is_engine = running
-        .store()
-        .await?
-        .is_some_and(|store| !store.capabilities.in_process);
+    let is_engine = !running.subject().await?.is_in_process();
     let at_once = if is_engine { chosen.len().max(1) } else { 1 };
     let mut done = Vec::new();
     for nodes in chosen.chunks(at_once) {
@@ -353,18 +350,18 @@ async fn unmet_engine_condition(
     if status.nodes.iter().any(is_starting) {
         return Ok(Some("all running nodes answer"));
     }
-    if status.up == 0 || (2 * status.up <= status.total && !store.has_sites()) {
+    if status.up == 0 || (2 * status.up <= status.total && !store.subject().has_sites()) {
         let steps_down = store.promise.linearizable && status.leader.is_some();
         return Ok(steps_down.then_some(NO_MINORITY_LEADER));
     }
     if !ClusterObservation::of(status, Some(store)).agrees_on_leader() {
-        return Ok(Some(if store.has_sites() {
+        return Ok(Some(if store.subject().has_sites() {
             condition::SITE_LEADERS
         } else {
             condition::ONE_LEADER
         }));
     }
-    if !equal || store.capabilities.client.is_none() {
+    if !equal || store.client().is_none() {
         return Ok(None);
     }
     let is_equal = wait::has_equal_data(status, Some(store), global).await?;

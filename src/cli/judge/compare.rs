@@ -13,10 +13,10 @@ use crate::base::task;
 use crate::base::types::Mode;
 use crate::cli::shared::args::duration;
 use crate::cli::shared::command_line::{CommandLine, format_duration};
-use crate::cli::shared::launch::Launch;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::{CliError, GlobalArgs, out, report, temporary_cluster};
 use crate::front::views::compare::{Comparison, page_with, text_with};
+use crate::hosts::launch::Nodes;
 use crate::replica::multi_leader::{Conflicts, Topology};
 use crate::trials::compare::findings::Findings;
 use crate::trials::compare::sites::{self, SiteFindings};
@@ -163,16 +163,9 @@ async fn measure_sites(
         let name = topology.map_or(mode.to_string(), |topology| topology.to_string());
         out::note(global, &format!("two sites: {name}"));
         let setup = compare::setup(mode, sites::NODES);
-        let options = temporary_cluster::setup_options(&setup, global)?;
-        let measured = match TemporaryCluster::boot(Launch {
-            servers: None,
-            variables: Vec::new(),
-            options,
-            engine: None,
-            sites: topology,
-        })
-        .await
-        {
+        let nodes = topology.map_or(Nodes::BuiltIn, Nodes::Sites);
+        let launch = temporary_cluster::launch(nodes, Some(&setup), global);
+        let measured = match TemporaryCluster::boot(launch).await {
             Ok(booted) => {
                 let measuring =
                     sites::measure(booted.control.clone(), name.clone(), &setup, args.time);
@@ -180,7 +173,7 @@ async fn measure_sites(
                 booted.stop().await;
                 measured
             }
-            Err(error) => Some(Err(error.into_message())),
+            Err(error) => Some(Err(error.to_string())),
         };
         match measured {
             Some(Ok(row)) => rows.push(row),
@@ -265,11 +258,11 @@ async fn live(
     global: &GlobalArgs,
     stop: &StopSignal,
 ) -> Result<MeasureResult, CliError> {
-    let booted =
-        match TemporaryCluster::boot(temporary_cluster::setup_options(setup, global)?).await {
-            Ok(booted) => booted,
-            Err(error) => return Ok(Err(error.into_message())),
-        };
+    let launch = temporary_cluster::launch(Nodes::BuiltIn, Some(setup), global);
+    let booted = match TemporaryCluster::boot(launch).await {
+        Ok(booted) => booted,
+        Err(error) => return Ok(Err(error.to_string())),
+    };
     let findings = tokio::select! {
     findings = compare::live(booted.control.clone(), setup, args.time) => Some(findings),
     () = stop.token.cancelled() => None,

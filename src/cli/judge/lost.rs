@@ -16,6 +16,7 @@ use crate::front::views::{lost, table};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
 use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::Subject;
 use crate::model::wire::visible::Visible;
 use crate::trials::harness::condition::POLL_INTERVAL;
 
@@ -65,7 +66,7 @@ pub(crate) async fn run(args: &Lost, global: &GlobalArgs) -> Result<(), CliError
         Some(key) => describe_key(&report, &key, &running, global).await?,
         None => describe_all(&report, &running, global).await?,
     })?;
-    let sees_all_writes = store.is_some_and(|store| store.capabilities.in_process);
+    let sees_all_writes = Subject::of(store.as_ref()).is_in_process();
     let notes = report
         .unchecked
         .map(|writes| lost::unchecked(&writes, sees_all_writes));
@@ -82,7 +83,7 @@ async fn await_check(
     let refuse = |why| CliError::new("unsupported", format!("lost writes are not checked: {why}"));
     let chaos = |error: CliError| error.suggest("to judge a workload", CommandLine::new("chaos"));
     let visible = Visible::of(Some(store));
-    if store.capabilities.attached {
+    if store.subject().has_operator() {
         return Err(chaos(refuse(
             "other clients may change an attached cluster",
         )));

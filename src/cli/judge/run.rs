@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
+use clap::builder::Resettable;
 use serde_json::json;
 
 use crate::base::event::Event;
@@ -12,23 +13,21 @@ use crate::base::event::event_text::Lang;
 use crate::base::text::{clean, format_count};
 use crate::check::history::Call;
 use crate::cli::shared::command_line::CommandLine;
-use crate::cli::shared::launch::Launch;
-use crate::cli::shared::own_program::OwnProgram;
 use crate::cli::shared::report::{
     broken_promise, promise, repeat_line, run_name, to_sentence, verdict_name, verdict_reason,
     write_facts,
 };
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
+use crate::cli::shared::subject_args::{StoreArgs, with_needs};
 use crate::cli::shared::temporary_cluster::{TemporaryDirectory, remove_directory};
 use crate::cli::shared::{CliError, GlobalArgs, out, report, temporary_cluster};
 use crate::front::views::chaos::RunPage;
 use crate::front::views::page::Tone;
-use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::boot::random_seed;
 use crate::hosts::engines::EngineSpec;
+use crate::hosts::launch::Nodes;
 use crate::model::plan::{Expect, Plan};
 use crate::model::wire::store::StoreInfo;
-use crate::replica::multi_leader::Topology;
 use crate::sim::recording::without_views;
 use crate::trials::chaos::not_checked::NotChecked;
 use crate::trials::chaos::reach::store_after;
@@ -58,6 +57,9 @@ use crate::trials::scenario::{self, ParseError, PlayedScenario, Scenario};
   cluster run mine.toml --exec './node'     plays it on your own program
   cluster run --check mine.toml             checks the file without playing it
   cluster run mine.toml --html page.html    draws nodes, faults and operations")]
+#[command(mut_args(with_needs))]
+#[command(mut_arg("engine", |arg| arg.help("Play on this engine instead of the scenario's store: etcd, redis, valkey, or a recipe FILE.toml")))]
+#[command(mut_arg("settings", |arg| arg.requires(Resettable::Reset).help("Pass a setting to the engine, after those of the scenario")))]
 pub(crate) struct Run {
     /// The scenario file
     #[arg(value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
@@ -68,14 +70,8 @@ pub(crate) struct Run {
     /// Play the scenario in virtual time: the same seed always gives the same result
     #[arg(long, conflicts_with = "own")]
     sim: bool,
-    /// Play on this engine instead of the scenario's store: etcd, redis, valkey, or a recipe FILE.toml
-    #[arg(long, value_name = "NAME|FILE")]
-    engine: Option<String>,
-    /// Pass a setting to the engine, after those of the scenario
-    #[arg(long = "set", value_name = "NAME=VALUE")]
-    settings: Vec<String>,
     #[command(flatten)]
-    program: OwnProgram,
+    store: StoreArgs,
     /// Seed for random choices [default: 1 with --sim, otherwise random]
     #[arg(long, value_name = "SEED")]
     seed: Option<u64>,
@@ -85,7 +81,7 @@ pub(crate) struct Run {
 }
 
 pub(crate) async fn run(args: &Run, global: &GlobalArgs) -> Result<(), CliError> {
-    let (scenario, engine, sites) = read_with_engine(args, global)?;
+    let (scenario, nodes) = read_scenario(args, global)?;
     if args.sim {
         scenario
             .plain()
@@ -102,13 +98,11 @@ pub(crate) async fn run(args: &Run, global: &GlobalArgs) -> Result<(), CliError>
         (None, false) => random_seed()? % 1_000_000,
     };
     let plan = scenario::plan(&scenario, seed);
-    let store_name = engine.as_ref().map(|engine| engine.recipe.name.clone());
-    let name = match store_name.or(sites.map(|sites| sites.to_string())) {
-        Some(store) => {
-            let nodes = format_count(plan.nodes, "node", "nodes");
-            format!("{store}, {nodes}, seed {seed}")
-        }
-        None => run_name(&plan, args.sim),
+    let count = format_count(plan.nodes, "node", "nodes");
+    let name = match &nodes {
+        Nodes::BuiltIn | Nodes::Servers(_) => run_name(&plan, args.sim),
+        Nodes::Sites(sites) => format!("{sites}, {count}, seed {seed}"),
+        Nodes::Processes(spec) => format!("{}, {count}, seed {seed}", spec.recipe.name),
     };
     announce(&scenario, &name, global);
     let log = |line: &str| out::note(global, line);
@@ -118,17 +112,7 @@ pub(crate) async fn run(args: &Run, global: &GlobalArgs) -> Result<(), CliError>
             let (played, recorded) = scenario::record_simulated(&scenario, seed, &log, words);
             ((played, Findings::default()), Some(recorded), None)
         }
-        false => {
-            play_live(
-                &scenario,
-                (engine, sites),
-                seed,
-                args.html.is_some(),
-                global,
-                &log,
-            )
-            .await?
-        }
+        false => play_live(&scenario, nodes, seed, args.html.is_some(), global, &log).await?,
     };
     let (mut outcome, not_checked) = match &store {
         Some(store) => judge_on_store(&scenario, &plan, &played, store),
@@ -151,14 +135,11 @@ pub(crate) async fn run(args: &Run, global: &GlobalArgs) -> Result<(), CliError>
 }
 
 /// Reads the scenario for the store that the command line or the file chooses.
-fn read_with_engine(
-    args: &Run,
-    global: &GlobalArgs,
-) -> Result<(Script, Option<EngineSpec>, Option<Topology>), CliError> {
+fn read_scenario(args: &Run, global: &GlobalArgs) -> Result<(Script, Nodes), CliError> {
     let invalid = |mistake| invalid(&args.file, &mistake);
     let text = read_file(&args.file)?;
     let mut source = ScenarioSource::parse(&text).map_err(invalid)?;
-    let engine = match args.program.spec(false, global)? {
+    let engine = match args.store.program(false, global)? {
         None => load_engine(args, &source)?,
         program => program,
     };
@@ -173,10 +154,13 @@ fn read_with_engine(
             )
             .hint("leave out --engine, --exec and --compose"));
         }
-        return Ok((source.for_sites(sites).map_err(invalid)?, None, Some(sites)));
+        return Ok((
+            source.for_sites(sites).map_err(invalid)?,
+            Nodes::Sites(sites),
+        ));
     }
     let Some(engine) = engine else {
-        return Ok((source.for_built_in(None).map_err(invalid)?, None, None));
+        return Ok((source.for_built_in(None).map_err(invalid)?, Nodes::BuiltIn));
     };
     if let Some(nodes) = engine.listed_nodes() {
         source.set_ids(nodes.iter().map(|node| node.id.clone()).collect());
@@ -189,17 +173,17 @@ fn read_with_engine(
             &format!("note: an engine ignores {ignored} in [cluster]"),
         );
     }
-    Ok((scenario, Some(engine), None))
+    Ok((scenario, engine.into()))
 }
 
 fn load_engine(args: &Run, source: &ScenarioSource) -> Result<Option<EngineSpec>, CliError> {
-    let name = match (&args.engine, source.engine()) {
+    let name = match (&args.store.engine, source.engine()) {
         (Some(name), _) => name.clone(),
         (None, Some(path)) if path.contains(['/', '.']) => {
             args.file.with_file_name(path).display().to_string()
         }
         (None, Some(name)) => name.to_owned(),
-        (None, None) if args.settings.is_empty() => return Ok(None),
+        (None, None) if args.store.settings.is_empty() => return Ok(None),
         (None, None) => {
             return Err(CliError::usage("--set needs an engine")
                 .hint("add --engine NAME, or leave --set out"));
@@ -211,7 +195,7 @@ fn load_engine(args: &Run, source: &ScenarioSource) -> Result<Option<EngineSpec>
         );
         return Err(CliError::usage(message).hint("leave --sim out"));
     }
-    let settings = [source.settings(), &args.settings].concat();
+    let settings = [source.settings(), &args.store.settings].concat();
     EngineSpec::load(&name, &settings)
         .map(Some)
         .map_err(CliError::from)
@@ -266,7 +250,7 @@ type Played = (PlayedScenario, Findings);
 /// Returns the run, its recording, and the description of the engine after the run.
 async fn play_live(
     scenario: &Script,
-    (engine, sites): (Option<EngineSpec>, Option<Topology>),
+    nodes: Nodes,
     seed: u64,
     is_drawn: bool,
     global: &GlobalArgs,
@@ -280,20 +264,12 @@ async fn play_live(
             .iter()
             .for_each(|path| remove_directory(path))
     });
-    let options = ClusterOptions {
-        data_dir: path,
-        recorder: temporary_cluster::recorder(is_drawn),
-        ..temporary_cluster::setup_options(&scenario.setup, global)?
-    };
-    let booted = TemporaryCluster::boot(Launch {
-        servers: None,
-        variables: Vec::new(),
-        options,
-        engine,
-        sites,
-    })
-    .await
-    .map_err(CliError::before_verdict)?;
+    let mut launch = temporary_cluster::launch(nodes, Some(&scenario.setup), global);
+    launch.options.data_dir = path;
+    launch.options.recorder = temporary_cluster::recorder(is_drawn);
+    let booted = TemporaryCluster::boot(launch)
+        .await
+        .map_err(|error| CliError::from(error).before_verdict())?;
     let control = booted.control.clone();
     let played = scenario::play_script(scenario, control, seed, log, &interrupted).await;
     let recorded = booted.recording(is_drawn).await;
@@ -487,15 +463,7 @@ impl ScenarioReport<'_> {
     fn repeat_command(&self) -> String {
         let command = CommandLine::new("run").path(&self.args.file);
         let command = command.flag("sim", self.args.sim);
-        let engine = self.args.engine.iter().map(|name| ("engine", name));
-        let settings = self.args.settings.iter().map(|setting| ("set", setting));
-        let command = engine
-            .chain(settings)
-            .map(|(name, value)| (name, value.clone()))
-            .chain(self.args.program.given())
-            .fold(command, |command, (name, value)| {
-                command.option(name, value)
-            });
+        let command = command.options(self.args.store.given());
         command.option("seed", self.seed).to_string()
     }
 

@@ -11,7 +11,8 @@ use crate::base::shell;
 use crate::base::text::clean;
 use crate::cli::run::up::{CLIENTS_REACH, USE_PROXY, WithControl, addresses, control_address};
 use crate::cli::shared::command_line::CommandLine;
-use crate::cli::shared::launch::{is_ready, own_failover, repeat_notices};
+use crate::cli::shared::notices::announce_servers;
+use crate::cli::shared::notices::repeat_notices;
 use crate::cli::shared::report::INTERRUPTED;
 use crate::cli::shared::shutdown_signal::{DETACHED, ShutdownSignal};
 use crate::cli::shared::target::RunningCluster;
@@ -23,6 +24,8 @@ use crate::hosts::registry::NewLog;
 use crate::model::wire::control::{ClusterStatus, ErrorBody, NodeRow, NodeState};
 use crate::model::wire::store::StoreInfo;
 use crate::trials::harness::cluster_observation::ClusterObservation;
+use crate::trials::harness::temporary_cluster::is_ready;
+use crate::trials::harness::temporary_cluster::own_failover;
 use crate::trials::harness::temporary_cluster::{BOOT_TIMEOUT, poll_interval};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -32,14 +35,11 @@ const NOTE_DELAY: Duration = Duration::from_secs(3);
 pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     // This checks the options before anything starts.
     let launch = up.launch(global)?;
-    launch.announce_servers(CLIENTS_REACH);
-    let engine = launch.engine;
-    let is_own = (engine.as_ref()).is_some_and(|spec| spec.store().programs.is_some());
+    announce_servers(&launch, CLIENTS_REACH);
+    let subject = launch.subject();
     // The boot of an engine has limits of its own, and its error names what it waited for.
-    let boot_limit = BOOT_TIMEOUT
-        + engine
-            .as_ref()
-            .map_or(Duration::ZERO, |spec| spec.recipe.longest_boot());
+    let longest_boot = launch.engine().map(|spec| spec.recipe.longest_boot());
+    let boot_limit = BOOT_TIMEOUT + longest_boot.unwrap_or_default();
     let mut shutdown = ShutdownSignal::new()?;
     if shutdown.is_received() {
         return Err(CliError::silent(INTERRUPTED));
@@ -92,7 +92,10 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
             }
             StartupState::NotRunning => {}
         }
-        if is_own && began.elapsed() > NOTE_DELAY && !std::mem::replace(&mut has_noted, true) {
+        if subject.is_users_program()
+            && began.elapsed() > NOTE_DELAY
+            && !std::mem::replace(&mut has_noted, true)
+        {
             let what = answering_since.map_or("listen on PORT and answer", |_| "elect a leader");
             out::note(global, &format!("waiting until the nodes {what}"));
         }
@@ -118,7 +121,7 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
         return Ok(());
     }
     let leader = match &status.leader {
-        Some(_) if store.as_ref().is_some_and(|store| store.has_sites()) => {
+        Some(_) if subject.has_sites() => {
             format!("; {}", site_leaders(&status))
         }
         Some(leader) => format!("; {leader} leads"),
@@ -139,8 +142,8 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     out::print(&format!("  {}", control_address(state)))?;
     let data = match &up.data_dir {
         Some(directory) => format!("its data is in {}", directory.display()),
-        None if launch.servers.is_some() => USE_PROXY.to_owned(),
-        None if store.is_some() => "its data is in a temporary directory".to_owned(),
+        None if subject.faults_only_connections() => USE_PROXY.to_owned(),
+        None if subject.is_behind_gateway() => "its data is in a temporary directory".to_owned(),
         None => "its data is in memory".to_owned(),
     };
     if let Some(store) = &store {

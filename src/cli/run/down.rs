@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use crate::cli::run::running_process::RunningProcess;
 use crate::cli::shared::command_line::CommandLine;
-use crate::cli::shared::launch::repeat_notices;
+use crate::cli::shared::notices::repeat_notices;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::hosts::client::control::ControlError;
 use crate::hosts::registry::{self, ClusterName};
@@ -47,7 +47,7 @@ pub(crate) async fn run(args: &Down, global: &GlobalArgs) -> Result<(), CliError
     let attached = running
         .store()
         .await?
-        .filter(|store| store.capabilities.attached);
+        .filter(|store| store.subject().has_operator());
     let process = RunningProcess::open(running.state.pid);
     let log = running.state.log.as_ref().map(File::open);
     let log = log

@@ -7,12 +7,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::TryFutureExt;
 use futures_util::future::LocalBoxFuture;
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::task;
 use crate::cli::shared::command_line::CommandLine;
+use crate::cli::shared::notices::{announce_servers, notify};
 use crate::cli::shared::shutdown_signal::DETACHED;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::state_file::{republish, state_file};
@@ -36,10 +38,11 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     let shutdown = ShutdownSignal::new()?;
     up.warn(global);
     let launch = up.recorded_launch(global)?;
-    launch.announce_servers(CLIENTS_REACH);
+    announce_servers(&launch, CLIENTS_REACH);
     let address = SocketAddr::new(up.control_host(), up.control_port);
     let lines = EventFormatter::new(up.timing.lang, up.timing.course);
-    serve(global, address, lines, shutdown, Box::pin(launch.boot())).await
+    let host = Box::pin(launch.boot(notify).err_into());
+    serve(global, address, lines, shutdown, host).await
 }
 
 /// Boots a host, and serves it at `address` under the cluster's name until it is to stop.
@@ -206,9 +209,7 @@ fn banner(global: &GlobalArgs, cluster: &dyn NodeHost, state: &StateFile) -> Str
     } else {
         format!("{} nodes", info.nodes.len())
     };
-    let has_servers = store
-        .as_ref()
-        .is_some_and(|store| store.capabilities.servers);
+    let has_servers = cluster.subject().faults_only_connections();
     let data = match info.storage.as_str() {
         _ if has_servers => USE_PROXY.to_owned(),
         "memory" => "data in memory, gone when this ends".to_owned(),
@@ -218,7 +219,7 @@ fn banner(global: &GlobalArgs, cluster: &dyn NodeHost, state: &StateFile) -> Str
     for node in &info.nodes {
         head.push_str(&format!("\n  {}", addresses(node, store.as_ref())));
     }
-    if let Some(store) = store.as_ref().filter(|store| store.has_sites()) {
+    if let Some(store) = store.as_ref().filter(|it| it.subject().has_sites()) {
         head.push_str(&format!("\n  {}", describe_sites(store)));
     }
     let command = |name| CommandLine::for_cluster(global, name);

@@ -4,6 +4,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cli::run::up::CLIENTS_REACH;
 use crate::cli::shared::client_command::{ClientCommand, Signals, exit_code};
+use crate::cli::shared::notices::announce_servers;
 use crate::cli::shared::temporary_cluster::claim_unique_name;
 use crate::cli::shared::up_args::Up;
 use crate::cli::shared::{CliError, GlobalArgs, out};
@@ -20,7 +21,7 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     let mut signals = Signals::listen()?;
     up.warn(global);
     let launch = up.recorded_launch(global)?;
-    launch.announce_servers(CLIENTS_REACH);
+    announce_servers(&launch, CLIENTS_REACH);
     let command = command.on(&launch);
     // A name in the environment belongs to another cluster, such as that of an outer command.
     let inherited = std::env::var("CLUSTER_NAME").ok();

@@ -15,6 +15,7 @@ use crate::hosts::client::control::ControlError;
 use crate::model::faults::target::Target;
 use crate::model::wire::control::ClusterStatus;
 use crate::model::wire::store::{NOT_OBSERVED, StoreInfo};
+use crate::model::wire::subject::Subject;
 use crate::model::wire::visible::{Visible, WithStore};
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::condition::{
@@ -108,7 +109,7 @@ async fn compare(
     store: Option<&StoreInfo>,
     global: &GlobalArgs,
 ) -> Result<Result<Option<bool>, String>, CliError> {
-    if store.is_none() {
+    if Subject::of(store).shows_logs() {
         return Ok(Ok(Some(ClusterObservation::from(status).has_equal_logs())));
     }
     let running = target::find_running(global)?;

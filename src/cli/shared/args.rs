@@ -44,6 +44,10 @@ impl GlobalArgs {
         self.cluster.as_ref().map(ClusterName::as_str)
     }
 
+    pub(crate) fn new_cluster_name(&self) -> String {
+        self.cluster.clone().unwrap_or_default().as_str().to_owned()
+    }
+
     pub(crate) fn choose_colour(&self) {
         match self.color {
             // The `anstream` crate then respects NO_COLOR, and prints colours only to a terminal.

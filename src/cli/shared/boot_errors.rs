@@ -102,12 +102,15 @@ impl From<StartError> for CliError {
     fn from(error: StartError) -> CliError {
         match error {
             StartError::Boot(error) => error.into(),
+            StartError::Registry(error) => error.into(),
             StartError::Invalid { message, hint } => CliError::usage(message).hint(hint),
             StartError::Failed {
                 code,
                 message,
                 hint,
-            } => CliError::new(code, message).hint(hint),
+            } => hint
+                .into_iter()
+                .fold(CliError::new(code, message), CliError::hint),
         }
     }
 }

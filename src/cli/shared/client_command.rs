@@ -16,9 +16,9 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use crate::cli::shared::CliError;
-use crate::cli::shared::launch::Launch;
 use crate::cli::shared::shutdown_signal::IGNORES_HANGUP;
 use crate::hosts::engines::OTHER_WAYS_OF_LIBPQ;
+use crate::hosts::launch::Launch;
 use crate::hosts::process::{Process, STOP_GRACE, find_program};
 use crate::hosts::registry::StateFile;
 use crate::model::wire::store::StoreInfo;
@@ -74,7 +74,7 @@ impl<'a> ClientCommand<'a> {
 
     fn set_variables(self, command: &mut Command, state: &StateFile, store: Option<&StoreInfo>) {
         command.envs(environment(state, store));
-        let engine = self.launch.and_then(|launch| launch.engine.as_ref());
+        let engine = self.launch.and_then(Launch::engine);
         if engine.is_some_and(|engine| engine.recipe.reads_postgres()) {
             for name in OTHER_WAYS_OF_LIBPQ {
                 command.env_remove(name);

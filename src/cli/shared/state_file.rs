@@ -3,26 +3,25 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
-use crate::cli::shared::CliError;
 use crate::hosts::cluster::boot::random_seed;
 use crate::hosts::cluster::host::NodeHost;
+use crate::hosts::engines::StartError;
 use crate::hosts::registry::{StateFile, StateFileLock};
 
 pub(crate) fn state_file(
     cluster: &dyn NodeHost,
     listener: &tokio::net::TcpListener,
-) -> Result<StateFile, CliError> {
+) -> Result<StateFile, StartError> {
     let address = listener
         .local_addr()
-        .map_err(|error| CliError::system("cannot serve", &error))?;
-    let draw = || random_seed().map_err(CliError::from);
+        .map_err(|error| StartError::system("cannot serve", &error))?;
     let info = cluster.info();
     Ok(StateFile {
         name: info.name.clone(),
         pid: info.pid,
         version: info.program.clone(),
         control: format!("http://{}", reachable(address)),
-        token: format!("{:016x}{:016x}", draw()?, draw()?),
+        token: format!("{:016x}{:016x}", random_seed()?, random_seed()?),
         nonce: info.nonce.clone(),
         started_at: info.started_at.clone(),
         nodes: info.nodes.clone(),

@@ -17,6 +17,7 @@ use crate::hosts::registry::{self, FindError, StateFile};
 use crate::model::engine::DesiredState;
 use crate::model::wire::control::{ClusterInfoBrief, ClusterStatus, NodeAddress, NodeRow};
 use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::Subject;
 
 /// How long a node may take to answer, unless a command sets another timeout.
 pub(crate) const NODE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -165,11 +166,15 @@ impl RunningCluster {
             .map_err(|error| self.to_error(error))
     }
 
+    pub(crate) async fn subject(&self) -> Result<Subject, CliError> {
+        Ok(Subject::of(self.store().await?.as_ref()))
+    }
+
     /// Returns the nodes with the URLs that a data client needs. These may hold the token.
     pub(crate) async fn data_nodes(&self) -> Result<Vec<NodeAddress>, CliError> {
         let mut nodes = self.state.nodes.clone();
         if let Some(store) = self.store().await? {
-            if let Some(why) = store.capabilities.operation_refusal() {
+            if let Some(why) = store.subject().operation_refusal() {
                 return Err(CliError::new("unsupported", why));
             }
             for node in &mut nodes {

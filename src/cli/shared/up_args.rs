@@ -9,16 +9,15 @@ use clap::Args;
 use crate::base::event::Event;
 use crate::base::types::Mode;
 use crate::cli::shared::args::{Timing, bytes, recording_size};
-use crate::cli::shared::launch::Launch;
 use crate::cli::shared::mode_args::ProtocolArgs;
-use crate::cli::shared::own_program::OwnProgram;
-use crate::cli::shared::server_args::ServerArgs;
 use crate::cli::shared::site_args::SiteArgs;
+use crate::cli::shared::subject_args::{SubjectArgs, with_needs};
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::front::views::lines::event_line;
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::descriptors::{self, ClientLimit};
 use crate::hosts::engines::{EngineSpec, Servers};
+use crate::hosts::launch::{Launch, Nodes};
 use crate::hosts::tasks::layout::ClusterLayout;
 use crate::model::recording::Recorder;
 
@@ -64,6 +63,8 @@ const BUILT_IN_ONLY: [&str; 14] = [
   cluster up --env DATABASE_URL        a proxy in front of your server, for faults by hand
   cluster up --raft -- pytest tests/   for the length of a command, on free ports
   cluster up --detach                  in the background; stop it with: cluster down")]
+#[command(mut_args(with_needs))]
+#[command(mut_arg("engine", |arg| arg.conflicts_with_all(BUILT_IN_ONLY)))]
 #[command(mut_arg("exec", |arg| arg.conflicts_with_all(BUILT_IN_ONLY)))]
 #[command(mut_arg("compose", |arg| arg.conflicts_with_all(BUILT_IN_ONLY).conflicts_with("nodes")))]
 #[command(mut_arg("urls", |arg| arg.conflicts_with_all(BUILT_IN_ONLY).conflicts_with_all(["engine", "exec", "compose"])))]
@@ -87,16 +88,8 @@ pub(crate) struct Up {
     /// Address that the control server listens on [default: --host if that is a loopback address, otherwise 127.0.0.1]
     #[arg(long, value_name = "ADDRESS", value_parser = host)]
     control_host: Option<IpAddr>,
-    /// Run another store as processes: etcd, redis, valkey, postgres, patroni, or a recipe FILE.toml (see: cluster engines)
-    #[arg(long, value_name = "NAME|FILE", conflicts_with_all = BUILT_IN_ONLY)]
-    pub(crate) engine: Option<String>,
     #[command(flatten)]
-    pub(crate) program: OwnProgram,
-    #[command(flatten)]
-    servers: ServerArgs,
-    /// Pass a setting to the engine; PROCESS.NAME=VALUE goes to another process than its first
-    #[arg(long = "set", value_name = "NAME=VALUE", requires = "engine")]
-    pub(crate) settings: Vec<String>,
+    pub(crate) subject: SubjectArgs,
     #[command(flatten)]
     rules: ProtocolArgs,
     #[command(flatten)]
@@ -157,55 +150,55 @@ impl Up {
     }
 
     pub(crate) fn launch(&self, global: &GlobalArgs) -> Result<Launch, CliError> {
-        let engine = self
-            .engine
-            .as_ref()
-            .map(|engine| EngineSpec::load(engine, &self.settings));
-        let engine = engine.transpose()?;
-        let engine = engine.or(self.program.spec(self.port() == DEFAULT_PORT, global)?);
-        let servers = self.servers(engine.is_some())?;
-        let sites = match engine.is_some() || servers.is_some() {
-            true => None,
-            false => self
-                .sites
-                .topology(self.nodes, self.data_dir.as_deref(), &self.rules)?,
+        let nodes = self.read_nodes(global)?;
+        let site_nodes = match &nodes {
+            Nodes::Sites(sites) => Some(sites.nodes),
+            Nodes::BuiltIn | Nodes::Processes(_) | Nodes::Servers(_) => None,
         };
-        if self.record_inputs && (sites.is_some() || self.record == 0) {
+        if self.record_inputs && (site_nodes.is_some() || self.record == 0) {
             let what = "--record-inputs needs a cluster with one leader, and a --record above 0";
             return Err(CliError::usage(what).hint("leave out --record-inputs"));
         }
         Ok(Launch {
-            options: self.options(global, sites.map(|sites| sites.nodes))?,
-            engine,
-            sites,
-            servers,
-            variables: self.servers.variables.clone(),
+            nodes,
+            options: self.options(global, site_nodes)?,
+            variables: self.subject.variables.clone(),
         })
     }
 
-    fn servers(&self, has_engine: bool) -> Result<Option<Servers>, CliError> {
-        let ServerArgs {
+    /// Decides what is under test.
+    fn read_nodes(&self, global: &GlobalArgs) -> Result<Nodes, CliError> {
+        let SubjectArgs {
+            store,
             urls,
             variables,
             remote,
-        } = &self.servers;
-        self.servers.check_variables()?;
-        if has_engine || (urls.is_empty() && variables.is_empty()) {
-            return match remote {
-                true => Err(
-                    CliError::usage("--remote is for a server that already runs")
-                        .hint("leave it out, or give --server URL or --env NAME without an engine"),
-                ),
-                false => Ok(None),
-            };
+        } = &self.subject;
+        let spec = match &store.engine {
+            Some(engine) => Some(EngineSpec::load(engine, &store.settings)?),
+            None => store.program(self.port() == DEFAULT_PORT, global)?,
+        };
+        self.subject.check_variables()?;
+        if spec.is_none() && !(urls.is_empty() && variables.is_empty()) {
+            if self.nodes.is_some() || self.data_dir.is_some() {
+                let message = "each server is one node, and keeps its own data";
+                return Err(CliError::usage(message).hint("leave out --nodes and --data-dir"));
+            }
+            return Ok(Nodes::Servers(Servers::new(urls, variables, *remote)?));
         }
-        if self.nodes.is_some() || self.data_dir.is_some() {
-            let message = "each server is one node, and keeps its own data";
-            return Err(CliError::usage(message).hint("leave out --nodes and --data-dir"));
+        if *remote {
+            return Err(
+                CliError::usage("--remote is for a server that already runs")
+                    .hint("leave it out, or give --server URL or --env NAME without an engine"),
+            );
         }
-        Servers::new(urls, variables, *remote)
-            .map(Some)
-            .map_err(CliError::from)
+        if let Some(spec) = spec {
+            return Ok(spec.into());
+        }
+        let sites = self
+            .sites
+            .topology(self.nodes, self.data_dir.as_deref(), &self.rules)?;
+        Ok(sites.map_or(Nodes::BuiltIn, Nodes::Sites))
     }
 
     fn options(
@@ -242,12 +235,7 @@ impl Up {
             .hint("choose another --control-port"));
         }
         Ok(ClusterOptions {
-            name: global
-                .cluster
-                .clone()
-                .unwrap_or_default()
-                .as_str()
-                .to_owned(),
+            name: global.new_cluster_name(),
             nodes: self.nodes.map(usize::from),
             data_dir: self.data_dir.clone(),
             mode,
@@ -269,8 +257,8 @@ impl Up {
     /// Like [`Up::launch`], with the recording that `--record` asks for.
     pub(crate) fn recorded_launch(&self, global: &GlobalArgs) -> Result<Launch, CliError> {
         let (mut launch, lang) = (self.launch(global)?, self.timing.lang);
-        if let Some(engine) = &mut launch.engine {
-            engine.may_lack_status = !self.program.names_contract();
+        if let Nodes::Processes(spec) = &mut launch.nodes {
+            spec.may_lack_status = self.subject.store.contract.is_none();
         }
         let words = move |event: &Event| event_line(lang, event);
         launch.options.recorder = (self.record > 0).then(|| match self.record_inputs {

@@ -33,10 +33,7 @@ use crate::model::wire::store::{NO_CLIENT, REFUSED_HEADER};
 impl<E: Engine> ControlState<E> {
     /// Says why a cluster without a store client takes no operations.
     pub(super) fn operation_refusal(&self) -> &'static str {
-        let store = self.host.as_ref().and_then(|host| host.store());
-        store
-            .and_then(|store| store.capabilities.operation_refusal())
-            .unwrap_or(NO_CLIENT)
+        self.subject().operation_refusal().unwrap_or(NO_CLIENT)
     }
 }
 
@@ -129,8 +126,7 @@ pub(super) async fn serve<E: Engine>(
     if let Some(connection) = request.extensions().get::<ClientConnection>() {
         connection.set_busy(true);
     }
-    let store = shared.host.as_ref().and_then(|host| host.store());
-    let has_sites = store.is_some_and(|store| store.has_sites());
+    let has_sites = shared.subject().has_sites();
     let call = Call {
         client,
         node,

@@ -56,6 +56,7 @@ use crate::model::wire::control::{
     ClusterInfoBrief, ClusterStatus, ErrorBody, ErrorDetail, NodeChanged, NodeState,
     VERSION_HEADER, parse_damage_query,
 };
+use crate::model::wire::subject::Subject;
 
 /// How long to wait for the status of a node.
 const NODE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -88,7 +89,13 @@ pub(crate) struct ControlState<E> {
 impl<E> ControlState<E> {
     /// Returns the host if its store is not the built-in one.
     fn other_store(&self) -> Option<&dyn NodeHost> {
-        self.host.as_deref().filter(|host| host.store().is_some())
+        self.host
+            .as_deref()
+            .filter(|host| host.subject().is_behind_gateway())
+    }
+
+    fn subject(&self) -> Subject {
+        Subject::of(self.host.as_ref().and_then(|host| host.store()).as_ref())
     }
 }
 

@@ -12,6 +12,7 @@ use crate::front::views::faults;
 use crate::model::wire::control::{ClusterStatus, GoneEntries, NodeRow, NodeState, RecordingReach};
 use crate::model::wire::data::{MemberState, NodeDetail};
 use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::Subject;
 use crate::model::wire::visible::Visible;
 
 /// Formats a command for the cluster that the user selected.
@@ -160,18 +161,19 @@ pub(crate) fn site_leaders(status: &ClusterStatus) -> String {
 }
 
 fn describe_engine(store: &StoreInfo, reach: Option<&RecordingReach>) -> String {
-    let attached = if store.capabilities.attached {
+    let subject = store.subject();
+    let attached = if subject.has_operator() {
         ", attached"
     } else {
         ""
     };
     let mut lines = vec![clean(&store.engine) + attached, clean(&store.promise.text)];
-    if store.has_sites() {
+    if subject.has_sites() {
         lines.push(describe_sites(store));
     }
-    if store.capabilities.servers {
+    if subject.faults_only_connections() {
         lines.push("cluster sends a server no request of its own, so it counts as up".to_owned());
-    } else if store.capabilities.client.is_none() {
+    } else if subject.is_judged_by_command() {
         lines.push("no store client: a node counts as up while its processes run".to_owned());
     }
     let time = reach.map(|reach| roughly(Duration::from_millis(reach.views_ms)));
@@ -261,7 +263,7 @@ fn columns(status: &ClusterStatus, store: Option<&StoreInfo>) -> Vec<Column> {
     columns.retain(|column| match column.header {
         "vote" => any(votes),
         "snapshot" => any(snapshots),
-        "since" => store.is_none_or(|store| !store.capabilities.attached),
+        "since" => !Subject::of(store).has_operator(),
         header => Visible::of(store).has_column(header),
     });
     columns

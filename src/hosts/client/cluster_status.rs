@@ -14,6 +14,7 @@ use crate::model::wire::control::{
 };
 use crate::model::wire::data::NodeStatus;
 use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::Subject;
 use crate::model::wire::visible::Visible;
 
 /// How many nodes are queried at the same time.
@@ -86,7 +87,8 @@ pub(crate) fn why_unobserved<'a>(
 /// Whether a node runs, is not paused, and gives no status.
 pub(crate) fn is_unobserved(row: &NodeRow, store: Option<&StoreInfo>) -> bool {
     // Only of its own processes does `cluster` know that they run although their ports refuse.
-    let has_processes = store.is_some_and(|store| !store.capabilities.attached);
+    let subject = Subject::of(store);
+    let has_processes = subject.is_behind_gateway() && !subject.has_operator();
     match row.state {
         NodeState::Silent => true,
         NodeState::Down => has_processes && row.crash.is_none() && row.cannot_start.is_none(),
@@ -240,7 +242,7 @@ fn engine_warnings(
 ) -> Vec<String> {
     let visible = Visible::of(Some(store));
     let mut warnings = broken_nodes(&status.nodes, "is down", cluster);
-    if store.has_sites() {
+    if visible.sites {
         warnings.extend(
             store
                 .sites

@@ -8,7 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::base::types::NodeId;
 use crate::hosts::cluster::net::Network;
-use crate::model::faults::{Cargo, Hold, Subject};
+use crate::model::faults::{Cargo, Hold, Topic};
 use crate::model::wire::faults::HoldState;
 
 /// The most messages that wait in one hold. Further ones are lost. A stream has the limit of its queue instead.
@@ -74,14 +74,13 @@ impl Network {
     pub(crate) fn catch(
         &self,
         [from, to]: [&NodeId; 2],
-        subject: Subject,
+        topic: Topic,
         cargo: Cargo,
     ) -> Result<Option<Held>, Full> {
         if self.is_fault_free() {
             return Ok(None);
         }
-        let Some((number, hold)) =
-            self.with_faults(|faults| faults.holder(from, to, subject, cargo))
+        let Some((number, hold)) = self.with_faults(|faults| faults.holder(from, to, topic, cargo))
         else {
             return Ok(None);
         };

@@ -12,6 +12,7 @@ use crate::model::faults::{DiskDamage, Fault};
 use crate::model::wire::control::{ClusterInfo, LostTotals, NodeAddress};
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
 use crate::model::wire::store::{OutputLine, StoreInfo};
+use crate::model::wire::subject::Subject;
 
 /// Starts, kills, pauses and wipes nodes. Faults of links, the registry of faults, the events and the recorder belong
 /// to the [`ClusterCore`]. Methods with the names of [`Engine`](crate::model::engine::Engine) keep its contracts.
@@ -85,6 +86,10 @@ pub(crate) trait NodeHost: Send + Sync + 'static {
     /// Describes the store, unless it is the built-in one.
     fn store(&self) -> Option<StoreInfo> {
         None
+    }
+
+    fn subject(&self) -> Subject {
+        Subject::of(self.store().as_ref())
     }
 
     /// Whether the proxy reads PostgreSQL's protocol, which otherwise goes by turns.

@@ -11,7 +11,7 @@ use crate::base::types::{NodeId, Time};
 use crate::hosts::cluster::holds::Holds;
 use crate::hosts::cluster::requests::RequestWatch;
 use crate::model::faults::{
-    Delivery, DeliveryRules, MessageClass, MessageMeta, Subject, UNBREAKABLE,
+    Delivery, DeliveryRules, MessageClass, MessageMeta, Topic, UNBREAKABLE,
 };
 use crate::model::wire::messages::{MessageCounts, Traffic, is_heartbeat};
 use crate::replica::protocol::MessageKind;
@@ -149,7 +149,7 @@ impl Network {
         self.transmit(
             from,
             to,
-            Subject::of_class(Some(MessageClass::of(kind))),
+            Topic::of_class(Some(MessageClass::of(kind))),
             bytes,
         )
     }
@@ -162,18 +162,18 @@ impl Network {
         path: &str,
         bytes: usize,
     ) -> Transmission {
-        self.transmit(from, to, Subject::of_path(path), bytes)
+        self.transmit(from, to, Topic::of_path(path), bytes)
     }
 
     pub(crate) fn may_lose(&self, from: &NodeId, to: &NodeId, path: &str) -> bool {
-        self.with_faults(|faults| faults.may_lose(from, to, Subject::of_path(path)))
+        self.with_faults(|faults| faults.may_lose(from, to, Topic::of_path(path)))
     }
 
     pub(crate) fn transmit(
         &self,
         from: &NodeId,
         to: &NodeId,
-        subject: Subject,
+        topic: Topic,
         bytes: usize,
     ) -> Transmission {
         if self.is_fault_free() {
@@ -181,18 +181,18 @@ impl Network {
         }
         let meta = MessageMeta {
             // Traffic without a class shares the bandwidth with large messages.
-            traffic: subject.class.unwrap_or(MessageClass::Replicate),
+            traffic: topic.class.unwrap_or(MessageClass::Replicate),
             bytes,
             now: self.now(),
         };
         self.with_faults(
-            |faults| match faults.delivery_for(from, to, subject, Some(meta.now)) {
+            |faults| match faults.delivery_for(from, to, topic, Some(meta.now)) {
                 Delivery::Drop => Transmission {
                     queue_time: Duration::ZERO,
                     delivery: Delivery::Drop,
                 },
                 delivery => Transmission {
-                    queue_time: faults.bandwidth_delay_for(from, to, subject, meta),
+                    queue_time: faults.bandwidth_delay_for(from, to, topic, meta),
                     delivery,
                 },
             },

@@ -75,17 +75,12 @@ fn store_info(recipe: &Recipe, client: &dyn StoreClient) -> StoreInfo {
         capabilities: Capabilities {
             client: Some(client.capabilities()),
             attached: true,
-            servers: false,
             links: LinkControl::None,
-            in_process: false,
-            wipe_refusal: None,
+            ..Capabilities::default()
         },
         promise: recipe.promise(),
         timers: TIMERS,
-        addresses: Default::default(),
-        sites: Vec::new(),
-        bypasses: Vec::new(),
-        programs: None,
+        ..StoreInfo::default()
     }
 }
 

@@ -24,12 +24,15 @@ pub(crate) use spec::{BUILT_IN, EngineSpec};
 pub(crate) use student::{ELECTION_HINT, Entry, Files, Part, StudentNode, Text};
 
 use crate::hosts::cluster::BootError;
+use crate::hosts::registry::RegistryError;
 
-/// Why an engine did not start. No process is left running.
+/// Why a cluster did not start. No process is left running.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StartError {
     #[error(transparent)]
     Boot(#[from] BootError),
+    #[error(transparent)]
+    Registry(#[from] RegistryError),
     /// The recipe or the command line is wrong.
     #[error("{message}")]
     Invalid { message: String, hint: String },
@@ -37,23 +40,34 @@ pub(crate) enum StartError {
     Failed {
         code: &'static str,
         message: String,
-        hint: String,
+        hint: Option<String>,
     },
 }
 
 impl StartError {
     fn invalid(message: String, hint: impl Into<String>) -> StartError {
-        StartError::Invalid {
-            message,
-            hint: hint.into(),
-        }
+        let hint = hint.into();
+        StartError::Invalid { message, hint }
     }
 
-    fn failed(code: &'static str, message: String, hint: impl Into<String>) -> StartError {
+    pub(crate) fn failed(
+        code: &'static str,
+        message: String,
+        hint: impl Into<String>,
+    ) -> StartError {
         StartError::Failed {
             code,
             message,
-            hint: hint.into(),
+            hint: Some(hint.into()),
+        }
+    }
+
+    /// Wraps an error of the operating system. `failure` says what did not work.
+    pub(crate) fn system(failure: &str, error: &dyn std::fmt::Display) -> StartError {
+        StartError::Failed {
+            code: "system",
+            message: format!("{failure}: {error}"),
+            hint: None,
         }
     }
 }

@@ -1,7 +1,5 @@
 //! Describes an engine before it runs, so that a command can refuse what is impossible without starting a process.
 
-use std::collections::BTreeMap;
-
 use crate::hosts::client::store::{etcd, postgres, redis};
 use crate::hosts::engines::EngineSpec;
 use crate::hosts::engines::recipe::Client;
@@ -19,8 +17,6 @@ impl EngineSpec {
                     .client
                     .as_ref()
                     .map(|client| capabilities(client, self)),
-                attached: false,
-                servers: false,
                 links: if self.students.is_some() {
                     LinkControl::Messages
                 } else if Proxy::identifies_senders() {
@@ -28,15 +24,13 @@ impl EngineSpec {
                 } else {
                     LinkControl::None
                 },
-                in_process: false,
                 wipe_refusal: recipe.no_wipe.clone(),
+                ..Capabilities::default()
             },
             promise: recipe.promise(),
             timers: recipe.timers(),
-            addresses: BTreeMap::new(),
-            sites: Vec::new(),
-            bypasses: Vec::new(),
             programs: self.programs(),
+            ..StoreInfo::default()
         }
     }
 }

@@ -24,6 +24,7 @@ use crate::model::wire::control::LostTotals;
 use crate::model::wire::data::NodeStatus;
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
 use crate::model::wire::store::ClientCapabilities;
+use crate::model::wire::subject::Subject;
 
 use ledger::Ledger;
 use losses::Findings;
@@ -68,7 +69,7 @@ struct State {
 impl Monitor {
     /// Starts to watch. The host of `core` must already describe its nodes and its store.
     pub(crate) fn start(core: Arc<ClusterCore>, clients: StoreClients) -> Arc<Monitor> {
-        let store = core.host().ok().and_then(|host| host.store());
+        let subject = core.host().ok().map(|host| host.subject());
         let counters = core.ids().into_iter().map(|id| (id, Default::default()));
         let shared = Arc::new(Shared {
             counters: counters.collect(),
@@ -76,7 +77,7 @@ impl Monitor {
             observer: clients.observer.clone(),
             capabilities: clients.observer.capabilities(),
             // Without a description, the safe choice is to record no values.
-            is_attached: store.is_none_or(|store| store.capabilities.attached),
+            is_attached: subject.is_none_or(Subject::has_operator),
             state: Mutex::default(),
         });
         Arc::new(Monitor {

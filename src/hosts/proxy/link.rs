@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout};
 use crate::base::types::NodeId;
 use crate::hosts::cluster::holds::Held;
 use crate::hosts::cluster::net::Network;
-use crate::model::faults::{Cargo, Delivery, Subject};
+use crate::model::faults::{Cargo, Delivery, Topic};
 
 const READ_BYTES: usize = 32 << 10;
 /// The most bytes that wait for their delay. Beyond that, TCP slows the sender down.
@@ -152,7 +152,7 @@ impl Link {
         let (busy_time, delay) = self.schedule(length);
         let catch = |(from, to): &(NodeId, NodeId)| {
             self.net
-                .catch([from, to], Subject::of_class(None), Cargo::Bytes)
+                .catch([from, to], Topic::of_class(None), Cargo::Bytes)
                 .ok()?
         };
         let _ = queue.segments.send(Segment {
@@ -169,7 +169,7 @@ impl Link {
     fn schedule(&self, length: usize) -> (Duration, Duration) {
         let (mut busy_time, mut longest) = (Duration::ZERO, Duration::ZERO);
         for (from, to) in &self.ends {
-            let transmission = self.net.transmit(from, to, Subject::of_class(None), length);
+            let transmission = self.net.transmit(from, to, Topic::of_class(None), length);
             busy_time = busy_time.max(transmission.queue_time);
             if let Delivery::Deliver { delay, .. } = transmission.delivery {
                 longest = longest.max(delay);

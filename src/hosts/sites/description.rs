@@ -22,11 +22,9 @@ pub(crate) fn store_info(topology: Topology, failover: Duration) -> StoreInfo {
         engine: topology.to_string(),
         capabilities: Capabilities {
             client: Some(capabilities()),
-            attached: false,
-            servers: false,
             links: LinkControl::Messages,
-            wipe_refusal: None,
             in_process: true,
+            ..Capabilities::default()
         },
         promise: Promise {
             converges: true,
@@ -40,12 +38,10 @@ pub(crate) fn store_info(topology: Topology, failover: Duration) -> StoreInfo {
             failover_ms,
             settle_ms: (10 * failover_ms).max(30_000),
         },
-        addresses: Default::default(),
-        bypasses: Vec::new(),
-        programs: None,
         sites: topology
             .sites()
             .map(|site| site.map(node_id).collect())
             .collect(),
+        ..StoreInfo::default()
     }
 }

@@ -23,7 +23,7 @@ use crate::hosts::cluster::net::{Network, Transmission};
 use crate::hosts::tasks::node_task::TaskInput;
 use crate::hosts::tasks::pause::PauseGate;
 use crate::hosts::tasks::peer_connection::{NoResponse, PeerConnection};
-use crate::model::faults::{Cargo, Delivery, MessageClass, Subject};
+use crate::model::faults::{Cargo, Delivery, MessageClass, Topic};
 use crate::model::recording::{MessageInFlight, Recorder};
 use crate::model::wire::data::NodeStatus;
 use crate::model::wire::messages::DeliveryStatus;
@@ -217,7 +217,7 @@ impl PeerSender {
         }
         match net.catch(
             [from, to],
-            Subject::of_class(Some(MessageClass::of(kind))),
+            Topic::of_class(Some(MessageClass::of(kind))),
             cargo,
         ) {
             Ok(held) => (transmission, held),

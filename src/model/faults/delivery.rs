@@ -116,19 +116,19 @@ pub struct MessageMeta {
 
 /// What a fault can select a message by.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Subject<'a> {
+pub(crate) struct Topic<'a> {
     pub(crate) class: Option<MessageClass>,
     /// Empty for anything but HTTP.
     pub(crate) path: &'a str,
 }
 
-impl<'a> Subject<'a> {
-    pub(crate) fn of_class(class: Option<MessageClass>) -> Subject<'a> {
-        Subject { class, path: "" }
+impl<'a> Topic<'a> {
+    pub(crate) fn of_class(class: Option<MessageClass>) -> Topic<'a> {
+        Topic { class, path: "" }
     }
 
-    pub(crate) fn of_path(path: &'a str) -> Subject<'a> {
-        Subject {
+    pub(crate) fn of_path(path: &'a str) -> Topic<'a> {
+        Topic {
             class: MessageClass::of_path(path),
             path,
         }
@@ -225,21 +225,21 @@ impl<N: PartialEq + Clone> DeliveryRules<N> {
 
     /// Like [`delivery`](DeliveryRules::delivery), for faults that depend on the message's class or size.
     pub fn delivery_of(&self, from: &N, to: &N, meta: Option<MessageMeta>) -> Delivery {
-        let subject = Subject::of_class(meta.map(|meta| meta.traffic));
-        self.delivery_for(from, to, subject, meta.map(|meta| meta.now))
+        let topic = Topic::of_class(meta.map(|meta| meta.traffic));
+        self.delivery_for(from, to, topic, meta.map(|meta| meta.now))
     }
 
     pub(crate) fn delivery_for(
         &self,
         from: &N,
         to: &N,
-        subject: Subject,
+        topic: Topic,
         now: Option<Time>,
     ) -> Delivery {
         // Without faults this loop is empty. It runs for every message, so it must cost nothing.
         let mut delivery = Delivery::IMMEDIATE;
         for rule in &self.rules {
-            if rule.applies_to(from, to, subject) {
+            if rule.applies_to(from, to, topic) {
                 delivery = rule.apply(delivery, now);
             }
         }
@@ -250,29 +250,29 @@ impl<N: PartialEq + Clone> DeliveryRules<N> {
     /// bandwidth. Called once for each message, when it is sent; the sender waits that long before it sends the next
     /// one.
     pub fn bandwidth_delay(&self, from: &N, to: &N, meta: MessageMeta) -> Duration {
-        self.bandwidth_delay_for(from, to, Subject::of_class(Some(meta.traffic)), meta)
+        self.bandwidth_delay_for(from, to, Topic::of_class(Some(meta.traffic)), meta)
     }
 
     pub(crate) fn bandwidth_delay_for(
         &self,
         from: &N,
         to: &N,
-        subject: Subject,
+        topic: Topic,
         meta: MessageMeta,
     ) -> Duration {
         let limited = self.rules.iter().filter(|rule| rule.has_bandwidth_limit());
         limited
-            .filter(|rule| rule.applies_to(from, to, subject))
+            .filter(|rule| rule.applies_to(from, to, topic))
             .map(|rule| rule.bandwidth_delay(from, to, meta))
             .sum()
     }
 
-    pub(crate) fn may_lose(&self, from: &N, to: &N, subject: Subject) -> bool {
+    pub(crate) fn may_lose(&self, from: &N, to: &N, topic: Topic) -> bool {
         let mut lossy = self
             .rules
             .iter()
             .filter(|rule| rule.fault.cut || rule.fault.loss > 0);
-        lossy.any(|rule| rule.applies_to(from, to, subject))
+        lossy.any(|rule| rule.applies_to(from, to, topic))
     }
 
     /// Completes the fault `number`, which begins `now`.
@@ -287,12 +287,12 @@ impl<N: PartialEq + Clone> DeliveryRules<N> {
         &self,
         from: &N,
         to: &N,
-        subject: Subject,
+        topic: Topic,
         cargo: Cargo,
     ) -> Option<(u32, Hold)> {
         self.rules.iter().find_map(|rule| {
             let hold = rule.extras.hold.filter(|hold| hold.catches(cargo))?;
-            rule.applies_to(from, to, subject)
+            rule.applies_to(from, to, topic)
                 .then_some((rule.number, hold))
         })
     }
@@ -466,17 +466,15 @@ impl<N: PartialEq + Clone> Rule<N> {
         self.only.is_empty() && self.extras.paths.is_empty()
     }
 
-    fn applies_to(&self, from: &N, to: &N, subject: Subject) -> bool {
+    fn applies_to(&self, from: &N, to: &N, topic: Topic) -> bool {
         self.is_on(from, to)
             && (self.selects_all()
-                || subject
-                    .class
-                    .is_some_and(|class| self.only.contains(&class))
+                || topic.class.is_some_and(|class| self.only.contains(&class))
                 || self
                     .extras
                     .paths
                     .iter()
-                    .any(|path| is_within(subject.path, path)))
+                    .any(|path| is_within(topic.path, path)))
     }
 
     /// Applies the fault to a message for which the other faults decided `delivery`.

@@ -14,7 +14,7 @@ pub mod partitions;
 mod selector;
 pub mod target;
 
-pub(crate) use delivery::Subject;
+pub(crate) use delivery::Topic;
 pub use delivery::{
     Delivery, DeliveryRules, DiskDamage, LinkFault, MessageClass, MessageMeta, Permille,
     UNBREAKABLE,

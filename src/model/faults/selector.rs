@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::faults::{MessageClass, Subject};
+use crate::model::faults::{MessageClass, Topic};
 
 const MAX_PATH_BYTES: usize = 256;
 
@@ -29,10 +29,10 @@ impl MessageSelector {
         (classes, paths)
     }
 
-    pub(crate) fn selects(&self, subject: Subject) -> bool {
+    pub(crate) fn selects(&self, topic: Topic) -> bool {
         match self {
-            MessageSelector::Class(class) => subject.class == Some(*class),
-            MessageSelector::Path(path) => is_within(subject.path, path),
+            MessageSelector::Class(class) => topic.class == Some(*class),
+            MessageSelector::Path(path) => is_within(topic.path, path),
         }
     }
 }

@@ -14,5 +14,6 @@ pub(crate) mod programs;
 pub(crate) mod roles;
 pub(crate) mod siblings;
 pub(crate) mod store;
+pub(crate) mod subject;
 pub(crate) mod triggers;
 pub(crate) mod visible;

@@ -2,12 +2,14 @@
 //! on the name of an engine.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::base::types::NodeId;
 use crate::model::faults::{DiskDamage, Fault, Hold, LinkFault};
 use crate::model::wire::data::Consistency;
+use crate::model::wire::subject::Subject;
 use crate::model::wire::triggers::{Moment, RequestFault};
 
 /// Marks the gateway's answer for a node whose port refuses connections.
@@ -24,7 +26,7 @@ const NOT_OUR_DATA: &str = "cluster sends your server no request of its own, bec
 pub(crate) const NOT_OUR_SERVER: &str = "cluster does not run that server, and can break only the connections to it: use cluster client with --delay, --cut or --outage, or cluster trigger";
 
 /// Describes a store other than the built-in one, which its mode describes.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct StoreInfo {
@@ -43,7 +45,7 @@ pub(crate) struct StoreInfo {
     pub(crate) sites: Vec<Vec<NodeId>>,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Capabilities {
@@ -89,11 +91,12 @@ pub(crate) struct ClientCapabilities {
 }
 
 /// What the links between nodes carry, as far as faults are concerned.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum LinkControl {
     /// The proxy cannot tell which node opened a connection.
+    #[default]
     None,
     Bytes,
     /// Each link has a port of its own, on which the proxy reads HTTP.
@@ -119,7 +122,7 @@ pub(crate) struct Promise {
 }
 
 /// How slow an engine is. The lengths of faults and of waits follow these times.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Timers {
@@ -162,49 +165,52 @@ pub(crate) struct HttpMessage {
     pub(crate) was_dropped: bool,
 }
 
-impl StoreInfo {
-    /// See [`ClientCapabilities::not_done`].
-    pub(crate) fn not_done(&self) -> Option<&str> {
-        self.capabilities.client.as_ref()?.not_done.as_deref()
-    }
-
-    pub(crate) fn has_sites(&self) -> bool {
-        !self.sites.is_empty()
-    }
-}
-
-impl Capabilities {
-    /// Returns why the store takes no operations of ours; `None` if it does.
-    pub(crate) fn operation_refusal(&self) -> Option<&'static str> {
-        self.client.is_none().then_some(if self.servers {
-            NOT_OUR_DATA
-        } else {
-            NO_CLIENT
-        })
-    }
-
-    /// Returns why no trigger can have this fault; `None` if one can. `store` is `None` for the built-in store.
-    pub(crate) fn request_refusal(
-        store: Option<&Capabilities>,
-        fault: RequestFault,
-    ) -> Option<&'static str> {
-        match (store.is_some_and(|store| store.servers), fault) {
-            (
-                true,
-                RequestFault::Kill
-                | RequestFault::Pause
-                | RequestFault::Isolate
-                | RequestFault::Hold,
-            ) => Some(
+impl Subject {
+    /// Returns why no trigger can have this fault; `None` if one can.
+    pub(crate) fn request_refusal(self, fault: RequestFault) -> Option<&'static str> {
+        use RequestFault::{Delay, Hold, Isolate, Kill, Outage, Pause};
+        match (self.faults_only_connections(), fault) {
+            (true, Kill | Pause | Isolate | Hold) => Some(
                 "cluster does not run that server, and can break only the connections to it: use drop, reset, delay or outage",
             ),
-            (false, RequestFault::Delay | RequestFault::Outage) => Some(
+            (false, Delay | Outage) => Some(
                 "delay and outage are for a server that cluster does not run (--server, --env); use pause or kill",
             ),
             _ => None,
         }
     }
 
+    /// Returns why the store takes no operations of ours; `None` if it does.
+    pub(crate) fn operation_refusal(self) -> Option<&'static str> {
+        use Subject::{Attached, BareEngine, BuiltIn, Engine, Program, Servers, Service, Sites};
+        match self {
+            Servers => Some(NOT_OUR_DATA),
+            BareEngine | Service => Some(NO_CLIENT),
+            BuiltIn | Sites | Engine | Program | Attached => None,
+        }
+    }
+}
+
+impl StoreInfo {
+    pub(crate) fn client(&self) -> Option<&ClientCapabilities> {
+        self.capabilities.client.as_ref()
+    }
+
+    /// See [`ClientCapabilities::not_done`].
+    pub(crate) fn not_done(&self) -> Option<&str> {
+        self.client()?.not_done.as_deref()
+    }
+
+    pub(crate) fn has_fixed_leader(&self) -> bool {
+        self.client().is_some_and(|client| client.fixed_leader)
+    }
+
+    pub(crate) fn failover(&self) -> Duration {
+        Duration::from_millis(self.timers.failover_ms)
+    }
+}
+
+impl Capabilities {
     /// Returns why the store cannot have `fault`; `None` if it can.
     pub(crate) fn refusal(&self, fault: &Fault) -> Option<&str> {
         if self.attached {

@@ -9,7 +9,7 @@ use crate::base::text::cut;
 use crate::base::types::{NodeId, Term};
 use crate::model::faults::target::{Target, join};
 use crate::model::faults::{
-    Direction, DiskDamage, Fault, LinkFault, MessageClass, MessageSelector, Subject,
+    Direction, DiskDamage, Fault, LinkFault, MessageClass, MessageSelector, Topic,
 };
 
 /// The most characters of a key or a path that a description quotes.
@@ -376,7 +376,7 @@ impl Trigger {
             return term > self.old_term;
         }
         if let Some(from) = &request.from {
-            let is_selected = |selector: &MessageSelector| selector.selects(request.subject());
+            let is_selected = |selector: &MessageSelector| selector.selects(request.topic());
             return selects(&self.from, from)
                 && (self.only.is_empty() || self.only.iter().any(is_selected));
         }
@@ -562,10 +562,10 @@ impl ClientRequest {
         }
     }
 
-    fn subject(&self) -> Subject<'_> {
+    fn topic(&self) -> Topic<'_> {
         match &self.path {
-            Some(path) => Subject::of_path(path),
-            None => Subject::of_class(
+            Some(path) => Topic::of_path(path),
+            None => Topic::of_class(
                 MessageClass::ALL
                     .into_iter()
                     .find(|class| class.as_str() == self.method),

@@ -4,6 +4,7 @@ use serde::Serialize;
 
 use crate::base::types::{NodeId, Term};
 use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::Subject;
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Visible {
@@ -19,15 +20,15 @@ pub(crate) struct Visible {
 impl Visible {
     /// `store` is `None` for the built-in store, which shows everything.
     pub(crate) fn of(store: Option<&StoreInfo>) -> Visible {
-        let all = store.is_none();
-        let client = store.and_then(|store| store.capabilities.client.as_ref());
+        let all = Subject::of(store).shows_logs();
+        let client = store.and_then(StoreInfo::client);
         Visible {
             roles: client.map_or(all, |client| client.leaders),
             terms: client.map_or(all, |client| client.terms),
             keys: client.map_or(all, |client| client.scan),
             logs: all,
             operations: all || client.is_some(),
-            sites: store.is_some_and(StoreInfo::has_sites),
+            sites: Subject::of(store).has_sites(),
         }
     }
 

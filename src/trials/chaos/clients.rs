@@ -294,7 +294,7 @@ impl Client {
         let now = self.driver.now();
         let mut recorder = self.workload.recorder.lock();
         recorder.complete_with(number, result, now);
-        if self.driver.store().is_some()
+        if !self.driver.subject().shows_logs()
             && let Some(node) = self.driver.observer.node(self.hint)
         {
             recorder.run.operations[number].set_acknowledged_by(node.id);

@@ -25,21 +25,15 @@ fn store() -> StoreInfo {
         engine: "store".to_owned(),
         capabilities: Capabilities {
             client: Some(client),
-            attached: false,
-            servers: false,
             links: LinkControl::Bytes,
-            in_process: false,
-            wipe_refusal: None,
+            ..Capabilities::default()
         },
         promise: Mode::RAFT.promise(false),
         timers: Timers {
             failover_ms: 1,
             settle_ms: 1,
         },
-        addresses: Default::default(),
-        sites: Vec::new(),
-        bypasses: Vec::new(),
-        programs: None,
+        ..StoreInfo::default()
     }
 }
 

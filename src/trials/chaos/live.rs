@@ -73,7 +73,8 @@ impl LiveRun {
             prefix: self.prefix.clone(),
             response_timeout,
             // Clients that are kept from the majority would make an available store look unavailable.
-            first_home: (driver.store().is_some() && self.plan.expect != Expect::Available)
+            first_home: (driver.subject().is_behind_gateway()
+                && self.plan.expect != Expect::Available)
                 .then(|| leader_index(&driver)),
             recorder: SharedRecorder::new(RecordedRun {
                 started_at: observer.clock.started_at(),
@@ -100,11 +101,7 @@ impl LiveRun {
         let messages = messages.ok().zip(messages_before.ok());
         match driver.is_gone() {
             true => (self.log)("the cluster was taken down during the run"),
-            false
-                if driver
-                    .store()
-                    .is_some_and(|store| store.capabilities.attached) =>
-            {
+            false if driver.subject().has_operator() => {
                 (self.log)("waiting until the cluster settles")
             }
             false => {
@@ -138,7 +135,7 @@ impl LiveRun {
         }
         run.events = driver.events().await;
         // An engine's many keys go with its temporary cluster.
-        if run.is_shared || driver.store().is_none() {
+        if run.is_shared || !driver.subject().is_behind_gateway() {
             self.remove_keys(&driver, &run.keys, workload.operation_timeout())
                 .await;
         }
@@ -220,7 +217,7 @@ impl LiveRun {
 
 /// A client of an engine waits for about one failover.
 fn response_timeout(store: Option<&StoreInfo>) -> Duration {
-    let failover = Duration::from_millis(store.map_or(0, |store| store.timers.failover_ms));
+    let failover = store.map_or(Duration::ZERO, StoreInfo::failover);
     failover.clamp(RESPONSE_TIMEOUT, MAX_RESPONSE_TIMEOUT)
 }
 

@@ -87,7 +87,7 @@ impl Nemesis {
                     std::mem::take(&mut healers).join_all().await;
                     self.inject(number, fault, seed).await;
                 }
-                PlanStep::Heal(number) if self.driver.store().is_some() => {
+                PlanStep::Heal(number) if self.driver.subject().is_behind_gateway() => {
                     let nemesis = self.clone();
                     healers.spawn(async move { nemesis.heal_fault(number).await });
                 }
@@ -114,7 +114,7 @@ impl Nemesis {
         let from = self.driver.now();
         let total = self.driver.observer.nodes().len();
         let describe = |fault: &Fault| {
-            extras_of(self.driver.store(), fault)
+            extras_of(self.driver.subject(), fault)
                 .describe(fault, &fault_text::describe(fault, total))
         };
         let description_of_plan = describe(&planned);
@@ -152,7 +152,7 @@ impl Nemesis {
         let end = self.ends.get(&number).copied().unwrap_or_default();
         let duration = end.saturating_sub(self.driver.now()) + EXTRA_DURATION;
         let seed = mix(self.seed ^ mix(u64::from(number)));
-        let extras = extras_of(self.driver.store(), fault);
+        let extras = extras_of(self.driver.subject(), fault);
         match (
             self.driver
                 .inject_with(fault, &extras, seed, Some(duration))
@@ -260,7 +260,7 @@ impl Nemesis {
 
     pub(super) async fn heal_all(&self) {
         let numbers: Vec<u32> = self.active().keys().copied().collect();
-        if self.driver.store().is_some() {
+        if self.driver.subject().is_behind_gateway() {
             // A revived node may wait for the end of another fault.
             join_all(numbers.into_iter().map(|number| self.heal_fault(number))).await;
         } else {

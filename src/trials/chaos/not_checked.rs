@@ -111,7 +111,7 @@ impl Judge<'_> {
         {
             add(Check::Convergence, why);
         }
-        if expect == Expect::Available && store.capabilities.attached {
+        if expect == Expect::Available && store.subject().has_operator() {
             let why = "only the operator knows when a majority was alive and connected";
             add(Check::Availability, why.to_owned());
         }
@@ -120,23 +120,19 @@ impl Judge<'_> {
 
     /// Returns what the faults of a chaos run on an engine have not put to the test.
     pub(crate) fn untested_faults(&self, run: &RecordedRun) -> Option<NotChecked> {
-        let store = self.store.filter(|store| !store.has_sites())?;
-        if store.capabilities.attached {
+        let store = self.store.filter(|_| !self.subject().is_in_process())?;
+        if store.subject().has_operator() {
             let why = "chaos injected none, and does not know whether you did".to_owned();
             return Some(NotChecked {
                 what: Check::Faults,
                 why,
             });
         }
-        let has_fixed_leader = store
-            .capabilities
-            .client
-            .as_ref()
-            .is_some_and(|it| it.fixed_leader);
+
         let mut faults = run
             .faults
             .iter()
-            .filter(|_| run.nodes.len() >= 3 && !has_fixed_leader);
+            .filter(|_| run.nodes.len() >= 3 && !store.has_fixed_leader());
         let fault =
             faults.find(|fault| has_no_successor(fault, run, store.timers.failover_ms * 1000))?;
         let why = format!(
@@ -244,7 +240,7 @@ fn why_not_compared(store: &StoreInfo, run: &RecordedRun) -> Option<String> {
     if !store.offered_reads().contains(&Consistency::Local) {
         return Some("the store client cannot read a single node's data".to_owned());
     }
-    if store.capabilities.attached && run.nodes.len() < 2 {
+    if store.subject().has_operator() && run.nodes.len() < 2 {
         return Some("one endpoint has no other to be compared with".to_owned());
     }
     let state = &run.final_state;
@@ -252,6 +248,6 @@ fn why_not_compared(store: &StoreInfo, run: &RecordedRun) -> Option<String> {
     let excused = state
         .not_converged
         .clone()
-        .filter(|_| store.capabilities.attached);
+        .filter(|_| store.subject().has_operator());
     excused.or_else(|| state.not_observed.clone())
 }

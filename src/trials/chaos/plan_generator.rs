@@ -14,6 +14,8 @@ use crate::model::plan::{
 };
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::ClientCapabilities;
+use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::Subject;
 use crate::trials::chaos::store_plan::{self, PlanRefusal, StoreOptions, StorePlan};
 
 /// About so many keys at most are written once in a run. Each costs a final read and a delete.
@@ -71,12 +73,12 @@ pub(crate) fn for_store(
 }
 
 fn generate_for(options: &ChaosOptions, seed: u64, store: StoreOptions) -> Plan {
-    let is_engine = store.store.is_some();
+    let subject = Subject::of(store.store);
+    let is_engine = subject.is_behind_gateway();
     let mut generator = ChaosPlanGenerator {
         options,
         is_engine,
-        has_servers: store.store.is_some_and(|store| store.capabilities.servers),
-        has_short_faults: store_plan::is_own_program(store.store),
+        subject,
         schedule: Schedule::default(),
         rng: Rng::new(mix(seed ^ 0xc4a0)),
     };
@@ -119,9 +121,7 @@ struct ChaosPlanGenerator<'a> {
     options: &'a ChaosOptions,
     /// The election timeout of an engine is the time of a whole failover.
     is_engine: bool,
-    has_servers: bool,
-    /// With the chapter's timers, one fault of the usual length would fill most of a run.
-    has_short_faults: bool,
+    subject: Subject,
     schedule: Schedule,
     rng: Rng,
 }
@@ -134,7 +134,8 @@ impl ChaosPlanGenerator<'_> {
 
     fn timeout(&self) -> Micros {
         let timeout = self.options.election_timeout.as_micros() as Micros;
-        if self.has_short_faults {
+        // With the chapter's timers, one fault of the usual length would fill most of a run.
+        if self.subject.is_users_program() {
             timeout / 2
         } else {
             timeout
@@ -206,7 +207,7 @@ impl ChaosPlanGenerator<'_> {
 
     fn episode(&mut self, kind: FaultKind, at: Micros, until: Micros) {
         let (target, seed) = (self.choose_target(), self.rng.draw() >> 11);
-        if self.has_servers {
+        if self.subject.faults_only_connections() {
             return self.episode_on_server(kind, target, seed, at..until);
         }
         if kind == FaultKind::Membership {
@@ -354,9 +355,7 @@ impl ChaosPlanGenerator<'_> {
 
 /// Generates the operations of all clients. They depend on the seed only, not on the faults.
 fn generate_workload(options: &ChaosOptions, seed: u64, store: StoreOptions) -> Vec<TimedStep> {
-    let offered = store
-        .store
-        .and_then(|store| store.capabilities.client.as_ref());
+    let offered = store.store.and_then(StoreInfo::client);
     let mut rng = Rng::new(mix(seed ^ 0xa5c4));
     let mean = 1_000_000 / options.rate.max(1);
     let mut steps = Vec::new();

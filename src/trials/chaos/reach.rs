@@ -15,7 +15,7 @@ pub(crate) async fn store_after(
     run: &RecordedRun,
 ) -> Result<Option<StoreInfo>, ControlError> {
     let mut store = control.store().await?;
-    if let Some(store) = store.as_mut().filter(|it| !it.capabilities.in_process)
+    if let Some(store) = store.as_mut().filter(|it| !it.subject().is_in_process())
         && store.bypasses.is_empty()
         && run.faults.iter().any(affects_links)
         && control

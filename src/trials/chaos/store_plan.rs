@@ -8,7 +8,8 @@ use crate::model::faults::target::Target;
 use crate::model::faults::{DiskDamage, Fault, LinkExtras, LinkFault};
 use crate::model::plan::{FaultKind, Plan};
 use crate::model::wire::data::Consistency;
-use crate::model::wire::store::{Capabilities, StoreInfo};
+use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::Subject;
 use crate::trials::chaos::plan_generator::ChaosOptions;
 
 /// Each client of an engine holds one of the control server's connections, and commands and the page need some, too.
@@ -45,7 +46,7 @@ impl StoreOptions<'_> {
     /// Returns the offered reads, from the weakest to the strongest.
     pub(super) fn reads(&self, options: &ChaosOptions) -> &[Consistency] {
         use Consistency::{Leader, Linearizable, Local};
-        match self.store.map(|store| &store.capabilities.client) {
+        match self.store.map(StoreInfo::client) {
             Some(Some(client)) => &client.reads,
             Some(None) => &[],
             None if options.mode.is_linearizable() => &[Local, Leader, Linearizable],
@@ -69,7 +70,9 @@ impl StoreOptions<'_> {
             });
         }
         if let Some(level) = self.consistency.filter(|level| !reads.contains(level)) {
-            let other = if level == Consistency::Linearizable && is_own_program(self.store) {
+            let other = if level == Consistency::Linearizable
+                && Subject::of(self.store).is_users_program()
+            {
                 ", or start the nodes with --contract raft"
             } else {
                 ""
@@ -81,7 +84,7 @@ impl StoreOptions<'_> {
             });
         }
         let most = MAX_ENGINE_CLIENTS.saturating_sub(options.nodes);
-        if self.store.is_some() && options.clients > most {
+        if Subject::of(self.store).is_behind_gateway() && options.clients > most {
             return Err(PlanRefusal {
                 message: format!(
                     "chaos on {name} supports at most {most} clients, not {}",
@@ -98,7 +101,7 @@ impl StoreOptions<'_> {
         &self,
         options: &ChaosOptions,
     ) -> Result<Vec<(FaultKind, String)>, PlanRefusal> {
-        let refusal = |kind| refusal(&self.store?.capabilities, kind);
+        let refusal = |kind| refusal(self.store?, kind);
         let refused = |kind: &FaultKind| Some((*kind, refusal(*kind)?.to_owned()));
         let left_out: Vec<_> = options.faults.iter().filter_map(refused).collect();
         let is_refused = self.names_faults && left_out.len() == options.faults.len();
@@ -123,18 +126,14 @@ impl StoreOptions<'_> {
 }
 
 /// Returns the operations a second. The chapter's programs send their whole store with each write, often on one thread.
-pub(crate) fn default_rate(store: Option<&StoreInfo>) -> u64 {
-    if is_own_program(store) { 50 } else { 200 }
-}
-
-pub(crate) fn is_own_program(store: Option<&StoreInfo>) -> bool {
-    store.is_some_and(|store| store.programs.is_some())
+pub(crate) fn default_rate(subject: Subject) -> u64 {
+    if subject.is_users_program() { 50 } else { 200 }
 }
 
 /// A plan has no room for extras. In front of a user's server, each of its cuts is an outage.
-pub(crate) fn extras_of(store: Option<&StoreInfo>, fault: &Fault) -> LinkExtras {
+pub(crate) fn extras_of(subject: Subject, fault: &Fault) -> LinkExtras {
     LinkExtras {
-        outage: store.is_some_and(|store| store.capabilities.servers)
+        outage: subject.faults_only_connections()
             && matches!(fault, Fault::Client { fault, .. } if fault.cut),
         ..LinkExtras::default()
     }
@@ -146,26 +145,23 @@ fn name(kind: FaultKind) -> String {
 }
 
 /// Returns why the store cannot have a typical fault of this kind.
-fn refusal(capabilities: &Capabilities, kind: FaultKind) -> Option<&str> {
-    if capabilities.servers {
+fn refusal(store: &StoreInfo, kind: FaultKind) -> Option<&str> {
+    if store.subject().faults_only_connections() {
         let is_possible = matches!(kind, FaultKind::Crash | FaultKind::Delay | FaultKind::Drop);
         return (!is_possible).then_some(
             "cluster does not run that server, and can break only the connections to it",
         );
     }
     let (nodes, by) = (Vec::new(), Duration::ZERO);
-    let can_transfer = capabilities
-        .client
-        .as_ref()
-        .is_some_and(|client| client.transfer);
+    let can_transfer = store.client().is_some_and(|client| client.transfer);
     let link = LinkFault {
         loss: (kind == FaultKind::Drop).into(),
         duplicate: (kind == FaultKind::Duplicate).into(),
         reorder: (kind == FaultKind::Reorder).into(),
         ..LinkFault::default()
     };
-    capabilities.refusal(&match kind {
-        FaultKind::Membership if !can_transfer && !capabilities.attached => {
+    store.capabilities.refusal(&match kind {
+        FaultKind::Membership if !can_transfer && !store.subject().has_operator() => {
             return Some(
                 "the members of an engine are fixed, and its client cannot transfer the leadership",
             );
@@ -193,16 +189,13 @@ pub(super) fn adapt(options: &mut ChaosOptions, store: &StoreInfo) -> Vec<String
     if options.faults.is_empty() {
         return notes;
     }
-    let has_leaders = store
-        .capabilities
-        .client
-        .as_ref()
-        .is_some_and(|client| client.leaders);
+    let has_leaders = store.client().is_some_and(|client| client.leaders);
+    let can_fail_over = !store.subject().faults_only_connections();
     let is_role = |target: &Target| matches!(target, Target::Leader | Target::Follower);
     if !has_leaders && options.targets.iter().any(is_role) {
         options.targets.retain(|target| !is_role(target));
         options.targets.push(Target::Random);
-        if !store.capabilities.servers {
+        if can_fail_over {
             notes.push(format!(
                 "{engine} reports no leader, so faults hit random nodes instead"
             ));
@@ -214,7 +207,7 @@ pub(super) fn adapt(options: &mut ChaosOptions, store: &StoreInfo) -> Vec<String
         );
     }
     let enough = failover_ms.saturating_mul(4).div_ceil(1000);
-    if options.time / 1_000_000 < enough && !store.capabilities.servers {
+    if options.time / 1_000_000 < enough && can_fail_over {
         notes.push(format!(
             "the faults may end before {engine} fails over; give --for {enough}s or more"
         ));
@@ -226,6 +219,7 @@ pub(super) fn adapt(options: &mut ChaosOptions, store: &StoreInfo) -> Vec<String
 mod tests {
     use super::*;
     use crate::model::plan::{ClientCall, PlanStep, ReadConsistency};
+    use crate::model::wire::store::Capabilities;
     use crate::model::wire::store::{ClientCapabilities, LinkControl, Timers};
     use crate::trials::chaos::plan_generator::tests::{faults, options};
     use crate::trials::chaos::plan_generator::{for_store, generate};
@@ -240,21 +234,15 @@ mod tests {
             engine: "plain".to_owned(),
             capabilities: Capabilities {
                 client: Some(client),
-                attached: false,
-                servers: false,
                 links: LinkControl::Bytes,
-                in_process: false,
-                wipe_refusal: None,
+                ..Capabilities::default()
             },
             promise: Default::default(),
             timers: Timers {
                 failover_ms: 2_000,
                 settle_ms: 20_000,
             },
-            addresses: Default::default(),
-            sites: Vec::new(),
-            bypasses: Vec::new(),
-            programs: None,
+            ..StoreInfo::default()
         }
     }
 

@@ -12,6 +12,7 @@ use crate::model::plan::history_check::{self, HistoryVerdict, HistoryViolation, 
 use crate::model::plan::{Expect, Plan};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::{Promise, StoreInfo};
+use crate::model::wire::subject::Subject;
 use crate::trials::chaos::losses::{
     Losses, final_history, find_losses, lost_in_conflicts, missing_in_final_reads,
 };
@@ -82,20 +83,23 @@ impl<'a> Judge<'a> {
         }
     }
 
+    pub(crate) fn subject(&self) -> Subject {
+        Subject::of(self.store)
+    }
+
     /// What probes report about an engine is no proof, so only its history counts.
     pub(crate) fn losses(&self, run: &RecordedRun) -> Losses {
-        match self.store {
-            None => find_losses(run),
-            Some(store) if store.promise.siblings => siblings::find_losses(run),
-            Some(store) if store.has_sites() => Losses {
-                lost: lost_in_conflicts(run),
-                unreported: Vec::new(),
-            },
-            Some(_) => Losses {
-                lost: missing_in_final_reads(run),
-                unreported: Vec::new(),
-            },
-        }
+        use Subject::{Attached, BareEngine, BuiltIn, Engine, Program, Servers, Service, Sites};
+        let lost = match self.subject() {
+            BuiltIn => return find_losses(run),
+            _ if self.promise(run).siblings => return siblings::find_losses(run),
+            Sites => lost_in_conflicts(run),
+            Engine | BareEngine | Program | Service | Servers | Attached => {
+                missing_in_final_reads(run)
+            }
+        };
+        let unreported = Vec::new();
+        Losses { lost, unreported }
     }
 
     /// Like [`Judge::observations`], but a run that is too uneventful to prove anything counts as unknown.
@@ -107,7 +111,7 @@ impl<'a> Judge<'a> {
     ) -> Verdict {
         match (
             self.observations(run, losses),
-            why_inconclusive(self.store, run, measures),
+            why_inconclusive(self.subject(), run, measures),
         ) {
             (Verdict::Kept, Some(why)) => Verdict::Unknown(why),
             (verdict, _) => verdict,
@@ -124,7 +128,7 @@ impl<'a> Judge<'a> {
         let verdict =
             unknown.or_else(|| Judge { plan, ..*self }.check_settled(&self.promise(run), run));
         verdict
-            .or_else(|| why_no_fault(self.store, run).map(Verdict::Unknown))
+            .or_else(|| why_no_fault(self.subject(), run).map(Verdict::Unknown))
             .unwrap_or(Verdict::Kept)
     }
 
@@ -193,7 +197,7 @@ impl<'a> Judge<'a> {
     pub(crate) fn why_client_is_suspect(&self, run: &RecordedRun) -> Option<&'static str> {
         let mut writes = run.scheduled().filter(|one| one.is_write()).peekable();
         let all_failed = writes.peek().is_some() && !writes.any(RecordedOperation::is_acknowledged);
-        (self.store.is_some() && all_failed).then_some(
+        (self.subject().is_behind_gateway() && all_failed).then_some(
             "no write was ever acknowledged, so the store client may be at fault; try: cluster put KEY VALUE",
         )
     }
@@ -215,7 +219,7 @@ impl<'a> Judge<'a> {
         match self.plan.expect {
             Expect::Promised => promise.converges,
             Expect::Eventual => true,
-            _ => self.store.is_none(),
+            _ => self.subject().shows_logs(),
         }
     }
 
@@ -257,7 +261,7 @@ impl<'a> Judge<'a> {
         let all_reads = run.history_of(|_| true);
         let requirement = match self.plan.expect {
             // Settling has compared the nodes of an engine.
-            Expect::Eventual if self.store.is_some() => Requirement::Nothing,
+            Expect::Eventual if !self.subject().shows_logs() => Requirement::Nothing,
             _ if promise.siblings => Requirement::Nothing,
             expect => expect.requirement_under(promise),
         };
@@ -285,7 +289,7 @@ impl<'a> Judge<'a> {
         }
         let why = run.final_state.not_converged.as_ref()?;
         let description = format!("after all faults were healed: {why}");
-        if is_attached(self.store) {
+        if self.subject().has_operator() {
             None
         } else if self.demands_convergence(promise) {
             Some(Verdict::Broken(BrokenPromise::new(
@@ -311,7 +315,7 @@ impl<'a> Judge<'a> {
         };
         let mut broken = describe_losses(run, missing)?;
         // The checker knows no concurrent writes that must both stay.
-        if self.store.is_some_and(|store| !store.has_sites()) {
+        if !self.subject().is_in_process() {
             let keys = missing.iter().map(|number| run.operations[*number].key);
             broken.explanation = explanation::shortest_case(&final_history(run), keys);
         }
@@ -340,10 +344,6 @@ fn with_unknown_refusals(run: &RecordedRun) -> RecordedRun {
     run
 }
 
-fn is_attached(store: Option<&StoreInfo>) -> bool {
-    store.is_some_and(|store| store.capabilities.attached)
-}
-
 fn has_lost_disks(run: &RecordedRun) -> bool {
     run.events.iter().any(|event| event.event == Event::Wiped)
 }
@@ -353,8 +353,10 @@ pub(super) fn why_terms_prove_nothing(
     store: &StoreInfo,
     run: &RecordedRun,
 ) -> Option<&'static str> {
-    let client = store.capabilities.client.as_ref();
-    if !client.is_some_and(|client| client.leaders && client.terms) {
+    if !store
+        .client()
+        .is_some_and(|client| client.leaders && client.terms)
+    {
         Some("the store client does not report both leaders and terms")
     } else if has_lost_disks(run) {
         Some("a node that lost its disk may vote twice in one term")
@@ -499,30 +501,30 @@ pub(super) fn describe_write(run: &RecordedRun, operation: &RecordedOperation) -
     entry.map_or(text.clone(), |entry| format!("{text} ({entry:?})"))
 }
 
-fn why_no_fault(store: Option<&StoreInfo>, run: &RecordedRun) -> Option<String> {
+fn why_no_fault(subject: Subject, run: &RecordedRun) -> Option<String> {
     let took_effect = run.faults.iter().any(|fault| fault.skip_reason.is_none());
     // The operator of an attached cluster injects faults at times that the run does not know.
-    (!took_effect && !is_attached(store))
+    (!took_effect && !subject.has_operator())
         .then(|| "no fault took effect: there was nothing to survive".to_owned())
 }
 
 /// Returns why a run without a violation proves nothing, if that is so.
-fn why_inconclusive(
-    store: Option<&StoreInfo>,
-    run: &RecordedRun,
-    measures: &Measures,
-) -> Option<String> {
-    if let Some(why) = why_no_fault(store, run) {
+fn why_inconclusive(subject: Subject, run: &RecordedRun, measures: &Measures) -> Option<String> {
+    if let Some(why) = why_no_fault(subject, run) {
         return Some(why);
     }
-    let knows_faults = !is_attached(store);
+    let knows_faults = !subject.has_operator();
     let OutsideFaults {
         due,
         answered,
         skipped,
     } = measures.outside_faults;
     // A healthy engine or client program may be slower than the rate.
-    let excused = store.map_or(0, |_| skipped);
+    let excused = if subject.is_behind_gateway() {
+        skipped
+    } else {
+        0
+    };
     if knows_faults && 2 * answered < due - excused {
         let skipped_text = match skipped {
             0 => String::new(),
@@ -535,7 +537,7 @@ fn why_inconclusive(
     if measures.acknowledged == 0 {
         return Some("no write was acknowledged: none could be lost".to_owned());
     }
-    store.and_then(|_| why_too_few_answers(run, measures))
+    why_too_few_answers(run, measures).filter(|_| subject.is_behind_gateway())
 }
 
 /// Writes and reads count apart, because a store may refuse nearly all of one kind.
@@ -663,7 +665,7 @@ pub(super) mod tests {
     }
 
     fn inconclusive(run: &RecordedRun) -> Option<String> {
-        super::why_inconclusive(None, run, &measure(run))
+        super::why_inconclusive(Subject::BuiltIn, run, &measure(run))
     }
 
     #[test]

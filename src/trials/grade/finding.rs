@@ -12,7 +12,7 @@ use crate::hosts::client::control::ControlClient;
 use crate::trials::grade::causes::translate;
 use crate::trials::grade::{say, traffic};
 use crate::trials::harness::recorded_run::RecordedRun;
-use crate::trials::scenario::failure::{Failure, Subject};
+use crate::trials::scenario::failure::{Concern, Failure};
 use crate::trials::scenario::findings::{PlayedSchedule, ScheduleOutcome};
 use crate::trials::scenario::script::Narration;
 
@@ -111,24 +111,24 @@ impl Finding {
     ) -> Finding {
         let paragraph = |text| paragraph(text, lang);
         let seen = cut(failure.mismatch.seen.text(lang), MAX_SEEN_CHARACTERS);
-        let subject = &failure.mismatch.subject;
+        let concern = &failure.mismatch.concern;
         let time = |micros| UNIX_EPOCH + Duration::from_micros(run.started_at + micros);
         let period = time(failure.since)..time(run.schedule_end);
         let messages = control.http_messages().await;
         let messages =
-            messages.map(|all| traffic::describe(&all, period, &run.nodes, subject, lang));
+            messages.map(|all| traffic::describe(&all, period, &run.nodes, concern, lang));
         Finding {
             line: Some(failure.line).filter(|line| *line > 0),
             done: failure.done.iter().map(paragraph).collect(),
             expected: Some(failure.mismatch.expected.text(lang).to_owned()),
             messages: messages.unwrap_or_default(),
-            output: match crash(run, subject) {
+            output: match crash(run, concern) {
                 Some((node, why)) => vec![format!("{node}: {}", translate(why, lang))],
                 None => last_lines(control, &run.nodes).await,
             },
             seen: Some(translate(&seen, lang)),
-            hint: match subject {
-                Subject::Crash(_) => Some(say!(
+            hint: match concern {
+                Concern::Crash(_) => Some(say!(
                     lang,
                     "Correct the error in the last lines. A request to a peer can fail at any time, and must not end the program.",
                     "Corrigez l'erreur des dernières lignes. Une requête à un pair peut échouer à tout moment, et ne doit pas arrêter le programme."
@@ -155,13 +155,13 @@ impl Finding {
     }
 }
 
-/// Returns the crash that `subject` names, or else the first. Its text ends with the last lines of the program.
-fn crash<'a>(run: &'a RecordedRun, subject: &Subject) -> Option<(&'a NodeId, &'a str)> {
+/// Returns the crash that `concern` names, or else the first. Its text ends with the last lines of the program.
+fn crash<'a>(run: &'a RecordedRun, concern: &Concern) -> Option<(&'a NodeId, &'a str)> {
     let crashes = run.events.iter().filter_map(|timed| match &timed.event {
         Event::Crashed { why } => Some((timed.node.as_ref()?, why.as_str())),
         _ => None,
     });
-    crashes.min_by_key(|(node, _)| *subject != Subject::Crash((*node).clone()))
+    crashes.min_by_key(|(node, _)| *concern != Concern::Crash((*node).clone()))
 }
 
 /// An exception in a thread or in a handler ends no program, and shows only here.

@@ -207,7 +207,7 @@ impl<'a> Grader<'a> {
                 let finding = Finding::of_failure(failure, &played.played.run, control, lang).await;
                 Graded {
                     overload: overload::assess(
-                        &failure.mismatch.subject,
+                        &failure.mismatch.concern,
                         &played.played.run,
                         stalled,
                     ),

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use crate::base::event::Event;
 use crate::base::task;
 use crate::trials::harness::recorded_run::RecordedRun;
-use crate::trials::scenario::failure::Subject;
+use crate::trials::scenario::failure::Concern;
 
 const TICK: Duration = Duration::from_millis(10);
 /// A tick that takes longer is a stall.
@@ -42,12 +42,12 @@ pub(crate) async fn measure_stalls<T>(work: impl Future<Output = T>) -> (T, f64)
 
 /// No delay excuses a crash or a wrong history. Other failures count unless there were more elections than faults
 /// explain.
-pub(crate) fn assess(subject: &Subject, run: &RecordedRun, stalled: f64) -> Overload {
+pub(crate) fn assess(concern: &Concern, run: &RecordedRun, stalled: f64) -> Overload {
     let leaders = run
         .events
         .iter()
         .filter(|timed| matches!(timed.event, Event::Leader { .. }));
-    if matches!(subject, Subject::Crash(_) | Subject::History)
+    if matches!(concern, Concern::Crash(_) | Concern::History)
         || leaders.count() <= 1 + run.faults.len()
     {
         return Overload::None;
@@ -71,18 +71,18 @@ mod tests {
             node: None,
             event: Event::Leader { term },
         };
-        for (subject, terms, stalled, expected) in [
-            (Subject::Roles, 3, 0.5, Overload::Likely),
-            (Subject::Answer, 3, 0.05, Overload::Possible),
-            (Subject::Roles, 3, 0.0, Overload::None),
-            (Subject::Roles, 1, 0.5, Overload::None),
-            (Subject::History, 3, 0.5, Overload::None),
+        for (concern, terms, stalled, expected) in [
+            (Concern::Roles, 3, 0.5, Overload::Likely),
+            (Concern::Answer, 3, 0.05, Overload::Possible),
+            (Concern::Roles, 3, 0.0, Overload::None),
+            (Concern::Roles, 1, 0.5, Overload::None),
+            (Concern::History, 3, 0.5, Overload::None),
         ] {
             let run = RecordedRun {
                 events: (1..=terms).map(leader).collect(),
                 ..RecordedRun::default()
             };
-            assert_eq!(assess(&subject, &run, stalled), expected);
+            assert_eq!(assess(&concern, &run, stalled), expected);
         }
     }
 }

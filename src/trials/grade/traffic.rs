@@ -11,7 +11,7 @@ use crate::base::types::NodeId;
 use crate::hosts::cluster::clock::rfc3339;
 use crate::model::wire::store::HttpMessage;
 use crate::trials::grade::say;
-use crate::trials::scenario::failure::Subject;
+use crate::trials::scenario::failure::Concern;
 
 const MAX_PATHS: usize = 5;
 const MAX_PROBLEMS: usize = 4;
@@ -22,7 +22,7 @@ pub(super) fn describe(
     all: &[HttpMessage],
     period: Range<SystemTime>,
     nodes: &[NodeId],
-    subject: &Subject,
+    concern: &Concern,
     lang: Lang,
 ) -> Vec<String> {
     if all.is_empty() {
@@ -56,11 +56,11 @@ pub(super) fn describe(
     )];
     lines.extend(by_path(&messages));
     lines.extend(problems(&messages, lang));
-    match subject {
-        Subject::Key { node, key, absent } => {
+    match concern {
+        Concern::Key { node, key, absent } => {
             lines.extend(about_key(&messages, node, key, *absent, lang))
         }
-        Subject::Roles => lines.extend(silence(&messages, nodes, lang)),
+        Concern::Roles => lines.extend(silence(&messages, nodes, lang)),
         _ => {}
     }
     lines

@@ -8,6 +8,7 @@ use crate::model::plan::{AdminOperation, Micros};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::outcome::Outcome;
 use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::Subject;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::live::LiveDriver;
 use crate::trials::harness::recorded_run::TimedEvent;
@@ -98,6 +99,10 @@ pub(crate) trait ClusterDriver {
     /// Returns what the store offered when the driver connected; `None` for the built-in store.
     fn store(&self) -> Option<&StoreInfo> {
         None
+    }
+
+    fn subject(&self) -> Subject {
+        Subject::of(self.store())
     }
 
     /// Returns the driver if its nodes have ports and take concurrent clients.

@@ -4,6 +4,7 @@ use crate::base::types::{EntryId, NodeId, Role, Term};
 use crate::hosts::client::cluster_status::is_unobserved;
 use crate::model::wire::control::{ClusterStatus, NodeRow, NodeState};
 use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::Subject;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ClusterObservation {
@@ -96,13 +97,13 @@ impl ClusterObservation {
     pub(crate) fn of(status: &ClusterStatus, store: Option<&StoreInfo>) -> ClusterObservation {
         let silent = status.members().filter(|row| is_unobserved(row, store));
         // Only the contract of a user's own program demands that followers report the leader's term.
-        let shares_term = store.is_some_and(|store| store.programs.is_some());
+        let shares_term = Subject::of(store).is_users_program();
         ClusterObservation {
             nodes: status.members().map(NodeObservation::from).collect(),
             silent: silent.map(|row| row.id.clone()).collect(),
             lost: status.lost.count,
             sites: store.map(|store| store.sites.clone()).unwrap_or_default(),
-            agreement: match store.map(|store| &store.capabilities.client) {
+            agreement: match store.map(StoreInfo::client) {
                 None => Agreement::LeaderAndTerm,
                 Some(Some(client)) if client.leaders && shares_term => Agreement::LeaderAndTerm,
                 Some(Some(client)) if client.leaders => Agreement::Leader,

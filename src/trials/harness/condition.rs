@@ -8,6 +8,7 @@ use crate::base::types::Role;
 use crate::hosts::client::cluster_status;
 use crate::model::wire::control::{ClusterStatus, NodeState};
 use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::Subject;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -108,7 +109,7 @@ impl Condition {
         };
         let unmet = conditions.iter().filter(|condition| !holds(condition));
         let describe = |condition: &Condition| match condition {
-            Condition::Leader if store.is_some_and(StoreInfo::has_sites) => {
+            Condition::Leader if Subject::of(store).has_sites() => {
                 format!("leader ({SITE_LEADERS})")
             }
             _ => condition.to_string(),
@@ -124,13 +125,13 @@ impl Condition {
 
     /// Names a running node that the condition covers, and that cannot be seen.
     fn why_unobserved(&self, status: &ClusterStatus, store: Option<&StoreInfo>) -> Option<String> {
-        let is_attached = store.is_some_and(|store| store.capabilities.attached);
+        let subject = Subject::of(store);
         let silent = || cluster_status::why_unobserved(status.members(), store);
         match self {
             // A silent node that someone else runs is as likely paused or switched off.
-            Condition::Leader if status.info.pid.is_some() && !is_attached => silent(),
+            Condition::Leader if status.info.pid.is_some() && !subject.has_operator() => silent(),
             Condition::Equal => silent().or_else(|| {
-                let mut rows = status.members().filter(|_| store.is_none());
+                let mut rows = status.members().filter(|_| subject.shows_logs());
                 let row = rows.find(|row| row.answer.is_some() && row.detail().is_none())?;
                 Some(format!("{} does not report its log", row.id))
             }),

@@ -21,8 +21,7 @@ pub(super) const CONCURRENT_READS: usize = 8;
 
 impl StoreInfo {
     pub(crate) fn offered_reads(&self) -> &[Consistency] {
-        let client = self.capabilities.client.as_ref();
-        client.map_or(&[], |client| &client.reads)
+        self.client().map_or(&[], |client| &client.reads)
     }
 }
 
@@ -116,7 +115,9 @@ impl<D: ClusterDriver> Reads<'_, D> {
             if driver.now() >= end || driver.is_gone() {
                 let why = format!("no node answered a read of {}", key.as_str());
                 return Err(match observed {
-                    Ok(_) if driver.store().is_none() => SettleError::NotConverged(why),
+                    Ok(_) if !driver.subject().is_behind_gateway() => {
+                        SettleError::NotConverged(why)
+                    }
                     // The store client may be at fault.
                     Ok(_) => SettleError::NotObserved(why),
                     Err(_) => SettleError::NotObserved(format!(

@@ -78,7 +78,7 @@ async fn poll<D: ClusterDriver>(
     keys: &mut &[String],
 ) -> Result<ClusterObservation, SettleError> {
     let observed = observe(driver).await?;
-    if !is_attached(driver) {
+    if !driver.subject().has_operator() {
         // One node may wait for another. If a start fails, the next poll tries again.
         join_all(observed.nodes.iter().map(|node| restart(driver, node))).await;
         // A live node may fail to start or to answer for reasons of the machine. A crash of ours is a bug.
@@ -86,7 +86,8 @@ async fn poll<D: ClusterDriver>(
             .nodes
             .iter()
             .any(|node| node.state == Liveness::Crashed);
-        let is_excused = driver.store().is_some() || (driver.live().is_some() && !has_crash);
+        let is_excused =
+            driver.subject().is_behind_gateway() || (driver.live().is_some() && !has_crash);
         if let Some(why) = observed.why_incomplete().filter(|_| is_excused) {
             return Err(SettleError::NotObserved(why));
         }
@@ -105,12 +106,6 @@ async fn poll<D: ClusterDriver>(
 async fn observe<D: ClusterDriver>(driver: &D) -> Result<ClusterObservation, SettleError> {
     let silent = |_| SettleError::NotObserved("the control server does not answer".to_owned());
     driver.observe().await.map_err(silent)
-}
-
-fn is_attached(driver: &impl ClusterDriver) -> bool {
-    driver
-        .store()
-        .is_some_and(|store| store.capabilities.attached)
 }
 
 /// Checks that all running nodes hold the same value of `key`.
@@ -199,7 +194,10 @@ async fn settle_and_read<D: ClusterDriver>(
             (observed, missing)
         }
         // The operator's faults may last, and linearizable reads are right even then.
-        Err(error) if is_attached(driver) && offers(Consistency::Linearizable) == Some(true) => {
+        Err(error)
+            if driver.subject().has_operator()
+                && offers(Consistency::Linearizable) == Some(true) =>
+        {
             (observe(driver).await?, Some(error.to_string()))
         }
         Err(error) => return Err(error),

@@ -11,6 +11,11 @@ use tokio_util::sync::CancellationToken;
 use crate::hosts::client::control::ControlClient;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::registry::{StateFile, StateFileLock};
+use crate::model::wire::control::ClusterStatus;
+use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::Subject;
+use crate::model::wire::visible::Visible;
+use crate::trials::harness::cluster_observation::ClusterObservation;
 
 /// How long a new cluster may take to elect a leader.
 pub(crate) const BOOT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -18,6 +23,23 @@ pub(crate) const BOOT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Each poll asks all nodes, so a long wait polls less often.
 pub(crate) fn poll_interval(began: tokio::time::Instant) -> Duration {
     (began.elapsed() / 20).clamp(Duration::from_millis(10), Duration::from_millis(100))
+}
+
+/// Whether all nodes that answer follow one leader, as far as the store shows that.
+pub(crate) fn is_ready(status: &ClusterStatus, store: Option<&StoreInfo>) -> bool {
+    match Visible::of(store).roles {
+        true => ClusterObservation::of(status, store)
+            .settled_leader()
+            .is_some(),
+        false => status.up == status.total,
+    }
+}
+
+/// Returns how long a user's own programs take to elect a leader; `None` for any other store.
+pub(crate) fn own_failover(store: Option<&StoreInfo>) -> Option<Duration> {
+    store
+        .filter(|it| it.subject() == Subject::Program)
+        .map(StoreInfo::failover)
 }
 
 pub(crate) struct TemporaryCluster {

@@ -16,7 +16,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::base::event::Event;
 use crate::base::rng::Rng;
+use crate::hosts::engines::StartError;
 use crate::model::wire::store::StoreInfo;
+use crate::model::wire::visible::Visible;
 use crate::trials::chaos::not_checked::{Check, NotChecked};
 use crate::trials::chaos::reach::store_after;
 use crate::trials::chaos::verdict::Verdict;
@@ -30,7 +32,8 @@ use crate::trials::scenario::verdict::{ScenarioOutcome, judge, judge_on_store};
 use crate::trials::scenario::{PlayedScenario, Setup, plan, play_script};
 
 /// Boots a recorded cluster that has a leader. An error says why it did not start.
-type BootCluster<'a> = dyn Fn(&Setup) -> LocalBoxFuture<'a, Result<TemporaryCluster, String>> + 'a;
+type BootCluster<'a> =
+    dyn Fn(&Setup) -> LocalBoxFuture<'a, Result<TemporaryCluster, StartError>> + 'a;
 
 pub(crate) struct Hunt<'a> {
     /// The keys of a scenario that describe the promise and the cluster.
@@ -115,12 +118,13 @@ impl Hunt<'_> {
         Some(why.trim_end_matches(": name the nodes").to_owned())
     }
 
-    pub(crate) fn has_fixed_leader(&self) -> bool {
-        let client = self
-            .store
-            .as_ref()
-            .and_then(|it| it.capabilities.client.as_ref());
-        client.is_some_and(|client| client.fixed_leader)
+    fn has_fixed_leader(&self) -> bool {
+        self.store.as_ref().is_some_and(StoreInfo::has_fixed_leader)
+    }
+
+    /// Whether a schedule can make another node lead, and we would see that.
+    pub(crate) fn expects_failover(&self) -> bool {
+        Visible::of(self.store.as_ref()).roles && self.nodes >= 3 && !self.has_fixed_leader()
     }
 
     /// Plays the shapes in turns, and begins no schedule after `time`.
@@ -172,7 +176,9 @@ impl Hunt<'_> {
     /// An error means that no schedule can get a verdict on this cluster.
     async fn play(&self, schedule: &Schedule, rounds: usize, seed: u64) -> Result<Run, String> {
         let (began, script) = (Instant::now(), self.parse(&self.text(schedule, rounds))?);
-        let cluster = (self.boot)(&script.setup).await?;
+        let cluster = (self.boot)(&script.setup)
+            .await
+            .map_err(|error| error.to_string())?;
         let run = self.play_on(&cluster, &script, seed).await;
         cluster.stop().await;
         Ok(Run {

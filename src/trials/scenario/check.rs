@@ -8,7 +8,7 @@ use crate::trials::chaos::reach::store_after;
 use crate::trials::chaos::verdict::Verdict;
 use crate::trials::harness::observer::describe_error;
 use crate::trials::scenario::extras::Script;
-use crate::trials::scenario::failure::{Failure, Mismatch, Subject, both};
+use crate::trials::scenario::failure::{Concern, Failure, Mismatch, both};
 use crate::trials::scenario::findings::{Findings, PlayedSchedule, ScheduleOutcome};
 use crate::trials::scenario::script::Narration;
 use crate::trials::scenario::verdict::{ScenarioOutcome, judge_on_store};
@@ -95,7 +95,7 @@ pub(crate) async fn play_check(
         _ if bypass.is_some() || played.run.final_state.is_interrupted => {
             CheckVerdict::Unknown(outcome.undecided.clone().unwrap_or_default())
         }
-        Some(failure) if failure.mismatch.subject == Subject::Harness => {
+        Some(failure) if failure.mismatch.concern == Concern::Harness => {
             CheckVerdict::Unknown(failure.mismatch.what)
         }
         Some(failure) => CheckVerdict::Failed(Box::new(failure)),
@@ -139,7 +139,7 @@ fn judge_history(
             "a cluster that recovers and keeps its promise",
             "un cluster qui se rétablit et tient sa promesse",
         );
-        Mismatch::new(Subject::History, expected, both(&failed.what, &failed.what))
+        Mismatch::new(Concern::History, expected, both(&failed.what, &failed.what))
     });
     // The violation belongs to the section of its last operation. A final read only shows what happened earlier.
     let events = match &outcome.verdict {

@@ -7,7 +7,7 @@ use crate::model::wire::data::Consistency;
 use crate::trials::harness::cluster_driver::{ClusterDriver, OperationKind, OperationResult};
 use crate::trials::harness::cluster_observation::{ClusterObservation, Liveness};
 use crate::trials::harness::settle::{SettleError, compare};
-use crate::trials::scenario::failure::{Mismatch, Subject, both, words};
+use crate::trials::scenario::failure::{Concern, Mismatch, both, words};
 use crate::trials::scenario::format::{ConditionTable, ExpectedTerm};
 use crate::trials::scenario::selectors::Selectors;
 
@@ -33,7 +33,7 @@ pub(super) async fn find_unmet<D: ClusterDriver>(
         let seen = both(why.to_string(), why.to_string());
         return Some(Mismatch {
             is_unobserved: matches!(why, SettleError::NotObserved(_)),
-            ..Mismatch::new(Subject::Roles, expected, seen)
+            ..Mismatch::new(Concern::Roles, expected, seen)
         });
     }
     find_unmet_key(condition, observed, selectors, driver).await
@@ -49,7 +49,7 @@ async fn find_difference<D: ClusterDriver>(
     if !observed.agrees_on_leader() || observed.up().next().is_none() {
         return Some(differs());
     }
-    if driver.store().is_none() {
+    if driver.subject().shows_logs() {
         return (!observed.has_equal_logs()).then(differs);
     }
     for key in keys {
@@ -212,16 +212,16 @@ fn wrong_value(
         Some(value) => words!("{node} has {key} = {value}", "{node} a {key} = {value}"),
         None => words!("{node} has no key {key}", "{node} n'a pas la clé {key}"),
     };
-    let (subject, seen) = match actual {
+    let (concern, seen) = match actual {
         Err(()) => (
-            Subject::Answer,
+            Concern::Answer,
             words!(
                 "{node} does not answer the read",
                 "{node} ne répond pas à la lecture"
             ),
         ),
         Ok(actual) => (
-            Subject::Key {
+            Concern::Key {
                 node: node.clone(),
                 key: key.to_owned(),
                 absent: expected.is_none(),
@@ -229,5 +229,5 @@ fn wrong_value(
             state(actual.as_deref()),
         ),
     };
-    Mismatch::new(subject, state(expected), seen).worded(what)
+    Mismatch::new(concern, state(expected), seen).worded(what)
 }

@@ -227,7 +227,7 @@ impl<'a> ScenarioSource<'a> {
             let why = "only the built-in store has modes".to_owned();
             return Err(refuse(line(text, step.span().start), ("only-in", why)));
         }
-        let failover = Duration::from_millis(store.timers.failover_ms);
+        let failover = store.failover();
         let settle = Duration::from_millis(store.timers.settle_ms);
         self.file
             .within

@@ -28,7 +28,7 @@ pub(crate) struct Failure {
 /// The texts quote what nodes answered, and are not escaped.
 #[derive(Debug, Clone)]
 pub(crate) struct Mismatch {
-    pub(crate) subject: Subject,
+    pub(crate) concern: Concern,
     pub(crate) expected: Narration,
     pub(crate) seen: Narration,
     /// Both in one English line.
@@ -42,7 +42,7 @@ pub(crate) struct Mismatch {
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Subject {
+pub(crate) enum Concern {
     /// Roles, terms, or the number of running nodes.
     Roles,
     /// A node has the wrong value of a key, or has a key that should be `absent`.
@@ -129,15 +129,15 @@ fn cause_in_terms(observed: &ClusterObservation) -> Option<Narration> {
 impl From<String> for Mismatch {
     fn from(why: String) -> Mismatch {
         let expected = both("a step that can be played", "une étape qui peut être jouée");
-        Mismatch::new(Subject::Harness, expected, both(&why, &why)).worded(why)
+        Mismatch::new(Concern::Harness, expected, both(&why, &why)).worded(why)
     }
 }
 
 impl Mismatch {
-    pub(super) fn new(subject: Subject, expected: Narration, seen: Narration) -> Mismatch {
+    pub(super) fn new(concern: Concern, expected: Narration, seen: Narration) -> Mismatch {
         Mismatch {
             what: format!("expected {}, but {}", expected.english, seen.english),
-            subject,
+            concern,
             is_timeout: false,
             is_unobserved: false,
             cause: None,
@@ -162,7 +162,7 @@ impl Mismatch {
         let roles: Vec<Narration> = observed.nodes.iter().map(role).collect();
         Mismatch {
             cause: cause_in_terms(observed),
-            ..Mismatch::new(Subject::Roles, expected, Narration::join(&roles, ", ")).worded(what)
+            ..Mismatch::new(Concern::Roles, expected, Narration::join(&roles, ", ")).worded(what)
         }
     }
 
@@ -224,7 +224,7 @@ impl Mismatch {
             "chaque lecture renvoie la dernière écriture confirmée, et jamais une écriture refusée",
         );
         Some(Mismatch::new(
-            Subject::History,
+            Concern::History,
             expected,
             Narration::join(&shown, "; "),
         ))

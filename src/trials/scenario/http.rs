@@ -10,7 +10,7 @@ use serde_json::Value as Json;
 use crate::base::text::cut;
 use crate::base::types::NodeId;
 use crate::model::faults::target::Target;
-use crate::trials::scenario::failure::{Mismatch, Subject, words};
+use crate::trials::scenario::failure::{Concern, Mismatch, words};
 
 const MAX_ANSWER_BYTES: usize = 1 << 20;
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -137,7 +137,7 @@ impl HttpTable {
         };
         Some(Mismatch {
             is_timeout: matches!(answer, Err(_) | Ok((503 | 504, _))),
-            ..Mismatch::new(Subject::Answer, expected, seen)
+            ..Mismatch::new(Concern::Answer, expected, seen)
         })
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::base::types::{NodeId, Term};
 use crate::trials::harness::cluster_observation::ClusterObservation;
-use crate::trials::scenario::failure::{Mismatch, Subject, both, words};
+use crate::trials::scenario::failure::{Concern, Mismatch, both, words};
 
 #[derive(Default)]
 pub(super) struct TermLeaders {
@@ -33,7 +33,7 @@ impl TermLeaders {
             let other = self.by_term.entry(term).or_insert_with(|| id.clone());
             if other != id {
                 return Some(Mismatch::new(
-                    Subject::Roles,
+                    Concern::Roles,
                     both(
                         "at most one leader in each term",
                         "au plus un leader par terme",

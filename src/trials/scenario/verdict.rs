@@ -74,7 +74,7 @@ pub(crate) fn judge_on_store(
     let mut outcome = outcome(scenario, &judge, played);
     let mut not_checked = judge.not_checked(&played.run);
     // A host that sees the disks of its nodes counts every loss.
-    if store.capabilities.in_process {
+    if store.subject().is_in_process() {
         return (outcome, not_checked);
     }
     not_checked.extend(overwritten(&played.run));

@@ -6,7 +6,6 @@ use std::str::FromStr;
 use clap::ValueEnum;
 
 use crate::hosts::cluster::requests::LoggedRequest;
-use crate::model::wire::store::Capabilities;
 use crate::model::wire::triggers::{Moment, RequestFault, Trigger};
 use crate::trials::sweep::run::StoreFacts;
 use crate::trials::sweep::runner::Baseline;
@@ -24,7 +23,7 @@ pub(crate) fn all(requests: &[LoggedRequest], store: &StoreFacts) -> Vec<Point> 
     let faults = RequestFault::OF_REQUESTS.iter();
     let faults = faults.filter(|fault| {
         (**fault != RequestFault::Isolate || store.nodes.len() > 1)
-            && Capabilities::request_refusal(store.capabilities.as_ref(), **fault).is_none()
+            && store.subject.request_refusal(**fault).is_none()
     });
     let mut points = Vec::new();
     for (logged, request) in requests.iter().zip(1..) {
@@ -73,7 +72,8 @@ impl Point {
                 baseline
                     .run
                     .store
-                    .has_servers()
+                    .subject
+                    .faults_only_connections()
                     .then(|| request.node.clone().into()),
             ),
             for_ms: has_end.then_some((absence.as_millis() as u64).max(1)),

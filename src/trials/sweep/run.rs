@@ -10,7 +10,7 @@ use crate::base::text::{cut, format_count};
 use crate::hosts::cluster::requests::{LoggedRequest, Unwatched};
 use crate::hosts::process::describe_exit;
 use crate::model::engine::DesiredState;
-use crate::model::wire::store::Capabilities;
+use crate::model::wire::subject::Subject;
 use crate::model::wire::triggers::{ClientRequest, Moment, RequestFault, WAS_EXECUTED};
 use crate::trials::sweep::point::Point;
 use crate::trials::sweep::reaction::Reaction;
@@ -36,8 +36,7 @@ pub(crate) struct Run {
 pub(crate) struct StoreFacts {
     /// At the end of the run.
     pub(crate) nodes: Vec<DesiredState>,
-    /// `None` for the built-in store.
-    pub(crate) capabilities: Option<Capabilities>,
+    pub(crate) subject: Subject,
     pub(crate) reads_postgres: bool,
     pub(crate) promises_no_lost_acks: bool,
     /// What no fault reaches, each as a sentence.
@@ -50,12 +49,6 @@ pub(crate) struct StoreFacts {
 pub(crate) enum Ending {
     Exited(ExitStatus),
     TimedOut(Duration),
-}
-
-impl StoreFacts {
-    pub(crate) fn has_servers(&self) -> bool {
-        self.capabilities.as_ref().is_some_and(|it| it.servers)
-    }
 }
 
 /// How a command has failed, from the gravest to what any test without retries does.
@@ -314,7 +307,7 @@ impl FaultedRun {
                 && !logged.request.is_handshake()
         };
         let is_possible = can_lose
-            && !store.has_servers()
+            && !store.subject.faults_only_connections()
             && !store.promises_no_lost_acks
             && matches!(ending, Ending::Exited(_))
             && requests.iter().enumerate().any(may_be_acknowledged);

@@ -429,7 +429,7 @@ fn store_facts(cluster: &TemporaryCluster) -> StoreFacts {
     );
     StoreFacts {
         nodes: host.desired_states(),
-        capabilities: host.store().map(|store| store.capabilities),
+        subject: host.subject(),
         reads_postgres: host.reads_postgres(),
         bypasses: host.store().map(|store| store.bypasses).unwrap_or_default(),
         promises_no_lost_acks: promise.no_lost_acks,

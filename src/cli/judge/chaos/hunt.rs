@@ -9,19 +9,19 @@ use serde_json::json;
 use crate::base::text::{clean, format_count};
 use crate::cli::judge::chaos::Chaos;
 use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
-use crate::cli::shared::launch::Launch;
 use crate::cli::shared::report::{
     BROKEN, INTERRUPTED, UNKNOWN, broken_promise, repeat_line, to_sentence, verdict_reason,
 };
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
-use crate::cli::shared::up_args::Up;
+use crate::cli::shared::subject_args::StoreArgs;
+use crate::cli::shared::up_option;
 use crate::cli::shared::{CliError, GlobalArgs, out, report, temporary_cluster};
 use crate::front::views::chaos::RunPage;
 use crate::front::views::intervals;
 use crate::front::views::page::Tone;
-use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::boot::random_seed;
 use crate::hosts::engines::EngineSpec;
+use crate::hosts::launch::Launch;
 use crate::model::plan::Expect;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
 use crate::trials::hunt::shapes::{SHAPES, Schedule};
@@ -35,7 +35,7 @@ const MAX_NODES: usize = 9;
 const MIN_FAILOVER: Duration = Duration::from_millis(250);
 
 pub(super) async fn run(args: &Chaos, global: &GlobalArgs) -> Result<(), CliError> {
-    let flags = args.flags().ok_or_else(|| {
+    let up = up_option::parse(args.up.as_deref(), &args.subject)?.ok_or_else(|| {
         CliError::usage("the hunt starts a new cluster for each schedule, so it needs --up")
             .hint("for example: cluster chaos --hunt --up '--engine etcd'")
     })?;
@@ -43,28 +43,21 @@ pub(super) async fn run(args: &Chaos, global: &GlobalArgs) -> Result<(), CliErro
         let message = "the hunt cannot judge availability: each of its clients asks one node, which may be cut off";
         return Err(CliError::usage(message).hint("leave out --hunt"));
     }
-    let up = temporary_cluster::parse_flags(&flags)?;
-    let Launch {
-        options,
-        engine,
-        sites,
-        servers,
-        ..
-    } = up.launch(global)?;
-    if servers.is_some() {
+    let launch = up.launch(global)?;
+    let (engine, options) = (launch.engine(), &launch.options);
+    if launch.servers().is_some() {
         let message =
             "the hunt writes to the store, and cluster sends your server no request of its own";
         return Err(CliError::usage(message)
             .hint("hunt on an engine: --engine patroni; or test your command: cluster sweep"));
     }
     let listed = engine
-        .as_ref()
         .and_then(EngineSpec::listed_nodes)
         .map(|nodes| nodes.len());
     let nodes = listed
         .or(options.nodes)
-        .unwrap_or(engine.as_ref().map_or(3, EngineSpec::default_nodes));
-    if sites.is_some()
+        .unwrap_or(engine.map_or(3, EngineSpec::default_nodes));
+    if launch.subject().has_sites()
         || options.data_dir.is_some()
         || options.snapshot_every.is_some()
         || nodes > MAX_NODES
@@ -83,28 +76,14 @@ pub(super) async fn run(args: &Chaos, global: &GlobalArgs) -> Result<(), CliErro
         .into_iter()
         .try_for_each(|file| out::check_writable(file.as_ref()))?;
     let boot = |setup: &Setup| {
-        let launch = temporary_cluster::setup_options(setup, global).map(|options| Launch {
-            servers: None,
-            variables: Vec::new(),
-            options: ClusterOptions {
-                recorder: temporary_cluster::recorder(true),
-                ..options
-            },
-            engine: engine.clone(),
-            sites: None,
-        });
-        async { Ok(TemporaryCluster::boot(launch?).await?) }.boxed_local()
+        let mut launch = temporary_cluster::launch(launch.nodes.clone(), Some(setup), global);
+        launch.options.recorder = temporary_cluster::recorder(true);
+        TemporaryCluster::boot(launch).boxed_local()
     };
-    let store = engine.as_ref().map(EngineSpec::store);
-    let failover = store
-        .as_ref()
-        .map(|store| Duration::from_millis(store.timers.failover_ms));
     let hunt = Hunt {
-        head: head(args.expect, &up, &options, engine.is_some(), nodes),
-        failover: failover
-            .unwrap_or(2 * options.election_timeout)
-            .max(MIN_FAILOVER),
-        store,
+        head: head(args.expect, &up.subject.store, &launch, nodes),
+        failover: launch.failover().max(MIN_FAILOVER),
+        store: engine.map(EngineSpec::store),
         nodes,
         seed: match args.seed {
             Some(seed) => seed,
@@ -131,7 +110,7 @@ pub(super) async fn run(args: &Chaos, global: &GlobalArgs) -> Result<(), CliErro
             .collect(),
         args,
         global,
-        up: &up,
+        flags: &up.subject.store,
         hunt: &hunt,
     };
     if report.left_out.len() == SHAPES.len() {
@@ -167,13 +146,7 @@ pub(super) async fn run(args: &Chaos, global: &GlobalArgs) -> Result<(), CliErro
 }
 
 /// Returns the keys of a scenario for this promise and this cluster.
-fn head(
-    expect: Expect,
-    up: &Up,
-    options: &ClusterOptions,
-    has_engine: bool,
-    nodes: usize,
-) -> String {
+fn head(expect: Expect, flags: &StoreArgs, launch: &Launch, nodes: usize) -> String {
     let mut text = match expect {
         Expect::Promised => String::new(),
         expect => format!("promise = \"{}\"\n", name_of(expect)),
@@ -181,13 +154,13 @@ fn head(
     text += &format!("\n[cluster]\nnodes = {nodes}\n");
     // A string in JSON is also one in TOML.
     let mut add = |key: &str, value: serde_json::Value| text += &format!("{key} = {value}\n");
-    if let Some(engine) = &up.engine {
+    if let Some(engine) = &flags.engine {
         add("engine", json!(engine));
     }
-    if !up.settings.is_empty() {
-        add("settings", json!(up.settings));
+    if !flags.settings.is_empty() {
+        add("settings", json!(flags.settings));
     }
-    if !has_engine {
+    if let (None, options) = (launch.engine(), &launch.options) {
         add("election", json!(name_of(options.mode.election)));
         add("replication", json!(name_of(options.mode.replication)));
         add("heartbeat", json!(format_duration(options.heartbeat)));
@@ -221,7 +194,7 @@ fn new_file(seed: u64) -> PathBuf {
 struct HuntReport<'a> {
     args: &'a Chaos,
     global: &'a GlobalArgs,
-    up: &'a Up,
+    flags: &'a StoreArgs,
     hunt: &'a Hunt<'a>,
     /// The name of the engine, or the mode.
     store: String,
@@ -247,25 +220,18 @@ impl HuntReport<'_> {
             name_of(Expect::Promised),
         );
         let up = self.args.up.as_deref();
-        self.args.shortcuts.repeat(up, command).to_string()
+        self.args.subject.repeat(up, command).to_string()
     }
 
     /// A file names no program of the user, and it may lie in another directory than a recipe.
     fn run_command(&self, file: &Path) -> String {
-        let recipe = self
-            .up
-            .engine
-            .clone()
-            .filter(|name| name.contains(['/', '.']));
-        let options = recipe
-            .map(|path| ("engine", path))
-            .into_iter()
-            .chain(self.up.program.given());
-        let command = CommandLine::new("run").path(file);
-        options
-            .fold(command, |command, (name, value)| {
-                command.option(name, value)
-            })
+        let mut options = self.flags.given();
+        options.retain(|(name, value)| {
+            *name != "set" && (*name != "engine" || value.contains(['/', '.']))
+        });
+        CommandLine::new("run")
+            .path(file)
+            .options(options)
             .to_string()
     }
 
@@ -273,7 +239,7 @@ impl HuntReport<'_> {
         let store = self
             .version
             .as_ref()
-            .filter(|_| self.up.engine.is_some())
+            .filter(|_| self.flags.engine.is_some())
             .unwrap_or(&self.store);
         let comments = [
             format!("This schedule broke the promise ({store}). To play it:"),
@@ -319,14 +285,7 @@ impl HuntReport<'_> {
     }
 
     fn write_search(&self, search: &Search) -> Result<(), CliError> {
-        let client = self
-            .hunt
-            .store
-            .as_ref()
-            .map(|store| store.capabilities.client.as_ref());
-        let shows_leaders = client.is_none_or(|client| client.is_some_and(|client| client.leaders));
-        let unknown = search
-            .why_unknown(shows_leaders && self.hunt.nodes >= 3 && !self.hunt.has_fixed_leader());
+        let unknown = search.why_unknown(self.hunt.expects_failover());
         let (verdict, exit) = match &unknown {
             _ if self.hunt.stop.is_cancelled() => ("unknown", INTERRUPTED),
             Some(_) => ("unknown", UNKNOWN),

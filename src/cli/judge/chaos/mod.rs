@@ -24,18 +24,20 @@ use crate::cli::judge::sim::search_config;
 use crate::cli::shared::args::{duration, percent};
 use crate::cli::shared::client_command::ClientCommand;
 use crate::cli::shared::command_line::CommandLine;
-use crate::cli::shared::launch::Launch;
-use crate::cli::shared::server_args::UpShortcuts;
+use crate::cli::shared::notices::announce_servers;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
+use crate::cli::shared::subject_args::SubjectArgs;
 use crate::cli::shared::temporary_cluster::claim_unique_name;
+use crate::cli::shared::up_option;
 use crate::cli::shared::{CliError, GlobalArgs, client_command, out, target, temporary_cluster};
 use crate::hosts::client::control::{ControlClient, ControlError};
 use crate::hosts::cluster::boot::random_seed;
+use crate::hosts::launch::{Launch, Nodes};
 use crate::hosts::registry::StateFile;
 use crate::model::faults::target::Target;
 use crate::model::plan::Expect;
 use crate::model::wire::data::Consistency;
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::Subject;
 use crate::sim;
 use crate::trials::chaos::live::{LiveRun, LogFn};
 use crate::trials::chaos::measures::measure;
@@ -132,7 +134,7 @@ pub(crate) struct Chaos {
     #[arg(long, value_name = "FLAGS", allow_hyphen_values = true)]
     up: Option<String>,
     #[command(flatten)]
-    shortcuts: UpShortcuts,
+    subject: SubjectArgs,
     /// Run the schedule in the simulator, in virtual time
     #[arg(long)]
     sim: bool,
@@ -152,25 +154,15 @@ impl Chaos {
         self.clients.unwrap_or(5)
     }
 
-    /// Returns the flags of a temporary cluster, if the user asks for one.
-    fn flags(&self) -> Option<String> {
-        self.shortcuts.flags(self.up.as_deref())
-    }
-
     /// On a user's server or service, only the command sends requests.
-    fn for_store(&self, store: Option<&StoreInfo>) -> Result<Chaos, CliError> {
-        let is_users = |store: &&StoreInfo| {
-            store.capabilities.client.is_none()
-                && (store.capabilities.servers || store.programs.is_some())
-        };
-        let Some(store) = store.filter(is_users) else {
+    fn for_subject(&self, subject: Subject, name: &str) -> Result<Chaos, CliError> {
+        if !matches!(subject, Subject::Servers | Subject::Service) {
             return Ok(self.clone());
-        };
+        }
         if self.clients.is_some_and(|clients| clients > 0) || self.command.is_empty() {
-            let message = format!(
-                "chaos sends {} no request of its own, so only a command can judge it",
-                store.engine.replace('-', " ")
-            );
+            let name = name.replace('-', " ");
+            let message =
+                format!("chaos sends {name} no request of its own, so only a command can judge it");
             return Err(CliError::usage(message).hint("add -- COMMAND, and leave out --clients"));
         }
         let args = Chaos {
@@ -199,8 +191,8 @@ impl Chaos {
         }
     }
 
-    fn rate(&self, store: Option<&StoreInfo>) -> u64 {
-        self.rate.unwrap_or(default_rate(store))
+    fn rate(&self, subject: Subject) -> u64 {
+        self.rate.unwrap_or(default_rate(subject))
     }
 }
 
@@ -217,36 +209,38 @@ async fn run_chaos(args: &Chaos, global: &GlobalArgs) -> Result<(), CliError> {
     let command = ClientCommand::new(&args.command)?;
     out::check_writable(args.history.as_ref())?;
     out::check_writable(args.html.as_ref())?;
-    let launch = args
-        .flags()
-        .map(|flags| temporary_cluster::options(&flags, global))
-        .transpose()?;
-    let config = match &launch {
-        // An engine tells what it offers only once it runs.
-        Some(launch) if launch.store().is_some() || launch.sites.is_some() => None,
-        Some(launch) => Some(ClusterConfig::of_built_in(&launch.options)?),
+    let up = up_option::parse(args.up.as_deref(), &args.subject)?;
+    let launch = up.map(|up| up.launch(global)).transpose()?;
+    // Any other store than the built-in one tells what it offers only once it runs.
+    let (config, store) = match launch
+        .as_ref()
+        .map(|launch| (&launch.nodes, &launch.options))
+    {
+        Some((Nodes::BuiltIn, options)) => (Some(ClusterConfig::of_built_in(options)?), None),
+        Some((Nodes::Sites(_), _)) => (None, None),
+        Some((Nodes::Processes(spec), _)) => (None, Some(spec.store())),
+        Some((Nodes::Servers(servers), _)) => (None, Some(servers.store())),
         None => {
             let running = target::find_running(global)?;
             let config = ClusterConfig::fetch(&running.control).await;
-            Some(config.map_err(|error| running.to_error(error))?)
+            let config = config.map_err(|error| running.to_error(error))?;
+            let store = config.store.clone();
+            (Some(config), store)
         }
     };
-    if args.sim && config.as_ref().is_none_or(|config| config.store.is_some()) {
-        let store = config.and_then(|config| config.store);
-        let has_sites = launch.is_some_and(|launch| launch.sites.is_some())
-            || store.is_some_and(|store| store.has_sites());
-        let message = if has_sites {
-            "a multi-leader cluster cannot be simulated: the simulator runs only the modes with one leader"
-        } else {
-            "an engine cannot be simulated: its processes run only in real time"
-        };
+    let subject = launch
+        .as_ref()
+        .map_or(Subject::of(store.as_ref()), Launch::subject);
+    if let Some(why) = why_not_simulated(subject).filter(|_| args.sim) {
         let hint = "leave out --sim, or simulate the built-in store: --sim --up '--raft'";
-        return Err(CliError::usage(message).hint(hint));
+        return Err(CliError::usage(why).hint(hint));
     }
-    let store = config.as_ref().and_then(|config| config.store.clone());
-    let mut args = args.for_store(store.or(launch.as_ref().and_then(Launch::store)).as_ref())?;
+    let mut args = args.for_subject(subject, &store.unwrap_or_default().engine)?;
     if let Some(launch) = &launch {
-        launch.announce_servers("the faults may make the command repeat writes there");
+        announce_servers(
+            launch,
+            "the faults may make the command repeat writes there",
+        );
     }
     // From here on, the words of the command are only printed.
     args.command = launch.as_ref().map_or(args.command.clone(), |launch| {
@@ -259,6 +253,19 @@ async fn run_chaos(args: &Chaos, global: &GlobalArgs) -> Result<(), CliError> {
     {
         Some(planned) if args.sim => simulate(args, global, &planned),
         planned => live(args, global, launch, planned, command).await,
+    }
+}
+
+fn why_not_simulated(subject: Subject) -> Option<&'static str> {
+    use Subject::{Attached, BareEngine, BuiltIn, Engine, Program, Servers, Service, Sites};
+    match subject {
+        BuiltIn => None,
+        Sites => Some(
+            "a multi-leader cluster cannot be simulated: the simulator runs only the modes with one leader",
+        ),
+        Engine | BareEngine | Program | Service | Servers | Attached => {
+            Some("an engine cannot be simulated: its processes run only in real time")
+        }
     }
 }
 
@@ -307,16 +314,12 @@ async fn live(
     planned: Option<PlannedRun>,
     command: Option<ClientCommand<'_>>,
 ) -> Result<(), CliError> {
+    let subject = Subject::of(planned.as_ref().and_then(|it| it.store.as_ref()));
     // A command may use any key.
     let prefix = prefix(launch.as_ref().filter(|_| command.is_none()))?;
     let interrupted = listen_for_interrupt(
         global,
-        interrupt_message(
-            launch.is_some(),
-            planned.as_ref().is_some_and(PlannedRun::is_attached),
-            &prefix,
-            global,
-        ),
+        interrupt_message(launch.is_some(), subject.has_operator(), &prefix, global),
     )?;
     let command =
         command.map(|command| launch.as_ref().map_or(command, |launch| command.on(launch)));

@@ -16,6 +16,7 @@ use crate::hosts::cluster::boot::random_seed;
 use crate::hosts::tasks::layout::ClusterLayout;
 use crate::model::plan::{FaultKind, Plan};
 use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::Subject;
 use crate::trials::chaos::not_checked::NotChecked;
 use crate::trials::chaos::plan_generator;
 use crate::trials::chaos::store_plan::StoreOptions;
@@ -131,10 +132,8 @@ impl PlannedRun {
         }
     }
 
-    pub(super) fn is_attached(&self) -> bool {
-        self.store
-            .as_ref()
-            .is_some_and(|store| store.capabilities.attached)
+    pub(super) fn subject(&self) -> Subject {
+        Subject::of(self.store.as_ref())
     }
 
     /// Returns the name of the engine, or the mode of the built-in store.
@@ -172,7 +171,7 @@ const MAX_NODES: usize = 200;
 
 fn check_limits(args: &Chaos, config: &ClusterConfig) -> Result<(), CliError> {
     let operations = args
-        .rate(config.store.as_ref())
+        .rate(Subject::of(config.store.as_ref()))
         .saturating_mul(args.time.as_secs());
     if operations > MAX_OPERATIONS {
         let message =
@@ -215,7 +214,7 @@ fn plan_options(args: &Chaos, config: &ClusterConfig) -> plan_generator::ChaosOp
         targets: args.target.clone(),
         time: args.time.as_micros() as u64,
         clients: args.clients().into(),
-        rate: args.rate(config.store.as_ref()),
+        rate: args.rate(Subject::of(config.store.as_ref())),
         keys: args.keys.into(),
         expect: args.expect,
     }

@@ -33,7 +33,7 @@ use crate::trials::chaos::loss_causes::{LossGroup, explain_losses};
 use crate::trials::chaos::losses::Losses;
 use crate::trials::chaos::measures::Measures;
 use crate::trials::chaos::not_checked::{Check, NotChecked};
-use crate::trials::chaos::store_plan::{default_rate, extras_of, is_own_program};
+use crate::trials::chaos::store_plan::{default_rate, extras_of};
 use crate::trials::chaos::verdict::{BrokenPromise, Verdict};
 use crate::trials::harness::recorded_run::{RecordedFault, RecordedRun};
 
@@ -66,7 +66,7 @@ pub(super) fn announce(global: &GlobalArgs, planned: &PlannedRun, args: &Chaos) 
     let (plan, name) = (&planned.plan, planned.name(false));
     let load = format!(
         "{} operations a second by {} clients",
-        args.rate(planned.store.as_ref()),
+        args.rate(planned.subject()),
         args.clients()
     );
     let run = match (args.clients(), args.command.is_empty()) {
@@ -78,7 +78,7 @@ pub(super) fn announce(global: &GlobalArgs, planned: &PlannedRun, args: &Chaos) 
         ),
     };
     out::note(global, &run);
-    if planned.is_attached() {
+    if planned.subject().has_operator() {
         return out::note(
             global,
             "chaos injects no faults into an attached cluster: break it by other means now",
@@ -90,7 +90,7 @@ pub(super) fn announce(global: &GlobalArgs, planned: &PlannedRun, args: &Chaos) 
     out::note(global, "planned:");
     for TimedStep { at, step } in &plan.steps {
         let what = match step {
-            PlanStep::Fault { fault, .. } => extras_of(planned.store.as_ref(), fault)
+            PlanStep::Fault { fault, .. } => extras_of(planned.subject(), fault)
                 .describe(fault, &fault_text::describe(fault, plan.nodes)),
             PlanStep::Operate {
                 operation, target, ..
@@ -167,7 +167,7 @@ impl ChaosReport<'_> {
         let expected = self.expected();
         match (self.verdict(), allowed, self.losses.counted()) {
             // The author of a program asks whether it is correct.
-            ("kept", Some(allowed), _) if is_own_program(self.planned.store.as_ref()) => {
+            ("kept", Some(allowed), _) if self.planned.subject().is_users_program() => {
                 format!("{verdict}: {expected}; {allowed}")
             }
             ("kept", Some(allowed), _) => allowed,
@@ -180,15 +180,9 @@ impl ChaosReport<'_> {
         self.run.faults.iter().filter(|s| s.skip_reason.is_none())
     }
 
-    /// Without a store client, nothing else can be observed.
-    fn is_judged_by_command(&self) -> bool {
-        let store = self.planned.store.as_ref();
-        store.is_some_and(|store| store.capabilities.client.is_none())
-    }
-
     /// Describes the promise that was checked.
     fn expected(&self) -> String {
-        if self.is_judged_by_command() {
+        if self.planned.subject().is_judged_by_command() {
             return "success of the command".to_owned();
         }
         let promise = match self.planned.plan.expect {
@@ -219,11 +213,11 @@ impl ChaosReport<'_> {
         let mut all = judge.not_checked(self.run);
         // Without clients, only convergence is judged.
         all.retain(|one| self.args.clients() > 0 || one.what == Check::Convergence);
-        all.retain(|_| !self.is_judged_by_command());
+        all.retain(|_| !self.planned.subject().is_judged_by_command());
         all.extend(
             judge
                 .untested_faults(self.run)
-                .filter(|_| !self.is_judged_by_command()),
+                .filter(|_| !self.planned.subject().is_judged_by_command()),
         );
         all.extend_from_slice(&self.planned.gaps);
         all
@@ -256,7 +250,7 @@ impl ChaosReport<'_> {
         self.planned
             .store
             .as_ref()
-            .filter(|store| !store.has_sites())
+            .filter(|store| !store.subject().is_in_process())
             .map(|_| explain_losses(self.run, self.losses))
     }
 
@@ -324,12 +318,8 @@ impl ChaosReport<'_> {
         }
         lines.extend(self.gaps().iter().map(|gap| format!("  {gap}")));
         lines.extend(self.measured());
-        let can_hunt = !self.planned.is_attached()
-            && !self
-                .planned
-                .store
-                .as_ref()
-                .is_some_and(|store| store.has_sites());
+        let can_hunt =
+            !self.planned.subject().has_operator() && !self.planned.subject().has_sites();
         if self.verdict() == "kept" && can_hunt && self.args.command.is_empty() {
             lines.push("  random faults seldom make messages old; for schedules that do: cluster chaos --hunt --up '…'".to_owned());
         }
@@ -464,7 +454,7 @@ impl ChaosReport<'_> {
                 "    {:6.0} ms, from {:.3} s on, after: {}",
                 outage.lasted_ms,
                 outage.from_ms / 1e3,
-                after.unwrap_or(if self.planned.is_attached() {
+                after.unwrap_or(if self.planned.subject().has_operator() {
                     "no fault of chaos"
                 } else {
                     "no fault"
@@ -497,12 +487,12 @@ impl ChaosReport<'_> {
     /// Returns the command that repeats this run.
     fn repeat_command(&self) -> String {
         let args = self.args;
-        let command = match args.flags() {
-            Some(_) => CommandLine::new("chaos"),
+        let command = match args.up.is_some() || !args.subject.is_empty() {
+            true => CommandLine::new("chaos"),
             // Without --up, the running cluster determines the mode and the nodes, even with --sim.
-            None => CommandLine::for_cluster(self.global, "chaos"),
+            false => CommandLine::for_cluster(self.global, "chaos"),
         };
-        let store = self.planned.store.as_ref();
+        let subject = self.planned.subject();
         let targets: Vec<&str> = args.target.iter().map(Target::as_str).collect();
         let command = command
             .option("seed", self.planned.plan.seed)
@@ -514,7 +504,7 @@ impl ChaosReport<'_> {
             )
             .option_unless_default("target", targets.join(","), super::TARGETS.to_owned())
             .option_unless_default("clients", args.clients(), 5)
-            .option_unless_default("rate", args.rate(store), default_rate(store))
+            .option_unless_default("rate", args.rate(subject), default_rate(subject))
             .option_unless_default("keys", args.keys, 5)
             .option_unless_default("expect", name_of(args.expect), name_of(Expect::Promised))
             .option_unless_default(
@@ -527,7 +517,7 @@ impl ChaosReport<'_> {
             None => command,
         };
         let command = command.flag("sim", args.sim);
-        let command = args.shortcuts.repeat(args.up.as_deref(), command);
+        let command = args.subject.repeat(args.up.as_deref(), command);
         command.then_command(&args.command).to_string()
     }
 }

@@ -4,9 +4,9 @@ use serde::Serialize;
 
 use crate::base::text::format_count;
 use crate::cli::judge::sweep::Sweep;
-use crate::cli::shared::launch::Launch;
 use crate::hosts::cluster::requests::LoggedRequest;
 use crate::hosts::engines::Servers;
+use crate::hosts::launch::Launch;
 use crate::model::wire::triggers::Moment;
 use crate::trials::sweep::runner::Baseline;
 
@@ -31,7 +31,7 @@ impl Limits {
             .store
             .nodes
             .iter()
-            .zip(launch.servers.iter().flat_map(Servers::names))
+            .zip(launch.servers().into_iter().flat_map(Servers::names))
         {
             if requests.iter().all(|logged| logged.request.node != node.id) {
                 limits.doubts.push(format!("the command sent no request to {name} through the proxy; check where it takes that address from, or leave the server out"));

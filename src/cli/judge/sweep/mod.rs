@@ -20,14 +20,15 @@ use crate::cli::judge::sweep::shared::SharedRuns;
 use crate::cli::shared::args::{duration, one_of};
 use crate::cli::shared::client_command::ClientCommand;
 use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
-use crate::cli::shared::launch::Launch;
+use crate::cli::shared::notices::announce_servers;
 use crate::cli::shared::progress::Progress;
 use crate::cli::shared::report::INTERRUPTED;
-use crate::cli::shared::server_args::UpShortcuts;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
+use crate::cli::shared::subject_args::SubjectArgs;
 use crate::cli::shared::temporary_cluster::claim_unique_name;
-use crate::cli::shared::{CliError, GlobalArgs, out, temporary_cluster};
-use crate::model::wire::store::Capabilities;
+use crate::cli::shared::up_option;
+use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::hosts::launch::Launch;
 use crate::model::wire::triggers::{Moment, RequestFault};
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
 use crate::trials::sweep::point::Point;
@@ -64,7 +65,7 @@ pub(crate) struct Sweep {
     #[arg(long, value_name = "FLAGS", allow_hyphen_values = true)]
     up: Option<String>,
     #[command(flatten)]
-    shortcuts: UpShortcuts,
+    subject: SubjectArgs,
     /// Run this shell command before each run, with the same variables, to reset the data
     #[arg(long, value_name = "COMMAND")]
     before: Option<String>,
@@ -124,7 +125,10 @@ async fn sweep<'a>(args: &'a Sweep, global: &GlobalArgs) -> Result<Report<'a>, C
     out::check_writable(args.junit.as_ref())?;
     let launch = args.launch(global)?;
     let jobs = args.jobs(&launch)?;
-    launch.announce_servers("the sweep repeats the writes of the command there many times");
+    announce_servers(
+        &launch,
+        "the sweep repeats the writes of the command there many times",
+    );
     let stop = ShutdownSignal::new()?.into_token();
     let start = |recorder| {
         let mut launch = launch.clone();
@@ -132,6 +136,7 @@ async fn sweep<'a>(args: &'a Sweep, global: &GlobalArgs) -> Result<Report<'a>, C
         async {
             TemporaryCluster::boot_named(launch, claim_unique_name()?, CancellationToken::new())
                 .await
+                .map_err(CliError::from)
         }
         .boxed_local()
     };
@@ -144,11 +149,8 @@ async fn sweep<'a>(args: &'a Sweep, global: &GlobalArgs) -> Result<Report<'a>, C
         start: &start,
         command: &|cluster| for_cluster(command, cluster),
         before: &|cluster| Some(for_cluster(before?, cluster)),
-        servers: launch.servers.as_ref(),
-        failover: match launch.store() {
-            Some(store) => Duration::from_millis(store.timers.failover_ms),
-            None => 2 * launch.options.election_timeout,
-        },
+        servers: launch.servers(),
+        failover: launch.failover(),
         absence: args.absence,
         timeout: args.timeout,
         is_one_point: args.point.is_some(),
@@ -170,7 +172,7 @@ async fn sweep<'a>(args: &'a Sweep, global: &GlobalArgs) -> Result<Report<'a>, C
             format_count(baseline.run.requests.len(), "request", "requests"),
             baseline.run.took.as_secs_f64(),
             format_count(selection.points.len(), "point", "points"),
-            if launch.servers.is_some() {
+            if launch.servers().is_some() {
                 "a fault ends"
             } else {
                 "a node returns"
@@ -203,7 +205,7 @@ async fn sweep<'a>(args: &'a Sweep, global: &GlobalArgs) -> Result<Report<'a>, C
         .copied()
         .take_while(|_| is_in_time());
     let trying = async {
-        if launch.servers.is_some() {
+        if launch.servers().is_some() {
             let mut runs = SharedRuns {
                 runner: &runner,
                 baseline: &baseline,
@@ -261,21 +263,27 @@ impl From<RunError> for CliError {
 }
 
 impl Sweep {
+    fn up(&self) -> Option<&str> {
+        self.up
+            .as_deref()
+            .or(self.subject.is_empty().then_some(DEFAULT_UP))
+    }
+
     fn launch(&self, global: &GlobalArgs) -> Result<Launch, CliError> {
-        let flags = self.shortcuts.flags(self.up.as_deref());
-        let launch = temporary_cluster::options(flags.as_deref().unwrap_or(DEFAULT_UP), global)?;
+        let up = up_option::parse(self.up(), &self.subject)?;
+        let launch = up.expect("--up has a default").launch(global)?;
         if launch.options.data_dir.is_some() || launch.options.port != 0 {
             let error = CliError::usage("each run needs a fresh cluster on free ports");
             return Err(error.hint("leave --data-dir and --port out of --up"));
         }
-        let capabilities = launch.store().map(|store| store.capabilities);
+
         for fault in self
             .faults
             .iter()
             .copied()
             .chain(self.point.map(|point| point.fault))
         {
-            if let Some(why) = Capabilities::request_refusal(capabilities.as_ref(), fault) {
+            if let Some(why) = launch.subject().request_refusal(fault) {
                 return Err(CliError::usage(format!(
                     "the fault {} is not possible here",
                     name_of(fault)
@@ -288,12 +296,12 @@ impl Sweep {
 
     fn jobs(&self, launch: &Launch) -> Result<usize, CliError> {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        match (self.jobs, &launch.engine) {
-            (Some(2..), _) if launch.servers.is_some() => Err(CliError::usage(
+        match (self.jobs, launch.engine()) {
+            (Some(2..), _) if launch.servers().is_some() => Err(CliError::usage(
                 "the runs share your server, so they go one at a time",
             )
             .hint("leave out --jobs; or give each run a server of its own: --engine postgres")),
-            _ if launch.servers.is_some() => Ok(1),
+            _ if launch.servers().is_some() => Ok(1),
             (Some(jobs), _) => Ok(jobs.into()),
             (None, Some(engine)) if engine.recipe.nodes != Some(1) => Ok(cores),
             (None, _) => Ok((JOBS_PER_CORE * cores).min(64)),
@@ -302,8 +310,8 @@ impl Sweep {
 
     /// Real test suites run on these. On the other stores, every request has its points.
     fn groups_requests(&self, launch: &Launch) -> bool {
-        let engine = launch.engine.as_ref();
-        let takes_suites = launch.servers.is_some()
+        let engine = launch.engine();
+        let takes_suites = launch.servers().is_some()
             || engine.is_some_and(|spec| spec.is_service() || spec.recipe.reads_postgres());
         takes_suites && self.sample.is_none() && self.point.is_none()
     }
@@ -314,9 +322,7 @@ impl Sweep {
     }
 
     fn repeat_command(&self, launch: &Launch, point: Point) -> String {
-        let is_default = self.shortcuts.flags(self.up.as_deref()).is_none();
-        let up = self.up.as_deref().or(is_default.then_some(DEFAULT_UP));
-        let mut command = self.shortcuts.repeat(up, CommandLine::new("sweep"));
+        let mut command = self.subject.repeat(self.up(), CommandLine::new("sweep"));
         if let Some(before) = &self.before {
             command = command.option("before", launch.mask(before));
         }

@@ -7,8 +7,8 @@ use crate::base::rng::Rng;
 use crate::base::text::format_count;
 use crate::cli::judge::sweep::Sweep;
 use crate::cli::shared::CliError;
-use crate::cli::shared::launch::Launch;
 use crate::hosts::cluster::requests::{LoggedRequest, MAX_LOGGED_REQUESTS};
+use crate::hosts::launch::Launch;
 use crate::model::wire::triggers::{Moment, RequestFault};
 use crate::trials::sweep::point::{self, Point};
 use crate::trials::sweep::runner::Baseline;
@@ -76,7 +76,7 @@ impl Selection {
 
 fn check_requests(launch: &Launch, requests: &[LoggedRequest]) -> Result<(), CliError> {
     if requests.is_empty() {
-        let (message, hint) = match (&launch.servers, launch.variables.as_slice()) {
+        let (message, hint) = match (launch.servers(), launch.variables.as_slice()) {
             (None, []) => (
                 "the command sent no request, so there is nothing to try",
                 "take the addresses from CLUSTER_URLS, and connect over TCP".to_owned(),

@@ -5,11 +5,10 @@ use std::sync::Arc;
 
 use tokio_util::sync::CancellationToken;
 
-use crate::cli::shared::launch::Launch;
 use crate::cli::shared::temporary_cluster::TemporaryDirectory;
 use crate::cli::shared::{CliError, GlobalArgs, temporary_cluster};
 use crate::hosts::client::control::{ControlClient, ControlError};
-use crate::hosts::cluster::ClusterOptions;
+use crate::hosts::launch::Nodes;
 use crate::hosts::registry::{self, ClusterName, StateFileLock};
 use crate::model::wire::control::ClusterStatus;
 use crate::replica::multi_leader::Topology;
@@ -55,21 +54,11 @@ impl ExerciseCluster {
             ..GlobalArgs::default()
         };
         self.directory = TemporaryDirectory::for_scenario(scenario)?;
-        let options = ClusterOptions {
-            data_dir: self.directory.as_ref().map(TemporaryDirectory::path),
-            ..temporary_cluster::setup_options(&scenario.setup, &global)?
-        };
-        let booting = TemporaryCluster::boot_named(
-            Launch {
-                servers: None,
-                variables: Vec::new(),
-                options,
-                engine: None,
-                sites,
-            },
-            self.name_lock.clone(),
-            self.down.clone(),
-        );
+        let nodes = sites.map_or(Nodes::BuiltIn, Nodes::Sites);
+        let mut launch = temporary_cluster::launch(nodes, Some(&scenario.setup), &global);
+        launch.options.data_dir = self.directory.as_ref().map(TemporaryDirectory::path);
+        let booting =
+            TemporaryCluster::boot_named(launch, self.name_lock.clone(), self.down.clone());
         self.booted = Some(booting.await?);
         Ok(())
     }

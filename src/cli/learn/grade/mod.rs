@@ -10,16 +10,14 @@ use clap::{ArgGroup, Args, ValueHint};
 use futures_util::FutureExt;
 
 use crate::base::event::event_text::Lang;
-use crate::base::text::clean_lines;
 use crate::cli::learn::grade::report::Report;
 use crate::cli::shared::command_line::{CommandLine, name_of};
-use crate::cli::shared::launch::Launch;
 use crate::cli::shared::progress::Progress;
 use crate::cli::shared::report::INTERRUPTED;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
+use crate::cli::shared::subject_args::{ProgramArgs, with_needs};
 use crate::cli::shared::{CliError, GlobalArgs, out, temporary_cluster};
-use crate::hosts::cluster::ClusterOptions;
-use crate::hosts::engines::{EngineSpec, compose};
+use crate::hosts::engines::EngineSpec;
 use crate::trials::grade::grader::{GradeSetup, Grader};
 use crate::trials::grade::{Check, Graded, schedule, suite};
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
@@ -38,30 +36,17 @@ const MIN_NODES: usize = 3;
 ///
 /// Exit code 0: all checks passed; 1: one failed; 2: the command line or a file is wrong; 4: unknown; 130: interrupted.
 #[derive(Args)]
-#[command(group = ArgGroup::new("subject").required(true))]
+#[command(group = ArgGroup::new("subject").args(["exec", "compose"]).required(true))]
+#[command(mut_arg("services", with_needs))]
+#[command(mut_arg("routes", |arg| arg.help("Talk to the nodes as this file says, and skip the checks that need more (see: cluster init routes)")))]
 #[command(after_help = "Examples:
   cluster grade --exec 'python3 node.py'
   cluster grade --compose docker-compose.yml --lang fr
   cluster grade --exec 'node node.js' --level raft --junit grade.xml
   cluster grade --write-checks mine     then edit them, and use --checks mine")]
 pub(crate) struct Grade {
-    /// The shell command that starts one node
-    #[arg(long, value_name = "CMD", group = "subject")]
-    exec: Option<String>,
-    /// Take the nodes from a Compose file, and run them without Docker
-    #[arg(long, value_name = "FILE", group = "subject", value_hint = ValueHint::FilePath)]
-    compose: Option<PathBuf>,
-    /// Take only these services of the Compose file
-    #[arg(
-        long,
-        value_name = "NAMES",
-        requires = "compose",
-        value_delimiter = ','
-    )]
-    services: Vec<String>,
-    /// Talk to the nodes as this file says, and skip the checks that need more (see: cluster init routes)
-    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "write_checks")]
-    routes: Option<PathBuf>,
+    #[command(flatten)]
+    program: ProgramArgs,
     /// What to demand; each level includes those before it
     #[arg(long, value_enum, default_value = "chapter")]
     level: Level,
@@ -73,7 +58,7 @@ pub(crate) struct Grade {
     checks: Option<PathBuf>,
     /// Only copy the built-in checks into this folder; overwrites nothing
     #[arg(long, value_name = "DIR", group = "subject", value_hint = ValueHint::DirPath)]
-    #[arg(conflicts_with_all = ["level", "check", "checks", "junit", "pages"])]
+    #[arg(conflicts_with_all = ["level", "check", "checks", "junit", "pages", "routes"])]
     write_checks: Option<PathBuf>,
     /// How many checks run side by side
     #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u8).range(1..=64))]
@@ -100,34 +85,25 @@ pub(crate) async fn run(args: &Grade, global: &GlobalArgs) -> Result<(), CliErro
 }
 
 async fn grade(args: &Grade, global: &GlobalArgs) -> Result<(), CliError> {
-    let mut program = args.program(global)?;
-    if let Some(file) = &args.routes {
-        program = program.with_routes(file)?;
-    }
+    let program = args.program(global)?;
     let checks = folder::load(args.checks.as_deref(), &program, args.level, args.seed)?;
     let checks = args.select(checks)?;
     out::check_writable(args.junit.as_ref())?;
     let stop = ShutdownSignal::new()?.into_token();
     let progress = Progress::new(global);
-    let start = |setup: &Setup, engine, recorder| {
-        let launch = temporary_cluster::setup_options(setup, global).map(|options| Launch {
-            servers: None,
-            variables: Vec::new(),
-            options: ClusterOptions {
-                recorder: Some(recorder),
-                ..options
-            },
-            engine: Some(engine),
-            sites: None,
-        });
-        async { Ok(TemporaryCluster::start(launch?).await?) }.boxed_local()
+    let start = |setup: &Setup, engine: EngineSpec, recorder| {
+        let mut launch = temporary_cluster::launch(engine.into(), Some(setup), global);
+        launch.options.recorder = Some(recorder);
+        async {
+            TemporaryCluster::start(launch)
+                .await
+                .map_err(|error| error.to_string())
+        }
+        .boxed_local()
     };
     if program.has_routes() {
         // The first start tries the routes. It waits for a leader, which would spoil a check that measures an election.
-        let launch = Launch {
-            engine: Some(program.clone()),
-            ..temporary_cluster::options("", global)?
-        };
+        let launch = temporary_cluster::launch(program.clone().into(), None, global);
         let started = stop
             .run_until_cancelled(TemporaryCluster::start(launch))
             .await;
@@ -146,7 +122,7 @@ async fn grade(args: &Grade, global: &GlobalArgs) -> Result<(), CliError> {
         draw: &draw,
     });
     let mut report = Report::begin(args, global, &checks);
-    if args.routes.is_some() && args.level < Level::Raft && args.check.is_none() {
+    if args.program.routes.is_some() && args.level < Level::Raft && args.check.is_none() {
         out::note(
             global,
             "note: only --level raft looks for lost writes and stale reads",
@@ -175,30 +151,29 @@ async fn grade(args: &Grade, global: &GlobalArgs) -> Result<(), CliError> {
 
 impl Grade {
     fn program(&self, global: &GlobalArgs) -> Result<EngineSpec, CliError> {
-        if let Some(file) = &self.compose {
-            let compose = compose::load(file, &self.services)?;
-            for note in &compose.notes {
-                out::note(global, &clean_lines(note));
-            }
-            if compose.nodes.len() < MIN_NODES && self.checks.is_none() {
-                let message = format!(
-                    "the checks need at least {MIN_NODES} nodes, and {} has {}",
-                    file.display(),
-                    compose.nodes.len()
-                );
-                return Err(
-                    CliError::usage(message).hint("add services, or name the program with --exec")
-                );
-            }
-            return Ok(EngineSpec::of_nodes(compose.nodes));
+        let ProgramArgs { exec, compose, .. } = &self.program;
+        if exec.as_ref().is_some_and(|it| it.trim().is_empty()) {
+            return Err(
+                CliError::usage("--exec is empty").hint("for example: --exec 'python3 node.py'")
+            );
         }
-        let command = self
-            .exec
-            .as_deref()
-            .filter(|command| !command.trim().is_empty());
-        command.map(EngineSpec::exec).ok_or_else(|| {
-            CliError::usage("--exec is empty").hint("for example: --exec 'python3 node.py'")
-        })
+        let program = self
+            .program
+            .spec(true, global)?
+            .expect("clap requires a program");
+        let count = program.listed_nodes().map_or(MIN_NODES, <[_]>::len);
+        if let Some(file) = compose
+            .as_ref()
+            .filter(|_| count < MIN_NODES && self.checks.is_none())
+        {
+            let file = file.display();
+            let message =
+                format!("the checks need at least {MIN_NODES} nodes, and {file} has {count}");
+            return Err(
+                CliError::usage(message).hint("add services, or name the program with --exec")
+            );
+        }
+        Ok(program)
     }
 
     fn select(&self, mut checks: Vec<Check>) -> Result<Vec<Check>, CliError> {
@@ -233,21 +208,11 @@ impl Grade {
     }
 
     fn repeat_command(&self, check: &Check) -> String {
-        let mut command = CommandLine::new("grade");
-        if let Some(exec) = &self.exec {
-            command = command.option("exec", exec);
-        }
-        for (flag, path) in [
-            ("--compose", &self.compose),
-            ("--routes", &self.routes),
-            ("--checks", &self.checks),
-        ] {
-            if let Some(path) = path {
-                command = command.arg(flag).path(path);
-            }
+        let mut command = CommandLine::new("grade").options(self.program.given());
+        if let Some(folder) = &self.checks {
+            command = command.arg("--checks").path(folder);
         }
         command
-            .option_unless_default("services", self.services.join(","), String::new())
             .option_unless_default("level", name_of(self.level), name_of(Level::Chapter))
             .option("check", &check.table.id)
             .option_unless_default("seed", self.seed, DEFAULT_SEED)

@@ -95,12 +95,7 @@ async fn boot(args: &Attach, global: &GlobalArgs) -> Result<Arc<dyn NodeHost>, C
         out::warn(&format!("{WARNING}{}", clean(warning)));
     }
     let options = ClusterOptions {
-        name: global
-            .cluster
-            .clone()
-            .unwrap_or_default()
-            .as_str()
-            .to_owned(),
+        name: global.new_cluster_name(),
         recorder: (args.record > 0)
             .then(|| Recorder::new(args.record, |event| event_line(Lang::En, event))),
         ..ClusterOptions::default()

@@ -261,7 +261,7 @@ fn nodes(board: &Board, mut canvas: Canvas, height: usize) {
             (_, Some(Role::Candidate)) => ("?", CANDIDATE),
             (_, Some(Role::Follower)) => (" ", PLAIN),
             (NodeState::Paused, None) => ("‖", PAUSED),
-            (NodeState::Up, None) if board.store.is_some() => (" ", PLAIN),
+            (NodeState::Up, None) if board.subject().is_behind_gateway() => (" ", PLAIN),
             (_, None) => ("✗", DEAD),
         };
         let mut text = format!("{}{symbol} ", if is_selected { "▶" } else { " " });
@@ -360,8 +360,8 @@ fn remarks(board: &Board, node: &NodeEntry) -> Vec<Span<'static>> {
     if let Some(why) = &node.why {
         add(clean(split_crash(why).0), BAD);
     }
-    if let Some(view) =
-        view.filter(|_| board.store.is_none() && board.state.role(node) == Some(Role::Candidate))
+    if let Some(view) = view
+        .filter(|_| board.subject().shows_logs() && board.state.role(node) == Some(Role::Candidate))
     {
         let (votes, total) = (view.votes.len(), board.state.cluster.nodes.len());
         match view.asked.is_empty() {
@@ -549,13 +549,9 @@ fn event(line: &Line, since: Option<u64>, width: usize) -> Vec<Span<'static>> {
 }
 
 fn footer(board: &Board, mut canvas: Canvas) {
-    let is_attached = board
-        .store
-        .as_ref()
-        .is_some_and(|store| store.capabilities.attached);
     let spans = match &board.note {
         Some(note) => vec![Span::styled(format!(" {note}"), BOLD)],
-        None if is_attached => vec![Span::styled(ATTACHED_KEYS, SOFT)],
+        None if board.subject().has_operator() => vec![Span::styled(ATTACHED_KEYS, SOFT)],
         None => vec![Span::styled(KEYS, SOFT)],
     };
     canvas.write(0, spans);

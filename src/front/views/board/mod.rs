@@ -18,6 +18,7 @@ use crate::model::faults::Link;
 use crate::model::recording::{Content, Header, NodeEntry, Record, State};
 use crate::model::wire::control::NodeState;
 use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::Subject;
 use crate::model::wire::visible::Visible;
 
 pub use canvas::without_colours;
@@ -64,13 +65,17 @@ impl Board {
         self.store = store;
     }
 
+    fn subject(&self) -> Subject {
+        Subject::of(self.store.as_ref())
+    }
+
     fn visible(&self) -> Visible {
         Visible::of(self.store.as_ref())
     }
 
     /// The node of an engine is silent while its probes fail.
     fn node_state(&self, node: &NodeEntry) -> NodeState {
-        let is_probed = self.store.is_some() && self.visible().operations;
+        let is_probed = self.subject().is_behind_gateway() && self.visible().operations;
         match node.state {
             NodeState::Up if is_probed && !self.state.views.contains_key(&node.id) => {
                 NodeState::Silent
@@ -166,7 +171,7 @@ impl Board {
     /// Returns how long the cluster has been silent, in seconds, if that is too long for nodes that run.
     fn silence(&self) -> Option<u64> {
         // The views of an idle engine do not change.
-        if self.store.is_some() {
+        if self.subject().is_behind_gateway() {
             return None;
         }
         let heartbeat = self.header.as_ref()?.cluster.heartbeat_ms;

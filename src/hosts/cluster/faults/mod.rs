@@ -18,6 +18,7 @@ use crate::model::faults::target::{ResolvedRole, Resolver, Target};
 use crate::model::faults::{Fault, Link, LinkExtras, fault_text};
 use crate::model::wire::faults::{ActiveFault, FaultRequest, HealRequest, Healed, NO_PATHS};
 use crate::model::wire::store::{LinkControl, StoreInfo};
+use crate::model::wire::subject::Subject;
 
 /// The active faults, each with a unique name.
 #[derive(Debug, Default)]
@@ -122,7 +123,7 @@ impl FaultRegistry {
                 &context.nodes,
             )
         };
-        if let Some(store) = context.store.as_ref().filter(|store| store.has_sites()) {
+        if let Some(store) = context.store.as_ref().filter(|it| it.subject().has_sites()) {
             active.expect =
                 fault_text::expected_site_effect(&entry.fault, store.promise.siblings).to_owned();
         } else if let Some(store) = &context.store {
@@ -254,11 +255,7 @@ impl ClusterCore {
             .map_err(nodes::invalid_request)?;
         extras.hold.map_or(Ok(()), |hold| self.check_hold(hold))?;
         let store = self.host()?.store();
-        if extras.outage
-            && !store
-                .as_ref()
-                .is_some_and(|store| store.capabilities.servers)
-        {
+        if extras.outage && !Subject::of(store.as_ref()).faults_only_connections() {
             let why = "an outage is for a server that cluster does not run (--server, --env); kill the node instead";
             return Err(EngineError::Unsupported(why.to_owned()));
         }

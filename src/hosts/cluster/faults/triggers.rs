@@ -16,7 +16,6 @@ use crate::model::engine::{Caller, EngineError};
 use crate::model::faults::target::targets;
 use crate::model::faults::{Hold, LinkExtras, MessageSelector};
 use crate::model::wire::faults::{FaultRequest, NO_PATHS};
-use crate::model::wire::store::Capabilities;
 use crate::model::wire::triggers::{
     ClientRequest, Moment, NO_DURATION, RequestFault, TURN, Trigger, TriggerState,
 };
@@ -87,8 +86,7 @@ impl ClusterCore {
 
     fn check_moment(&self, trigger: &Trigger) -> Result<(), EngineError> {
         check_duration(trigger.for_ms)?;
-        let capabilities = self.host()?.store().map(|store| store.capabilities);
-        if let Some(why) = Capabilities::request_refusal(capabilities.as_ref(), trigger.fault) {
+        if let Some(why) = self.host()?.subject().request_refusal(trigger.fault) {
             return Err(EngineError::Unsupported(why.to_owned()));
         }
         if let Some(store) = self.host()?.store()
@@ -122,10 +120,7 @@ impl ClusterCore {
     /// Returns why no request to these nodes can fire `trigger`, or why its fault would do nothing.
     fn why_never(&self, trigger: &Trigger) -> Result<Option<String>, EngineError> {
         let host = self.host()?;
-        let (nodes, store) = (host.info().nodes, host.store());
-        let has_servers = store
-            .as_ref()
-            .is_some_and(|store| store.capabilities.servers);
+        let (nodes, subject) = (host.info().nodes, host.subject());
         if trigger.fault == RequestFault::Drop && trigger.for_ms.is_some() && !host.reads_postgres()
         {
             return Ok(Some(NO_DURATION.to_owned()));
@@ -147,23 +142,23 @@ impl ClusterCore {
                 .only
                 .iter()
                 .any(|it| matches!(it, MessageSelector::Path(_)));
-            return Ok((has_path && store.is_none()).then(|| NO_PATHS.to_owned()));
+            return Ok((has_path && !subject.is_behind_gateway()).then(|| NO_PATHS.to_owned()));
         }
         let lacks =
             |methods: &[&str]| trigger.method.is_some() && !trigger.has_method_among(methods);
-        let Some(store) = store.filter(|store| !store.capabilities.in_process) else {
+        let Some(store) = host.store().filter(|_| !subject.is_in_process()) else {
             let why = "the methods of the built-in store are GET, HEAD, PUT and DELETE";
             return Ok(lacks(&["GET", "HEAD", "PUT", "DELETE"]).then(|| why.to_owned()));
         };
         // Each server has a protocol of its own.
-        if has_servers && nodes.len() > 1 {
+        if subject.faults_only_connections() && nodes.len() > 1 {
             return Ok(None);
         }
         let scheme = nodes.first().and_then(|node| node.url.split(':').next());
         // The scheme describes only the client port.
         let has_one_port = store.addresses.values().all(BTreeMap::is_empty);
         let why = match scheme.unwrap_or_default() {
-            _ if store.programs.is_some() && trigger.has_method_among(&["OPTIONS"]) => {
+            _ if subject.is_users_program() && trigger.has_method_among(&["OPTIONS"]) => {
                 "OPTIONS does not count as a request".to_owned()
             }
             "http"

@@ -56,21 +56,17 @@ impl Servers {
             .to_owned(),
             capabilities: Capabilities {
                 client: None,
-                attached: false,
                 servers: true,
                 links: LinkControl::Bytes,
-                in_process: false,
                 wipe_refusal: Some(NOT_OUR_SERVER.to_owned()),
+                ..Capabilities::default()
             },
             promise: Promise {
                 text: names.join("; "),
                 ..Promise::default()
             },
             timers: TIMERS,
-            addresses: Default::default(),
-            sites: Vec::new(),
-            bypasses: Vec::new(),
-            programs: None,
+            ..StoreInfo::default()
         }
     }
 

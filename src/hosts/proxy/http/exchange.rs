@@ -18,7 +18,7 @@ use crate::hosts::cluster::holds::Held;
 use crate::hosts::proxy::Proxy;
 use crate::hosts::proxy::front::Route;
 use crate::hosts::proxy::sender::Sender;
-use crate::model::faults::{Cargo, Delivery, MessageClass, Subject};
+use crate::model::faults::{Cargo, Delivery, MessageClass, Topic};
 use crate::model::recording::http_messages::{HttpExchange, HttpPart, HttpRecord};
 use crate::model::wire::messages::DeliveryStatus;
 use crate::model::wire::triggers::{ClientRequest, Moment};
@@ -222,7 +222,7 @@ impl Exchange {
         let transmission = net.http_transmission(from, to, self.head.path(), frame.bytes.len());
         let caught = match transmission.delivery {
             Delivery::Drop => Ok(None),
-            _ => net.catch([from, to], Subject::of_path(self.head.path()), cargo),
+            _ => net.catch([from, to], Topic::of_path(self.head.path()), cargo),
         };
         let (
             Delivery::Deliver {

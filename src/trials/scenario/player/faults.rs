@@ -228,7 +228,7 @@ impl<D: ClusterDriver> Player<'_, D> {
     /// While other nodes are away, an engine's node may return from its revival before it listens.
     async fn await_start(&mut self, nodes: &[NodeId]) -> Result<(), StepError> {
         let began = Instant::now();
-        while self.driver.store().is_some() && began.elapsed() < START_TIMEOUT {
+        while self.driver.subject().is_behind_gateway() && began.elapsed() < START_TIMEOUT {
             let observed = self.observe().await?;
             let is_starting = |node: &NodeObservation| {
                 node.state == Liveness::Dead

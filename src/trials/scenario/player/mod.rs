@@ -18,6 +18,7 @@ use crate::model::faults::Fault;
 use crate::model::faults::target::{self, Target, join};
 use crate::model::plan::{AdminOperation, Micros};
 use crate::model::wire::outcome::Outcome;
+use crate::model::wire::visible::Visible;
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::{ClusterObservation, Liveness, NodeObservation};
 use crate::trials::harness::recorded_run::RecordedRun;
@@ -27,7 +28,7 @@ use crate::trials::scenario::check::CheckTable;
 use crate::trials::scenario::clients::{Kinds, Processes};
 use crate::trials::scenario::conditions::find_unmet;
 use crate::trials::scenario::extras::{Script, StepExtras};
-use crate::trials::scenario::failure::{Failure, Mismatch, Subject, words};
+use crate::trials::scenario::failure::{Concern, Failure, Mismatch, words};
 use crate::trials::scenario::findings::{Findings, ScheduleOutcome};
 use crate::trials::scenario::format::{ConditionTable, Span};
 use crate::trials::scenario::leaders::TermLeaders;
@@ -331,7 +332,7 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
 
     /// Takes the blame off the nodes if late messages can explain the failure of a check.
     fn unless_overloaded(&self, error: StepError) -> StepError {
-        let is_about_time = error.mismatch.subject != Subject::Answer
+        let is_about_time = error.mismatch.concern != Concern::Answer
             || error.mismatch.is_timeout
             || self.has_leader_changed == Some(true);
         if !self.is_check || error.is_final || !is_about_time || !self.pace.is_overloaded() {
@@ -357,7 +358,7 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
         Failure {
             line,
             done: script.said_before(position + usize::from(!error.is_before_action)),
-            hint: hint.filter(|_| !matches!(error.mismatch.subject, Subject::Crash(_))),
+            hint: hint.filter(|_| !matches!(error.mismatch.concern, Concern::Crash(_))),
             mismatch: *error.mismatch,
             since: self.acted_at,
         }
@@ -507,7 +508,7 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
             let message = format!("done after {took} s; expected at least {at_least} s");
             let expected = words!("at least {at_least} s", "au moins {at_least} s");
             let seen = words!("done after {took} s", "terminé après {took} s");
-            return Err(Mismatch::new(Subject::Answer, expected, seen)
+            return Err(Mismatch::new(Concern::Answer, expected, seen)
                 .worded(message)
                 .into());
         }
@@ -637,11 +638,7 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
         let nodes = self.selectors.resolve_all(targets, &observed)?;
         let names = join(&target::targets(&nodes), ", ");
         let (first_term, end) = (observed.term(), self.driver.now() + within);
-        let client = self
-            .driver
-            .store()
-            .map(|store| store.capabilities.client.as_ref());
-        let has_terms = client.is_none_or(|client| client.is_some_and(|it| it.terms));
+        let has_terms = Visible::of(self.driver.store()).terms;
         let old_term = (self.attempt.is_some() && has_terms).then_some(self.led_term);
         loop {
             let candidates = || observed.nodes.iter().filter(|it| nodes.contains(&it.id));
@@ -783,7 +780,7 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
             );
             return Err(StepError {
                 is_final: true,
-                ..Mismatch::new(Subject::Crash(id.clone()), expected, seen).into()
+                ..Mismatch::new(Concern::Crash(id.clone()), expected, seen).into()
             });
         }
         self.latest = self.attempt.map(|_| observed.clone());

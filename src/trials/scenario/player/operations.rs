@@ -19,7 +19,7 @@ use crate::trials::harness::final_reads::strongest_read;
 use crate::trials::scenario::clients::{Client, ClientsTable, Kinds, execute_until, invoke};
 use crate::trials::scenario::conditions::has_linearizable_reads_only;
 use crate::trials::scenario::failure::{
-    Mismatch, Subject, describe_expected, describe_result, words,
+    Concern, Mismatch, describe_expected, describe_result, words,
 };
 use crate::trials::scenario::format::ExpectedReply;
 use crate::trials::scenario::http::HttpTable;
@@ -42,10 +42,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         let began = self.driver.now();
         let end = began + within;
         let (mut repeats, mut turns) = (0, 0..);
-        let client = self
-            .driver
-            .store()
-            .and_then(|it| it.capabilities.client.as_ref());
+        let client = self.driver.store().and_then(|it| it.client());
         let takes_turns = operation.node == Target::Leader && client.is_some_and(|it| !it.leaders);
         loop {
             let observed = self.observe().await?;
@@ -109,7 +106,7 @@ impl<D: ClusterDriver> Player<'_, D> {
                     describe_result(&result),
                 ];
                 let mut mismatch =
-                    Mismatch::new(Subject::Answer, expected, Narration::join(&seen, " "))
+                    Mismatch::new(Concern::Answer, expected, Narration::join(&seen, " "))
                         .worded(what);
                 mismatch.is_timeout = is_unknown || had_no_effect;
                 return Err(mismatch.into());

@@ -1,0 +1,252 @@
+//! The flags that say what is under test. Each is declared here once.
+//!
+//! `grade` takes [`ProgramArgs`], and `run` takes [`StoreArgs`], which include those. `up`, `chaos` and `sweep` take all
+//! [`SubjectArgs`]. The last two also accept them inside `--up`, so they check the relations between flags only after
+//! they have merged both parts (`cli/shared/up_option.rs`).
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::builder::NonEmptyStringValueParser;
+use clap::{Arg, Args, ValueEnum, ValueHint};
+
+use crate::base::secrets::{mask_passwords, mask_urls};
+use crate::base::text::clean_lines;
+use crate::cli::shared::args::duration;
+use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
+use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::hosts::engines::{EngineSpec, compose};
+
+/// Flags that need one of some other flags.
+pub(super) const NEEDS: [(&str, &[&str]); 5] = [
+    ("settings", &["engine"]),
+    ("services", &["compose"]),
+    ("routes", &["exec", "compose"]),
+    ("contract", &["exec", "compose"]),
+    ("failover", &["exec", "compose"]),
+];
+
+/// Lets clap check [`NEEDS`], for a command that has no `--up`.
+pub(crate) fn with_needs(arg: Arg) -> Arg {
+    match NEEDS.iter().find(|(id, _)| arg.get_id() == id) {
+        Some((_, [only])) => arg.requires(only),
+        Some(_) => arg.requires("own"),
+        None => arg,
+    }
+}
+
+#[derive(Args, Clone)]
+pub(crate) struct ProgramArgs {
+    /// Run your own program as each node: a shell command that gets NODE_ID, PORT, PEERS, PEER_IDS and DATA_DIR. It runs
+    /// with your rights, without a sandbox
+    #[arg(long, value_name = "COMMAND", group = "own", conflicts_with = "compose", value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) exec: Option<String>,
+    /// Run the services of a Compose file as local processes, with your rights and without Docker
+    #[arg(long, value_name = "FILE", group = "own", value_hint = ValueHint::FilePath)]
+    pub(crate) compose: Option<PathBuf>,
+    /// Run only these services of the Compose file [default: all but those whose program is in an image]
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    services: Vec<String>,
+    /// Talk to your program as this file says, in place of the chapter's API (see: cluster init routes)
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    pub(crate) routes: Option<PathBuf>,
+}
+
+#[derive(Args, Clone)]
+pub(crate) struct StoreArgs {
+    /// Run another store as processes: etcd, redis, valkey, postgres, patroni, or a recipe FILE.toml (see: cluster engines)
+    #[arg(long, value_name = "NAME|FILE", conflicts_with_all = ["exec", "compose", "routes", "contract", "failover"])]
+    pub(crate) engine: Option<String>,
+    /// Pass a setting to the engine; PROCESS.NAME=VALUE goes to another process than its first
+    #[arg(long = "set", value_name = "NAME=VALUE", conflicts_with_all = ["exec", "compose"])]
+    pub(crate) settings: Vec<String>,
+    #[command(flatten)]
+    program: ProgramArgs,
+    /// What your own program offers and promises [default: chapter]
+    #[arg(long)]
+    pub(crate) contract: Option<Contract>,
+    /// How long your own program takes to replace a leader; faults and waits follow it [default: 8s]
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    failover: Option<Duration>,
+}
+
+#[derive(Clone, Copy, PartialEq, ValueEnum)]
+pub(crate) enum Contract {
+    /// Any service on PORT, by default one node; only your command judges it
+    None,
+    /// The chapter's API; the nodes converge
+    Chapter,
+    /// Also linearizable reads; no acknowledged write is lost
+    Raft,
+}
+
+#[derive(Args, Clone)]
+pub(crate) struct SubjectArgs {
+    #[command(flatten)]
+    pub(crate) store: StoreArgs,
+    /// Put the proxy in front of this server, which already runs; repeat it for several
+    #[arg(long = "server", value_name = "URL")]
+    pub(super) urls: Vec<String>,
+    /// Like --server, with the URL in this variable; the command gets it with another host and port. With --engine or
+    /// --exec, it only sets the variable
+    #[arg(long = "env", value_name = "NAME")]
+    pub(super) variables: Vec<String>,
+    /// Allow a server that is not at a loopback address
+    #[arg(long)]
+    pub(super) remote: bool,
+}
+
+/// Options with their values, for a command that repeats a run.
+type Given = Vec<(&'static str, String)>;
+
+fn given(options: impl IntoIterator<Item = (&'static str, Option<String>)>) -> Given {
+    let options = options.into_iter();
+    Vec::from_iter(options.filter_map(|(name, value)| Some((name, value?))))
+}
+
+impl ProgramArgs {
+    /// With `keeps_ports`, clients get the ports that a Compose file publishes.
+    pub(crate) fn spec(
+        &self,
+        keeps_ports: bool,
+        global: &GlobalArgs,
+    ) -> Result<Option<EngineSpec>, CliError> {
+        let spec = match (&self.exec, &self.compose) {
+            (Some(command), _) => EngineSpec::exec(command),
+            (None, Some(file)) => {
+                let compose = compose::load(file, &self.services)?;
+                for note in &compose.notes {
+                    out::note(global, &clean_lines(note));
+                }
+                compose.into_spec(keeps_ports)
+            }
+            (None, None) => return Ok(None),
+        };
+        Ok(Some(match &self.routes {
+            Some(file) => spec.with_routes(file)?,
+            None => spec,
+        }))
+    }
+
+    pub(crate) fn given(&self) -> Given {
+        let path = |file: &Option<PathBuf>| file.as_ref().map(|it| it.display().to_string());
+        let services = Some(self.services.join(",")).filter(|it| !it.is_empty());
+        given([
+            ("exec", self.exec.clone()),
+            ("compose", path(&self.compose)),
+            ("services", services),
+            ("routes", path(&self.routes)),
+        ])
+    }
+}
+
+impl StoreArgs {
+    /// Returns the user's program under its contract; `None` without `--exec` and `--compose`.
+    pub(crate) fn program(
+        &self,
+        keeps_ports: bool,
+        global: &GlobalArgs,
+    ) -> Result<Option<EngineSpec>, CliError> {
+        if self.contract == Some(Contract::None) && self.program.routes.is_some() {
+            let error = CliError::usage("with --contract none, cluster sends no request");
+            return Err(error.hint("leave out --routes"));
+        }
+        let spec = self.program.spec(keeps_ports, global)?;
+        let spec = spec.map(|spec| {
+            self.failover
+                .into_iter()
+                .fold(spec, EngineSpec::with_failover)
+        });
+        Ok(spec.map(|spec| match self.contract {
+            Some(Contract::Raft) => spec.with_raft_contract(),
+            Some(Contract::None) => spec.without_contract(self.failover),
+            Some(Contract::Chapter) | None => spec,
+        }))
+    }
+
+    pub(crate) fn given(&self) -> Given {
+        let mut all = given([("engine", self.engine.clone())]);
+        all.extend(self.settings.iter().map(|it| ("set", it.clone())));
+        all.extend(self.program.given());
+        all.extend(given([
+            ("contract", self.contract.map(name_of)),
+            ("failover", self.failover.map(format_duration)),
+        ]));
+        all
+    }
+}
+
+impl SubjectArgs {
+    /// A mistaken value may be a URL with its password, so no error quotes it.
+    pub(super) fn check_variables(&self) -> Result<(), CliError> {
+        let is_name = |name: &String| {
+            !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
+        };
+        if !self.variables.iter().all(is_name) {
+            let hint = "write --env DATABASE_URL, without $ or a value; or give the URL itself with --server";
+            return Err(CliError::usage("--env takes the name of a variable").hint(hint));
+        }
+        match (self.variables.iter().enumerate())
+            .find(|(at, name)| self.variables[..*at].contains(name))
+        {
+            Some((_, name)) => {
+                Err(CliError::usage(format!("--env {name} is given twice")).hint("give it once"))
+            }
+            None => Ok(()),
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.given().is_empty() && !self.remote
+    }
+
+    /// Leaves out `--remote`, which has no value, and masks the secrets.
+    pub(super) fn given(&self) -> Given {
+        let urls = self.urls.iter().map(|url| ("server", mask_urls(url)));
+        let names = self.variables.iter().map(|name| ("env", name.clone()));
+        let others = names.chain(self.store.given());
+        urls.chain(others.map(|(name, value)| (name, mask_passwords(&value))))
+            .collect()
+    }
+
+    /// Adds these options, and the flags of `--up`, to a command that repeats a run.
+    pub(crate) fn repeat(&self, up: Option<&str>, command: CommandLine) -> CommandLine {
+        let command = up.into_iter().fold(command, |command, flags| {
+            command.option_with_flags("up", &mask_servers(flags))
+        });
+        command.options(self.given()).flag("remote", self.remote)
+    }
+
+    /// Adds the flags of `other`. The caller has checked that no flag with one value is in both.
+    pub(super) fn merge(&mut self, other: SubjectArgs) {
+        let (
+            store,
+            StoreArgs {
+                engine,
+                settings,
+                program,
+                contract,
+                failover,
+            },
+        ) = (&mut self.store, other.store);
+        store.engine = store.engine.take().or(engine);
+        store.settings.extend(settings);
+        store.program.exec = store.program.exec.take().or(program.exec);
+        store.program.compose = store.program.compose.take().or(program.compose);
+        store.program.services.extend(program.services);
+        store.program.routes = store.program.routes.take().or(program.routes);
+        (store.contract, store.failover) =
+            (store.contract.or(contract), store.failover.or(failover));
+        self.urls.extend(other.urls);
+        self.variables.extend(other.variables);
+        self.remote |= other.remote;
+    }
+}
+
+/// Returns flags of `up` that may be printed.
+pub(super) fn mask_servers(flags: &str) -> String {
+    match flags.contains("--server") || flags.contains("--env") {
+        true => mask_urls(flags),
+        false => mask_passwords(flags),
+    }
+}

@@ -1,0 +1,96 @@
+//! `--up FLAGS`: the flags of a temporary cluster, in one word.
+//!
+//! The flags that say what is under test may also stand beside `--up`, where they need no quotes within quotes. Clap
+//! reads each part once. This module then checks the two parts against each other, with the relations that `up` declares.
+
+use clap::builder::Resettable;
+use clap::error::ErrorKind;
+use clap::parser::ValueSource;
+use clap::{Arg, ArgAction, Command, CommandFactory, FromArgMatches, Parser};
+
+use crate::cli::shared::CliError;
+use crate::cli::shared::error::clap_message;
+use crate::cli::shared::subject_args::{NEEDS, SubjectArgs, mask_servers};
+use crate::cli::shared::up_args::Up;
+
+#[derive(Parser)]
+#[command(name = "cluster up", no_binary_name = true)]
+struct Flags {
+    #[command(flatten)]
+    up: Up,
+}
+
+/// Returns the cluster that `--up` and the flags `beside` it describe; `None` if there are no such flags. It uses free
+/// ports unless the flags contain `--port`.
+pub(crate) fn parse(flags: Option<&str>, beside: &SubjectArgs) -> Result<Option<Up>, CliError> {
+    let mut names = Vec::from_iter(beside.given().into_iter().map(|(name, _)| name));
+    names.extend(beside.remote.then_some("remote"));
+    if flags.is_none() && names.is_empty() {
+        return Ok(None);
+    }
+    let place = flags.map_or(String::new(), |flags| format!("--up '{flags}': "));
+    let invalid = |why: &str| CliError::usage(mask_servers(&format!("{place}{why}")));
+    let words = shlex::split(flags.unwrap_or_default());
+    let words = words.ok_or_else(|| invalid("a closing quote is missing"))?;
+    let has_servers = !beside.urls.is_empty() || words.iter().any(|it| it.starts_with("--server"));
+    let refused = |kind, why: String| match kind {
+        ErrorKind::ArgumentConflict if has_servers => CliError::usage(why)
+            .hint("a cluster consists either of your servers, or of nodes that it starts"),
+        _ => invalid(&why).hint("see: cluster up --help"),
+    };
+    // What a flag needs may stand beside `--up`.
+    let mut command = NEEDS.iter().fold(Flags::command(), |command, (id, _)| {
+        command.mut_arg(id, |arg| arg.requires(Resettable::Reset))
+    });
+    let parsed = command.try_get_matches_from_mut(&words);
+    let parsed = parsed.and_then(|matches| Ok((Flags::from_arg_matches(&matches)?.up, matches)));
+    let (mut up, matches) = parsed.map_err(|error| refused(error.kind(), clap_message(&error)))?;
+    let is_inside = |id: &str| matches.value_source(id) == Some(ValueSource::CommandLine);
+    let inside = command
+        .get_arguments()
+        .filter(|arg| is_inside(arg.get_id().as_str()));
+    let outside = command
+        .get_arguments()
+        .filter(|arg| names.contains(&arg.get_long().unwrap_or_default()));
+    check_relations(&command, &Vec::from_iter(inside.chain(outside)))
+        .map_err(|(kind, why)| refused(kind, why))?;
+    // These would have no effect on a temporary cluster.
+    if let Some(flag) = ["control_port", "detach", "html"]
+        .into_iter()
+        .find(|id| is_inside(id))
+    {
+        let flag = flag.replace('_', "-");
+        return Err(invalid(&format!("--{flag} has no effect here")).hint("leave it out"));
+    }
+    if !up.command.is_empty() {
+        return Err(invalid("these are only flags")
+            .hint("put the command after the last --, outside the quotes"));
+    }
+    up.subject.merge(beside.clone());
+    Ok(Some(up.on_free_ports()))
+}
+
+/// Does for the `given` flags of both parts what clap does for one command line, in its words.
+fn check_relations(command: &Command, given: &[&Arg]) -> Result<(), (ErrorKind, String)> {
+    let excludes = |one: &Arg, other: &Arg| command.get_arg_conflicts_with(one).contains(&other);
+    for (position, one) in given.iter().enumerate() {
+        for other in &given[position + 1..] {
+            let why = if one == other && !matches!(one.get_action(), ArgAction::Append) {
+                format!("the argument '{one}' cannot be used multiple times")
+            } else if excludes(one, other) || excludes(other, one) {
+                format!("the argument '{one}' cannot be used with '{other}'")
+            } else {
+                continue;
+            };
+            return Err((ErrorKind::ArgumentConflict, why));
+        }
+    }
+    let find = |id: &str| given.iter().find(|arg| arg.get_id() == id);
+    for (id, needed) in NEEDS {
+        if let Some(arg) = find(id).filter(|_| needed.iter().all(|id| find(id).is_none())) {
+            let why = format!("the argument '{arg}' needs --{}", needed.join(" or --"));
+            return Err((ErrorKind::MissingRequiredArgument, why));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,124 @@
+//! Says what a new cluster runs, and boots it on the right host.
+//!
+//! A command reads its flags, or a scenario, into one [`Launch`]. From there on, it asks the [`Subject`] of its nodes.
+
+use std::ffi::OsString;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::base::secrets::mask_passwords;
+use crate::hosts::cluster::ClusterOptions;
+use crate::hosts::cluster::host::NodeHost;
+use crate::hosts::engines::{self, EngineSpec, Servers, StartError};
+use crate::hosts::sites::{self, SitesError};
+use crate::hosts::tasks::Cluster;
+use crate::model::wire::control::NodeAddress;
+use crate::model::wire::subject::Subject;
+use crate::replica::multi_leader::Topology;
+
+#[derive(Clone)]
+pub(crate) struct Launch {
+    pub(crate) nodes: Nodes,
+    /// Processes take only the name, the number of nodes, the directory, the port and the recorder from here.
+    pub(crate) options: ClusterOptions,
+    /// The variables of `--env`.
+    pub(crate) variables: Vec<String>,
+}
+
+/// Each host, with what it needs to start its nodes.
+#[derive(Clone)]
+pub(crate) enum Nodes {
+    BuiltIn,
+    /// This ignores the nodes and the mode in the options.
+    Sites(Topology),
+    Processes(Box<EngineSpec>),
+    Servers(Servers),
+}
+
+impl From<EngineSpec> for Nodes {
+    fn from(spec: EngineSpec) -> Nodes {
+        Nodes::Processes(Box::new(spec))
+    }
+}
+
+impl Launch {
+    pub(crate) fn subject(&self) -> Subject {
+        match &self.nodes {
+            Nodes::BuiltIn => Subject::BuiltIn,
+            Nodes::Sites(_) => Subject::Sites,
+            Nodes::Processes(spec) => spec.store().subject(),
+            Nodes::Servers(_) => Subject::Servers,
+        }
+    }
+
+    pub(crate) fn engine(&self) -> Option<&EngineSpec> {
+        match &self.nodes {
+            Nodes::Processes(spec) => Some(spec),
+            Nodes::BuiltIn | Nodes::Sites(_) | Nodes::Servers(_) => None,
+        }
+    }
+
+    /// Returns the servers whose data outlives the cluster, and belongs to the user.
+    pub(crate) fn servers(&self) -> Option<&Servers> {
+        match &self.nodes {
+            Nodes::Servers(servers) => Some(servers),
+            Nodes::BuiltIn | Nodes::Sites(_) | Nodes::Processes(_) => None,
+        }
+    }
+
+    /// Returns the usual time from the loss of a leader to a new one.
+    pub(crate) fn failover(&self) -> Duration {
+        match &self.nodes {
+            Nodes::BuiltIn | Nodes::Sites(_) => 2 * self.options.election_timeout,
+            Nodes::Processes(spec) => spec.store().failover(),
+            Nodes::Servers(servers) => servers.store().failover(),
+        }
+    }
+
+    /// Returns the variables of a command besides those that every cluster sets.
+    pub(crate) fn variables(&self, nodes: &[NodeAddress]) -> Vec<(String, String)> {
+        let with_first_url = |name: &String| (name.clone(), nodes[0].url.clone());
+        match self.servers() {
+            Some(servers) => servers.variables(nodes),
+            None => self.variables.iter().map(with_first_url).collect(),
+        }
+    }
+
+    /// Returns `text` without the secrets of the user's servers.
+    pub(crate) fn mask(&self, text: &str) -> String {
+        match self.servers() {
+            Some(servers) => servers.secrets().mask(text),
+            None => mask_passwords(text),
+        }
+    }
+
+    pub(crate) fn mask_words(&self, words: &[OsString]) -> Vec<OsString> {
+        let mask = |word: &OsString| Some(self.mask(word.to_str()?).into());
+        Vec::from_iter(words.iter().map(|word| mask(word).unwrap_or(word.clone())))
+    }
+
+    /// `notify` gets what the user should know of a boot that has succeeded.
+    pub(crate) async fn boot(self, notify: fn(String)) -> Result<Arc<dyn NodeHost>, StartError> {
+        let (options, foreign) = (self.options, |what, hint| {
+            StartError::failed("foreign-disk", what, hint)
+        });
+        match self.nodes {
+            Nodes::BuiltIn => match options.data_dir.as_deref().and_then(engines::stored_engine) {
+                Some((engine, _)) => Err(foreign(
+                    format!("--data-dir holds the data of {engine}"),
+                    "nothing was changed; add --engine, --exec or --compose as before, or choose another --data-dir",
+                )),
+                None => Ok(Cluster::boot(options).await?),
+            },
+            Nodes::Sites(topology) => sites::boot(topology, options).await.map_err(|error| match error {
+                SitesError::Boot(error) => error.into(),
+                SitesError::ForeignDirectory(what) => foreign(
+                    what,
+                    "nothing was changed; start it with the options that it had, or choose another --data-dir",
+                ),
+            }),
+            Nodes::Processes(spec) => engines::boot(*spec, &options, notify).await,
+            Nodes::Servers(servers) => servers.boot(&options, notify).await,
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! What is under test.
+//!
+//! The flags decide the subject of a new cluster (`hosts/launch.rs`), and [`Subject::of`] reads that of a running one
+//! from its description. Other code asks the questions below, or matches on all variants. No question has a default
+//! answer, so the compiler lists what a new subject needs.
+
+use Subject::{Attached, BareEngine, BuiltIn, Engine, Program, Servers, Service, Sites};
+
+use crate::model::wire::store::StoreInfo;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Subject {
+    /// Our own nodes, with one leader.
+    BuiltIn,
+    /// Our own nodes, with a leader in each site: `--leaders`.
+    Sites,
+    /// Another store, which a recipe starts: `--engine`.
+    Engine,
+    /// The same, if the recipe names no store client.
+    BareEngine,
+    /// A store that the user wrote: `--exec` or `--compose`.
+    Program,
+    /// A program of the user whose routes we do not know, as with `--contract none`.
+    Service,
+    /// Servers that the user runs, behind our proxy: `--server` or `--env`.
+    Servers,
+    /// A cluster that someone else runs, and whose clients do not pass our proxy: `cluster attach`.
+    Attached,
+}
+
+impl StoreInfo {
+    pub(crate) fn subject(&self) -> Subject {
+        match (&self.programs, self.client()) {
+            _ if self.capabilities.attached => Attached,
+            _ if self.capabilities.servers => Servers,
+            _ if self.capabilities.in_process => Sites,
+            (None, Some(_)) => Engine,
+            (None, None) => BareEngine,
+            (Some(_), Some(_)) => Program,
+            (Some(_), None) => Service,
+        }
+    }
+}
+
+impl Subject {
+    /// Only the built-in store has no description, because its mode says everything.
+    pub(crate) fn of(store: Option<&StoreInfo>) -> Subject {
+        store.map_or(BuiltIn, StoreInfo::subject)
+    }
+
+    /// Whether the nodes report their logs, their votes and their lost writes, so that we need not infer those.
+    pub(crate) fn shows_logs(self) -> bool {
+        match self {
+            BuiltIn => true,
+            Sites | Engine | BareEngine | Program | Service | Servers | Attached => false,
+        }
+    }
+
+    /// Whether we see the nodes only through the gateway and its probes. A failure may then be that of our client.
+    pub(crate) fn is_behind_gateway(self) -> bool {
+        match self {
+            Sites | Engine | BareEngine | Program | Service | Servers | Attached => true,
+            BuiltIn => false,
+        }
+    }
+
+    /// Whether the nodes run inside this program, which can then break their clocks and disks.
+    pub(crate) fn is_in_process(self) -> bool {
+        match self {
+            BuiltIn | Sites => true,
+            Engine | BareEngine | Program | Service | Servers | Attached => false,
+        }
+    }
+
+    /// Whether the nodes are programs that the user wrote. Their timers are slow, and their failures need advice.
+    pub(crate) fn is_users_program(self) -> bool {
+        match self {
+            Program | Service => true,
+            BuiltIn | Sites | Engine | BareEngine | Servers | Attached => false,
+        }
+    }
+
+    /// Whether each site has a leader, so that several leaders are normal.
+    pub(crate) fn has_sites(self) -> bool {
+        match self {
+            Sites => true,
+            BuiltIn | Engine | BareEngine | Program | Service | Servers | Attached => false,
+        }
+    }
+
+    /// Whether someone else injects the faults, at times that we do not know.
+    pub(crate) fn has_operator(self) -> bool {
+        match self {
+            Attached => true,
+            BuiltIn | Sites | Engine | BareEngine | Program | Service | Servers => false,
+        }
+    }
+
+    /// Whether faults break only the connections of clients. An outage then takes the place of a kill.
+    pub(crate) fn faults_only_connections(self) -> bool {
+        match self {
+            Servers => true,
+            BuiltIn | Sites | Engine | BareEngine | Program | Service | Attached => false,
+        }
+    }
+
+    /// Whether we send no operations of our own, so that only the user's command can judge a run.
+    pub(crate) fn is_judged_by_command(self) -> bool {
+        match self {
+            BareEngine | Service | Servers => true,
+            BuiltIn | Sites | Engine | Program | Attached => false,
+        }
+    }
+}
