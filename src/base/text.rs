@@ -169,6 +169,19 @@ pub fn join_names(names: &[String]) -> String {
     }
 }
 
+/// Formats a duration without spaces, as flags need it: `1m30s`.
+pub(crate) fn format_duration(time: std::time::Duration) -> String {
+    humantime::format_duration(time)
+        .to_string()
+        .replace(' ', "")
+}
+
+/// Returns the name of a value as the command line takes it.
+pub(crate) fn name_of(value: impl clap::ValueEnum) -> String {
+    let value = value.to_possible_value();
+    value.map_or_else(String::new, |value| value.get_name().to_owned())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

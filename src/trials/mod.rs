@@ -4,7 +4,8 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `sweep` | runs a user's client once for each fault at each moment of each request |
+//! | `sweep` | judges how a user's client behaves after each fault at each moment of each request |
+//! | `points` | runs a command on a cluster with one fault in each run; chooses the points, and keeps the budget |
 //! | `grade` | plays checks on a student's node side by side, and explains their failures |
 //! | `hunt` | plays short schedules until one breaks the promise, and writes it as a scenario |
 //! | `compare` | measures all modes side by side |
@@ -17,5 +18,6 @@ pub mod compare;
 pub(crate) mod grade;
 pub mod harness;
 pub(crate) mod hunt;
+pub(crate) mod points;
 pub mod scenario;
 pub(crate) mod sweep;

@@ -10,8 +10,9 @@ use serde_json::json;
 
 use crate::base::event::Event;
 use crate::base::event::event_text::Lang;
-use crate::base::text::{clean, format_count};
+use crate::base::text::clean;
 use crate::check::history::Call;
+use crate::cli::shared::args::seed_or_random;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::report::{
     broken_promise, promise, repeat_line, run_name, to_sentence, verdict_name, verdict_reason,
@@ -23,7 +24,6 @@ use crate::cli::shared::temporary_cluster::{TemporaryDirectory, remove_directory
 use crate::cli::shared::{CliError, GlobalArgs, out, report, temporary_cluster};
 use crate::front::views::chaos::RunPage;
 use crate::front::views::page::Tone;
-use crate::hosts::cluster::boot::random_seed;
 use crate::hosts::engines::EngineSpec;
 use crate::hosts::launch::Nodes;
 use crate::model::plan::{Expect, Plan};
@@ -91,19 +91,14 @@ pub(crate) async fn run(args: &Run, global: &GlobalArgs) -> Result<(), CliError>
         return print_checked(&args.file, &scenario, global);
     }
     out::check_writable(args.html.as_ref())?;
-    let seed = match (args.seed, args.sim) {
-        (Some(seed), _) => seed,
-        (None, true) => 1,
-        // At most six digits, so that it is easy to type.
-        (None, false) => random_seed()? % 1_000_000,
-    };
+    let seed = seed_or_random(args.seed.or(args.sim.then_some(1)))?;
     let plan = scenario::plan(&scenario, seed);
-    let count = format_count(plan.nodes, "node", "nodes");
-    let name = match &nodes {
-        Nodes::BuiltIn | Nodes::Servers(_) => run_name(&plan, args.sim),
-        Nodes::Sites(sites) => format!("{sites}, {count}, seed {seed}"),
-        Nodes::Processes(spec) => format!("{}, {count}, seed {seed}", spec.recipe.name),
+    let store_name = match &nodes {
+        Nodes::BuiltIn | Nodes::Servers(_) => plan.mode.to_string(),
+        Nodes::Sites(sites) => sites.to_string(),
+        Nodes::Processes(spec) => spec.recipe.name.clone(),
     };
+    let name = run_name(&store_name, plan.nodes, seed, args.sim);
     announce(&scenario, &name, global);
     let log = |line: &str| out::note(global, line);
     let ((played, findings), recorded, store) = match args.sim {

@@ -7,6 +7,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum};
 
 use crate::cli::shared::CliError;
+use crate::hosts::cluster::boot::{BootError, random_seed};
 use crate::hosts::registry::ClusterName;
 
 pub(crate) const GLOBAL: &str = "Global options";
@@ -57,6 +58,11 @@ impl GlobalArgs {
         }
         .write_global();
     }
+}
+
+/// A random seed has at most six digits, so that it is easy to type.
+pub(crate) fn seed_or_random(seed: Option<u64>) -> Result<u64, BootError> {
+    seed.map_or_else(|| Ok(random_seed()? % 1_000_000), Ok)
 }
 
 /// Parses a duration above zero and up to a day, such as `50ms` or `2s`.

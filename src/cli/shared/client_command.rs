@@ -22,6 +22,7 @@ use crate::hosts::launch::Launch;
 use crate::hosts::process::{Process, STOP_GRACE, find_program};
 use crate::hosts::registry::StateFile;
 use crate::model::wire::store::StoreInfo;
+use crate::trials::points::runner::ClientOf;
 
 /// The exit codes of shells for a program that cannot start, and for one that does not exist.
 const CANNOT_START: u8 = 126;
@@ -105,24 +106,24 @@ impl<'a> ClientCommand<'a> {
     }
 
     /// Puts a shell above the command. That gives it no input, and joins its two outputs.
-    pub(crate) fn below_shell(self, state: &StateFile, store: Option<&StoreInfo>) -> Command {
-        let mut command = Command::new("/bin/sh");
-        command
-            .args([
-                "-c",
-                "exec </dev/null 2>/dev/null; \"$@\" 2>&1; exit $?",
-                "sh",
-            ])
-            .args(self.words);
-        self.set_variables(&mut command, state, store);
-        command
+    pub(crate) fn client_of(self, launch: &'a Launch) -> ClientOf<'a> {
+        Box::new(move |cluster| {
+            let mut command = Command::new("/bin/sh");
+            let script = "exec </dev/null 2>/dev/null; \"$@\" 2>&1; exit $?";
+            command.args(["-c", script, "sh"]).args(self.words);
+            let store = cluster.host().store();
+            self.on(launch)
+                .set_variables(&mut command, &cluster.state, store.as_ref());
+            command
+        })
     }
 }
 
 /// A command that shares our terminal.
 pub(crate) struct ForegroundCommand {
     command: Command,
-    prints_to_stderr: bool,
+    /// Sends its standard output to our standard error, which keeps a report in JSON apart from it.
+    pub(crate) prints_to_stderr: bool,
 }
 
 fn environment(state: &StateFile, store: Option<&StoreInfo>) -> Vec<(String, OsString)> {
@@ -164,11 +165,6 @@ fn path_with_this_program() -> Option<(String, OsString)> {
     let path = std::env::var_os("PATH")?;
     let path = std::env::join_paths(std::env::split_paths(&path).chain([directory]));
     Some(("PATH".to_owned(), path.ok()?))
-}
-
-/// Sends the standard output of `command` to our standard error, which keeps a report in JSON apart from it.
-pub(crate) fn print_to_stderr(command: &mut ForegroundCommand) {
-    command.prints_to_stderr = true;
 }
 
 /// Returns the exit code that a shell would report.

@@ -1,10 +1,7 @@
 //! Turns the user's arguments back into the commands that hints and reports suggest.
 
-use std::time::Duration;
-
-use clap::ValueEnum;
-
 pub(crate) use crate::base::shell::CommandLine;
+pub(crate) use crate::base::text::{format_duration, name_of};
 use crate::cli::shared::GlobalArgs;
 use crate::model::faults::fault_text;
 use crate::model::wire::faults::ActiveFault;
@@ -29,17 +26,4 @@ pub(crate) fn add_cluster_name(faults: &mut [ActiveFault], global: &GlobalArgs) 
         active.undo =
             fault_text::heal_command_in(global.cluster_name(), &active.fault, &active.name);
     }
-}
-
-/// Formats a duration without spaces, as flags need it: `1m30s`.
-pub(crate) fn format_duration(time: Duration) -> String {
-    humantime::format_duration(time)
-        .to_string()
-        .replace(' ', "")
-}
-
-/// Returns the name of a value as the command line takes it.
-pub(crate) fn name_of(value: impl ValueEnum) -> String {
-    let value = value.to_possible_value();
-    value.map_or_else(String::new, |value| value.get_name().to_owned())
 }

@@ -47,12 +47,6 @@ impl Advice {
     }
 }
 
-impl From<CliError> for String {
-    fn from(error: CliError) -> String {
-        error.into_message()
-    }
-}
-
 impl CliError {
     /// Creates an error with exit code 1: the command failed.
     pub(crate) fn new(code: &'static str, message: impl Into<String>) -> CliError {

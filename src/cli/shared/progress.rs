@@ -1,19 +1,20 @@
 //! The last line of a terminal, which names the checks or the points that run.
 
 use std::cell::{Cell, RefCell};
-use std::convert::Infallible;
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
 
 use crate::base::text::cut;
 use crate::cli::shared::{GlobalArgs, out};
+use crate::trials::points::schedule::Progress;
 
 const REDRAW_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How often a log gets the summary.
 const NOTE_INTERVAL: Duration = Duration::from_secs(10);
 
-pub(crate) struct Progress {
+pub(crate) struct ProgressLine<'a> {
+    global: &'a GlobalArgs,
     is_shown: bool,
     began: Instant,
     running: RefCell<Vec<String>>,
@@ -21,10 +22,30 @@ pub(crate) struct Progress {
     noted: Cell<Instant>,
 }
 
-impl Progress {
-    pub(crate) fn new(global: &GlobalArgs) -> Progress {
+impl Progress for ProgressLine<'_> {
+    fn begin(&self, name: &str) {
+        self.running.borrow_mut().push(name.to_owned());
+    }
+
+    fn end(&self, name: &str) {
+        self.running.borrow_mut().retain(|other| other != name);
+    }
+
+    /// Shows `summary` before the running work. Without a terminal, prints it as a note now and then.
+    fn summarize(&self, summary: String) {
+        if !self.is_shown && self.noted.get().elapsed() >= NOTE_INTERVAL {
+            self.noted.set(Instant::now());
+            out::note(self.global, &summary);
+        }
+        self.summary.replace(summary + "  ");
+    }
+}
+
+impl ProgressLine<'_> {
+    pub(crate) fn new(global: &GlobalArgs) -> ProgressLine<'_> {
         let is_dumb = std::env::var_os("TERM").is_some_and(|name| name == "dumb");
-        Progress {
+        ProgressLine {
+            global,
             is_shown: std::io::stderr().is_terminal()
                 && !(is_dumb || global.quiet || global.verbose),
             began: Instant::now(),
@@ -34,31 +55,21 @@ impl Progress {
         }
     }
 
-    /// Shows `summary` before the running work. Without a terminal, prints it as a note now and then.
-    pub(crate) fn set_summary(&self, global: &GlobalArgs, summary: String) {
-        if !self.is_shown && self.noted.get().elapsed() >= NOTE_INTERVAL {
-            self.noted.set(Instant::now());
-            out::note(global, &summary);
-        }
-        self.summary.replace(summary + "  ");
-    }
-
-    /// Lists `id` while `work` runs.
-    pub(crate) async fn during<T>(&self, id: &str, work: impl Future<Output = T>) -> T {
-        self.running.borrow_mut().push(id.to_owned());
-        let result = work.await;
-        self.running.borrow_mut().retain(|other| other != id);
-        result
-    }
-
-    pub(crate) async fn redraw(&self) -> Infallible {
+    /// Draws the line again and again while `work` runs.
+    pub(crate) async fn show_during<T>(&self, work: impl Future<Output = T>) -> T {
+        let mut work = std::pin::pin!(work);
         loop {
-            tokio::time::sleep(REDRAW_INTERVAL).await;
-            let seconds = self.began.elapsed().as_secs();
+            if let Ok(result) = tokio::time::timeout(REDRAW_INTERVAL, &mut work).await {
+                self.clear();
+                return result;
+            }
+            let (seconds, running) = (
+                self.began.elapsed().as_secs(),
+                self.running.borrow().join(", "),
+            );
             self.draw(&format!(
-                "… {seconds} s  {}{}",
-                self.summary.borrow(),
-                self.running.borrow().join(", ")
+                "… {seconds} s  {}{running}",
+                self.summary.borrow()
             ));
         }
     }

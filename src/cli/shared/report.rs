@@ -1,6 +1,7 @@
 //! What the reports of `chaos`, `run`, `check`, `sim` and `compare` have in common.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::path::Path;
 
 use serde::Serialize;
@@ -40,10 +41,10 @@ pub(crate) fn finish(
 }
 
 /// Describes a run: `raft + quorum, 5 nodes, seed 7, simulated`.
-pub(crate) fn run_name(plan: &Plan, is_simulated: bool) -> String {
-    let nodes = format_count(plan.nodes, "node", "nodes");
+pub(crate) fn run_name(store: &dyn Display, nodes: usize, seed: u64, is_simulated: bool) -> String {
+    let nodes = format_count(nodes, "node", "nodes");
     let simulated = if is_simulated { ", simulated" } else { "" };
-    format!("{}, {nodes}, seed {}{simulated}", plan.mode, plan.seed)
+    format!("{store}, {nodes}, seed {seed}{simulated}")
 }
 
 /// Counts the writes of a run by their outcome.

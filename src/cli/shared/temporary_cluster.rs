@@ -65,6 +65,11 @@ pub(crate) fn claim_unique_name() -> Result<Arc<StateFileLock>, StartError> {
     Ok(registry::claim_name(&name)?.into())
 }
 
+/// Boots a cluster that the user's command finds under a name of its own.
+pub(crate) async fn boot_unique(launch: Launch) -> Result<TemporaryCluster, StartError> {
+    TemporaryCluster::boot_named(launch, claim_unique_name()?, CancellationToken::new()).await
+}
+
 impl TemporaryCluster {
     /// Boots a cluster, and waits until all nodes follow one leader.
     pub(crate) async fn boot(launch: Launch) -> Result<TemporaryCluster, StartError> {

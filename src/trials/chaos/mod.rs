@@ -7,7 +7,8 @@
 //!    it in virtual time. At the end both heal all faults, wait until the cluster settles, and read
 //!    every key.
 //! 3. Both return a [`RecordedRun`](crate::trials::harness::recorded_run::RecordedRun). [`measures`] and [`losses`] evaluate it,
-//!    and [`verdict`] judges it with the code that also judges simulated runs.
+//!    and [`verdict`] judges it with the code that also judges simulated runs. `trial` joins these steps, and adds
+//!    the exit code of a user's command.
 //!
 //! A client that gets no response to a read soon tries another node and avoids the silent one for a
 //! while. Otherwise a single paused node would block all clients.
@@ -25,6 +26,7 @@ mod availability;
 pub mod clients;
 #[cfg(test)]
 mod engine_tests;
+mod evidence;
 mod explanation;
 pub mod live;
 pub(crate) mod loss_causes;
@@ -39,4 +41,5 @@ pub(crate) mod reach;
 mod siblings;
 pub mod simulated;
 pub(crate) mod store_plan;
+pub(crate) mod trial;
 pub mod verdict;

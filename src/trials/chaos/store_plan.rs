@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use clap::ValueEnum;
-
+use crate::base::text::name_of;
 use crate::model::faults::target::Target;
 use crate::model::faults::{DiskDamage, Fault, LinkExtras, LinkFault};
 use crate::model::plan::{FaultKind, Plan};
@@ -111,11 +110,11 @@ impl StoreOptions<'_> {
         let possible = FaultKind::ALL
             .into_iter()
             .filter(|kind| refusal(*kind).is_none());
-        let possible: Vec<String> = possible.map(name).collect();
+        let possible: Vec<String> = possible.map(name_of).collect();
         Err(PlanRefusal {
             message: format!(
                 "none of these faults is possible; {}: {reason}",
-                name(*kind)
+                name_of(*kind)
             ),
             hint: match possible.as_slice() {
                 [] => "leave out --faults".to_owned(),
@@ -137,11 +136,6 @@ pub(crate) fn extras_of(subject: Subject, fault: &Fault) -> LinkExtras {
             && matches!(fault, Fault::Client { fault, .. } if fault.cut),
         ..LinkExtras::default()
     }
-}
-
-fn name(kind: FaultKind) -> String {
-    let value = kind.to_possible_value().expect("no kind is hidden");
-    value.get_name().to_owned()
 }
 
 /// Returns why the store cannot have a typical fault of this kind.

@@ -55,6 +55,18 @@ pub(crate) enum Verdict {
     Unknown,
 }
 
+impl Verdict {
+    /// Returns the verdict of a whole grading, in which `count` counts the checks with each verdict.
+    pub(crate) fn overall(count: impl Fn(Verdict) -> usize) -> Verdict {
+        let decisive = [Verdict::Failed, Verdict::Unknown, Verdict::Passed];
+        // The routes may allow no check at all.
+        decisive
+            .into_iter()
+            .find(|it| count(*it) > 0)
+            .unwrap_or(Verdict::Unknown)
+    }
+}
+
 /// The result of a check.
 pub(crate) struct Graded<'a> {
     pub(crate) check: &'a Check,

@@ -162,6 +162,16 @@ fn lack_in(refusal: &str) -> &str {
     }
 }
 
+/// Keeps the check with the id `only`, or else those that `level` demands.
+pub(crate) fn select(checks: &mut Vec<Check>, only: Option<&str>, level: Level) {
+    let lacking = checks.iter().filter(|it| it.lack.is_some());
+    let lacking = Vec::from_iter(lacking.map(|it| it.table.id.clone()));
+    checks.retain(|Check { table, .. }| match only {
+        Some(id) => table.id == id,
+        None => table.level <= level && table.instead_of.iter().all(|id| lacking.contains(id)),
+    });
+}
+
 fn validate(check: &Check, all: &[Check]) -> Result<(), String> {
     let CheckTable {
         id, level, needs, ..

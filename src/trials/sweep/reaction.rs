@@ -1,15 +1,8 @@
 //! Tells from the requests after a fault what the client did about it.
 
 use crate::hosts::cluster::requests::LoggedRequest;
-use crate::model::wire::triggers::{
-    ClientRequest, MESSAGE, Moment, Protocol, RequestFault, SUBSCRIPTIONS,
-};
-use crate::trials::sweep::point::Point;
-
-/// Client libraries of Redis send these by themselves, on a new connection or to find a node.
-const HANDSHAKE: [&str; 10] = [
-    "AUTH", "CLIENT", "COMMAND", "HELLO", "INFO", "PING", "READONLY", "ROLE", "SELECT", "SENTINEL",
-];
+use crate::model::wire::triggers::{ClientRequest, MESSAGE, Moment, RequestFault, SUBSCRIPTIONS};
+use crate::trials::points::point::Point;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reaction {
@@ -21,17 +14,6 @@ pub(super) enum Reaction {
 }
 
 impl ClientRequest {
-    pub(super) fn is_handshake(&self) -> bool {
-        match self.protocol {
-            Protocol::Redis => HANDSHAKE.contains(&&*self.method),
-            Protocol::Postgres => matches!(
-                &*self.method,
-                "CONNECT" | "BEGIN" | "ROLLBACK" | "SET" | "SHOW" | "EMPTY"
-            ),
-            _ => self.is_read() && self.path.as_deref() == Some("/status"),
-        }
-    }
-
     /// A client may send a script once as text, and once by its hash.
     fn kind(&self) -> &str {
         self.method.strip_suffix("SHA").unwrap_or(&self.method)

@@ -8,6 +8,7 @@ use serde_json::json;
 
 use crate::base::text::{clean, format_count};
 use crate::cli::judge::chaos::Chaos;
+use crate::cli::shared::args::seed_or_random;
 use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
 use crate::cli::shared::report::{
     BROKEN, INTERRUPTED, UNKNOWN, broken_promise, repeat_line, to_sentence, verdict_reason,
@@ -19,7 +20,6 @@ use crate::cli::shared::{CliError, GlobalArgs, out, report, temporary_cluster};
 use crate::front::views::chaos::RunPage;
 use crate::front::views::intervals;
 use crate::front::views::page::Tone;
-use crate::hosts::cluster::boot::random_seed;
 use crate::hosts::engines::EngineSpec;
 use crate::hosts::launch::Launch;
 use crate::model::plan::Expect;
@@ -85,11 +85,7 @@ pub(super) async fn run(args: &Chaos, global: &GlobalArgs) -> Result<(), CliErro
         failover: launch.failover().max(MIN_FAILOVER),
         store: engine.map(EngineSpec::store),
         nodes,
-        seed: match args.seed {
-            Some(seed) => seed,
-            // At most six digits, so that it is easy to type.
-            None => random_seed()? % 1_000_000,
-        },
+        seed: seed_or_random(args.seed)?,
         boot: &boot,
         progress: &|line| out::note(global, &clean(line)),
         log: &|line| out::detail(global, &clean(line.trim_start_matches('\n'))),
@@ -205,8 +201,7 @@ struct HuntReport<'a> {
 
 impl HuntReport<'_> {
     fn name(&self) -> String {
-        let nodes = format_count(self.hunt.nodes, "node", "nodes");
-        format!("{}, {nodes}, seed {}", self.store, self.hunt.seed)
+        report::run_name(&self.store, self.hunt.nodes, self.hunt.seed, false)
     }
 
     fn hunt_command(&self) -> String {

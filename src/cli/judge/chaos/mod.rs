@@ -1,14 +1,11 @@
 //! `chaos`: injects random faults into a cluster, and checks whether it keeps its promises.
 
-mod command;
-mod evidence;
 mod hunt;
 mod planning;
 mod report;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
-use std::process::ExitStatus;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -17,37 +14,32 @@ use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::Lang;
 use crate::base::task;
-use crate::cli::judge::chaos::evidence::CommandEvidence;
-use crate::cli::judge::chaos::planning::{ClusterConfig, PlannedRun};
+use crate::trials::chaos::trial::{PlannedRun, PlayError};
+
+use crate::cli::judge::chaos::planning::ClusterConfig;
 use crate::cli::judge::chaos::report::ChaosReport;
 use crate::cli::judge::sim::search_config;
 use crate::cli::shared::args::{duration, percent};
-use crate::cli::shared::client_command::ClientCommand;
+use crate::cli::shared::client_command::{ClientCommand, Signals};
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::notices::announce_servers;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::subject_args::SubjectArgs;
 use crate::cli::shared::temporary_cluster::claim_unique_name;
 use crate::cli::shared::up_option;
-use crate::cli::shared::{CliError, GlobalArgs, client_command, out, target, temporary_cluster};
-use crate::hosts::client::control::{ControlClient, ControlError};
+use crate::cli::shared::{CliError, GlobalArgs, out, target, temporary_cluster};
+use crate::hosts::client::control::ControlClient;
 use crate::hosts::cluster::boot::random_seed;
 use crate::hosts::launch::{Launch, Nodes};
-use crate::hosts::registry::StateFile;
 use crate::model::faults::target::Target;
 use crate::model::plan::Expect;
 use crate::model::wire::data::Consistency;
 use crate::model::wire::subject::Subject;
 use crate::sim;
-use crate::trials::chaos::live::{LiveRun, LogFn};
-use crate::trials::chaos::measures::measure;
+use crate::trials::chaos::live::LiveRun;
 use crate::trials::chaos::members;
-use crate::trials::chaos::reach::store_after;
-use crate::trials::chaos::simulated;
 use crate::trials::chaos::store_plan::default_rate;
-use crate::trials::chaos::verdict::{BrokenPromise, Verdict};
 use crate::trials::harness::observer::describe_error;
-use crate::trials::harness::recorded_run::RecordedRun;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
 
 /// The default faults: all except changes of members.
@@ -273,36 +265,13 @@ fn why_not_simulated(subject: Subject) -> Option<&'static str> {
 const LEAD_TIME: Duration = Duration::from_secs(1);
 
 fn simulate(args: &Chaos, global: &GlobalArgs, planned: &PlannedRun) -> Result<(), CliError> {
-    let (plan, judge) = (&planned.plan, planned.judge(args));
-    let simulated = simulated::play(plan);
-    let began = Instant::now();
-    let (losses, measures) = (judge.losses(&simulated.run), measure(&simulated.run));
-    let verdict = match &simulated.violation {
-        // If the operations of the clients also show a violation, it comes with an explanation.
-        Some(violation) => match judge.verdict(&simulated.run, &losses, &measures) {
-            Verdict::Broken(broken) if broken.explanation.is_some() => Verdict::Broken(broken),
-            _ => Verdict::Broken(BrokenPromise::new(
-                violation.invariant,
-                violation.what.clone(),
-            )),
-        },
-        None if simulated.is_undecided => Verdict::Unknown("not decided in time".to_owned()),
-        None => judge.verdict(&simulated.run, &losses, &measures),
-    };
+    let record = |_| sim::recording::record(&planned.plan, |event| Lang::En.sentence(event), true);
     let report = ChaosReport {
         args,
         global,
-        judging: began.elapsed(),
         planned,
-        run: &simulated.run,
-        losses: &losses,
-        measures: &measures,
-        verdict: &verdict,
-        command_status: None,
-        recorded: args
-            .html
-            .as_ref()
-            .map(|_| sim::recording::record(plan, |event| Lang::En.sentence(event), true)),
+        result: &planned.simulate(),
+        recorded: args.html.as_ref().map(record),
     };
     report.write()
 }
@@ -314,12 +283,14 @@ async fn live(
     planned: Option<PlannedRun>,
     command: Option<ClientCommand<'_>>,
 ) -> Result<(), CliError> {
-    let subject = Subject::of(planned.as_ref().and_then(|it| it.store.as_ref()));
+    let has_operator = planned
+        .as_ref()
+        .is_some_and(|it| it.subject().has_operator());
     // A command may use any key.
     let prefix = prefix(launch.as_ref().filter(|_| command.is_none()))?;
     let interrupted = listen_for_interrupt(
         global,
-        interrupt_message(launch.is_some(), subject.has_operator(), &prefix, global),
+        interrupt_message(launch.is_some(), has_operator, &prefix, global),
     )?;
     let command =
         command.map(|command| launch.as_ref().map_or(command, |launch| command.on(launch)));
@@ -340,56 +311,58 @@ async fn live(
         Some(booted) => (booted.control.clone(), booted.state.clone()),
         None => target::find_running(global).map(|running| (running.control, running.state))?,
     };
-    let setup = LiveSetup {
-        control: control.clone(),
-        command: command.zip(Some(state)),
-        prefix,
-        interrupted,
+    let played = async {
+        let mut planned = match planned {
+            Some(planned) => planned,
+            None => {
+                let config = ClusterConfig::fetch(&control).await;
+                PlannedRun::announce(
+                    args,
+                    global,
+                    config.map_err(|it| PlayError(describe_error(it)))?,
+                )?
+            }
+        };
+        let live = live_run(global, &planned, control.clone(), prefix, interrupted);
+        let command = command.map(|command| command.direct(&state, planned.store.as_ref()));
+        let running = command.map(async |mut command| {
+            command.prints_to_stderr = global.json;
+            Signals::listen()?.run(command, None).await
+        });
+        let started = Instant::now();
+        let played = planned.play(&live, running).await?;
+        let recorded = match args.html {
+            Some(_) => control
+                .recorded_text(started.elapsed() + LEAD_TIME)
+                .await
+                .ok(),
+            None => None,
+        };
+        Ok::<_, CliError>((planned, played, recorded))
     };
-    let played = plan_and_play(args, global, planned, setup).await;
+    let played = played.await;
     match (booted, &played) {
         (Some(booted), _) => booted.stop().await,
-        (None, Ok(played)) => {
-            let log = |line: &str| out::note(global, line);
-            members::restore(&control, &played.run, &log).await;
+        (None, Ok((_, played, _))) => {
+            members::restore(&control, &played.run, &|line| out::note(global, line)).await;
         }
         (None, Err(_)) => {}
     }
-    let PlayedRun {
-        planned,
-        run,
-        recorded,
-        command_status,
-    } = played?;
-    let (began, judge) = (Instant::now(), planned.judge(args));
-    let (losses, measures) = (judge.losses(&run), measure(&run));
-    let mut verdict = match args.clients() {
-        0 => judge.convergence(&run),
-        _ => judge.verdict(&run, &losses, &measures),
-    };
-    // A fault that reaches only a part of a node may be why the command failed.
-    if let Some(status) = command_status.filter(|_| judge.bypass().is_none()) {
-        let store = planned.store.as_ref();
-        let is_judged_alone = store.is_some_and(|store| store.capabilities.client.is_none());
-        verdict = if is_judged_alone && !status.success() && run.faults.is_empty() {
-            Verdict::Unknown("the command failed before the first fault; first make it pass: cluster up … -- COMMAND".to_owned())
-        } else {
-            command::verdict(verdict, &run, status)
-        };
-    }
+    let (planned, played, recorded) = played?;
     let report = ChaosReport {
         args,
         global,
-        judging: began.elapsed(),
         planned: &planned,
-        run: &run,
-        losses: &losses,
-        measures: &measures,
-        verdict: &verdict,
-        command_status,
+        result: &planned.conclude(played),
         recorded,
     };
     report.write()
+}
+
+impl From<PlayError> for CliError {
+    fn from(PlayError(why): PlayError) -> CliError {
+        CliError::new("chaos-failed", why)
+    }
 }
 
 /// Returns a token that Ctrl-C cancels. A second Ctrl-C prints `last_message` and ends the process.
@@ -409,84 +382,6 @@ fn listen_for_interrupt(
         );
     });
     Ok(interrupted)
-}
-
-struct PlayedRun {
-    planned: PlannedRun,
-    run: RecordedRun,
-    /// The text of the cluster's recording, if the run is drawn and there is one.
-    recorded: Option<String>,
-    command_status: Option<ExitStatus>,
-}
-
-async fn plan_and_play(
-    args: &Chaos,
-    global: &GlobalArgs,
-    planned: Option<PlannedRun>,
-    setup: LiveSetup<'_>,
-) -> Result<PlayedRun, CliError> {
-    let control = setup.control.clone();
-    let failed = |error: ControlError| CliError::new("chaos-failed", describe_error(error));
-    let mut planned = match planned {
-        Some(planned) => planned,
-        None => PlannedRun::announce(
-            args,
-            global,
-            ClusterConfig::fetch(&control).await.map_err(failed)?,
-        )?,
-    };
-    let started = Instant::now();
-    let traffic_before = control.traffic().await.map_err(failed)?;
-    let ((mut run, command_status), traffic_at_first_fault) = {
-        let mut traffic = None;
-        let sampling = async {
-            let first = planned.plan.steps.first().map_or(0, |step| step.at);
-            tokio::time::sleep(Duration::from_micros(first)).await;
-            traffic = control.traffic().await.ok().flatten();
-            std::future::pending::<std::convert::Infallible>().await
-        };
-        let played = tokio::select! {
-            played = play(global, &planned, setup) => played?,
-            never = sampling => match never {},
-        };
-        (played, traffic)
-    };
-    if command_status.is_some() {
-        let evidence = CommandEvidence {
-            control: &control,
-            store: planned.store.as_ref(),
-            has_clients: args.clients() > 0,
-            nodes: planned.plan.nodes,
-            traffic_before,
-            traffic_at_first_fault,
-        };
-        planned.gaps = evidence.collect(&mut run).await;
-    }
-    if let Some(store) = &mut planned.store {
-        // The proxy sees bytes, and counts no messages.
-        run.messages = None;
-        // The cuts of the run may have revealed bypasses.
-        match store_after(&control, &run).await {
-            Ok(Some(latest)) => *store = latest,
-            _ => {
-                let why = "the control server does not answer".to_owned();
-                run.final_state.not_observed.get_or_insert(why);
-            }
-        }
-    }
-    let recorded = match args.html {
-        Some(_) => control
-            .recorded_text(started.elapsed() + LEAD_TIME)
-            .await
-            .ok(),
-        None => None,
-    };
-    Ok(PlayedRun {
-        planned,
-        run,
-        recorded,
-        command_status,
-    })
 }
 
 /// Returns a prefix for the keys and the idempotency keys of this run. On a cluster with data it is random, so that the
@@ -526,48 +421,25 @@ fn interrupt_message(
     format!("stopped without a verdict{left}")
 }
 
-struct LiveSetup<'a> {
-    control: ControlClient,
-    command: Option<(ClientCommand<'a>, StateFile)>,
-    /// See [`prefix`].
-    prefix: String,
-    interrupted: CancellationToken,
-}
-
-async fn play(
+fn live_run(
     global: &GlobalArgs,
     planned: &PlannedRun,
-    setup: LiveSetup<'_>,
-) -> Result<(RecordedRun, Option<ExitStatus>), CliError> {
+    control: ControlClient,
+    prefix: String,
+    interrupted: CancellationToken,
+) -> LiveRun {
     let (log_args, progress_args) = (global.clone(), global.clone());
-    let log: LogFn = Arc::new(move |line| out::note(&log_args, line));
-    let live = LiveRun {
+    LiveRun {
         plan: planned.plan.clone(),
-        control: setup.control,
-        prefix: setup.prefix,
-        log,
+        control,
+        prefix,
+        log: Arc::new(move |line| out::note(&log_args, line)),
         progress: Box::new(move |invoked, completed| {
-            out::detail(
-                &progress_args,
-                &format!("{invoked} operations invoked, {completed} completed"),
-            );
+            let line = format!("{invoked} operations invoked, {completed} completed");
+            out::detail(&progress_args, &line);
         }),
-        interrupted: setup.interrupted,
-    };
-    let Some((command, state)) = setup.command else {
-        let played = live.play().await;
-        return Ok((
-            played.map_err(|error| CliError::new("chaos-failed", error.to_string()))?,
-            None,
-        ));
-    };
-    let store = planned.store.as_ref();
-    let mut command = command.direct(&state, store);
-    if global.json {
-        client_command::print_to_stderr(&mut command);
+        interrupted,
     }
-    let (run, status) = command::play_under(&live, command).await?;
-    Ok((run, Some(status)))
 }
 
 #[cfg(test)]

@@ -4,23 +4,22 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::base::text::{clean, format_count};
+use crate::base::text::clean;
 use crate::base::types::{Config, Mode, RaftOptions};
 use crate::cli::judge::chaos::{Chaos, FAULTS, report};
 use crate::cli::judge::sim::search_config::format_kinds;
+use crate::cli::shared::args::seed_or_random;
 use crate::cli::shared::report::run_name;
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::hosts::client::control::{ControlClient, ControlError};
 use crate::hosts::cluster::ClusterOptions;
-use crate::hosts::cluster::boot::random_seed;
 use crate::hosts::tasks::layout::ClusterLayout;
-use crate::model::plan::{FaultKind, Plan};
+use crate::model::plan::FaultKind;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
-use crate::trials::chaos::not_checked::NotChecked;
 use crate::trials::chaos::plan_generator;
 use crate::trials::chaos::store_plan::StoreOptions;
-use crate::trials::chaos::verdict::Judge;
+use crate::trials::chaos::trial::PlannedRun;
 use crate::trials::harness::recorded_run::RecordedRun;
 
 /// The configuration of the cluster under test.
@@ -76,15 +75,6 @@ impl ClusterConfig {
     }
 }
 
-pub(super) struct PlannedRun {
-    pub(super) plan: Arc<Plan>,
-    pub(super) store: Option<StoreInfo>,
-    /// The kinds of faults that the store cannot have, each with the reason.
-    pub(super) left_out: Vec<(FaultKind, String)>,
-    /// What the run could not observe of the user's command.
-    pub(super) gaps: Vec<NotChecked>,
-}
-
 impl PlannedRun {
     /// Makes the plan, and prints it.
     pub(super) fn announce(
@@ -93,11 +83,7 @@ impl PlannedRun {
         config: ClusterConfig,
     ) -> Result<PlannedRun, CliError> {
         check_limits(args, &config)?;
-        let seed = match args.seed {
-            Some(seed) => seed,
-            // At most six digits, so that it is easy to type.
-            None => random_seed()? % 1_000_000,
-        };
+        let seed = seed_or_random(args.seed)?;
         let store = StoreOptions {
             store: config.store.as_ref(),
             consistency: args.consistency,
@@ -113,27 +99,18 @@ impl PlannedRun {
             plan: Arc::new(generated.plan),
             store: config.store,
             left_out: generated.left_out,
-            gaps: Vec::new(),
+            has_clients: args.clients() > 0,
+            consistency: args.consistency,
+            min_availability: args.min_availability,
         };
-        let uncheckable = planned.judge(args).why_uncheckable(&RecordedRun::default());
-        let uncheckable = uncheckable.filter(|_| args.clients() > 0);
+        let uncheckable = planned.judge().why_uncheckable(&RecordedRun::default());
+        let uncheckable = uncheckable.filter(|_| planned.has_clients);
         notes.extend(uncheckable.map(|why| format!("this run cannot pass; {why}")));
         for note in notes {
             out::note(global, &clean(&note));
         }
         report::announce(global, &planned, args);
         Ok(planned)
-    }
-
-    pub(super) fn judge(&self, args: &Chaos) -> Judge<'_> {
-        Judge {
-            consistency: args.consistency,
-            ..Judge::new(&self.plan, self.store.as_ref())
-        }
-    }
-
-    pub(super) fn subject(&self) -> Subject {
-        Subject::of(self.store.as_ref())
     }
 
     /// Returns the name of the engine, or the mode of the built-in store.
@@ -143,11 +120,12 @@ impl PlannedRun {
     }
 
     pub(super) fn name(&self, is_simulated: bool) -> String {
-        if self.store.is_none() {
-            return run_name(&self.plan, is_simulated);
-        }
-        let nodes = format_count(self.plan.nodes, "node", "nodes");
-        format!("{}, {nodes}, seed {}", self.store_name(), self.plan.seed)
+        run_name(
+            &self.store_name(),
+            self.plan.nodes,
+            self.plan.seed,
+            is_simulated,
+        )
     }
 
     /// Names the faults that are left out, in one line for each reason.

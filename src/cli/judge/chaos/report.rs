@@ -1,8 +1,6 @@
 //! The report of a chaos run, as text, JSON or a page.
 
 use std::path::Path;
-use std::process::ExitStatus;
-use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::{Value as Json, json};
@@ -10,7 +8,6 @@ use serde_json::{Value as Json, json};
 use crate::base::text::{clean, format_count};
 use crate::check::History;
 use crate::cli::judge::chaos::Chaos;
-use crate::cli::judge::chaos::planning::PlannedRun;
 use crate::cli::judge::sim::search_config::format_kinds;
 use crate::cli::shared::client_command::exit_code;
 use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
@@ -28,26 +25,20 @@ use crate::model::faults::target::Target;
 use crate::model::plan::Expect;
 use crate::model::plan::{PlanStep, TimedStep};
 use crate::model::wire::data::Consistency;
+use crate::model::wire::store::StoreInfo;
 use crate::sim::recording::without_views;
 use crate::trials::chaos::loss_causes::{LossGroup, explain_losses};
-use crate::trials::chaos::losses::Losses;
-use crate::trials::chaos::measures::Measures;
 use crate::trials::chaos::not_checked::{Check, NotChecked};
 use crate::trials::chaos::store_plan::{default_rate, extras_of};
+use crate::trials::chaos::trial::{ChaosResult, PlannedRun};
 use crate::trials::chaos::verdict::{BrokenPromise, Verdict};
-use crate::trials::harness::recorded_run::{RecordedFault, RecordedRun};
+use crate::trials::harness::recorded_run::RecordedFault;
 
 pub(super) struct ChaosReport<'a> {
     pub(super) args: &'a Chaos,
     pub(super) global: &'a GlobalArgs,
-    /// How long it took to check the recording.
-    pub(super) judging: Duration,
     pub(super) planned: &'a PlannedRun,
-    pub(super) run: &'a RecordedRun,
-    pub(super) losses: &'a Losses,
-    pub(super) measures: &'a Measures,
-    pub(super) verdict: &'a Verdict,
-    pub(super) command_status: Option<ExitStatus>,
+    pub(super) result: &'a ChaosResult,
     /// The text of the cluster's recording, if the run is drawn and there is one.
     pub(super) recorded: Option<String>,
 }
@@ -121,7 +112,7 @@ impl ChaosReport<'_> {
     }
 
     fn write_history(&self, file: &Path) -> Result<(), CliError> {
-        out::write(file, &self.run.to_json_lines())?;
+        out::write(file, &self.result.run.to_json_lines())?;
         let check = CommandLine::new("check").path(file);
         let file = file.display();
         out::note(
@@ -132,29 +123,19 @@ impl ChaosReport<'_> {
     }
 
     fn exit(&self) -> u8 {
-        match self.verdict() {
+        match self.result.is_kept() {
             // An interrupted run can have broken its promise, too.
-            "broken" => BROKEN,
-            _ if self.run.final_state.is_interrupted => INTERRUPTED,
-            "kept" => 0,
-            _ => UNKNOWN,
+            _ if self.result.is_broken() => BROKEN,
+            _ if self.result.run.final_state.is_interrupted => INTERRUPTED,
+            true => 0,
+            false => UNKNOWN,
         }
     }
 
-    fn is_below_min_availability(&self) -> bool {
-        let least = self.args.min_availability;
-        let has_operations = self.measures.operations + self.measures.skipped > 0;
-        let judge = self.planned.judge(self.args);
-        let is_valid = judge.bypass().is_none()
-            && judge.why_client_is_suspect(self.run).is_none()
-            && self.run.final_state.not_observed.is_none();
-        is_valid && has_operations && least.is_some_and(|least| self.measures.availability < least)
-    }
-
     fn verdict(&self) -> &'static str {
-        match self.verdict {
-            Verdict::Kept | Verdict::Unknown(_) if self.is_below_min_availability() => "broken",
-            verdict => verdict_name(verdict),
+        match self.result.is_broken() {
+            true => "broken",
+            false => verdict_name(&self.result.verdict),
         }
     }
 
@@ -162,22 +143,27 @@ impl ChaosReport<'_> {
     /// and the headline must not hide this.
     fn headline(&self, verdict: &str) -> String {
         let allowed = self
+            .result
             .losses
             .headline(&self.promise(), "--expect no-lost-acks");
         let expected = self.expected();
-        match (self.verdict(), allowed, self.losses.counted()) {
+        match (self.result.is_kept(), allowed, self.result.losses.counted()) {
             // The author of a program asks whether it is correct.
-            ("kept", Some(allowed), _) if self.planned.subject().is_users_program() => {
+            (true, Some(allowed), _) if self.planned.subject().is_users_program() => {
                 format!("{verdict}: {expected}; {allowed}")
             }
-            ("kept", Some(allowed), _) => allowed,
+            (true, Some(allowed), _) => allowed,
             (_, _, Some(lost)) => format!("{verdict}: {expected}; {lost}"),
             (_, _, None) => format!("{verdict}: {expected}"),
         }
     }
 
     fn effective_faults(&self) -> impl Iterator<Item = &RecordedFault> {
-        self.run.faults.iter().filter(|s| s.skip_reason.is_none())
+        self.result
+            .run
+            .faults
+            .iter()
+            .filter(|s| s.skip_reason.is_none())
     }
 
     /// Describes the promise that was checked.
@@ -186,11 +172,11 @@ impl ChaosReport<'_> {
             return "success of the command".to_owned();
         }
         let promise = match self.planned.plan.expect {
-            _ if self.args.clients() == 0 => "convergence".to_owned(),
+            _ if !self.planned.has_clients => "convergence".to_owned(),
             Expect::Promised => format!("what {} promises", self.promise()),
             _ => self.promise(),
         };
-        match self.command_status {
+        match self.result.command_status {
             Some(_) => format!("success of the command, and {promise}"),
             None => promise,
         }
@@ -208,55 +194,34 @@ impl ChaosReport<'_> {
         }
     }
 
-    fn not_checked(&self) -> Vec<NotChecked> {
-        let judge = self.planned.judge(self.args);
-        let mut all = judge.not_checked(self.run);
-        // Without clients, only convergence is judged.
-        all.retain(|one| self.args.clients() > 0 || one.what == Check::Convergence);
-        all.retain(|_| !self.planned.subject().is_judged_by_command());
-        all.extend(
-            judge
-                .untested_faults(self.run)
-                .filter(|_| !self.planned.subject().is_judged_by_command()),
-        );
-        all.extend_from_slice(&self.planned.gaps);
-        all
-    }
-
     /// Returns `None` if no loss was found, but not all keys were read.
     fn lost(&self) -> Option<usize> {
-        let is_checked = self.args.clients() > 0
+        let is_checked = self.planned.has_clients
             && self
-                .not_checked()
+                .result
+                .not_checked
                 .iter()
                 .all(|one| one.what != Check::LostWrites);
-        Some(self.losses.lost.len()).filter(|lost| is_checked || *lost > 0)
+        Some(self.result.losses.lost.len()).filter(|lost| is_checked || *lost > 0)
     }
 
     /// Returns `None` if the store reports no leaders.
     fn leader_changes(&self) -> Option<usize> {
-        let client = self
-            .planned
-            .store
-            .as_ref()
-            .and_then(|store| store.capabilities.client.as_ref());
+        let client = self.planned.store.as_ref().and_then(StoreInfo::client);
         client
             .is_none_or(|client| client.leaders)
-            .then_some(self.measures.leader_changes)
+            .then_some(self.result.measures.leader_changes)
     }
 
     /// Returns `None` for the built-in store and for sites, whose nodes report their losses themselves.
     fn loss_groups(&self) -> Option<Vec<LossGroup>> {
-        self.planned
-            .store
-            .as_ref()
-            .filter(|store| !store.subject().is_in_process())
-            .map(|_| explain_losses(self.run, self.losses))
+        (!self.planned.subject().is_in_process())
+            .then(|| explain_losses(&self.result.run, &self.result.losses))
     }
 
     /// Returns the causes of losses. If the losses count against the store, the writes follow each cause.
     fn lost_writes(&self) -> Vec<String> {
-        let is_convicted = broken_promise(self.verdict).is_some();
+        let is_convicted = broken_promise(&self.result.verdict).is_some();
         let mut lines = Vec::new();
         for group in self.loss_groups().unwrap_or_default() {
             lines.push(format!("  {group}"));
@@ -295,8 +260,11 @@ impl ChaosReport<'_> {
                     .collect(),
             ),
             // A pair of operations violates a session guarantee.
-            (None, pair @ [_, _]) if self.planned.store.is_some() => {
-                let history = self.run.history_of(|one| pair.contains(&one.invoked));
+            (None, pair @ [_, _]) if !self.planned.subject().shows_logs() => {
+                let history = self
+                    .result
+                    .run
+                    .history_of(|one| pair.contains(&one.invoked));
                 Some(
                     (0..history.operations.len())
                         .map(|n| describe(&history, n))
@@ -312,7 +280,7 @@ impl ChaosReport<'_> {
         let mut lines = vec![format!("{}: {}", self.name(), self.headline(&verdict))];
         let reasons = self.reasons();
         lines.extend(reasons.iter().map(|why| format!("  {why}")));
-        if let Verdict::Broken(broken) = self.verdict {
+        if let Verdict::Broken(broken) = &self.result.verdict {
             let explanation = broken.explanation.as_ref().map(intervals::explanation);
             lines.extend(explanation);
         }
@@ -320,7 +288,7 @@ impl ChaosReport<'_> {
         lines.extend(self.measured());
         let can_hunt =
             !self.planned.subject().has_operator() && !self.planned.subject().has_sites();
-        if self.verdict() == "kept" && can_hunt && self.args.command.is_empty() {
+        if self.result.is_kept() && can_hunt && self.args.command.is_empty() {
             lines.push("  random faults seldom make messages old; for schedules that do: cluster chaos --hunt --up '…'".to_owned());
         }
         lines.push(repeat_line(&self.repeat_command()));
@@ -329,26 +297,28 @@ impl ChaosReport<'_> {
 
     /// Returns the measurements, one in each line.
     fn measured(&self) -> Vec<String> {
-        let measures = self.measures;
+        let measures = &self.result.measures;
         let mut lines = self.lost_writes();
         lines.extend(
-            self.command_status
+            self.result
+                .command_status
                 .map(|status| format!("  the command {}", describe_exit(status))),
         );
         let faults = format!(
             "{} took effect{}",
             format_count(self.effective_faults().count(), "fault", "faults"),
-            match self.run.faults.len() - self.effective_faults().count() {
+            match self.result.run.faults.len() - self.effective_faults().count() {
                 0 => String::new(),
                 n => format!(", {n} did not"),
             }
         );
-        if self.args.clients() == 0 {
+        if !self.planned.has_clients {
             lines.push(format!("  {faults}"));
             lines.extend(self.planned.left_out_lines());
             return lines;
         }
         let final_operations = self
+            .result
             .run
             .operations
             .iter()
@@ -369,8 +339,8 @@ impl ChaosReport<'_> {
                 n => format!("; {n} skipped, because their client was busy"),
             }
         ));
-        if !self.losses.unreported.is_empty() {
-            let (reported, unreported) = (self.reported(), self.losses.unreported.len());
+        if !self.result.losses.unreported.is_empty() {
+            let (reported, unreported) = (self.reported(), self.result.losses.unreported.len());
             lines.push(format!(
             "  the cluster reported {reported} of the lost writes, and did not report {unreported}"
             ));
@@ -400,22 +370,23 @@ impl ChaosReport<'_> {
     /// Returns the reasons for the verdict, without the drawing of operations.
     fn reasons(&self) -> Vec<String> {
         let mut reasons = Vec::new();
-        if self.verdict() == "broken" && !matches!(self.verdict, Verdict::Broken(_)) {
+        if self.result.is_broken() && !matches!(&self.result.verdict, Verdict::Broken(_)) {
             reasons.push(format!(
                 "{:.2} % of the operations were answered; --min-availability requires {} %",
-                self.measures.availability,
+                self.result.measures.availability,
                 self.args.min_availability.unwrap_or_default()
             ));
         }
-        reasons.extend(verdict_reason(self.verdict));
-        let undrawn = broken_promise(self.verdict).filter(|broken| broken.explanation.is_none());
+        reasons.extend(verdict_reason(&self.result.verdict));
+        let undrawn =
+            broken_promise(&self.result.verdict).filter(|broken| broken.explanation.is_none());
         for (client, what) in undrawn
             .and_then(|broken| self.evidence(broken))
             .unwrap_or_default()
         {
             reasons.push(format!("client {client}: {what}"));
         }
-        if self.run.final_state.is_interrupted {
+        if self.result.run.final_state.is_interrupted {
             reasons.push("the run was interrupted".to_owned());
         }
         // A reason can quote values that clients read, so control characters are escaped.
@@ -424,8 +395,8 @@ impl ChaosReport<'_> {
 
     /// Returns what was not checked, unless that is already the reason for the verdict.
     fn gaps(&self) -> Vec<String> {
-        let reason = verdict_reason(self.verdict);
-        let gaps = self.not_checked().into_iter().map(|gap| gap.to_string());
+        let reason = verdict_reason(&self.result.verdict);
+        let gaps = self.result.not_checked.iter().map(|gap| gap.to_string());
         gaps.filter(|gap| Some(gap) != reason.as_ref())
             .map(|gap| clean(&gap))
             .collect()
@@ -433,11 +404,11 @@ impl ChaosReport<'_> {
 
     /// Returns how many of the lost writes the cluster itself reported.
     fn reported(&self) -> usize {
-        self.losses.lost.len() - self.losses.unreported.len()
+        self.result.losses.lost.len() - self.result.losses.unreported.len()
     }
 
     fn outages(&self) -> Vec<String> {
-        let (measures, all) = (self.measures, &self.measures.outages);
+        let (measures, all) = (&self.result.measures, &self.result.measures.outages);
         let mut lines = vec![format!(
             "  {:.2} % answered; no write was acknowledged for {:.0} ms in total{}",
             measures.availability,
@@ -470,7 +441,7 @@ impl ChaosReport<'_> {
     fn latencies(&self) -> Vec<String> {
         let mut lines = vec!["  latency              p50         p99".to_owned()];
         let names = ["before faults", "during", "after"];
-        for (name, latency) in names.iter().zip(&self.measures.latency) {
+        for (name, latency) in names.iter().zip(&self.result.measures.latency) {
             lines.push(match latency.answers {
                 0 => format!("    {name:<13}       -           -      (no answer)"),
                 n => format!(
@@ -549,7 +520,7 @@ struct ChaosSummary<'a> {
     broken: Option<Json>,
     unknown: Option<&'a str>,
     #[serde(rename = "notChecked")]
-    not_checked: Vec<NotChecked>,
+    not_checked: &'a [NotChecked],
     #[serde(rename = "faultsLeftOut")]
     faults_left_out: Vec<Json>,
     losses: Option<Vec<LossGroup>>,
@@ -558,12 +529,15 @@ struct ChaosSummary<'a> {
 
 impl ChaosReport<'_> {
     fn summary(&self) -> ChaosSummary<'_> {
-        let measures = self.measures;
+        let measures = &self.result.measures;
         let store = self.planned.store.as_ref();
-        let left_out = self.planned.left_out.iter();
+        let (left_out, shows_logs) = (
+            self.planned.left_out.iter(),
+            self.planned.subject().shows_logs(),
+        );
         ChaosSummary {
             verdict: self.verdict(),
-            command_exit_code: self.command_status.map(exit_code),
+            command_exit_code: self.result.command_status.map(exit_code),
             expect: name_of(self.planned.plan.expect),
             mode: store.is_none().then(|| self.planned.store_name()),
             engine: store.map(|store| &*store.engine),
@@ -571,13 +545,14 @@ impl ChaosReport<'_> {
             nodes: self.planned.plan.nodes,
             seed: self.planned.plan.seed,
             simulated: self.args.sim,
-            interrupted: self.run.final_state.is_interrupted,
+            interrupted: self.result.run.final_state.is_interrupted,
             acknowledged: measures.acknowledged,
             lost: self.lost(),
-            lost_reported: store.is_none().then(|| self.reported()),
-            lost_unreported: store.is_none().then_some(self.losses.unreported.len()),
+            lost_reported: shows_logs.then(|| self.reported()),
+            lost_unreported: shows_logs.then_some(self.result.losses.unreported.len()),
             ambiguous: measures.ambiguous,
             faults: self
+                .result
                 .run
                 .faults
                 .iter()
@@ -599,20 +574,20 @@ impl ChaosReport<'_> {
                 "messages": measures.messages,
                 "messages_per_operation": measures.messages_per_operation,
             }),
-            judging_ms: self.judging.as_millis() as u64,
-            broken: match self.verdict {
+            judging_ms: self.result.judging.as_millis() as u64,
+            broken: match &self.result.verdict {
                 Verdict::Broken(broken) => Some(broken_json(broken, self.evidence(broken))),
-                Verdict::Kept | Verdict::Unknown(_) if self.is_below_min_availability() => {
+                Verdict::Kept | Verdict::Unknown(_) if self.result.is_below_min_availability => {
                     let what = format!("{:.2} % were answered", measures.availability);
                     Some(json!({"invariant": "availability", "what": what}))
                 }
                 Verdict::Kept | Verdict::Unknown(_) => None,
             },
-            unknown: match self.verdict {
+            unknown: match &self.result.verdict {
                 Verdict::Unknown(why) => Some(why),
                 Verdict::Kept | Verdict::Broken(_) => None,
             },
-            not_checked: self.not_checked(),
+            not_checked: &self.result.not_checked,
             faults_left_out: left_out
                 .map(|(kind, why)| json!({"kind": name_of(*kind), "why": why}))
                 .collect(),
@@ -647,7 +622,7 @@ fn broken_json(broken: &BrokenPromise, evidence: Option<Vec<(String, String)>>) 
 
 impl ChaosReport<'_> {
     fn draw(&self, file: &Path) -> Result<(), CliError> {
-        let broken = broken_promise(self.verdict);
+        let broken = broken_promise(&self.result.verdict);
         let explanation = broken.and_then(|broken| broken.explanation.as_ref());
         let mut why: Vec<String> = self.reasons().iter().map(|why| to_sentence(why)).collect();
         why.extend(explanation.map(explanation_text));
@@ -658,7 +633,8 @@ impl ChaosReport<'_> {
                 .map(|group| format!("{group}.")),
         );
         why.extend(self.gaps().iter().map(|gap| to_sentence(gap)));
-        let [acknowledged, lost, ambiguous] = write_facts(self.measures, self.losses);
+        let [acknowledged, lost, ambiguous] =
+            write_facts(&self.result.measures, &self.result.losses);
         let lost = self
             .lost()
             .map_or("losses not checked".to_owned(), |_| lost);
@@ -670,15 +646,15 @@ impl ChaosReport<'_> {
         let page = RunPage {
             name: &self.name(),
             verdict: &self.headline(self.verdict()),
-            tone: match self.verdict() {
-                "kept" if self.losses.lost.is_empty() => Tone::Good,
+            tone: match self.result.is_kept() {
+                true if self.result.losses.lost.is_empty() => Tone::Good,
                 // The mode allows lost writes, so they are no failure, but no success, either.
-                "kept" => Tone::Unknown,
-                "broken" => Tone::Bad,
-                _ => Tone::Unknown,
+                true => Tone::Unknown,
+                false if self.result.is_broken() => Tone::Bad,
+                false => Tone::Unknown,
             },
             facts: [format_count(
-                self.measures.operations,
+                self.result.measures.operations,
                 "operation",
                 "operations",
             )]
@@ -693,8 +669,8 @@ impl ChaosReport<'_> {
             why,
             explanation: explanation.filter(|e| e.operations.len() <= intervals::MAX_OPERATIONS),
             broken,
-            lost: &self.losses.lost,
-            run: self.run,
+            lost: &self.result.losses.lost,
+            run: &self.result.run,
             measured: measured.join("\n"),
             repeat_command: &self.repeat_command(),
         };

@@ -49,7 +49,11 @@ pub(super) struct SearchReport<'a> {
 impl SearchReport<'_> {
     pub(super) fn print_one(&self, plan: &Arc<Plan>) -> Result<(), CliError> {
         if !self.global.json {
-            out::print(&format!("{}: {}", run_name(plan, false), self.verdict()))?;
+            out::print(&format!(
+                "{}: {}",
+                run_name(&plan.mode, plan.nodes, plan.seed, false),
+                self.verdict()
+            ))?;
             out::print(&format!("  {}", words::drawn(plan)))?;
         }
         self.print_all(Some(plan))

@@ -1,45 +1,39 @@
 //! `sweep`: runs a command once for each fault at each moment of each of its requests.
 
-mod limits;
 mod report;
-mod selection;
-mod shared;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use clap::{Args, ValueHint};
-use futures_util::{FutureExt, StreamExt, stream};
-use tokio_util::sync::CancellationToken;
+use futures_util::{FutureExt, StreamExt};
 
 use crate::base::text::format_count;
 use crate::cli::judge::sweep::report::Report;
-use crate::cli::judge::sweep::selection::Selection;
-use crate::cli::judge::sweep::shared::SharedRuns;
+use crate::trials::points::data::RunData;
+use crate::trials::points::run::RunError;
+use crate::trials::points::schedule::{Schedule, default_jobs};
+use crate::trials::points::selection::{Selection, Wanted};
+use crate::trials::sweep;
+
 use crate::cli::shared::args::{duration, one_of};
 use crate::cli::shared::client_command::ClientCommand;
 use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
 use crate::cli::shared::notices::announce_servers;
-use crate::cli::shared::progress::Progress;
+use crate::cli::shared::progress::ProgressLine;
 use crate::cli::shared::report::INTERRUPTED;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::subject_args::SubjectArgs;
-use crate::cli::shared::temporary_cluster::claim_unique_name;
+use crate::cli::shared::temporary_cluster;
 use crate::cli::shared::up_option;
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::hosts::launch::Launch;
 use crate::model::wire::triggers::{Moment, RequestFault};
-use crate::trials::harness::temporary_cluster::TemporaryCluster;
-use crate::trials::sweep::point::Point;
-use crate::trials::sweep::runner::{RunError, Runner, SweepSetup};
+use crate::trials::points::point::Point;
+use crate::trials::points::runner::{Baseline, RunSetup, Runner};
 
 const DEFAULT_UP: &str = "--raft";
-
-/// Runs on the built-in store, or on one node of PostgreSQL, mostly wait for timeouts.
-const JOBS_PER_CORE: usize = 4;
-
-const DEFAULT_BUDGET: Duration = Duration::from_secs(8 * 60);
 
 /// Try every fault at every request of your client
 ///
@@ -111,78 +105,85 @@ pub(crate) struct Sweep {
 }
 
 pub(crate) async fn run(args: &Sweep, global: &GlobalArgs) -> Result<(), CliError> {
-    let report = sweep(args, global)
-        .await
-        .map_err(CliError::before_verdict)?;
-    report.finish(global)
+    sweep(args, global).await.map_err(CliError::before_verdict)
 }
 
-async fn sweep<'a>(args: &'a Sweep, global: &GlobalArgs) -> Result<Report<'a>, CliError> {
+async fn sweep(args: &Sweep, global: &GlobalArgs) -> Result<(), CliError> {
     let command = ClientCommand::new(&args.command)?.expect("clap requires a command");
     let before = args.before.iter().flat_map(|line| ["/bin/sh", "-c", line]);
     let before: Vec<OsString> = before.map(OsString::from).collect();
     let before = ClientCommand::new(&before)?;
     out::check_writable(args.junit.as_ref())?;
-    let launch = args.launch(global)?;
-    let jobs = args.jobs(&launch)?;
+    let launch = &args.launch(global)?;
     announce_servers(
-        &launch,
+        launch,
         "the sweep repeats the writes of the command there many times",
     );
-    let stop = ShutdownSignal::new()?.into_token();
-    let start = |recorder| {
-        let mut launch = launch.clone();
-        launch.options.recorder = Some(recorder);
-        async {
-            TemporaryCluster::boot_named(launch, claim_unique_name()?, CancellationToken::new())
-                .await
-                .map_err(CliError::from)
-        }
-        .boxed_local()
-    };
-    let for_cluster = |command: ClientCommand, cluster: &TemporaryCluster| {
-        command
-            .on(&launch)
-            .below_shell(&cluster.state, cluster.host().store().as_ref())
-    };
-    let setup = SweepSetup {
-        start: &start,
-        command: &|cluster| for_cluster(command, cluster),
-        before: &|cluster| Some(for_cluster(before?, cluster)),
-        servers: launch.servers(),
-        failover: launch.failover(),
+    let setup = RunSetup {
+        launch,
+        boot: |launch| temporary_cluster::boot_unique(launch).boxed_local(),
+        command: command.client_of(launch),
+        before: before.map(|before| before.client_of(launch)),
         absence: args.absence,
         timeout: args.timeout,
         is_one_point: args.point.is_some(),
     };
-    let (runner, began) = (Runner::new(setup, stop.clone())?, Instant::now());
-    let baseline = runner
+    let wanted = Wanted {
+        point: args.point,
+        faults: &args.faults,
+        at: &args.at,
+        sample: args.sample.map(|size| (size, args.seed)),
+        all: args.all,
+    };
+    let runner = Runner::new(setup, ShutdownSignal::new()?.into_token())?;
+    let schedule = Schedule {
+        jobs: args.jobs.map_or(default_jobs(launch), usize::from),
+        budget: args.budget.or(wanted.default_budget(launch)),
+        began: Instant::now(),
+    };
+    let baseline = &runner
         .baseline()
         .await?
         .ok_or(CliError::silent(INTERRUPTED))?;
-    let selection = Selection::new(args, &launch, &baseline)?;
-    let (expected, budget) = (
-        selection.expected_time(&baseline, jobs),
-        args.budget(&launch),
+    let selection = Selection::new(&wanted, launch, baseline)?;
+    announce(baseline, &selection, &schedule, global);
+    let (progress, began) = (ProgressLine::new(global), Instant::now());
+    let playing = sweep::play(
+        &runner,
+        baseline,
+        (&wanted, &selection),
+        &schedule,
+        &progress,
     );
-    out::note(
-        global,
-        &format!(
-            "the command sent {} in {:.2} s; trying {}, {jobs} at a time; {} after {}, and a run may take {}",
-            format_count(baseline.run.requests.len(), "request", "requests"),
-            baseline.run.took.as_secs_f64(),
-            format_count(selection.points.len(), "point", "points"),
-            if launch.servers().is_some() {
-                "a fault ends"
-            } else {
-                "a node returns"
-            },
-            format_duration(baseline.absence),
-            format_duration(baseline.limit),
-        ),
+    let result = progress.show_during(playing).await;
+    runner.stop().await;
+    let report = Report {
+        args,
+        launch,
+        baseline,
+        result,
+        took: began.elapsed(),
+    };
+    report.finish(global)
+}
+
+fn announce(baseline: &Baseline, selection: &Selection, schedule: &Schedule, global: &GlobalArgs) {
+    let (run, jobs) = (&baseline.run, schedule.jobs);
+    let end = match run.store.subject.faults_only_connections() {
+        true => "a fault ends",
+        false => "a node returns",
+    };
+    let plan = format!(
+        "the command sent {} in {:.2} s; trying {}, {jobs} at a time; {end} after {}, and a run may take {}",
+        format_count(run.requests.len(), "request", "requests"),
+        run.took.as_secs_f64(),
+        format_count(selection.points.len(), "point", "points"),
+        format_duration(baseline.absence),
+        format_duration(baseline.limit),
     );
-    let limit = budget.filter(|budget| *budget < 2 * expected);
-    let limit = limit.map(|budget| {
+    let expected = selection.expected_time(baseline, jobs);
+    let budget = schedule.budget.filter(|budget| *budget < 2 * expected);
+    let limit = budget.map_or(String::new(), |budget| {
         format!(
             "; no point starts after {} (--budget)",
             format_duration(budget)
@@ -191,74 +192,22 @@ async fn sweep<'a>(args: &'a Sweep, global: &GlobalArgs) -> Result<Report<'a>, C
     let expected = format_duration(Duration::from_secs(expected.as_secs() + 1));
     out::note(
         global,
-        &format!(
-            "expected time: about {expected}{}",
-            limit.unwrap_or_default()
-        ),
+        &format!("{plan}\nexpected time: about {expected}{limit}"),
     );
-    let progress = Progress::new(global);
-    let mut report = Report::new(args, &launch, &baseline, &selection);
-    let is_in_time = || budget.is_none_or(|budget| began.elapsed() < budget);
-    let points = selection
-        .points
-        .iter()
-        .copied()
-        .take_while(|_| is_in_time());
-    let trying = async {
-        if launch.servers().is_some() {
-            let mut runs = SharedRuns {
-                runner: &runner,
-                baseline: &baseline,
-                has_reset: before.is_some(),
-                is_reset_confirmed: false,
-                hangs: Default::default(),
-            };
-            for point in points {
-                let trying =
-                    runs.try_point(point, selection.points.last() == Some(&point), &mut report);
-                if !progress.during(&point.to_string(), trying).await {
-                    break;
-                }
-                progress.set_summary(global, report.summary_line());
-            }
-            return;
-        }
-        let attempt = async |point: Point| {
-            progress
-                .during(&point.to_string(), runner.try_point(point, &baseline))
-                .await
-        };
-        let mut outcomes = stream::iter(points).map(attempt).buffer_unordered(jobs);
-        while let Some(outcome) = outcomes.next().await {
-            let Some(outcome) = outcome else { continue };
-            report.add(outcome);
-            progress.set_summary(global, report.summary_line());
-        }
-    };
-    tokio::select! {
-        () = trying => progress.clear(),
-        never = progress.redraw() => match never {},
-    }
-    if let Some(budget) = budget.filter(|_| !stop.is_cancelled()) {
-        report.stop(format!(
-            "the time of {} ran out; raise --budget, or sweep a shorter test",
-            format_duration(budget)
-        ));
-    }
-    runner.stop().await;
-    Ok(report)
 }
 
 impl From<RunError> for CliError {
-    fn from(
-        RunError {
-            code,
-            message,
-            hint,
-        }: RunError,
-    ) -> CliError {
-        hint.into_iter()
-            .fold(CliError::new(code, message), CliError::hint)
+    fn from(error: RunError) -> CliError {
+        match error {
+            RunError::Start(error) => error.into(),
+            RunError::Failed {
+                code,
+                message,
+                hint,
+            } => hint
+                .into_iter()
+                .fold(CliError::new(code, message), CliError::hint),
+        }
     }
 }
 
@@ -291,34 +240,14 @@ impl Sweep {
                 .hint(why));
             }
         }
-        Ok(launch)
-    }
-
-    fn jobs(&self, launch: &Launch) -> Result<usize, CliError> {
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        match (self.jobs, launch.engine()) {
-            (Some(2..), _) if launch.servers().is_some() => Err(CliError::usage(
-                "the runs share your server, so they go one at a time",
-            )
-            .hint("leave out --jobs; or give each run a server of its own: --engine postgres")),
-            _ if launch.servers().is_some() => Ok(1),
-            (Some(jobs), _) => Ok(jobs.into()),
-            (None, Some(engine)) if engine.recipe.nodes != Some(1) => Ok(cores),
-            (None, _) => Ok((JOBS_PER_CORE * cores).min(64)),
+        if let (Some(2..), RunData::Shared) = (self.jobs, RunData::of(&launch)) {
+            return Err(
+                CliError::usage("the runs share your server, so they go one at a time").hint(
+                    "leave out --jobs; or give each run a server of its own: --engine postgres",
+                ),
+            );
         }
-    }
-
-    /// Real test suites run on these. On the other stores, every request has its points.
-    fn groups_requests(&self, launch: &Launch) -> bool {
-        let engine = launch.engine();
-        let takes_suites = launch.servers().is_some()
-            || engine.is_some_and(|spec| spec.is_service() || spec.recipe.reads_postgres());
-        takes_suites && self.sample.is_none() && self.point.is_none()
-    }
-
-    fn budget(&self, launch: &Launch) -> Option<Duration> {
-        self.budget
-            .or((self.groups_requests(launch) && !self.all).then_some(DEFAULT_BUDGET))
+        Ok(launch)
     }
 
     fn repeat_command(&self, launch: &Launch, point: Point) -> String {

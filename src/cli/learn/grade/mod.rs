@@ -12,7 +12,7 @@ use futures_util::FutureExt;
 use crate::base::event::event_text::Lang;
 use crate::cli::learn::grade::report::Report;
 use crate::cli::shared::command_line::{CommandLine, name_of};
-use crate::cli::shared::progress::Progress;
+use crate::cli::shared::progress::ProgressLine;
 use crate::cli::shared::report::INTERRUPTED;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::subject_args::{ProgramArgs, with_needs};
@@ -21,6 +21,7 @@ use crate::hosts::engines::EngineSpec;
 use crate::trials::grade::grader::{GradeSetup, Grader};
 use crate::trials::grade::{Check, Graded, schedule, suite};
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
+use crate::trials::points::schedule::Progress;
 use crate::trials::scenario::Setup;
 use crate::trials::scenario::check::Level;
 
@@ -90,7 +91,7 @@ async fn grade(args: &Grade, global: &GlobalArgs) -> Result<(), CliError> {
     let checks = args.select(checks)?;
     out::check_writable(args.junit.as_ref())?;
     let stop = ShutdownSignal::new()?.into_token();
-    let progress = Progress::new(global);
+    let progress = ProgressLine::new(global);
     let start = |setup: &Setup, engine: EngineSpec, recorder| {
         let mut launch = temporary_cluster::launch(engine.into(), Some(setup), global);
         launch.options.recorder = Some(recorder);
@@ -133,19 +134,17 @@ async fn grade(args: &Grade, global: &GlobalArgs) -> Result<(), CliError> {
         args.jobs.into(),
         &stop,
         async |check, stop| {
-            progress
-                .during(&check.table.id, grader.grade(check, stop))
-                .await
+            progress.begin(&check.table.id);
+            let graded = grader.grade(check, stop).await;
+            progress.end(&check.table.id);
+            graded
         },
         |graded| {
             progress.clear();
             report.add(graded);
         },
     );
-    tokio::select! {
-        () = playing => progress.clear(),
-        never = progress.redraw() => match never {},
-    }
+    progress.show_during(playing).await;
     report.finish(&grader.warnings())
 }
 
@@ -178,23 +177,7 @@ impl Grade {
 
     fn select(&self, mut checks: Vec<Check>) -> Result<Vec<Check>, CliError> {
         let ids = suite::ids(&checks);
-        let lacking = Vec::from_iter(
-            checks
-                .iter()
-                .filter(|it| it.lack.is_some())
-                .map(|it| it.table.id.clone()),
-        );
-        let is_needed = |check: &Check| {
-            check
-                .table
-                .instead_of
-                .as_ref()
-                .is_none_or(|id| lacking.contains(id))
-        };
-        checks.retain(|check| match &self.check {
-            Some(id) => check.table.id == *id,
-            None => check.table.level <= self.level && is_needed(check),
-        });
+        suite::select(&mut checks, self.check.as_deref(), self.level);
         match &self.check {
             _ if !checks.is_empty() => Ok(checks),
             Some(id) => Err(CliError::usage(format!(

@@ -179,13 +179,12 @@ impl<'a> Report<'a> {
         for warning in warnings {
             out::warn(&format!("! {}", clean(warning)));
         }
-        let (verdict, exit) = match (self.count(Verdict::Failed), self.count(Verdict::Unknown)) {
-            // The routes allowed no check.
-            (0, 0) if self.count(Verdict::Passed) == 0 => (Verdict::Unknown, UNKNOWN),
-            (0, 0) => (Verdict::Passed, 0),
-            (0, _) if unfinished.is_empty() => (Verdict::Unknown, UNKNOWN),
-            (0, _) => (Verdict::Unknown, INTERRUPTED),
-            _ => (Verdict::Failed, BROKEN),
+        let verdict = Verdict::overall(|verdict| self.count(verdict));
+        let exit = match verdict {
+            Verdict::Passed => 0,
+            Verdict::Failed => BROKEN,
+            _ if unfinished.is_empty() => UNKNOWN,
+            _ => INTERRUPTED,
         };
         let summary = json!({
             "verdict": verdict,

@@ -1,51 +1,79 @@
-//! Decides which points a sweep tries and in which order, and estimates their time.
+//! Decides which points a trial tries and in which order, and estimates their time.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::base::rng::Rng;
 use crate::base::text::format_count;
-use crate::cli::judge::sweep::Sweep;
-use crate::cli::shared::CliError;
 use crate::hosts::cluster::requests::{LoggedRequest, MAX_LOGGED_REQUESTS};
-use crate::hosts::launch::Launch;
+use crate::hosts::launch::{Launch, Nodes};
 use crate::model::wire::triggers::{Moment, RequestFault};
-use crate::trials::sweep::point::{self, Point};
-use crate::trials::sweep::runner::Baseline;
-use crate::trials::sweep::shapes;
+use crate::trials::points::point::{self, Point};
+use crate::trials::points::run::RunError;
+use crate::trials::points::runner::Baseline;
+use crate::trials::points::shapes;
 
-pub(super) struct Selection {
-    pub(super) points: Vec<Point>,
+const DEFAULT_BUDGET: Duration = Duration::from_secs(8 * 60);
+
+/// Which points the user asks for. An empty list allows all.
+pub(crate) struct Wanted<'a> {
+    pub(crate) point: Option<Point>,
+    pub(crate) faults: &'a [RequestFault],
+    pub(crate) at: &'a [Moment],
+    /// The size of a random sample, and its seed.
+    pub(crate) sample: Option<(u32, u64)>,
+    /// Whether every request gets points, and not only a few of each shape.
+    pub(crate) all: bool,
+}
+
+impl Wanted<'_> {
+    /// Real test suites run on servers, services and PostgreSQL. On the other stores, every request has its points.
+    fn groups_requests(&self, launch: &Launch) -> bool {
+        let takes_suites = match &launch.nodes {
+            Nodes::Servers(_) => true,
+            Nodes::Processes(spec) => spec.is_service() || spec.recipe.reads_postgres(),
+            Nodes::BuiltIn | Nodes::Sites(_) => false,
+        };
+        takes_suites && self.sample.is_none() && self.point.is_none()
+    }
+
+    pub(crate) fn default_budget(&self, launch: &Launch) -> Option<Duration> {
+        (self.groups_requests(launch) && !self.all).then_some(DEFAULT_BUDGET)
+    }
+}
+
+pub(crate) struct Selection {
+    pub(crate) points: Vec<Point>,
     /// How many points the grouping has left out, and a sentence about them.
-    pub(super) left_out: usize,
-    pub(super) note: Option<String>,
+    pub(crate) left_out: usize,
+    pub(crate) note: Option<String>,
 }
 
 impl Selection {
-    pub(super) fn new(
-        args: &Sweep,
+    pub(crate) fn new(
+        wanted: &Wanted,
         launch: &Launch,
         baseline: &Baseline,
-    ) -> Result<Selection, CliError> {
+    ) -> Result<Selection, RunError> {
         let requests = &baseline.run.requests;
         check_requests(launch, requests)?;
         let mut points = point::all(requests, &baseline.run.store);
         points.retain(|point| {
-            args.point.is_none_or(|wanted| wanted == *point)
-                && (args.faults.is_empty() || args.faults.contains(&point.fault))
-                && (args.at.is_empty() || args.at.contains(&point.at))
+            wanted.point.is_none_or(|only| only == *point)
+                && (wanted.faults.is_empty() || wanted.faults.contains(&point.fault))
+                && (wanted.at.is_empty() || wanted.at.contains(&point.at))
         });
         if points.is_empty() {
-            return Err(no_point(args, requests));
+            return Err(no_point(wanted, requests));
         }
-        if let Some(size) = args.sample {
-            Rng::new(args.seed).shuffle(&mut points);
+        if let Some((size, seed)) = wanted.sample {
+            Rng::new(seed).shuffle(&mut points);
             points.truncate(size as usize);
             points.sort();
         }
         let (all, mut note) = (points.len(), None);
-        if args.groups_requests(launch) {
-            let shapes = shapes::choose(&mut points, requests, args.all);
+        if wanted.groups_requests(launch) {
+            let shapes = shapes::choose(&mut points, requests, wanted.all);
             let tried: BTreeSet<usize> = points.iter().map(|point| point.request).collect();
             note = (points.len() < all).then(|| {
                 format!(
@@ -65,7 +93,7 @@ impl Selection {
     }
 
     /// Assumes a client that waits for the end of each fault, and then goes on.
-    pub(super) fn expected_time(&self, baseline: &Baseline, jobs: usize) -> Duration {
+    pub(crate) fn expected_time(&self, baseline: &Baseline, jobs: usize) -> Duration {
         let time = |point: &Point| match point.fault {
             RequestFault::Reset => baseline.whole_run,
             _ => baseline.whole_run + baseline.absence,
@@ -74,7 +102,7 @@ impl Selection {
     }
 }
 
-fn check_requests(launch: &Launch, requests: &[LoggedRequest]) -> Result<(), CliError> {
+fn check_requests(launch: &Launch, requests: &[LoggedRequest]) -> Result<(), RunError> {
     if requests.is_empty() {
         let (message, hint) = match (launch.servers(), launch.variables.as_slice()) {
             (None, []) => (
@@ -93,28 +121,26 @@ fn check_requests(launch: &Launch, requests: &[LoggedRequest]) -> Result<(), Cli
                 ),
             ),
         };
-        return Err(CliError::new("no-request", message).hint(hint));
+        return Err(RunError::new("no-request", message.to_owned(), Some(&hint)));
     }
     if requests.len() >= MAX_LOGGED_REQUESTS {
         let message = format!("the command sent {MAX_LOGGED_REQUESTS} requests or more");
-        return Err(CliError::new("too-many-requests", message)
-            .hint("sweep a shorter test, or use: cluster chaos -- COMMAND"));
+        let hint = "sweep a shorter test, or use: cluster chaos -- COMMAND";
+        return Err(RunError::new("too-many-requests", message, Some(hint)));
     }
     Ok(())
 }
 
-fn no_point(args: &Sweep, requests: &[LoggedRequest]) -> CliError {
+fn no_point(wanted: &Wanted, requests: &[LoggedRequest]) -> RunError {
     let count = format_count(requests.len(), "request", "requests");
-    let error = CliError::new(
-        "no-point",
-        format!("there is no such point: the command sent {count}"),
-    );
+    let message = format!("there is no such point: the command sent {count}");
     let has_answered = requests
         .iter()
         .any(|logged| logged.reached.contains(&Moment::Answered));
-    error.hint(if has_answered && args.at == [Moment::Applied] {
+    let hint = if has_answered && wanted.at == [Moment::Applied] {
         "no answer shows an effect; use --at answered"
     } else {
         "requests count from 1; only a write to the built-in store has the moment logged, turns and errors have answered in place of applied, and isolate needs two nodes"
-    })
+    };
+    RunError::new("no-point", message, Some(hint))
 }

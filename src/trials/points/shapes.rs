@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use crate::hosts::cluster::requests::LoggedRequest;
-use crate::model::wire::triggers::{ClientRequest, Likeness, Moment, RequestFault};
-use crate::trials::sweep::point::Point;
+use crate::model::wire::triggers::{ClientRequest, Likeness, Moment, Protocol, RequestFault};
+use crate::trials::points::point::Point;
 
 /// How many requests of each shape get points: the first, the last, and one between them.
 pub(crate) const TRIED: usize = 3;
@@ -15,7 +15,23 @@ pub(crate) const TRIED: usize = 3;
 /// A longer part of a path or a key counts as a value even without a digit.
 const MAX_NAME: usize = 24;
 
+/// Client libraries of Redis send these by themselves, on a new connection or to find a node.
+const HANDSHAKE: [&str; 10] = [
+    "AUTH", "CLIENT", "COMMAND", "HELLO", "INFO", "PING", "READONLY", "ROLE", "SELECT", "SENTINEL",
+];
+
 impl ClientRequest {
+    pub(crate) fn is_handshake(&self) -> bool {
+        match self.protocol {
+            Protocol::Redis => HANDSHAKE.contains(&&*self.method),
+            Protocol::Postgres => matches!(
+                &*self.method,
+                "CONNECT" | "BEGIN" | "ROLLBACK" | "SET" | "SHOW" | "EMPTY"
+            ),
+            _ => self.is_read() && self.path.as_deref() == Some("/status"),
+        }
+    }
+
     /// Turns have no shape, so each has its own.
     pub(crate) fn shape(&self) -> u64 {
         let is_name =
@@ -70,7 +86,7 @@ pub(crate) fn choose(
     points.retain(|point| tries_all || rounds.contains_key(&point.request));
     points.sort_by_key(|point| {
         let round = rounds.get(&point.request).copied().unwrap_or(TRIED);
-        let urgency = requests[point.request - 1].request.urgency();
+        let urgency = point.planned(requests).urgency();
         // A reset takes no time.
         let (is_slow, is_early) = (
             point.fault != RequestFault::Reset,

@@ -1,55 +1,18 @@
-//! One run of the command, and the sentence that tells it.
+//! What the command did after a fault, and the sentence that tells it.
 
-use std::fmt;
-use std::process::ExitStatus;
 use std::time::{Duration, SystemTime};
 
 use serde::Serialize;
 
 use crate::base::text::{cut, format_count};
-use crate::hosts::cluster::requests::{LoggedRequest, Unwatched};
-use crate::hosts::process::describe_exit;
-use crate::model::engine::DesiredState;
-use crate::model::wire::subject::Subject;
+use crate::hosts::cluster::requests::LoggedRequest;
 use crate::model::wire::triggers::{ClientRequest, Moment, RequestFault, WAS_EXECUTED};
-use crate::trials::sweep::point::Point;
+use crate::trials::points::attempt::Hit;
+use crate::trials::points::point::Point;
+use crate::trials::points::run::{Ending, Run};
+use crate::trials::points::runner::Baseline;
 use crate::trials::sweep::reaction::Reaction;
 use crate::trials::sweep::repeats::Repeat;
-use crate::trials::sweep::traffic::has_other_turns;
-
-pub(crate) struct Run {
-    pub(crate) requests: Vec<LoggedRequest>,
-    pub(crate) unwatched: Unwatched,
-    pub(crate) store: StoreFacts,
-    pub(crate) ending: Ending,
-    pub(crate) ended_at: SystemTime,
-    /// The last lines of standard output and standard error.
-    pub(crate) output: Vec<String>,
-    pub(crate) took: Duration,
-    /// The name of our trigger. The command may arm others.
-    pub(crate) trigger: Option<String>,
-    /// Kept only if the command failed.
-    pub(crate) recording: Option<String>,
-}
-
-/// What the store did in a run, and what it may do.
-pub(crate) struct StoreFacts {
-    /// At the end of the run.
-    pub(crate) nodes: Vec<DesiredState>,
-    pub(crate) subject: Subject,
-    pub(crate) reads_postgres: bool,
-    pub(crate) promises_no_lost_acks: bool,
-    /// What no fault reaches, each as a sentence.
-    pub(crate) bypasses: Vec<String>,
-    /// How many acknowledged writes it has lost.
-    pub(crate) lost_writes: u64,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Ending {
-    Exited(ExitStatus),
-    TimedOut(Duration),
-}
 
 /// How a command has failed, from the gravest to what any test without retries does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -76,7 +39,7 @@ pub(crate) struct Signature {
     last_line: String,
 }
 
-/// A run in which the fault of a point was injected.
+/// A [`Hit`], and what the sweep reads from it.
 pub(crate) struct FaultedRun {
     pub(crate) point: Point,
     pub(crate) run: Run,
@@ -89,71 +52,25 @@ pub(crate) struct FaultedRun {
     absence: Duration,
 }
 
-impl Ending {
-    pub(crate) fn is_success(self) -> bool {
-        matches!(self, Ending::Exited(status) if status.success())
-    }
-}
-
-impl fmt::Display for Ending {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match *self {
-            Ending::Exited(status) => match status.code() {
-                Some(code) => write!(f, "the command exited {code}"),
-                None => write!(f, "the command {}", describe_exit(status)),
-            },
-            Ending::TimedOut(limit) => write!(
-                f,
-                "the command did not end within {}",
-                humantime::format_duration(limit)
-            ),
-        }
-    }
-}
-
 impl FaultedRun {
-    /// Returns the run itself if its trigger did not fire. `baseline` has the requests of the run without faults.
-    pub(crate) fn new(
-        point: Point,
-        run: Run,
-        baseline: &[LoggedRequest],
-        absence: Duration,
-    ) -> Result<FaultedRun, Box<Run>> {
-        let fired_at = |(position, logged): (usize, &LoggedRequest)| {
-            let (_, time) = logged
-                .fired
-                .iter()
-                .find(|(name, _)| Some(name) == run.trigger.as_ref())?;
-            Some((position, *time))
-        };
-        let Some((position, fired_at)) = run.requests.iter().enumerate().find_map(fired_at) else {
-            return Err(Box::new(run));
-        };
-        let reaction = Reaction::of(point, &run.requests, position, baseline);
-        Ok(FaultedRun {
-            repeat: Repeat::find(&run.requests, position, baseline),
+    pub(super) fn new(point: Point, hit: Hit, baseline: &Baseline) -> FaultedRun {
+        let (
+            Hit {
+                run,
+                position,
+                fired_at,
+            },
+            planned,
+        ) = (hit, &baseline.run.requests);
+        FaultedRun {
+            reaction: Reaction::of(point, &run.requests, position, planned),
+            repeat: Repeat::find(&run.requests, position, planned),
+            absence: baseline.absence,
             point,
             run,
             fired_at,
             position,
-            reaction,
-            absence,
-        })
-    }
-
-    /// Whether the fault met another request than that of the point, as far as the traffic shows.
-    pub(crate) fn has_missed_point(&self, baseline: &[LoggedRequest]) -> bool {
-        let (met, planned) = (self.request(), &baseline[self.point.request - 1].request);
-        if planned.turn.is_some() {
-            return !met.is_same(planned)
-                || has_other_turns(
-                    &self.run.requests[..=self.position],
-                    baseline,
-                    self.point.request - 1,
-                );
         }
-        // A request that the baseline lacks may be the planned one, with a random key.
-        !met.is_same(planned) && baseline.iter().any(|logged| logged.request.is_same(met))
     }
 
     pub(crate) fn request(&self) -> &ClientRequest {

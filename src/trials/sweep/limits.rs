@@ -2,23 +2,29 @@
 
 use serde::Serialize;
 
-use crate::base::text::format_count;
-use crate::cli::judge::sweep::Sweep;
+use crate::base::text::{format_count, format_duration};
+use crate::trials::points::selection::Selection;
+
 use crate::hosts::cluster::requests::LoggedRequest;
 use crate::hosts::engines::Servers;
 use crate::hosts::launch::Launch;
 use crate::model::wire::triggers::Moment;
-use crate::trials::sweep::runner::Baseline;
+use crate::trials::points::runner::Baseline;
 
 #[derive(Default, Serialize)]
-pub(super) struct Limits {
+pub(crate) struct Limits {
     /// With any of these, the sweep cannot pass.
-    pub(super) doubts: Vec<String>,
-    pub(super) notes: Vec<String>,
+    pub(crate) doubts: Vec<String>,
+    pub(crate) notes: Vec<String>,
 }
 
 impl Limits {
-    pub(super) fn of(args: &Sweep, launch: &Launch, baseline: &Baseline) -> Limits {
+    pub(super) fn of(
+        at: &[Moment],
+        launch: &Launch,
+        baseline: &Baseline,
+        selection: &Selection,
+    ) -> Limits {
         let (mut limits, unwatched) = (Limits::default(), baseline.run.unwatched);
         let connections = |count: usize| format_count(count, "connection", "connections");
         let bypasses = baseline.run.store.bypasses.iter();
@@ -52,7 +58,7 @@ impl Limits {
                 connections(unwatched.with_unasked_bytes)
             ));
         }
-        if args.at.contains(&Moment::Applied) && !args.at.contains(&Moment::Answered) {
+        if at.contains(&Moment::Applied) && !at.contains(&Moment::Answered) {
             let is_left_out = |logged: &&LoggedRequest| logged.reached.contains(&Moment::Answered);
             let left_out: Vec<_> = baseline.run.requests.iter().filter(is_left_out).collect();
             // Turns and redirects are never `applied`, so this selection would pass their writes untried.
@@ -69,6 +75,13 @@ impl Limits {
                 format_count(left_out.len(), "answer", "answers"),
                 example.request
             )));
+        }
+        limits.notes.extend(selection.note.clone());
+        if selection.points.iter().any(|it| it.ends_in_reset(baseline)) {
+            limits.notes.push(format!(
+"a drop at PostgreSQL ended with a reset after {}, as by a keepalive; to see whether the client has a timeout of its own, let --for exceed --timeout",
+format_duration(baseline.absence)
+));
         }
         limits
     }

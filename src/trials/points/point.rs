@@ -6,9 +6,9 @@ use std::str::FromStr;
 use clap::ValueEnum;
 
 use crate::hosts::cluster::requests::LoggedRequest;
-use crate::model::wire::triggers::{Moment, RequestFault, Trigger};
-use crate::trials::sweep::run::StoreFacts;
-use crate::trials::sweep::runner::Baseline;
+use crate::model::wire::triggers::{ClientRequest, Moment, RequestFault, Trigger};
+use crate::trials::points::run::StoreFacts;
+use crate::trials::points::runner::Baseline;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Point {
@@ -16,6 +16,15 @@ pub(crate) struct Point {
     pub(crate) request: usize,
     pub(crate) at: Moment,
     pub(crate) fault: RequestFault,
+}
+
+/// Which requests the trigger of a point counts.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Matching {
+    /// Those with the same method, so that a further status request shifts no write. A key may be random.
+    Method,
+    /// Those that also have the same key, statement or connection.
+    Exact,
 }
 
 /// Returns all points of `requests` on `store`, in order.
@@ -38,13 +47,15 @@ pub(crate) fn all(requests: &[LoggedRequest], store: &StoreFacts) -> Vec<Point> 
 }
 
 impl Point {
+    /// Returns its request in the run without faults.
+    pub(crate) fn planned(self, baseline: &[LoggedRequest]) -> &ClientRequest {
+        &baseline[self.request - 1].request
+    }
+
     /// Clients of PostgreSQL have no timeout for an answer, and rely on TCP's keepalives. The kernel of the proxy would
     /// answer those for ever. So a drop ends with the reset that they would cause on a real network.
     pub(crate) fn ends_in_reset(self, baseline: &Baseline) -> bool {
-        let (request, store) = (
-            &baseline.run.requests[self.request - 1].request,
-            &baseline.run.store,
-        );
+        let (request, store) = (self.planned(&baseline.run.requests), &baseline.run.store);
         let is_encrypted = || {
             store
                 .nodes
@@ -56,26 +67,18 @@ impl Point {
             && (request.sql.is_some() || is_encrypted())
     }
 
-    /// Counts only requests with the same method, so that a further status request shifts no write. It ignores the key,
-    /// which may be random, and the connection of a turn, unless `is_exact`.
-    pub(crate) fn trigger(self, baseline: &Baseline, is_exact: bool) -> Trigger {
+    pub(super) fn trigger(self, baseline: &Baseline, matching: Matching) -> Trigger {
         let (requests, absence) = (&baseline.run.requests, baseline.absence);
-        let request = &requests[self.request - 1].request;
+        let request = self.planned(requests);
         let has_end = self.fault.affects_node()
             || self.fault == RequestFault::Delay
             || self.ends_in_reset(baseline);
+        // The nodes of a store stand in for each other, and servers do not.
+        let has_own_node = baseline.run.store.subject.faults_only_connections();
         let trigger = Trigger {
             method: Some(request.method.clone()),
-            same_as: is_exact.then(|| request.clone()),
-            // The nodes of a store stand in for each other, and servers do not.
-            node: Vec::from_iter(
-                baseline
-                    .run
-                    .store
-                    .subject
-                    .faults_only_connections()
-                    .then(|| request.node.clone().into()),
-            ),
+            same_as: (matching == Matching::Exact).then(|| request.clone()),
+            node: Vec::from_iter(has_own_node.then(|| request.node.clone().into())),
             for_ms: has_end.then_some((absence.as_millis() as u64).max(1)),
             ..Trigger::new(self.fault, self.at)
         };

@@ -7,6 +7,7 @@ use crate::hosts::client::control::{ControlClient, ControlError};
 use crate::model::wire::messages::Traffic;
 use crate::model::wire::store::{NOT_OBSERVED, StoreInfo};
 use crate::trials::chaos::not_checked::{Check, NotChecked};
+use crate::trials::chaos::trial::PlannedRun;
 use crate::trials::harness::condition::NOT_COMPARED;
 use crate::trials::harness::observer::describe_error;
 use crate::trials::harness::recorded_run::{FinalState, RecordedRun};
@@ -15,10 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) struct CommandEvidence<'a> {
     pub(super) control: &'a ControlClient,
-    pub(super) store: Option<&'a StoreInfo>,
-    /// Whether chaos has clients of its own, whose history can carry a verdict.
-    pub(super) has_clients: bool,
-    pub(super) nodes: usize,
+    pub(super) planned: &'a PlannedRun,
     pub(super) traffic_before: Option<Traffic>,
     pub(super) traffic_at_first_fault: Option<Traffic>,
 }
@@ -27,7 +25,7 @@ impl CommandEvidence<'_> {
     /// Completes the final state of `run`. Returns what stays open although a verdict is possible.
     pub(super) async fn collect(&self, run: &mut RecordedRun) -> Vec<NotChecked> {
         let (state, mut gaps) = (&mut run.final_state, Vec::new());
-        if self.has_clients {
+        if self.planned.has_clients {
             let why = "chaos cannot tell them from those of its own clients; to be sure that it used the cluster: --clients 0";
             gaps.push(NotChecked {
                 what: Check::Command,
@@ -36,14 +34,14 @@ impl CommandEvidence<'_> {
         } else if let Some(why) = self.why_no_contact().await {
             state.not_observed.get_or_insert(why.to_owned());
         }
-        if let Some(store) = self.store
-            && store.capabilities.client.is_some()
+        if let Some(store) = &self.planned.store
+            && !store.subject().is_judged_by_command()
             && state.not_converged.is_none()
             && state.not_observed.is_none()
             && !self.compare_all_keys(store, state).await
         {
             let why = format!("for the keys of the command, {NOT_COMPARED}");
-            if self.has_clients {
+            if self.planned.has_clients {
                 let what = Check::Convergence;
                 gaps.push(NotChecked { what, why });
             } else {
@@ -54,7 +52,8 @@ impl CommandEvidence<'_> {
     }
 
     async fn why_no_contact(&self) -> Option<&'static str> {
-        if self.store.is_some_and(|store| store.capabilities.attached) {
+        let subject = self.planned.subject();
+        if subject.has_operator() {
             return Some(
                 "cluster does not see the clients of an attached cluster; use --clients 1",
             );
@@ -65,10 +64,9 @@ impl CommandEvidence<'_> {
                 "the cluster does not tell whether the command has contacted it; use --up",
             );
         };
-        let capabilities = self.store.map(|store| &store.capabilities);
-        let is_judged_alone = capabilities.is_some_and(|it| it.client.is_none());
+        let has_servers = subject.faults_only_connections();
         if after.of_clients == before.of_clients {
-            return Some(match capabilities.is_some_and(|it| it.servers) {
+            return Some(match has_servers {
                 true => {
                     "the command never used the proxy; let it take its address from the variable of --env, or from CLUSTER_URLS"
                 }
@@ -77,15 +75,18 @@ impl CommandEvidence<'_> {
                 }
             });
         }
-        let has_servers = capabilities.is_some_and(|it| it.servers);
+
         let is_used =
             |node: &&String| before.connections.get(*node) != after.connections.get(*node);
-        if has_servers && after.connections.keys().filter(is_used).count() < self.nodes {
+        if has_servers && after.connections.keys().filter(is_used).count() < self.planned.plan.nodes
+        {
             return Some(
                 "the command did not use the proxy for each server; check where it takes their addresses from, or leave the unused ones out",
             );
         }
-        let is_late = |first: &Traffic| is_judged_alone && first.of_clients == after.of_clients;
+        let is_late = |first: &Traffic| {
+            subject.is_judged_by_command() && first.of_clients == after.of_clients
+        };
         self.traffic_at_first_fault
             .as_ref()
             .is_some_and(is_late)

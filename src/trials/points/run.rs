@@ -1,0 +1,96 @@
+//! What one run of the command shows.
+
+use std::fmt;
+use std::process::ExitStatus;
+use std::time::{Duration, SystemTime};
+
+use crate::hosts::cluster::requests::{LoggedRequest, Unwatched};
+use crate::hosts::engines::StartError;
+use crate::hosts::process::describe_exit;
+use crate::model::engine::DesiredState;
+use crate::model::wire::subject::Subject;
+
+pub(crate) struct Run {
+    pub(crate) requests: Vec<LoggedRequest>,
+    pub(crate) unwatched: Unwatched,
+    pub(crate) store: StoreFacts,
+    pub(crate) ending: Ending,
+    pub(crate) ended_at: SystemTime,
+    /// The last lines of standard output and standard error.
+    pub(crate) output: Vec<String>,
+    pub(crate) took: Duration,
+    /// The name of our trigger. The command may arm others.
+    pub(crate) trigger: Option<String>,
+    /// Kept only if the command failed.
+    pub(crate) recording: Option<String>,
+}
+
+/// What the store did in a run, and what it may do.
+pub(crate) struct StoreFacts {
+    /// At the end of the run.
+    pub(crate) nodes: Vec<DesiredState>,
+    pub(crate) subject: Subject,
+    pub(crate) reads_postgres: bool,
+    pub(crate) promises_no_lost_acks: bool,
+    /// What no fault reaches, each as a sentence.
+    pub(crate) bypasses: Vec<String>,
+    /// How many acknowledged writes it has lost.
+    pub(crate) lost_writes: u64,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Ending {
+    Exited(ExitStatus),
+    TimedOut(Duration),
+}
+
+impl Ending {
+    pub(crate) fn is_success(self) -> bool {
+        matches!(self, Ending::Exited(status) if status.success())
+    }
+}
+
+impl fmt::Display for Ending {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            Ending::Exited(status) => match status.code() {
+                Some(code) => write!(f, "the command exited {code}"),
+                None => write!(f, "the command {}", describe_exit(status)),
+            },
+            Ending::TimedOut(limit) => write!(
+                f,
+                "the command did not end within {}",
+                humantime::format_duration(limit)
+            ),
+        }
+    }
+}
+
+/// Why a run shows nothing about the command.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RunError {
+    #[error(transparent)]
+    Start(#[from] StartError),
+    #[error("{message}")]
+    Failed {
+        code: &'static str,
+        message: String,
+        hint: Option<String>,
+    },
+}
+
+impl RunError {
+    pub(super) fn new(code: &'static str, message: String, hint: Option<&str>) -> RunError {
+        let hint = hint.map(str::to_owned);
+        RunError::Failed {
+            code,
+            message,
+            hint,
+        }
+    }
+}
+
+/// Formats the last lines of a command for the end of a message.
+pub(super) fn indented(lines: &[String]) -> String {
+    lines.iter().map(|line| format!("\n    {line}")).collect()
+}

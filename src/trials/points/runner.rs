@@ -1,0 +1,334 @@
+//! Runs the command once on a cluster of its own, with or without the fault of a point.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use futures_util::future::LocalBoxFuture;
+use tokio::process::Command;
+use tokio::sync::RwLock;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use crate::base::event::event_text::Lang;
+use crate::base::types::NodeId;
+use crate::hosts::engines::{Servers, StartError};
+use crate::hosts::launch::Launch;
+use crate::hosts::process::{Guardian, OutputLog, describe_exit};
+use crate::model::engine::{Caller, EngineError};
+use crate::model::recording::Recorder;
+use crate::model::wire::triggers::Trigger;
+use crate::trials::harness::cluster_observation::ClusterObservation;
+use crate::trials::harness::temporary_cluster::{BOOT_TIMEOUT, TemporaryCluster, poll_interval};
+use crate::trials::points::attempt::ATTEMPTS_WITH_TURNS;
+use crate::trials::points::data::RunData;
+use crate::trials::points::run::{Ending, Run, RunError, StoreFacts, indented};
+use crate::trials::points::traffic::{confirm_turns, has_turns};
+
+/// How long the proxy may need for the last bytes of a command that has ended.
+const DRAIN_TIME: Duration = Duration::from_millis(200);
+const BASELINE_LIMIT: Duration = Duration::from_secs(600);
+const MIN_LIMIT: Duration = Duration::from_secs(30);
+const MIN_ABSENCE: Duration = Duration::from_secs(2);
+const RECORDING_BYTES: usize = 8 << 20;
+/// How many of the command's last lines a report has: for a sweep, and for one point.
+const OUTPUT_LINES: (usize, usize) = (12, 200);
+
+/// Starts a cluster that has a leader.
+pub(crate) type Boot = fn(Launch) -> LocalBoxFuture<'static, Result<TemporaryCluster, StartError>>;
+
+/// Returns a command of the user as a client of a cluster.
+pub(crate) type ClientOf<'a> = Box<dyn Fn(&TemporaryCluster) -> Command + 'a>;
+
+/// What runs, and for how long.
+pub(crate) struct RunSetup<'a> {
+    pub(crate) launch: &'a Launch,
+    pub(crate) boot: Boot,
+    pub(crate) command: ClientOf<'a>,
+    /// The command that precedes each run.
+    pub(crate) before: Option<ClientOf<'a>>,
+    /// When a node returns, if the user has said so.
+    pub(crate) absence: Option<Duration>,
+    pub(crate) timeout: Option<Duration>,
+    /// A trial of one point reports more of the command's output.
+    pub(crate) is_one_point: bool,
+}
+
+pub(crate) struct Runner<'a> {
+    pub(crate) setup: RunSetup<'a>,
+    guardian: Arc<Guardian>,
+    /// A run that goes alone holds this lock for writing.
+    pub(super) machine: RwLock<()>,
+    pub(crate) interrupted: CancellationToken,
+}
+
+/// The run without faults, and the times that follow from it.
+pub(crate) struct Baseline {
+    pub(crate) run: Run,
+    /// Whether two runs took the same turns. True without turns.
+    pub(crate) is_repeatable: bool,
+    pub(crate) absence: Duration,
+    pub(crate) limit: Duration,
+    /// How long that run took with its cluster.
+    pub(crate) whole_run: Duration,
+}
+
+impl<'a> Runner<'a> {
+    pub(crate) fn new(
+        setup: RunSetup<'a>,
+        interrupted: CancellationToken,
+    ) -> Result<Runner<'a>, StartError> {
+        let guardian = Guardian::start()
+            .map_err(|error| StartError::system("cannot start a process", &error))?;
+        Ok(Runner {
+            setup,
+            guardian,
+            machine: RwLock::default(),
+            interrupted,
+        })
+    }
+
+    pub(crate) fn data(&self) -> RunData {
+        RunData::of(self.setup.launch)
+    }
+
+    pub(crate) async fn stop(&self) {
+        self.guardian.stop().await;
+    }
+
+    /// Returns `None` after an interruption.
+    pub(crate) async fn baseline(&self) -> Result<Option<Baseline>, RunError> {
+        let (mut earlier, mut is_repeatable) = (Vec::<Run>::new(), false);
+        let mut whole_run = Duration::ZERO;
+        let least = self.data().runs_without_faults();
+        while earlier.len() < least || (!is_repeatable && earlier.len() < ATTEMPTS_WITH_TURNS) {
+            let began = Instant::now();
+            let Some(mut run) = self.run_without_faults(earlier.len()).await? else {
+                return Ok(None);
+            };
+            whole_run = began.elapsed();
+            is_repeatable = (earlier.len() < least && !has_turns(&run.requests))
+                || earlier
+                    .iter()
+                    .any(|first| confirm_turns(&first.requests, &mut run.requests));
+            earlier.push(run);
+        }
+        let run = earlier.pop().expect("the loop has run once");
+        let absence = self
+            .setup
+            .absence
+            .unwrap_or(MIN_ABSENCE.max(2 * self.setup.launch.failover()));
+        let limit = Duration::from_secs((MIN_LIMIT + absence + 10 * run.took).as_secs());
+        Ok(Some(Baseline {
+            absence,
+            limit: self.setup.timeout.unwrap_or(limit),
+            is_repeatable,
+            whole_run,
+            run,
+        }))
+    }
+
+    /// Fails unless the command succeeds. `earlier` such runs have succeeded.
+    async fn run_without_faults(&self, earlier: usize) -> Result<Option<Run>, RunError> {
+        let limit = self.setup.timeout.unwrap_or(BASELINE_LIMIT);
+        let mut run = self.run(None, limit).await;
+        while !matches!(&run, Ok(Some(run)) if run.ending.is_success())
+            && self
+                .setup
+                .launch
+                .servers()
+                .is_some_and(Servers::accept_refusals)
+        {
+            run = self.run(None, limit).await;
+        }
+        match run? {
+            Some(run) if !run.ending.is_success() => {
+                Err(self.data().failure_without_faults(&run, earlier))
+            }
+            run => Ok(run),
+        }
+    }
+
+    /// Runs the command without faults again. It gets two attempts, since the first may clean up after an earlier run.
+    pub(crate) async fn why_no_longer_passing(&self, baseline: &Baseline) -> Option<String> {
+        let mut why = None;
+        for _ in 0..2 {
+            why = Some(match self.run(None, baseline.limit).await {
+                Ok(run) => run
+                    .filter(|run| !run.ending.is_success())?
+                    .ending
+                    .to_string(),
+                Err(error) => error.to_string(),
+            });
+        }
+        why
+    }
+
+    /// Runs the command once. Returns `None` after an interruption.
+    pub(super) async fn run(
+        &self,
+        trigger: Option<&Trigger>,
+        limit: Duration,
+    ) -> Result<Option<Run>, RunError> {
+        let (mut launch, stop) = (self.setup.launch.clone(), &self.interrupted);
+        launch.options.recorder = Some(Recorder::new(RECORDING_BYTES, |it| Lang::En.sentence(it)));
+        let booting = (self.setup.boot)(launch);
+        let Some(cluster) = stop.run_until_cancelled(booting).await.transpose()? else {
+            return Ok(None);
+        };
+        let running = self.run_on(&cluster, trigger, limit);
+        let run = stop.run_until_cancelled(running).await;
+        cluster.stop().await;
+        run.transpose()
+    }
+
+    fn masked(&self, lines: Vec<String>) -> Vec<String> {
+        // A report would show a tab as an escape.
+        let mask = |line: &String| self.setup.launch.mask(&line.replace('\t', " "));
+        lines.iter().map(mask).collect()
+    }
+
+    async fn run_before(&self, cluster: &TemporaryCluster) -> Result<(), RunError> {
+        let Some(command) = self.setup.before.as_ref().map(|before| before(cluster)) else {
+            return Ok(());
+        };
+        let cannot_start = |error| StartError::system("cannot run --before", &error);
+        let mut process = self.guardian.spawn(command).map_err(cannot_start)?;
+        let (output, source) = (OutputLog::default(), NodeId::nth(1));
+        output.capture(&source, "", &mut process);
+        let ended = timeout(BASELINE_LIMIT, process.program_exited()).await;
+        process.kill().await;
+        let what = match ended {
+            Ok(status) if status.success() => return Ok(()),
+            Ok(status) => describe_exit(status),
+            Err(_) => format!(
+                "did not end within {}",
+                humantime::format_duration(BASELINE_LIMIT)
+            ),
+        };
+        let lines = self.masked(output.last_lines(&source, "", OUTPUT_LINES.0).await);
+        let message = format!("the command of --before {what}{}", indented(&lines));
+        let hint = "it must succeed whatever the run before it has left";
+        Err(RunError::new("before-failed", message, Some(hint)))
+    }
+
+    async fn run_on(
+        &self,
+        cluster: &TemporaryCluster,
+        trigger: Option<&Trigger>,
+        limit: Duration,
+    ) -> Result<Run, RunError> {
+        if timeout(BOOT_TIMEOUT, let_first_node_lead(cluster))
+            .await
+            .is_err()
+        {
+            let message = "the cluster did not settle on its first leader".to_owned();
+            return Err(RunError::new("boot-failed", message, None));
+        }
+        let (core, subject) = (cluster.host().core(), cluster.host().subject());
+        self.run_before(cluster).await?;
+        let armed = trigger
+            .map(|trigger| core.arm_for_seen_request(trigger.clone()))
+            .transpose();
+        let armed = armed.map_err(|error| RunError::new("unsupported", error.to_string(), None))?;
+        core.net.requests().begin_log();
+        let command = (self.setup.command)(cluster);
+        let began = Instant::now();
+        let process = self.guardian.spawn(command);
+        let mut process =
+            process.map_err(|error| StartError::system("cannot run the command", &error))?;
+        let (output, source) = (OutputLog::default(), NodeId::nth(1));
+        output.capture(&source, "", &mut process);
+        let ending = timeout(limit, process.program_exited())
+            .await
+            .map_or(Ending::TimedOut(limit), Ending::Exited);
+        let (took, ended_at) = (began.elapsed(), SystemTime::now());
+        process.kill().await;
+        let ours = || {
+            let mut triggers = core.net.requests().triggers().into_iter();
+            triggers.find(|state| armed.as_ref().is_some_and(|armed| armed.name == state.name))
+        };
+        if subject.is_behind_gateway() && ours().is_none_or(|state| state.fired.is_none()) {
+            sleep(DRAIN_TIME).await;
+        }
+        if let Some(error) = ours().and_then(|state| state.error) {
+            let message = format!("the fault could not be injected: {error}");
+            return Err(RunError::new("refused", message, None));
+        }
+        let lines = if self.setup.is_one_point {
+            OUTPUT_LINES.1
+        } else {
+            OUTPUT_LINES.0
+        };
+        if trigger.is_none() {
+            // This looks for bypasses now, and the store then lists them.
+            let _ = cluster.host().check_links().await;
+        }
+        if core.net.requests().unwatched().not_accepted > 0 {
+            let message = "your server stopped accepting connections".to_owned();
+            return Err(RunError::new(
+                "server-down",
+                message,
+                Some("start it again"),
+            ));
+        }
+        let store = store_facts(cluster);
+        if let Some(bypass) = store.bypasses.first()
+            && trigger.is_some_and(|trigger| trigger.fault.affects_node())
+        {
+            let message = format!("the fault may have missed a part of the node: {bypass}");
+            return Err(RunError::new("refused", message, None));
+        }
+        Ok(Run {
+            requests: core.net.requests().log(),
+            unwatched: core.net.requests().unwatched(),
+            store,
+            ended_at,
+            output: self.masked(output.last_lines(&source, "", lines).await),
+            recording: cluster
+                .recording(trigger.is_some() && !ending.is_success())
+                .await,
+            trigger: armed.map(|armed| armed.name),
+            ending,
+            took,
+        })
+    }
+}
+
+fn store_facts(cluster: &TemporaryCluster) -> StoreFacts {
+    let host = cluster.host();
+    let promise = host.store().map_or_else(
+        || host.info().mode.mode().promise(false),
+        |store| store.promise,
+    );
+    StoreFacts {
+        nodes: host.desired_states(),
+        subject: host.subject(),
+        reads_postgres: host.reads_postgres(),
+        bypasses: host.store().map(|store| store.bypasses).unwrap_or_default(),
+        promises_no_lost_acks: promise.no_lost_acks,
+        lost_writes: host.lost_writes().count,
+    }
+}
+
+/// Waits until all nodes follow one leader: the first node, if the store can transfer the leadership.
+async fn let_first_node_lead(cluster: &TemporaryCluster) {
+    let (first, store) = (&cluster.state.nodes[0].id, cluster.host().store());
+    let (began, mut can_transfer) = (Instant::now(), true);
+    loop {
+        if let Ok(status) = cluster.control.status().await
+            && let observed = ClusterObservation::of(&status, store.as_ref())
+            && observed.why_incomplete().is_none()
+            && observed.agrees_on_leader()
+        {
+            if !can_transfer || observed.leader().is_none_or(|leader| leader.id == *first) {
+                return;
+            }
+            let transferred = cluster
+                .host()
+                .transfer(&Caller::default(), Some(first.clone()))
+                .await;
+            can_transfer = !matches!(transferred, Err(EngineError::Unsupported(_)));
+        }
+        sleep(poll_interval(began)).await;
+    }
+}

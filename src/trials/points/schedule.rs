@@ -1,0 +1,59 @@
+//! Tries points side by side, until the budget ends.
+
+use std::cell::Cell;
+use std::ops::ControlFlow;
+use std::time::{Duration, Instant};
+
+use futures_util::{StreamExt, stream};
+
+use crate::hosts::launch::{Launch, Nodes};
+use crate::trials::points::point::Point;
+
+/// Runs on the built-in store, or on one node of PostgreSQL, mostly wait for timeouts.
+const JOBS_PER_CORE: usize = 4;
+
+/// Shows how far a trial has come.
+pub(crate) trait Progress {
+    fn begin(&self, name: &str);
+    fn end(&self, name: &str);
+    fn summarize(&self, summary: String);
+}
+
+pub(crate) struct Schedule {
+    pub(crate) jobs: usize,
+    /// No point starts after this time, which includes the runs without faults.
+    pub(crate) budget: Option<Duration>,
+    pub(crate) began: Instant,
+}
+
+pub(crate) fn default_jobs(launch: &Launch) -> usize {
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    match &launch.nodes {
+        Nodes::Servers(_) => 1,
+        Nodes::Processes(spec) if spec.recipe.nodes != Some(1) => cores,
+        Nodes::BuiltIn | Nodes::Sites(_) | Nodes::Processes(_) => (JOBS_PER_CORE * cores).min(64),
+    }
+}
+
+impl Schedule {
+    /// `try_point` returns a summary of all points so far. After a `Break`, only the points that already run go on.
+    pub(crate) async fn play(
+        &self,
+        points: &[Point],
+        progress: &dyn Progress,
+        try_point: impl AsyncFn(Point) -> ControlFlow<(), String>,
+    ) {
+        let is_over = Cell::new(false);
+        let is_in_time = || self.budget.is_none_or(|it| self.began.elapsed() < it);
+        let points = points.iter().take_while(|_| !is_over.get() && is_in_time());
+        let trying = stream::iter(points).for_each_concurrent(self.jobs, async |point| {
+            progress.begin(&point.to_string());
+            match try_point(*point).await {
+                ControlFlow::Continue(summary) => progress.summarize(summary),
+                ControlFlow::Break(()) => is_over.set(true),
+            }
+            progress.end(&point.to_string());
+        });
+        trying.await;
+    }
+}
