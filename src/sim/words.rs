@@ -8,6 +8,9 @@ use crate::model::plan::Plan;
 use crate::model::wire::messages::{describe_entry, describe_message, describe_position};
 use crate::replica::protocol::{HardState, Message, MessageKind, Reply, WalOp};
 
+/// Begins a refusal. A trace keeps replies only in words, and a story looks for this one.
+pub(crate) const NOT_LEADER: &str = "not the leader";
+
 pub fn sent(from: &NodeId, to: &NodeId, message: &Message, lost: bool) -> String {
     let delivery = if lost { "  (lost)" } else { "" };
     format!("  {from} → {to}: {}{delivery}", describe_message(message))
@@ -41,10 +44,10 @@ pub fn answer(reply: &Reply) -> String {
             role,
             leader: Some(leader),
         } => {
-            format!("not the leader ({role}); {leader} leads")
+            format!("{NOT_LEADER} ({role}); {leader} leads")
         }
         Reply::NotLeader { role, leader: None } => {
-            format!("not the leader ({role}); there is no leader")
+            format!("{NOT_LEADER} ({role}); there is no leader")
         }
     }
 }

@@ -24,6 +24,17 @@ impl Lang {
     }
 }
 
+/// Formats the English or the French text.
+macro_rules! say {
+    ($lang:expr, $english:literal, $french:literal) => {
+        match $lang {
+            $crate::base::event::event_text::Lang::En => format!($english),
+            $crate::base::event::event_text::Lang::Fr => format!($french),
+        }
+    };
+}
+pub(crate) use say;
+
 fn english(event: &Event) -> String {
     match event {
         Event::Listening { url } => format!("listens on {url}"),
@@ -254,9 +265,12 @@ format!("a planté : {why} ; son port refuse les connexions")
     }
 }
 
-/// Splits why a node ended into the reason and the last lines of its process, for which one line has no room.
+/// Splits why a node ended into the reason and the last lines of its process, for which one line has no room. Those lines
+/// are indented, and a semicolon begins the clause before them.
 pub(crate) fn split_crash(why: &str) -> (&str, &str) {
-    why.split_at(why.find("; its last lines:").unwrap_or(why.len()))
+    let clause = why.find(":\n    ").and_then(|end| why[..end].rfind(';'));
+    let (reason, last_lines) = why.split_at(clause.unwrap_or(why.len()));
+    (reason.trim_end(), last_lines)
 }
 
 fn count(entries: u64) -> String {

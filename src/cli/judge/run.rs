@@ -161,7 +161,9 @@ fn read_scenario(args: &Run, global: &GlobalArgs) -> Result<(Script, Nodes), Cli
         source.set_ids(nodes.iter().map(|node| node.id.clone()).collect());
     }
     let ignored = source.built_in_keys().join(", ");
-    let scenario = source.for_store(&engine.store()).map_err(invalid)?;
+    let scenario = source
+        .for_store(&engine.store())
+        .map_err(|it| invalid(it.error))?;
     if !ignored.is_empty() {
         out::note(
             global,
@@ -269,7 +271,7 @@ async fn play_live(
     let played = scenario::play_script(scenario, control, seed, log, &interrupted).await;
     let recorded = booted.recording(is_drawn).await;
     let store = match &played {
-        Ok((played, _)) => store_after(&booted.control, &played.run).await,
+        Ok((played, _)) => store_after(&booted.control, &played.run, Lang::En).await,
         Err(_) => Ok(None),
     };
     booted.stop().await;

@@ -19,7 +19,7 @@ use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::up_args::Up;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::front::views::table::site_leaders;
-use crate::hosts::engines::ELECTION_HINT;
+use crate::hosts::cluster::warnings::ELECTION_HINT;
 use crate::hosts::registry::NewLog;
 use crate::model::wire::control::{ClusterStatus, ErrorBody, NodeRow, NodeState};
 use crate::model::wire::store::StoreInfo;

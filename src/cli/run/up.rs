@@ -1,6 +1,5 @@
 //! `up`: runs a cluster in this process, with a control server and a state file, and prints its events.
 
-use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::io::IsTerminal;
 use std::net::SocketAddr;
@@ -12,7 +11,9 @@ use futures_util::future::LocalBoxFuture;
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
+use crate::base::event::event_text::Lang;
 use crate::base::task;
+use crate::cli::shared::boot_errors::CONTROL_SERVER;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::notices::{announce_servers, notify};
 use crate::cli::shared::shutdown_signal::DETACHED;
@@ -20,6 +21,7 @@ use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::state_file::{republish, state_file};
 use crate::cli::shared::up_args::Up;
 use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::hosts::cluster::warnings::Warning;
 
 use crate::front::control;
 use crate::front::views::lines::EventFormatter;
@@ -59,7 +61,7 @@ pub(crate) async fn serve(
     let name_lock = registry::claim_name(&global.cluster.clone().unwrap_or_default())?;
     let boot = async {
         // All ports are bound before a node starts, so that a taken port leaves nothing behind.
-        let control = boot::reserve_port(address, "the control server")?;
+        let control = boot::reserve_port(address, CONTROL_SERVER)?;
         let cluster = host.await?;
         let listener = control.listen().and_then(tokio::net::TcpListener::from_std);
         let listener = listener.map_err(|error| CliError::system("cannot serve", &error))?;
@@ -154,17 +156,13 @@ impl<'a, T> WithControl<'a, T> {
 
 /// Prints each warning about a user's own programs when it first appears.
 async fn print_warnings(global: &GlobalArgs, cluster: &dyn NodeHost) -> Infallible {
-    let mut shown = BTreeSet::new();
-    while let Some(programs) = cluster.store().and_then(|store| store.programs) {
-        let former = std::mem::take(&mut shown);
-        for warning in programs.warnings {
-            // The details after the first clause change all the time.
-            let topic = warning.split([':', ';']).next().map(str::to_owned);
-            if !former.contains(&topic) {
-                out::note(global, &format!("warning: {warning}"));
-            }
-            shown.insert(topic);
+    let mut shown = Vec::new();
+    while cluster.subject().is_users_program() {
+        let warnings = cluster.warnings();
+        for warning in warnings.iter().filter(|it| !shown.contains(&it.topic())) {
+            out::note(global, &format!("warning: {}", warning.describe(Lang::En)));
         }
+        shown = warnings.iter().map(Warning::topic).collect();
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
     std::future::pending().await

@@ -7,6 +7,9 @@ use crate::hosts::engines::StartError;
 use crate::hosts::registry::{RegistryError, UnsafeReason};
 use crate::replica::disk::DiskError;
 
+/// Stands for the control server where a [`BootError`] names a node.
+pub(crate) const CONTROL_SERVER: &str = "the control server";
+
 impl From<RegistryError> for CliError {
     fn from(error: RegistryError) -> CliError {
         let message = error.to_string();
@@ -36,7 +39,7 @@ impl From<BootError> for CliError {
     fn from(error: BootError) -> CliError {
         let message = error.to_string();
         match error {
-        BootError::PortTaken { node, .. } if node == "the control server" => {
+        BootError::PortTaken { node, .. } if node == CONTROL_SERVER => {
             CliError::new("port-taken", message)
                 .hint("choose another port: --control-port 4200, or 0 for any free port")
         }
@@ -103,6 +106,9 @@ impl From<StartError> for CliError {
         match error {
             StartError::Boot(error) => error.into(),
             StartError::Registry(error) => error.into(),
+            StartError::Node { failure, hint } => {
+                CliError::new("boot-failed", failure.to_string()).hint(hint)
+            }
             StartError::Invalid { message, hint } => CliError::usage(message).hint(hint),
             StartError::Failed {
                 code,

@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::Lang;
 use crate::base::task;
+use crate::cli::shared::boot_errors::CONTROL_SERVER;
 use crate::cli::shared::notices::notify;
 use crate::cli::shared::state_file::{republish, state_file};
 use crate::cli::shared::{CliError, GlobalArgs, out};
@@ -20,7 +21,8 @@ use crate::front::control::{self, Access};
 use crate::hosts::client::control::ControlClient;
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::boot::{self, random_seed};
-use crate::hosts::engines::{ELECTION_HINT, StartError};
+use crate::hosts::cluster::warnings::ELECTION_HINT;
+use crate::hosts::engines::StartError;
 use crate::hosts::launch::{Launch, Nodes};
 use crate::hosts::registry::{self, StateFileLock};
 use crate::model::recording::Recorder;
@@ -127,7 +129,7 @@ impl TemporaryCluster {
     ) -> Result<TemporaryCluster, StartError> {
         let serve_error = |error: std::io::Error| StartError::system("cannot serve", &error);
         let address = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), 0);
-        let reserved = boot::reserve_port(address, "the control server")?;
+        let reserved = boot::reserve_port(address, CONTROL_SERVER)?;
         let cluster = launch.boot(notify).await?;
         let listener = reserved
             .listen()

@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use crate::base::types::{NodeId, Term};
 use crate::hosts::client::store::StoreClients;
 use crate::hosts::cluster::core::ClusterCore;
+use crate::hosts::cluster::warnings::Warning;
 use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::model::faults::{DiskDamage, Fault};
 use crate::model::wire::control::{ClusterInfo, LostTotals, NodeAddress};
@@ -90,6 +91,11 @@ pub(crate) trait NodeHost: Send + Sync + 'static {
 
     fn subject(&self) -> Subject {
         Subject::of(self.store().as_ref())
+    }
+
+    /// Returns what is wrong with a user's own programs.
+    fn warnings(&self) -> Vec<Warning> {
+        Vec::new()
     }
 
     /// Whether the proxy reads PostgreSQL's protocol, which otherwise goes by turns.

@@ -20,6 +20,7 @@ pub mod observer;
 pub(crate) mod requests;
 pub mod sockets;
 mod terms;
+pub(crate) mod warnings;
 
 pub use boot::{BootError, ClusterOptions};
 pub use observer::{StepObserver, StepRecord};

@@ -16,8 +16,7 @@ use crate::base::types::NodeId;
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::wire::key;
 use crate::model::wire::triggers::{
-    ClientRequest, Moment, PassedRequest, Protocol, RequestFault, TOOK_EFFECT, Trigger,
-    TriggerState, WAS_EXECUTED,
+    ClientRequest, Moment, PassedRequest, Protocol, RequestFault, Shown, Trigger, TriggerState,
 };
 
 pub(super) const MAX_TRIGGERS: usize = 100;
@@ -64,7 +63,7 @@ pub(crate) struct Unwatched {
 pub(crate) struct Answer {
     /// `Applied` or `Answered`.
     pub(crate) moment: Moment,
-    pub(crate) outcome: String,
+    pub(crate) outcome: Shown,
     /// How many bytes the client sent, if the request is a turn.
     pub(crate) size: Option<usize>,
     pub(crate) effect: SqlEffect,
@@ -131,17 +130,16 @@ impl ClientRequest {
 
     /// Whether its answer is one that often follows an effect, although it shows none.
     pub(crate) fn may_hide_effect(&self) -> bool {
-        let status = self
-            .outcome
-            .as_deref()
-            .and_then(|outcome| outcome.rsplit(' ').next()?.parse::<u16>().ok());
-        let is_redirect_or_error = matches!(status, Some(301..=303 | 500..=502 | 504));
+        let is_redirect_or_error = matches!(
+            self.outcome,
+            Some(Shown::Status(301..=303 | 500..=502 | 504))
+        );
         self.turn.is_some() || self.script.is_some() || (is_redirect_or_error && !self.is_read())
     }
 
     pub(crate) fn http_answer(&self, status: u16) -> Answer {
         if !((200..300).contains(&status) || (status == 404 && self.is_read())) {
-            return Answer::answered(format!("was answered with {status}"));
+            return Answer::new(Moment::Answered, Shown::Status(status));
         }
         // Gateways of gRPC services, such as etcd's, also take reads and comparisons as POST.
         let path = self.path.as_deref().unwrap_or_default();
@@ -149,25 +147,26 @@ impl ClientRequest {
             .iter()
             .any(|end| path.ends_with(end));
         Answer::applied(if self.is_read() || may_only_read {
-            WAS_EXECUTED
+            Shown::Executed
         } else {
-            TOOK_EFFECT
+            Shown::TookEffect
         })
     }
 }
 
 impl Answer {
-    pub(crate) fn applied(outcome: &str) -> Answer {
-        Answer {
-            moment: Moment::Applied,
-            ..Answer::answered(outcome)
-        }
+    pub(crate) fn applied(outcome: Shown) -> Answer {
+        Answer::new(Moment::Applied, outcome)
     }
 
-    pub(crate) fn answered(outcome: impl Into<String>) -> Answer {
+    pub(crate) fn answered(words: impl Into<String>) -> Answer {
+        Answer::new(Moment::Answered, Shown::Other(words.into()))
+    }
+
+    fn new(moment: Moment, outcome: Shown) -> Answer {
         Answer {
-            moment: Moment::Answered,
-            outcome: outcome.into(),
+            moment,
+            outcome,
             size: None,
             effect: SqlEffect::default(),
         }

@@ -15,6 +15,7 @@ use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::boot::random_seed;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::net::Network;
+use crate::hosts::engines::failure::NodeFailure;
 use crate::hosts::engines::host::ProcessHost;
 use crate::hosts::engines::layout::{Layout, ReservedFronts, loopback};
 use crate::hosts::engines::node::{Environment, NodeProcesses};
@@ -47,10 +48,13 @@ pub(crate) async fn boot(
     // Each connection takes two descriptors in the proxy. A limit that stays low only allows fewer connections.
     let _ = rlimit::increase_nofile_limit(1 << 16);
     let hint = spec.with_advice(hint);
-    let failed = |why: String| StartError::failed("boot-failed", why, &hint);
+    let failed = |failure| StartError::Node {
+        failure,
+        hint: hint.clone(),
+    };
     let user = spec.user()?;
-    let guardian =
-        guardian_for(user).map_err(|error| failed(format!("cannot start a process: {error}")))?;
+    let guardian = guardian_for(user)
+        .map_err(|error| failed(format!("cannot start a process: {error}").into()))?;
     let (layout, fronts) = Layout::create(&spec, options, &guardian, user)?;
     let net = Network::default();
     let environment = Arc::new(Environment {
@@ -77,7 +81,7 @@ pub(crate) async fn boot(
         let mut nodes = start_nodes(&environment, fronts).await?;
         let notices = startup::finish_boot(&mut nodes).into_iter();
         notices.chain(unreachable_descendants()).for_each(notify);
-        Ok::<_, String>((nodes, connect(&environment).await?))
+        Ok::<_, NodeFailure>((nodes, connect(&environment).await?))
     };
     let checked = async {
         let began = SystemTime::now();
@@ -90,7 +94,7 @@ pub(crate) async fn boot(
                 Some(clients)
             }
             Some(clients) if environment.spec.students.is_some() => {
-                let has_status = wait_for_status(&environment, &nodes, &*clients.observer);
+                let has_status = wait_for_status(&environment, &nodes);
                 has_status.await.map_err(failed)?.then_some(clients)
             }
             clients => clients,
@@ -112,23 +116,17 @@ pub(crate) async fn boot(
 async fn wait_for_status(
     environment: &Environment,
     nodes: &[NodeProcesses],
-    observer: &dyn StoreClient,
-) -> Result<bool, String> {
-    let lacks = join_all(nodes.iter().map(|node| node.wait_for_status(observer))).await;
+) -> Result<bool, NodeFailure> {
+    let observer = routes_client(environment, Side::Private, false)?;
+    let lacks = join_all(nodes.iter().map(|node| node.wait_for_status(&observer))).await;
     let lack = lacks.iter().flatten().flatten().next().cloned();
     for (node, answer) in nodes.iter().zip(lacks) {
         // If one program has other routes, the answers of the others do not matter.
-        if lack.is_none() || node.exit().await.is_some() {
+        if lack.is_none() || node.exit().is_some() {
             answer?;
         }
     }
-    let Some(lack) = lack else {
-        return Ok(true);
-    };
-    environment.warn("status", || format!(
-        "{lack}; faults, logs and the page work, but roles, put, get and verdicts need --routes FILE; for a file to fill in, type: cluster init routes"
-    ));
-    Ok(false)
+    Ok(lack.map(|lack| environment.warn(lack)).is_none())
 }
 
 async fn try_routes(environment: &Environment, nodes: &[NodeProcesses]) -> Result<(), StartError> {
@@ -141,12 +139,9 @@ async fn try_routes(environment: &Environment, nodes: &[NodeProcesses]) -> Resul
     let tried = tried.await;
     for node in nodes {
         // A crash explains more than the answers that it has cost.
-        if let Some(exit) = node.exit().await {
-            return Err(StartError::failed(
-                "boot-failed",
-                format!("{}: the {exit}", node.id),
-                SERVICE_HINT,
-            ));
+        if let Err(failure) = node.check_running(None).await {
+            let hint = SERVICE_HINT.to_owned();
+            return Err(StartError::Node { failure, hint });
         }
         if environment.spec.students.is_some() {
             node.warn_if_public().await;
@@ -189,7 +184,7 @@ fn unreachable_descendants() -> Option<String> {
 async fn start_nodes(
     environment: &Arc<Environment>,
     fronts: Vec<ReservedFronts>,
-) -> Result<Vec<NodeProcesses>, String> {
+) -> Result<Vec<NodeProcesses>, NodeFailure> {
     let nodes = fronts
         .into_iter()
         .enumerate()
@@ -215,7 +210,7 @@ async fn start_nodes(
 }
 
 /// Waits until all nodes have taken `step`. Those that have go on opening fronts, which the others may need.
-async fn await_step(nodes: &mut [NodeProcesses], step: Step) -> Result<(), String> {
+async fn await_step(nodes: &mut [NodeProcesses], step: Step) -> Result<(), NodeFailure> {
     nodes.iter_mut().for_each(|node| node.begin(step));
     let mut waiting = vec![true; nodes.len()];
     loop {
@@ -223,7 +218,7 @@ async fn await_step(nodes: &mut [NodeProcesses], step: Step) -> Result<(), Strin
         try_join_all(polls.map(async |(node, is_waiting)| {
             node.look_after().await?;
             *is_waiting = *is_waiting && node.awaited().await?.is_some();
-            Ok::<_, String>(())
+            Ok::<_, NodeFailure>(())
         }))
         .await?;
         if !waiting.contains(&true) {
@@ -325,7 +320,7 @@ pub(super) fn routes_client(
             .collect(),
     };
     let nodes = environment.layout.nodes.iter().enumerate().map(node);
-    RoutesClient::new(spec.routes.clone(), nodes.collect(), is_raft)
+    Ok(RoutesClient::new(spec.routes.clone(), nodes.collect(), is_raft)?.speaking(spec.lang))
 }
 
 fn endpoint(number: usize, ports: &NodePorts, dial: Side) -> Endpoint {

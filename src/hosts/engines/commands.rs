@@ -9,6 +9,7 @@ use tokio::process::Command;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
+use crate::hosts::engines::failure::{Cause, NodeFailure};
 use crate::hosts::engines::node::NodeProcesses;
 use crate::hosts::engines::programs::{
     create_directory, create_file, guardian_for, temporary_directory,
@@ -32,7 +33,7 @@ impl std::fmt::Debug for Prepared {
 }
 
 impl NodeProcesses {
-    pub(super) async fn prepare(&self, recipe: &ProcessRecipe) -> Result<(), String> {
+    pub(super) async fn prepare(&self, recipe: &ProcessRecipe) -> Result<(), NodeFailure> {
         let (directory, mark) = (self.directory(), format!(".{}-is-prepared", recipe.name));
         if recipe.prepare.is_empty() || directory.join(&mark).exists() {
             return Ok(());
@@ -55,7 +56,7 @@ impl NodeProcesses {
         self.mark(&directory.join(mark))
     }
 
-    async fn prepared(&self, recipe: &ProcessRecipe) -> Result<PathBuf, String> {
+    async fn prepared(&self, recipe: &ProcessRecipe) -> Result<PathBuf, NodeFailure> {
         let (user, mut all) = (
             self.environment.user,
             self.environment.spec.prepared.0.lock().await,
@@ -86,7 +87,7 @@ impl NodeProcesses {
     }
 
     /// Runs `setup` in the directory of this node, with the environment of its last process.
-    pub(super) async fn set_up(&self) -> Result<(), String> {
+    pub(super) async fn set_up(&self) -> Result<(), NodeFailure> {
         let (recipe, mark) = (
             &self.environment.spec.recipe,
             self.environment.layout.root.join(".is-set-up"),
@@ -107,9 +108,9 @@ impl NodeProcesses {
         self.mark(&mark)
     }
 
-    fn mark(&self, path: &Path) -> Result<(), String> {
+    fn mark(&self, path: &Path) -> Result<(), NodeFailure> {
         create_file(path, "", self.environment.user)
-            .map_err(|error| format!("{}: cannot write {}: {error}", self.id, path.display()))
+            .map_err(|error| self.problem(format!("cannot write {}: {error}", path.display())))
     }
 
     async fn run_to_end(
@@ -117,11 +118,12 @@ impl NodeProcesses {
         field: &str,
         recipe: &ProcessRecipe,
         command: Command,
-    ) -> Result<(), String> {
+    ) -> Result<(), NodeFailure> {
         let environment = &self.environment;
-        let failed = |what: String| format!("{}: the command `{field}` {what}", self.id);
+        let failed = |what: String| Cause::Other(format!("the command `{field}` {what}"));
         let spawned = environment.guardian.spawn_as(command, environment.user);
-        let mut process = spawned.map_err(|error| failed(format!("cannot start: {error}")))?;
+        let mut process =
+            spawned.map_err(|error| self.failure(failed(format!("cannot start: {error}"))))?;
         process.stdin = None;
         environment
             .output
@@ -133,6 +135,6 @@ impl NodeProcesses {
             Err(_) => format!("did not end within {}", humantime::format_duration(limit)),
         };
         process.kill().await;
-        Err(failed(what + &self.last_lines(recipe).await))
+        Err(self.with_output(recipe, failed(what)).await)
     }
 }

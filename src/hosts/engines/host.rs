@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::base::event::Event;
+use crate::base::event::event_text::Lang;
 use crate::base::rng::Rng;
 use crate::base::task;
 use crate::base::types::{NodeId, Term};
@@ -20,8 +21,10 @@ use crate::hosts::cluster::clock::rfc3339;
 use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::net::Network;
+use crate::hosts::cluster::warnings::Warning;
 use crate::hosts::cluster::{BootError, ClusterOptions};
 use crate::hosts::engines::description;
+use crate::hosts::engines::failure::NodeFailure;
 use crate::hosts::engines::node::{Environment, NodeProcesses};
 use crate::hosts::engines::startup::POLL_INTERVAL;
 use crate::hosts::monitor::Monitor;
@@ -103,10 +106,15 @@ impl Slot {
         (!desired.alive || desired.crash.is_some()) && self.processes.try_lock().is_ok()
     }
 
-    /// Ends the other processes of a node after one has failed, so that `revive` starts it as a whole. Returns `why`
-    /// without the name of the node.
-    async fn crash(&self, core: &ClusterCore, processes: &mut NodeProcesses, why: &str) -> String {
-        let why = why.trim_start_matches(&format!("{}: ", self.id)).to_owned();
+    /// Ends the other processes of a node after one has failed, so that `revive` starts it as a whole. Returns the
+    /// cause in words.
+    async fn crash(
+        &self,
+        core: &ClusterCore,
+        processes: &mut NodeProcesses,
+        why: &NodeFailure,
+    ) -> String {
+        let why = why.without_node(processes.environment.spec.lang);
         self.set_desired(true, Some(why.clone()));
         core.end_pause_of_killed(&self.id);
         processes.kill().await;
@@ -194,7 +202,10 @@ impl ProcessHost {
 
     /// Returns what the node waits for, if it seems to need nodes that are away. Its start then goes on in
     /// [`watch_node`].
-    async fn start_again(&self, processes: &mut NodeProcesses) -> Result<Option<String>, String> {
+    async fn start_again(
+        &self,
+        processes: &mut NodeProcesses,
+    ) -> Result<Option<String>, NodeFailure> {
         let began = Instant::now();
         let first = &self.environment.spec.recipe.processes[0];
         processes.start(first).await?;
@@ -437,9 +448,14 @@ impl NodeHost for ProcessHost {
             .bypasses
             .extend(escapes.into_iter().take(MAX_BYPASSES));
         if let Some(programs) = &mut store.programs {
-            programs.warnings = self.environment.program_warnings(self.monitor.get());
+            let warnings = self.warnings().into_iter();
+            programs.warnings = warnings.map(|it| it.describe(Lang::En)).collect();
         }
         Some(store)
+    }
+
+    fn warnings(&self) -> Vec<Warning> {
+        self.environment.program_warnings(self.monitor.get())
     }
 
     fn reads_postgres(&self) -> bool {

@@ -5,6 +5,7 @@ mod boot;
 mod commands;
 pub(crate) mod compose;
 mod description;
+mod failure;
 mod host;
 mod layout;
 mod node;
@@ -18,10 +19,11 @@ mod student;
 mod template;
 
 pub(crate) use boot::boot;
+pub(crate) use failure::NodeFailure;
 pub(crate) use layout::stored_engine;
 pub(crate) use servers::{OTHER_WAYS_OF_LIBPQ, Servers};
 pub(crate) use spec::{BUILT_IN, EngineSpec};
-pub(crate) use student::{ELECTION_HINT, Entry, Files, Part, StudentNode, Text};
+pub(crate) use student::{Entry, Files, Part, StudentNode, Text};
 
 use crate::hosts::cluster::BootError;
 use crate::hosts::registry::RegistryError;
@@ -33,6 +35,8 @@ pub(crate) enum StartError {
     Boot(#[from] BootError),
     #[error(transparent)]
     Registry(#[from] RegistryError),
+    #[error("{failure}")]
+    Node { failure: NodeFailure, hint: String },
     /// The recipe or the command line is wrong.
     #[error("{message}")]
     Invalid { message: String, hint: String },

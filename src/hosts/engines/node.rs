@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::net::{SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,15 +15,15 @@ use tokio::sync::watch;
 use crate::base::text::{clean, cut};
 use crate::base::types::NodeId;
 use crate::hosts::cluster::sockets::{self, ReservedPort};
+use crate::hosts::cluster::warnings::Warning;
 use crate::hosts::engines::EngineSpec;
+use crate::hosts::engines::failure::{Cause, NodeFailure};
 use crate::hosts::engines::layout::{Layout, ReservedFronts, link_port, loopback};
 use crate::hosts::engines::programs::{create_directory, create_file};
 use crate::hosts::engines::recipe::{CLIENT_PORT, ProcessRecipe, SETTINGS};
 use crate::hosts::engines::startup::{Boot, Progress, Step, listens};
 use crate::hosts::engines::student::is_further_port;
-use crate::hosts::process::{
-    Guardian, OutputLog, Process, User, describe_exit, reaches_descendants,
-};
+use crate::hosts::process::{Guardian, OutputLog, Process, User, reaches_descendants};
 use crate::hosts::proxy::{Front, Postgres, Proxy};
 
 /// How much of the output of a process an error quotes: lines, and characters of each.
@@ -41,8 +42,7 @@ pub(super) struct Environment {
     pub(super) output: OutputLog,
     /// Where each node listens for clients at present.
     pub(super) backends: Vec<watch::Sender<SocketAddr>>,
-    /// One sentence for each topic.
-    pub(super) warnings: watch::Sender<BTreeMap<&'static str, String>>,
+    pub(super) warnings: watch::Sender<Vec<Warning>>,
     /// The names of the ports that have listened on any node.
     pub(super) listened: watch::Sender<BTreeSet<String>>,
     /// One sentence for each process that signals have not reached.
@@ -52,9 +52,12 @@ pub(super) struct Environment {
 }
 
 impl Environment {
-    pub(super) fn warn(&self, topic: &'static str, sentence: impl FnOnce() -> String) {
-        self.warnings.send_modify(|warnings| {
-            warnings.entry(topic).or_insert_with(sentence);
+    /// Keeps only the first warning of each topic.
+    pub(super) fn warn(&self, warning: Warning) {
+        self.warnings.send_modify(|all| {
+            if all.iter().all(|other| other.topic() != warning.topic()) {
+                all.push(warning);
+            }
         });
     }
 
@@ -174,13 +177,13 @@ impl NodeProcesses {
     }
 
     /// Starts the next process. Only for a user's own program does this wait until it listens.
-    pub(super) async fn start(&mut self, recipe: &ProcessRecipe) -> Result<(), String> {
+    pub(super) async fn start(&mut self, recipe: &ProcessRecipe) -> Result<(), NodeFailure> {
         if let Some(students) = &self.environment.clone().spec.students {
             return self.start_student(students).await;
         }
-        let id = self.id.clone();
-        let cannot_start = |error| format!("{id}: cannot start {}: {error}", recipe.command[0]);
-        self.write_files(recipe).map_err(cannot_start)?;
+        let cannot_start = |error| Cause::CannotStart(recipe.command[0].clone(), error);
+        self.write_files(recipe)
+            .map_err(|error| self.failure(cannot_start(error)))?;
         self.prepare(recipe).await?;
         let mut command = self.command(recipe, &recipe.command, &self.directory())?;
         command.args(
@@ -191,7 +194,8 @@ impl NodeProcesses {
                 .into_iter()
                 .flatten(),
         );
-        self.spawn(command, recipe).map_err(cannot_start)?;
+        self.spawn(command, recipe)
+            .map_err(|error| self.failure(cannot_start(error)))?;
         self.begin(match recipe.creates {
             Some(_) => Step::Create,
             None => Step::Listen,
@@ -259,14 +263,6 @@ impl NodeProcesses {
         &mut self,
         command: Command,
         recipe: &ProcessRecipe,
-    ) -> std::io::Result<()> {
-        self.spawn_with_input(command, recipe).map(drop)
-    }
-
-    pub(super) fn spawn_with_input(
-        &mut self,
-        command: Command,
-        recipe: &ProcessRecipe,
     ) -> std::io::Result<Option<ChildStdin>> {
         let Environment {
             guardian,
@@ -322,7 +318,7 @@ impl NodeProcesses {
     }
 
     /// Opens the fronts of a process whose ports all listen.
-    pub(super) async fn open_fronts(&mut self, recipe: &ProcessRecipe) -> Result<(), String> {
+    pub(super) async fn open_fronts(&mut self, recipe: &ProcessRecipe) -> Result<(), NodeFailure> {
         for port in &recipe.ports {
             self.open_port(port).await?;
         }
@@ -330,22 +326,19 @@ impl NodeProcesses {
     }
 
     /// Opens the fronts that lead to `port`, which listens. Fails if the listener is not this node.
-    pub(super) async fn open_port(&mut self, port: &str) -> Result<(), String> {
+    pub(super) async fn open_port(&mut self, port: &str) -> Result<(), NodeFailure> {
         // By now the id of the program is known.
         self.register();
         let (environment, backend) = (&self.environment, self.backend(port));
         if (environment.proxy.has_foreign_listener(&self.id, backend)).await {
             let holder = sockets::owner(backend.port());
-            return Err(format!(
-                "{}: its port {port} ({backend}) is held by {}, which is not a process of this node, so no fault would reach it",
-                self.id,
-                clean(holder.as_deref().unwrap_or("another program"))
-            ));
+            let holder = clean(holder.as_deref().unwrap_or("another program"));
+            return Err(self.problem(format!("its port {port} ({backend}) is held by {holder}, which is not a process of this node, so no fault would reach it")));
         }
         let has_links = environment.spec.students.is_some();
         for (_, front) in (self.fronts.iter()).filter(|(name, _)| has_links || *name == port) {
             front.open().await.map_err(|error| {
-                format!("{}: cannot listen on {}: {error}", self.id, front.address())
+                self.problem(format!("cannot listen on {}: {error}", front.address()))
             })?;
         }
         self.progress.open.insert(port.to_owned());
@@ -355,31 +348,40 @@ impl NodeProcesses {
         Ok(())
     }
 
-    /// Describes the first process that has ended by itself.
-    pub(super) async fn exit(&self) -> Option<String> {
-        let mut processes = self
-            .running
-            .iter()
-            .zip(&self.environment.spec.recipe.processes);
-        let (status, recipe) =
-            processes.find_map(|(process, recipe)| Some((process.exit_status()?, recipe)))?;
-        Some(format!(
-            "{} {}{}",
-            recipe.name,
-            describe_exit(status),
-            self.last_lines(recipe).await
-        ))
+    pub(super) fn failure(&self, cause: Cause) -> NodeFailure {
+        NodeFailure {
+            node: Some(self.id.clone()),
+            cause: Box::new(cause),
+            output: None,
+        }
     }
 
-    pub(super) async fn last_lines(&self, recipe: &ProcessRecipe) -> String {
+    /// Returns a failure that is not the fault of the program.
+    pub(super) fn problem(&self, why: String) -> NodeFailure {
+        self.failure(Cause::Other(why))
+    }
+
+    pub(super) async fn with_output(&self, recipe: &ProcessRecipe, cause: Cause) -> NodeFailure {
+        NodeFailure {
+            output: Some(self.last_lines(recipe).await),
+            ..self.failure(cause)
+        }
+    }
+
+    /// Returns the first process that has ended by itself.
+    pub(super) fn exit(&self) -> Option<(ExitStatus, &ProcessRecipe)> {
+        let recipes = &self.environment.spec.recipe.processes;
+        let mut processes = self.running.iter().zip(recipes);
+        processes.find_map(|(process, recipe)| Some((process.exit_status()?, recipe)))
+    }
+
+    async fn last_lines(&self, recipe: &ProcessRecipe) -> Vec<String> {
         let mut lines = self
             .environment
             .output
             .last_lines(&self.id, &recipe.name, MAX_USAGE_LINES)
             .await;
-        if lines.is_empty() {
-            return ", and printed nothing".to_owned();
-        }
+
         // Node.js and Java print an error above its stack, and Node.js its fields below that.
         let is_frame =
             |line: &String| line.starts_with([' ', '\t']) && line.trim_start().starts_with("at ");
@@ -395,10 +397,7 @@ impl NodeProcesses {
             .is_some_and(|line| line.to_lowercase().starts_with("usage"));
         let first = usize::from(is_usage);
         lines.drain(first..lines.len().saturating_sub(count).max(first));
-        let lines = lines
-            .iter()
-            .map(|line| format!("\n    {}", clean(&cut(line, QUOTED.1))));
-        format!("; its last lines:{}", lines.collect::<String>())
+        Vec::from_iter(lines.iter().map(|line| clean(&cut(line, QUOTED.1))))
     }
 
     pub(super) async fn set_paused(&mut self, is_paused: bool) {

@@ -8,6 +8,7 @@ use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::base::event::event_text::Lang;
 use crate::base::template;
 use crate::base::text::cut;
 use crate::hosts::client::store::routes::Routes;
@@ -42,17 +43,13 @@ pub(crate) struct EngineSpec {
     pub(super) routes: Arc<Routes>,
     /// Whether programs that lack the chapter's status run without a store client.
     pub(crate) may_lack_status: bool,
+    /// The language of the causes that leave the host as text: crashes, and wrong answers.
+    pub(crate) lang: Lang,
 }
 
 impl EngineSpec {
-    /// Loads a built-in recipe or a file. A setting is `NAME=VALUE` or `NAME VALUE`.
-    pub(crate) fn load(source: &str, settings: &[String]) -> Result<EngineSpec, StartError> {
-        let invalid = |why| StartError::invalid(format!("{source}: {why}"), EXAMPLE_HINT);
-        let text = built_in(source).map_or_else(|| read(source), Ok)?;
-        let mut directory = std::path::absolute(source).unwrap_or_default();
-        directory.pop();
-        let recipe = Recipe::parse(&text).map_err(invalid)?;
-        let mut spec = EngineSpec {
+    pub(super) fn new(recipe: Recipe, text: String, directory: PathBuf) -> EngineSpec {
+        EngineSpec {
             recipe,
             text,
             directory,
@@ -62,7 +59,18 @@ impl EngineSpec {
             students: None,
             routes: Routes::chapter().into(),
             may_lack_status: false,
-        };
+            lang: Lang::En,
+        }
+    }
+
+    /// Loads a built-in recipe or a file. A setting is `NAME=VALUE` or `NAME VALUE`.
+    pub(crate) fn load(source: &str, settings: &[String]) -> Result<EngineSpec, StartError> {
+        let invalid = |why| StartError::invalid(format!("{source}: {why}"), EXAMPLE_HINT);
+        let text = built_in(source).map_or_else(|| read(source), Ok)?;
+        let mut directory = std::path::absolute(source).unwrap_or_default();
+        directory.pop();
+        let recipe = Recipe::parse(&text).map_err(invalid)?;
+        let mut spec = EngineSpec::new(recipe, text, directory);
         if let Some(Client::Routes { file }) = &spec.recipe.client {
             spec.routes = read_routes(&spec.directory.join(file))?;
             let raft = spec.recipe.promise.linearizable;

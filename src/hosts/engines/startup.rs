@@ -12,6 +12,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
 use crate::base::own_connections;
+use crate::hosts::engines::failure::{Cause, NodeFailure};
 use crate::hosts::engines::node::NodeProcesses;
 use crate::hosts::engines::recipe::{CLIENT_PORT, ProcessRecipe};
 
@@ -117,7 +118,7 @@ impl NodeProcesses {
     pub(super) async fn advance(
         &mut self,
         may_need_others: bool,
-    ) -> Result<Option<String>, String> {
+    ) -> Result<Option<String>, NodeFailure> {
         let environment = self.environment.clone();
         loop {
             self.look_after().await?;
@@ -141,10 +142,11 @@ impl NodeProcesses {
     }
 
     /// Fails if a process has ended. Opens the fronts of the ports that have begun to listen.
-    pub(super) async fn look_after(&mut self) -> Result<(), String> {
+    pub(super) async fn look_after(&mut self) -> Result<(), NodeFailure> {
         self.end_orphans().await;
-        if let Some(why) = self.exit().await {
-            return Err(format!("{}: {why}", self.id));
+        if let Some((status, recipe)) = self.exit() {
+            let cause = Cause::Crashed(recipe.name.clone(), status);
+            return Err(self.with_output(recipe, cause).await);
         }
         let environment = self.environment.clone();
         let is_held = matches!(self.progress.step, Some((Step::Create, _)));
@@ -178,7 +180,7 @@ impl NodeProcesses {
     }
 
     /// Returns what the newest process has yet to do for its step. Fails when its time is over.
-    pub(super) async fn awaited(&mut self) -> Result<Option<String>, String> {
+    pub(super) async fn awaited(&mut self) -> Result<Option<String>, NodeFailure> {
         let Some((step, began)) = self.progress.step else {
             return Ok(None);
         };
@@ -200,13 +202,9 @@ impl NodeProcesses {
         if began.elapsed() < limit || self.progress.gives_up.is_some() {
             return Ok(Some(format!("{} has yet to {what}", process.name)));
         }
-        Err(format!(
-            "{}: {} did not {what} within {}{}",
-            self.id,
-            process.name,
-            humantime::format_duration(limit),
-            self.last_lines(process).await
-        ))
+        let limit = humantime::format_duration(limit);
+        let why = format!("{} did not {what} within {limit}", process.name);
+        Err(self.with_output(process, Cause::Other(why)).await)
     }
 
     fn missing_path(&self, process: &ProcessRecipe) -> Option<String> {

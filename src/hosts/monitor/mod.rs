@@ -16,6 +16,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::base::task;
 use crate::base::types::{NodeId, Term};
 use crate::hosts::client::data::RequestError;
+use crate::hosts::client::store::ProbeFailure;
 use crate::hosts::client::store::{StoreClient, StoreClients};
 use crate::hosts::cluster::core::ClusterCore;
 use crate::model::engine::{DesiredState, EngineError};
@@ -63,7 +64,7 @@ struct State {
     ledger: Ledger,
     findings: Findings,
     /// Why the latest probe of a running node failed.
-    failing: BTreeMap<NodeId, String>,
+    failing: BTreeMap<NodeId, ProbeFailure>,
 }
 
 impl Monitor {
@@ -164,7 +165,7 @@ impl Monitor {
         Ok(())
     }
 
-    pub(crate) fn failing_probes(&self) -> BTreeMap<NodeId, String> {
+    pub(crate) fn failing_probes(&self) -> BTreeMap<NodeId, ProbeFailure> {
         let mut failing = self.shared.state().failing.clone();
         for node in self
             .shared
@@ -263,17 +264,8 @@ impl Shared {
                 self.state().failing.remove(id);
                 return Some(status);
             }
-            Err(_) => format!(
-                "it gave no answer within {PROBE_TIMEOUT:?}, so it hangs or waits for another node"
-            ),
-            Ok(Err(RequestError::ConnectionRefused)) => {
-                "it runs, but has closed its port".to_owned()
-            }
-            Ok(Err(
-                RequestError::Unavailable(why)
-                | RequestError::OutcomeUnknown(why)
-                | RequestError::UnexpectedResponse(why),
-            )) => why,
+            Err(_) => ProbeFailure::Silent(PROBE_TIMEOUT),
+            Ok(Err(error)) => error.into(),
         };
         self.state().failing.insert(id.clone(), why);
         None

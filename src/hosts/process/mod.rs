@@ -33,6 +33,8 @@ use std::time::Duration;
 
 use rustix::fs::{Access, access};
 
+use crate::base::event::event_text::{Lang, say};
+
 pub(crate) use guardian::Guardian;
 pub(crate) use output::OutputLog;
 pub(crate) use shared_memory::left_behind;
@@ -61,13 +63,21 @@ pub(crate) fn reaches_descendants() -> bool {
 
 /// Returns words such as "exited with code 3".
 pub(crate) fn describe_exit(status: ExitStatus) -> String {
+    describe_exit_in(Lang::En, status)
+}
+
+pub(crate) fn describe_exit_in(lang: Lang, status: ExitStatus) -> String {
     let Some(signal) = status.signal() else {
-        return format!("exited with code {}", status.code().unwrap_or(-1));
+        let code = status.code().unwrap_or(-1);
+        return say!(
+            lang,
+            "exited with code {code}",
+            "s'est terminé avec le code {code}"
+        );
     };
-    match signal_hook::low_level::signal_name(signal) {
-        Some(name) => format!("was killed by {name}"),
-        None => format!("was killed by signal {signal}"),
-    }
+    let name = signal_hook::low_level::signal_name(signal);
+    let name = name.map_or(format!("signal {signal}"), str::to_owned);
+    say!(lang, "was killed by {name}", "a été tué par {name}")
 }
 
 /// Returns the absolute path of a program in `PATH` or an sbin directory. A name with a slash is a path itself.

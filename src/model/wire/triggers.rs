@@ -31,13 +31,45 @@ pub(crate) const SUBSCRIPTIONS: [&str; 6] = [
     "SUNSUBSCRIBE",
 ];
 
-/// The outcomes of a request that has reached the moment `applied`. The last one claims nothing about its effect.
-pub(crate) const TOOK_EFFECT: &str = "took effect";
-pub(crate) const CHANGED_NOTHING: &str = "changed nothing";
-pub(crate) const WAS_EXECUTED: &str = "was executed";
-/// Further outcomes of a statement in PostgreSQL.
-pub(crate) const AUTOCOMMITTED: &str = "took effect in autocommit";
-pub(crate) const IN_TRANSACTION: &str = "ran inside a transaction";
+/// What the answer to a request shows. The JSON has it in words.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "String", from = "String")]
+pub(crate) enum Shown {
+    TookEffect,
+    ChangedNothing,
+    /// This claims nothing about the effect.
+    Executed,
+    Autocommitted,
+    InTransaction,
+    /// An HTTP status that shows no success.
+    Status(u16),
+    /// Any other answer that shows no success, in words.
+    Other(String),
+}
+
+impl From<Shown> for String {
+    fn from(shown: Shown) -> String {
+        match shown {
+            Shown::TookEffect => "took effect".to_owned(),
+            Shown::ChangedNothing => "changed nothing".to_owned(),
+            Shown::Executed => "was executed".to_owned(),
+            Shown::Autocommitted => "took effect in autocommit".to_owned(),
+            Shown::InTransaction => "ran inside a transaction".to_owned(),
+            Shown::Status(status) => format!("was answered with {status}"),
+            Shown::Other(words) => words,
+        }
+    }
+}
+
+/// Commands that read the JSON only print it, and add a clause for a transaction.
+impl From<String> for Shown {
+    fn from(words: String) -> Shown {
+        match words == String::from(Shown::InTransaction) {
+            true => Shown::InTransaction,
+            false => Shown::Other(words),
+        }
+    }
+}
 
 /// A moment in the life of a request, or an event between nodes.
 #[derive(
@@ -199,7 +231,8 @@ pub(crate) struct ClientRequest {
     pub(crate) turn: Option<Turn>,
     /// What the answer shows, such as "took effect"; null without an answer.
     #[serde(default)]
-    pub(crate) outcome: Option<String>,
+    #[cfg_attr(test, schemars(with = "Option<String>"))]
+    pub(crate) outcome: Option<Shown>,
     /// The node that sent the request, unless a client did. For a built-in node, `method` is the kind of its message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) from: Option<NodeId>,
@@ -587,7 +620,7 @@ impl ClientRequest {
 
     /// Whether its answer shows a change that lasts.
     pub(crate) fn took_effect(&self) -> bool {
-        matches!(self.outcome.as_deref(), Some(TOOK_EFFECT | AUTOCOMMITTED))
+        matches!(self.outcome, Some(Shown::TookEffect | Shown::Autocommitted))
     }
 
     pub(crate) fn is_turn(&self) -> bool {
@@ -623,6 +656,7 @@ impl ClientRequest {
             RequestFault::Hold => format!("the messages of {node} were held"),
             RequestFault::None => "the trigger fired".to_owned(),
         };
+        let shown = String::from(self.outcome.clone().unwrap_or(Shown::Executed));
         match (at, &self.outcome) {
             (Moment::Acknowledged, _) => format!("was acknowledged and {event}"),
             (Moment::Delivered, _) => format!("reached {node} and {event}"),
@@ -630,11 +664,10 @@ impl ClientRequest {
             (Moment::Before, _) if self.turn.is_some() => format!("was on its way when {event}"),
             (Moment::Before, _) => format!("was not yet executed when {event}"),
             (Moment::Logged, _) => format!("was logged but not committed when {event}"),
-            (_, Some(outcome)) if outcome == IN_TRANSACTION && fault.ends_connection() => {
-                format!("{outcome} and {event}, so it is rolled back")
+            (_, Some(Shown::InTransaction)) if fault.ends_connection() => {
+                format!("{shown} and {event}, so it is rolled back")
             }
-            (_, Some(outcome)) => format!("{outcome} and {event}"),
-            (_, None) => format!("{WAS_EXECUTED} and {event}"),
+            _ => format!("{shown} and {event}"),
         }
     }
 }

@@ -1,18 +1,26 @@
 //! Finds out after a run whether its faults can have reached the traffic between the nodes.
 
+use crate::base::event::event_text::{Lang, say};
 use crate::hosts::client::control::{ControlClient, ControlError};
 use crate::model::faults::Fault;
 use crate::model::wire::store::StoreInfo;
 use crate::trials::harness::recorded_run::{RecordedAction, RecordedFault, RecordedRun};
 
-/// The check for bypasses sees only TCP connections that last.
-pub(crate) const NO_PEER_TRAFFIC: &str = "no message between the nodes passed the proxy: they send none, or use UDP, \
-    Unix sockets or short direct connections";
+/// Says that faults have missed these connections or processes; `None` without any.
+pub(crate) fn describe_bypasses(bypasses: &[String], lang: Lang) -> Option<String> {
+    let all = Some(bypasses.join("; ")).filter(|all| !all.is_empty())?;
+    Some(say!(
+        lang,
+        "faults cannot reach the whole cluster: {all}",
+        "les pannes n'atteignent pas tout le cluster : {all}"
+    ))
+}
 
 /// Describes the store with all that the faults of `run` have missed; `None` for the built-in store.
 pub(crate) async fn store_after(
     control: &ControlClient,
     run: &RecordedRun,
+    lang: Lang,
 ) -> Result<Option<StoreInfo>, ControlError> {
     let mut store = control.store().await?;
     if let Some(store) = store.as_mut().filter(|it| !it.subject().is_in_process())
@@ -23,7 +31,8 @@ pub(crate) async fn store_after(
             .await?
             .is_some_and(|seen| seen.of_nodes == 0)
     {
-        store.bypasses.push(NO_PEER_TRAFFIC.to_owned());
+        // The check for bypasses sees only TCP connections that last.
+        store.bypasses.push(say!(lang, "no message between the nodes passed the proxy: they send none, or use UDP, Unix sockets or short direct connections", "aucun message entre les nœuds n'est passé par le proxy : ils n'en envoient pas, ou utilisent UDP, des sockets Unix ou de brèves connexions directes"));
     }
     Ok(store)
 }

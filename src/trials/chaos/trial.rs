@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use futures_util::future::OptionFuture;
 use tokio_util::sync::CancellationToken;
 
+use crate::base::event::event_text::Lang;
 use crate::hosts::process::describe_exit;
 use crate::model::plan::{FaultKind, Plan};
 use crate::model::wire::data::Consistency;
@@ -132,7 +133,7 @@ impl PlannedRun {
             // The proxy sees bytes, and counts no messages.
             run.messages = None;
             // The cuts of the run may have revealed bypasses.
-            match store_after(control, run).await {
+            match store_after(control, run, Lang::En).await {
                 Ok(Some(latest)) => *store = latest,
                 _ => {
                     let why = "the control server does not answer".to_owned();

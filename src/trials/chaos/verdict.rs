@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use crate::base::event::Event;
+use crate::base::event::event_text::Lang;
 use crate::base::types::{LeaderTerm, NodeId, Term};
 use crate::check::history::{Call, Completion};
 use crate::check::{Budget, Explanation, History, explain_sequential};
@@ -17,6 +18,7 @@ use crate::trials::chaos::losses::{
     Losses, final_history, find_losses, lost_in_conflicts, missing_in_final_reads,
 };
 use crate::trials::chaos::measures::{Measures, OutsideFaults};
+use crate::trials::chaos::reach::describe_bypasses;
 use crate::trials::chaos::{availability, explanation, node_states, siblings};
 use crate::trials::harness::final_reads::strongest_read;
 use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
@@ -184,13 +186,7 @@ impl<'a> Judge<'a> {
 
     /// Names what the faults have missed.
     pub(crate) fn bypass(&self) -> Option<String> {
-        let bypasses = &self.store?.bypasses;
-        (!bypasses.is_empty()).then(|| {
-            format!(
-                "faults cannot reach the whole cluster: {}",
-                bypasses.join("; ")
-            )
-        })
+        describe_bypasses(&self.store?.bypasses, Lang::En)
     }
 
     /// Returns why writes that failed may say nothing about the availability of an engine.

@@ -5,12 +5,12 @@ use std::time::{Duration, UNIX_EPOCH};
 use serde::Serialize;
 
 use crate::base::event::Event;
-use crate::base::event::event_text::Lang;
+use crate::base::event::event_text::{Lang, say};
 use crate::base::text::cut;
 use crate::base::types::NodeId;
 use crate::hosts::client::control::ControlClient;
-use crate::trials::grade::causes::translate;
-use crate::trials::grade::{say, traffic};
+use crate::hosts::engines::NodeFailure;
+use crate::trials::grade::traffic;
 use crate::trials::harness::recorded_run::RecordedRun;
 use crate::trials::scenario::failure::{Concern, Failure};
 use crate::trials::scenario::findings::{PlayedSchedule, ScheduleOutcome};
@@ -81,7 +81,7 @@ impl Finding {
         }
     }
 
-    pub(crate) fn of_boot(cause: &str, lang: Lang) -> Finding {
+    pub(crate) fn of_boot(cause: &NodeFailure, lang: Lang) -> Finding {
         Finding {
             done: vec![say!(
                 lang,
@@ -98,7 +98,7 @@ impl Finding {
                 "Correct the error above. To try the program by hand: cluster up --exec COMMAND. For a node to start from: cluster init python",
                 "Corrigez l'erreur ci-dessus. Pour essayer le programme à la main : cluster up --exec COMMANDE. Pour un nœud de départ : cluster init python"
             )),
-            ..Finding::of_cause(translate(cause, lang))
+            ..Finding::of_cause(cause.describe(lang))
         }
     }
 
@@ -123,10 +123,10 @@ impl Finding {
             expected: Some(failure.mismatch.expected.text(lang).to_owned()),
             messages: messages.unwrap_or_default(),
             output: match crash(run, concern) {
-                Some((node, why)) => vec![format!("{node}: {}", translate(why, lang))],
+                Some((node, why)) => vec![format!("{node}: {why}")],
                 None => last_lines(control, &run.nodes).await,
             },
-            seen: Some(translate(&seen, lang)),
+            seen: Some(seen),
             hint: match concern {
                 Concern::Crash(_) => Some(say!(
                     lang,

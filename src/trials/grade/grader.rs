@@ -8,25 +8,25 @@ use futures_util::future::LocalBoxFuture;
 use tokio::sync::{RwLock, Semaphore};
 use tokio_util::sync::CancellationToken;
 
-use crate::base::event::event_text::Lang;
+use crate::base::event::event_text::{Lang, say};
 use crate::base::text::clean;
-use crate::hosts::engines::{ELECTION_HINT, EngineSpec};
+use crate::hosts::cluster::warnings::Warning;
+use crate::hosts::engines::{EngineSpec, StartError};
 use crate::model::recording::Recorder;
-use crate::trials::grade::causes::{blames_program, translate};
 use crate::trials::grade::finding::Finding;
 use crate::trials::grade::overload::{self, Overload, measure_stalls};
 use crate::trials::grade::suite::under_contract;
-use crate::trials::grade::{Check, Graded, Verdict, say};
+use crate::trials::grade::{Check, Graded, Verdict};
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
 use crate::trials::scenario::Setup;
 use crate::trials::scenario::check::Level;
 use crate::trials::scenario::check::{CheckVerdict, PlayedCheck, play_check};
-use crate::trials::scenario::findings::MISSED;
+use crate::trials::scenario::findings::describe_missed;
 
 const RECORDING_BYTES: usize = 16 << 20;
 
-/// Starts a cluster of the program, which need not have a leader yet. An error says why it did not start.
-type StartCluster<'a> = dyn Fn(&Setup, EngineSpec, Recorder) -> LocalBoxFuture<'a, Result<TemporaryCluster, String>>
+/// Starts a cluster of the program, which need not have a leader yet.
+type StartCluster<'a> = dyn Fn(&Setup, EngineSpec, Recorder) -> LocalBoxFuture<'a, Result<TemporaryCluster, StartError>>
     + 'a;
 
 /// What is graded, and how.
@@ -73,21 +73,26 @@ impl<'a> Grader<'a> {
     }
 
     /// Adds a broken status to the finding, and keeps the warnings about the program as a whole.
-    async fn collect_warnings(&self, cluster: &TemporaryCluster, graded: &mut Graded<'_>) {
-        let Ok(Some(store)) = cluster.control.store().await else {
-            return;
-        };
+    fn collect_warnings(&self, cluster: &TemporaryCluster, graded: &mut Graded<'_>) {
         let mut general = Vec::new();
-        for warning in store.program_warnings() {
-            let translated = translate(warning, self.setup.lang);
-            if warning.contains("GET /status:") {
-                graded
-                    .finding
-                    .seen
-                    .iter_mut()
-                    .for_each(|seen| *seen += &format!("\n{translated}"));
-            } else if !warning.contains(ELECTION_HINT) {
-                general.push(translated);
+        for warning in cluster.host().warnings() {
+            let text = warning.describe(self.setup.lang);
+            match (warning, &mut graded.finding.seen) {
+                (
+                    Warning::NoStatus {
+                        has_routes: false, ..
+                    },
+                    Some(seen),
+                ) => *seen += &format!("\n{text}"),
+                // The checks themselves say what the status or the election lacks.
+                (
+                    Warning::NoStatus {
+                        has_routes: false, ..
+                    }
+                    | Warning::NoLeader,
+                    _,
+                ) => {}
+                _ => general.push(text),
             }
         }
         if !general.is_empty() {
@@ -96,8 +101,8 @@ impl<'a> Grader<'a> {
     }
 
     pub(crate) async fn grade(&self, check: &'a Check, stop: &CancellationToken) -> Graded<'a> {
-        if let Some(lack) = &check.lack {
-            let finding = Finding::of_cause(translate(lack, self.setup.lang));
+        if let Some(exclusion) = &check.exclusion {
+            let finding = Finding::of_cause(exclusion.describe(self.setup.lang));
             return Graded::new(check, Verdict::Skipped, finding);
         }
         let shared = self.machine.read().await;
@@ -141,23 +146,26 @@ impl<'a> Grader<'a> {
         }
     }
 
-    async fn boot(&self, check: &Check) -> Result<TemporaryCluster, String> {
+    async fn boot(&self, check: &Check) -> Result<TemporaryCluster, StartError> {
         let setup = &check.script.scenario.setup;
         let recorder = match self.setup.lang {
             Lang::En => Recorder::new(RECORDING_BYTES, |event| Lang::En.sentence(event)),
             Lang::Fr => Recorder::new(RECORDING_BYTES, |event| Lang::Fr.sentence(event)),
         };
-        let engine = under_contract(&self.setup.program, check.table.level.max(self.setup.level));
+        let level = check.table.level.max(self.setup.level);
+        let mut engine = under_contract(&self.setup.program, level);
+        engine.lang = self.setup.lang;
         let _turn = self.boots.acquire().await;
         let cluster = (self.setup.start)(setup, engine, recorder).await?;
         self.booted.borrow_mut().insert(setup.nodes);
         Ok(cluster)
     }
 
-    fn not_booted(&self, check: &'a Check, cause: String) -> Graded<'a> {
-        if !blames_program(&cause) {
-            return Graded::unknown(check, cause);
-        }
+    fn not_booted(&self, check: &'a Check, error: StartError) -> Graded<'a> {
+        let cause = match error {
+            StartError::Node { failure, .. } if failure.blames_program() => failure,
+            error => return Graded::unknown(check, error.to_string()),
+        };
         let mut finding = Finding::of_boot(&cause, self.setup.lang);
         if self.setup.jobs == 1
             || !self
@@ -185,6 +193,7 @@ impl<'a> Grader<'a> {
             &check.script,
             control.clone(),
             self.setup.seed,
+            lang,
             &log,
             &never,
         );
@@ -199,10 +208,11 @@ impl<'a> Grader<'a> {
                 Verdict::Passed,
                 Finding::of_pass(&played.schedules, lang),
             ),
-            CheckVerdict::Unknown(why) => Graded {
-                is_missed: why.starts_with(MISSED),
-                ..Graded::unknown(check, translate(why, lang))
+            CheckVerdict::Missed(why) => Graded {
+                is_missed: true,
+                ..Graded::unknown(check, describe_missed(why, lang))
             },
+            CheckVerdict::Unknown(why) => Graded::unknown(check, why.clone()),
             CheckVerdict::Failed(failure) => {
                 let finding = Finding::of_failure(failure, &played.played.run, control, lang).await;
                 Graded {
@@ -215,7 +225,7 @@ impl<'a> Grader<'a> {
                 }
             }
         };
-        self.collect_warnings(cluster, &mut graded).await;
+        self.collect_warnings(cluster, &mut graded);
         let recording = cluster.recording(graded.verdict != Verdict::Passed).await;
         graded.page = recording.map(|recording| (self.setup.draw)(&graded, &played, recording));
         graded

@@ -1,6 +1,5 @@
 //! Grades a student's node: chooses checks, plays them side by side, and explains their failures.
 
-pub(crate) mod causes;
 pub(crate) mod finding;
 pub(crate) mod grader;
 pub(crate) mod overload;
@@ -12,30 +11,57 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::base::event::event_text::Lang;
+use crate::base::event::event_text::{Lang, say};
+use crate::model::wire::data::Consistency;
 use crate::trials::grade::finding::Finding;
 use crate::trials::grade::overload::Overload;
 use crate::trials::scenario::check::CheckTable;
+use crate::trials::scenario::engine::Lack;
 use crate::trials::scenario::extras::Script;
-
-/// Formats the English or the French text.
-macro_rules! say {
-    ($lang:expr, $english:literal, $french:literal) => {
-        match $lang {
-            $crate::base::event::event_text::Lang::En => format!($english),
-            $crate::base::event::event_text::Lang::Fr => format!($french),
-        }
-    };
-}
-pub(crate) use say;
 
 pub(crate) struct Check {
     /// The path of a teacher's file, or the name of a built-in one.
     pub(crate) file: String,
     pub(crate) table: CheckTable,
     pub(crate) script: Script,
-    /// What the check needs and the user's routes lack.
-    pub(crate) lack: Option<String>,
+    pub(crate) exclusion: Option<Exclusion>,
+}
+
+/// Why the user's routes rule a check out.
+pub(crate) enum Exclusion {
+    /// It sends requests of the chapter's API.
+    ChapterApi,
+    Lacks(Lack),
+}
+
+impl Exclusion {
+    fn describe(&self, lang: Lang) -> String {
+        let lack = match self {
+            Exclusion::ChapterApi => {
+                return say!(
+                    lang,
+                    "only for the chapter's API",
+                    "seulement pour l'API du chapitre"
+                );
+            }
+            Exclusion::Lacks(Lack::Leaders) => say!(
+                lang,
+                "an elected leader (`role` with `term`, or `elections = true`)",
+                "un leader élu (`role` avec `term`, ou `elections = true`)"
+            ),
+            Exclusion::Lacks(Lack::Terms) => say!(lang, "terms", "les termes"),
+            Exclusion::Lacks(Lack::Delete) => "[delete]".to_owned(),
+            Exclusion::Lacks(Lack::Reads(Consistency::Local, _)) => {
+                say!(lang, "reads at followers", "les lectures sur les followers")
+            }
+            Exclusion::Lacks(lack) => lack.what(),
+        };
+        say!(
+            lang,
+            "the routes lack what it needs: {lack}",
+            "les routes ne le permettent pas : {lack}"
+        )
+    }
 }
 
 impl Check {

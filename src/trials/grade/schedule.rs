@@ -35,7 +35,10 @@ pub(crate) async fn play_all<'a>(
         if tokens[index].is_cancelled() {
             continue;
         }
-        if graded.verdict != Verdict::Passed && !graded.is_missed && graded.check.lack.is_none() {
+        if graded.verdict != Verdict::Passed
+            && !graded.is_missed
+            && graded.check.exclusion.is_none()
+        {
             for dependent in dependents(checks, index) {
                 tokens[dependent].cancel();
                 results[dependent] = Some(Graded::skipped(&checks[dependent], graded.check));

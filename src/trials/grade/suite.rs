@@ -3,7 +3,7 @@
 use crate::hosts::engines::EngineSpec;
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::StoreInfo;
-use crate::trials::grade::Check;
+use crate::trials::grade::{Check, Exclusion};
 use crate::trials::hunt::shapes;
 use crate::trials::scenario::check::{CheckTable, Level};
 use crate::trials::scenario::engine::ScenarioSource;
@@ -103,33 +103,35 @@ fn parse_one(
         String::new()
     };
     let text = format!("{text}{hunt}");
-    let for_store = |store: &StoreInfo| {
+    let source = || {
         let mut source = ScenarioSource::parse(&text).map_err(|error| error.to_string())?;
-        if source.engine().is_some() {
-            return Err(
-                "a check runs the student's program, so [cluster] takes no engine".to_owned(),
-            );
-        }
         if let Some(nodes) = program.listed_nodes() {
             source.set_nodes(nodes.len());
         }
-        source.for_store(store).map_err(|error| error.to_string())
+        match source.engine() {
+            Some(_) => {
+                Err("a check runs the student's program, so [cluster] takes no engine".to_owned())
+            }
+            None => Ok(source),
+        }
     };
-    let mut script =
-        for_store(&under_contract(&program.clone().without_routes(), table.level).store())?;
-    let lack = if !program.has_routes() {
+    let chapter = under_contract(&program.clone().without_routes(), table.level).store();
+    let mut script = source()?
+        .for_store(&chapter)
+        .map_err(|it| it.error.to_string())?;
+    let exclusion = if !program.has_routes() {
         None
     } else if script.remove_http() && !table.http_is_optional {
-        Some("only for the chapter's API".to_owned())
+        Some(Exclusion::ChapterApi)
     } else {
-        let why = for_store(&offer_of_routes(program, level, table.level)).err();
-        why.map(|why| format!("the routes lack what it needs: {}", lack_in(&why)))
+        let refused = source()?.for_store(&offer_of_routes(program, level, table.level));
+        refused.err().and_then(|it| it.lack).map(Exclusion::Lacks)
     };
     Ok(Check {
         file: file.to_owned(),
         table,
         script,
-        lack,
+        exclusion,
     })
 }
 
@@ -146,25 +148,9 @@ fn offer_of_routes(program: &EngineSpec, level: Level, of_check: Level) -> Store
     store
 }
 
-/// Shortens the refusal of a step to what the store lacks. The rest is advice for the author of a scenario.
-fn lack_in(refusal: &str) -> &str {
-    let lack = refusal
-        .split_once("its store client ")
-        .map_or(refusal, |(_, lack)| lack);
-    match lack.split([':', '\n']).next().unwrap_or_default() {
-        "does not tell which node leads" => {
-            "an elected leader (`role` with `term`, or `elections = true`)"
-        }
-        "reports no terms" => "terms",
-        "cannot delete" => "[delete]",
-        lack if lack.starts_with("has no local reads") => "reads at followers",
-        lack => lack,
-    }
-}
-
 /// Keeps the check with the id `only`, or else those that `level` demands.
 pub(crate) fn select(checks: &mut Vec<Check>, only: Option<&str>, level: Level) {
-    let lacking = checks.iter().filter(|it| it.lack.is_some());
+    let lacking = checks.iter().filter(|it| it.exclusion.is_some());
     let lacking = Vec::from_iter(lacking.map(|it| it.table.id.clone()));
     checks.retain(|Check { table, .. }| match only {
         Some(id) => table.id == id,

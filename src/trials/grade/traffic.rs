@@ -5,12 +5,11 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::SystemTime;
 
-use crate::base::event::event_text::Lang;
+use crate::base::event::event_text::{Lang, say};
 use crate::base::text::cut;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::clock::rfc3339;
 use crate::model::wire::store::HttpMessage;
-use crate::trials::grade::say;
 use crate::trials::scenario::failure::Concern;
 
 const MAX_PATHS: usize = 5;

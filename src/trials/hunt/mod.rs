@@ -15,17 +15,18 @@ use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::event::Event;
+use crate::base::event::event_text::Lang;
 use crate::base::rng::Rng;
 use crate::hosts::engines::StartError;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::visible::Visible;
 use crate::trials::chaos::not_checked::{Check, NotChecked};
-use crate::trials::chaos::reach::store_after;
+use crate::trials::chaos::reach::{describe_bypasses, store_after};
 use crate::trials::chaos::verdict::Verdict;
 use crate::trials::harness::observer::describe_error;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
 use crate::trials::hunt::shapes::{SHAPES, Schedule, Shape, UNGUIDED};
-use crate::trials::scenario::engine::ScenarioSource;
+use crate::trials::scenario::engine::{ScenarioSource, Unplayable};
 use crate::trials::scenario::extras::Script;
 use crate::trials::scenario::findings::{Findings, ScheduleOutcome};
 use crate::trials::scenario::verdict::{ScenarioOutcome, judge, judge_on_store};
@@ -96,12 +97,12 @@ impl Hunt<'_> {
         format!("name = \"{name}\"\n{}{}", self.head, schedule.text(rounds))
     }
 
-    fn parse(&self, text: &str) -> Result<Script, String> {
-        let script = ScenarioSource::parse(text).and_then(|source| match &self.store {
+    fn parse(&self, text: &str) -> Result<Script, Unplayable> {
+        let source = ScenarioSource::parse(text)?;
+        match &self.store {
             Some(store) => source.for_store(store),
-            None => source.for_built_in(None),
-        });
-        script.map_err(|error| error.message)
+            None => Ok(source.for_built_in(None)?),
+        }
     }
 
     /// Returns why this cluster cannot have the schedules of `shape`.
@@ -113,9 +114,10 @@ impl Hunt<'_> {
             return Some("needs an election".to_owned());
         }
         let schedule = shape.draw(&mut Rng::new(self.seed), Some(self.failover));
-        let why = self.parse(&self.text(&schedule, 1)).err()?;
+        let Unplayable { error, lack } = self.parse(&self.text(&schedule, 1)).err()?;
         // The advice for the author of a scenario does not help here.
-        Some(why.trim_end_matches(": name the nodes").to_owned())
+        let lack = lack.zip(self.store.as_ref());
+        Some(lack.map_or(error.message, |(lack, store)| lack.describe(store)))
     }
 
     fn has_fixed_leader(&self) -> bool {
@@ -175,7 +177,8 @@ impl Hunt<'_> {
 
     /// An error means that no schedule can get a verdict on this cluster.
     async fn play(&self, schedule: &Schedule, rounds: usize, seed: u64) -> Result<Run, String> {
-        let (began, script) = (Instant::now(), self.parse(&self.text(schedule, rounds))?);
+        let (began, script) = (Instant::now(), self.parse(&self.text(schedule, rounds)));
+        let script = script.map_err(|it| it.error.message)?;
         let cluster = (self.boot)(&script.setup)
             .await
             .map_err(|error| error.to_string())?;
@@ -196,16 +199,15 @@ impl Hunt<'_> {
         let (played, findings) =
             play_script(script, cluster.control.clone(), seed, self.log, self.stop).await?;
         let plan = plan(script, seed);
-        let (outcome, not_checked) = match store_after(&cluster.control, &played.run)
-            .await
-            .map_err(describe_error)?
+        let store = store_after(&cluster.control, &played.run, Lang::En).await;
+        let store = store.map_err(describe_error)?;
+        if let Some(why) = store
+            .as_ref()
+            .and_then(|it| describe_bypasses(&it.bypasses, Lang::En))
         {
-            Some(store) if !store.bypasses.is_empty() => {
-                return Err(format!(
-                    "faults cannot reach the whole cluster: {}",
-                    store.bypasses.join("; ")
-                ));
-            }
+            return Err(why);
+        }
+        let (outcome, not_checked) = match store {
             Some(store) => judge_on_store(script, &plan, &played, &store),
             None => (judge(script, &plan, &played), Vec::new()),
         };

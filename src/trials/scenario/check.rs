@@ -3,8 +3,9 @@
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
+use crate::base::event::event_text::Lang;
 use crate::hosts::client::control::ControlClient;
-use crate::trials::chaos::reach::store_after;
+use crate::trials::chaos::reach::{describe_bypasses, store_after};
 use crate::trials::chaos::verdict::Verdict;
 use crate::trials::harness::observer::describe_error;
 use crate::trials::scenario::extras::Script;
@@ -58,6 +59,8 @@ impl CheckTable {
 pub(crate) enum CheckVerdict {
     Passed,
     Failed(Box<Failure>),
+    /// A schedule did not come about. The text says what stopped it.
+    Missed(String),
     /// The run was interrupted, or shows nothing about the nodes. The text says why.
     Unknown(String),
 }
@@ -75,15 +78,16 @@ pub(crate) async fn play_check(
     script: &Script,
     control: ControlClient,
     seed: u64,
+    lang: Lang,
     log: LogFn<'_>,
     stop: &CancellationToken,
 ) -> Result<PlayedCheck, String> {
     let (played, mut findings) = play_script(script, control.clone(), seed, log, stop).await?;
-    let store = store_after(&control, &played.run)
+    let store = store_after(&control, &played.run, lang)
         .await
         .map_err(describe_error)?;
     let store = store.ok_or("a check needs nodes that run as processes")?;
-    let bypass = store.bypasses.first().cloned();
+    let bypass = describe_bypasses(&store.bypasses, lang);
     let scenario = script.scenario.clone();
     // A long search must not hold up the checks that run beside this one.
     let judging = tokio::task::spawn_blocking(move || {
@@ -93,10 +97,13 @@ pub(crate) async fn play_check(
     let (played, outcome) = judging.await.map_err(|error| error.to_string())?;
     let verdict = match findings.failure.take() {
         _ if bypass.is_some() || played.run.final_state.is_interrupted => {
-            CheckVerdict::Unknown(outcome.undecided.clone().unwrap_or_default())
+            CheckVerdict::Unknown(bypass.or(outcome.undecided.clone()).unwrap_or_default())
         }
         Some(failure) if failure.mismatch.concern == Concern::Harness => {
-            CheckVerdict::Unknown(failure.mismatch.what)
+            CheckVerdict::Unknown(match lang {
+                Lang::En => failure.mismatch.what,
+                Lang::Fr => failure.mismatch.seen.text(lang).to_owned(),
+            })
         }
         Some(failure) => CheckVerdict::Failed(Box::new(failure)),
         None if script.is_judged() => judge_history(script, &played, &outcome, &findings),
@@ -106,8 +113,8 @@ pub(crate) async fn play_check(
     let is_hunt = script.check.as_ref().is_some_and(|check| check.hunt);
     let has_enough =
         is_hunt && 2 * findings.count(&ScheduleOutcome::CameAbout) >= findings.schedules.len();
-    let verdict = match (verdict, findings.why_missed()) {
-        (CheckVerdict::Passed, Some(why)) if !has_enough => CheckVerdict::Unknown(why),
+    let verdict = match (verdict, findings.missed()) {
+        (CheckVerdict::Passed, Some(why)) if !has_enough => CheckVerdict::Missed(why.to_owned()),
         (verdict, _) => verdict,
     };
     Ok(PlayedCheck {

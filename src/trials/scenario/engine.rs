@@ -173,6 +173,7 @@ impl<'a> ScenarioSource<'a> {
         let timeout = self.file.cluster.election_timeout.as_ref();
         let failover = timeout.map_or(Duration::ZERO, |timeout| timeout.get_ref().0);
         self.for_store(&crate::hosts::sites::store_info(topology, failover))
+            .map_err(|it| it.error)
     }
 
     pub(crate) fn engine(&self) -> Option<&str> {
@@ -212,11 +213,20 @@ impl<'a> ScenarioSource<'a> {
     }
 
     /// Returns the scenario with the waits that `store` needs, or the first step that it cannot play.
-    pub(crate) fn for_store(mut self, store: &StoreInfo) -> Result<Script, ParseError> {
+    pub(crate) fn for_store(mut self, store: &StoreInfo) -> Result<Script, Unplayable> {
         let text = self.text;
-        let refuse = |first_line, (key, why): Refusal| {
-            let what = format!("not possible with {}: {why}", store.engine);
-            StepSource { text, first_line }.key_error(key, what)
+        let refuse = |first_line, (key, lack): Refusal| {
+            let advice = match (&lack, key) {
+                (Lack::Leaders, _) => ": name the nodes",
+                (Lack::Terms, "after" | "eventually" | "always") => ": use leads or not-leading",
+                _ => "",
+            };
+            let error =
+                StepSource { text, first_line }.key_error(key, lack.describe(store) + advice);
+            Unplayable {
+                error,
+                lack: Some(lack),
+            }
         };
         if let Some(step) = self
             .file
@@ -224,7 +234,7 @@ impl<'a> ScenarioSource<'a> {
             .iter()
             .find(|step| !step.get_ref().only_in.is_empty())
         {
-            let why = "only the built-in store has modes".to_owned();
+            let why = other("only the built-in store has modes");
             return Err(refuse(line(text, step.span().start), ("only-in", why)));
         }
         let failover = store.failover();
@@ -287,8 +297,65 @@ fn take<'a, T: Deserialize<'a>>(
         .transpose()
 }
 
+/// Why a store cannot play a scenario.
+pub(crate) struct Unplayable {
+    pub(crate) error: ParseError,
+    /// `None` if the file has a mistake.
+    pub(crate) lack: Option<Lack>,
+}
+
+impl From<ParseError> for Unplayable {
+    fn from(error: ParseError) -> Unplayable {
+        Unplayable { error, lack: None }
+    }
+}
+
+/// What a step needs, and the store does not offer.
+pub(crate) enum Lack {
+    Leaders,
+    Terms,
+    Delete,
+    CompareAndSet,
+    Transfer,
+    /// This level of reads, and those that the store has.
+    Reads(Consistency, Vec<Consistency>),
+    /// The text is the whole reason, and is not about the store client.
+    Other(String),
+}
+
+impl Lack {
+    pub(crate) fn what(&self) -> String {
+        let what = match self {
+            Lack::Leaders => "does not tell which node leads",
+            Lack::Terms => "reports no terms",
+            Lack::Delete => "cannot delete",
+            Lack::CompareAndSet => "has no compare-and-set",
+            Lack::Transfer => "cannot transfer the leadership",
+            Lack::Reads(level, offered) => {
+                let offered = Vec::from_iter(offered.iter().map(|it| it.as_str())).join(", ");
+                &format!("has no {} reads (it has: {offered})", level.as_str())
+            }
+            Lack::Other(why) => why,
+        };
+        what.to_owned()
+    }
+
+    pub(crate) fn describe(&self, store: &StoreInfo) -> String {
+        let client = if matches!(self, Lack::Other(_)) {
+            ""
+        } else {
+            "its store client "
+        };
+        format!(
+            "not possible with {}: {client}{}",
+            store.engine,
+            self.what()
+        )
+    }
+}
+
 /// A key of a step, and why the store cannot do what it says.
-type Refusal = (&'static str, String);
+type Refusal = (&'static str, Lack);
 
 /// What a store can do.
 struct Offer<'a> {
@@ -304,22 +371,21 @@ impl Offer<'_> {
         if step.remember {
             self.check_leaders().map_err(|why| ("remember", why))?;
         }
-        let fixed = || Err("cluster does not change the members of an engine".to_owned());
+        let fixed = || Err(other("cluster does not change the members of an engine"));
         let (key, checked) = match &step.action {
             StepAction::Nothing | StepAction::Heal(_) => return Ok(()),
             StepAction::Fault(fault) => (fault_key(fault), self.check_fault(fault)),
             StepAction::Resume(nodes) => ("resume", self.check_targets(nodes)),
             StepAction::Revive(_, true) => (
                 "revive",
-                Err("only the built-in store has bootstrap".to_owned()),
+                Err(other("only the built-in store has bootstrap")),
             ),
             StepAction::Revive(nodes, false) => ("revive", self.check_targets(nodes)),
             StepAction::Add => ("add", fixed()),
             StepAction::Remove(_) => ("remove", fixed()),
-            StepAction::Transfer(_) => (
-                "transfer",
-                self.need(self.client.transfer, "cannot transfer the leadership"),
-            ),
+            StepAction::Transfer(_) => {
+                ("transfer", self.need(self.client.transfer, Lack::Transfer))
+            }
             StepAction::Operation(operation) => {
                 let (key, checked) = self.check_call(&operation.call);
                 // Without roles, an operation for the leader goes to the node that takes it.
@@ -336,7 +402,7 @@ impl Offer<'_> {
         extras.keys.iter().try_for_each(|key| {
             let checked = match *key {
                 "paths" if self.store.capabilities.links != LinkControl::Messages => {
-                    Err("its links carry no HTTP messages".to_owned())
+                    Err(other("its links carry no HTTP messages"))
                 }
                 "clients" => self.check_client(),
                 "trigger" | "hold" => {
@@ -349,21 +415,19 @@ impl Offer<'_> {
                         .hold
                         .as_ref()
                         .and_then(|table| offer.hold_refusal(table.messages)));
-                    refusal.map_or(Ok(()), |why| Err(why.to_owned()))
+                    refusal.map_or(Ok(()), |why| Err(other(why)))
                 }
                 "bind" | "elects" => self.check_leaders(),
-                "max-terms" | "one-leader-per-term" => {
-                    self.need(self.client.terms, "reports no terms")
-                }
+                "max-terms" | "one-leader-per-term" => self.need(self.client.terms, Lack::Terms),
                 _ => Ok(()),
             };
             checked.map_err(|why| (*key, why))
         })
     }
 
-    fn check_fault(&self, fault: &Fault) -> Result<(), String> {
+    fn check_fault(&self, fault: &Fault) -> Result<(), Lack> {
         match self.store.capabilities.refusal(fault) {
-            Some(why) => Err(why.to_owned()),
+            Some(why) => Err(other(why)),
             None => self.check_targets(
                 fault
                     .clone()
@@ -374,19 +438,19 @@ impl Offer<'_> {
         }
     }
 
-    fn check_call(&self, call: &Call) -> (&'static str, Result<(), String>) {
+    fn check_call(&self, call: &Call) -> (&'static str, Result<(), Lack>) {
         match call {
             Call::Read(level) => ("get", self.check_read(*level)),
             Call::Put(_) => ("put", self.check_client()),
-            Call::Delete => ("delete", self.need(!self.client.no_delete, "cannot delete")),
+            Call::Delete => ("delete", self.need(!self.client.no_delete, Lack::Delete)),
             Call::Cas(..) => (
                 "cas",
-                self.need(self.client.compare_and_set, "has no compare-and-set"),
+                self.need(self.client.compare_and_set, Lack::CompareAndSet),
             ),
         }
     }
 
-    fn check_condition(&self, condition: &ConditionTable) -> Result<(), String> {
+    fn check_condition(&self, condition: &ConditionTable) -> Result<(), Lack> {
         let counts_leaders = condition.leaders.or(condition.max_leaders).is_some();
         let names_leaders = condition.leads.is_some() || condition.not_leading.is_some();
         let reads_at_leader = condition.key.is_some() && condition.node.is_none();
@@ -394,10 +458,7 @@ impl Offer<'_> {
             self.check_leaders()?;
         }
         if condition.term.is_some() {
-            self.need(
-                self.client.terms,
-                "reports no terms: use leads or not-leading",
-            )?;
+            self.need(self.client.terms, Lack::Terms)?;
         }
         if condition.equal || condition.key.is_some() {
             self.check_read(Consistency::Local)?;
@@ -405,46 +466,38 @@ impl Offer<'_> {
         self.check_targets(condition.node.iter().flat_map(|names| &names.0))
     }
 
-    fn check_targets<'t>(
-        &self,
-        targets: impl IntoIterator<Item = &'t Target>,
-    ) -> Result<(), String> {
+    fn check_targets<'t>(&self, targets: impl IntoIterator<Item = &'t Target>) -> Result<(), Lack> {
         let mut roles = targets
             .into_iter()
             .filter(|target| matches!(target, Target::Leader | Target::Follower));
         roles.try_for_each(|_| self.check_leaders())
     }
 
-    fn check_leaders(&self) -> Result<(), String> {
+    fn check_leaders(&self) -> Result<(), Lack> {
+        self.need(self.client.leaders, Lack::Leaders)
+    }
+
+    fn check_read(&self, level: Consistency) -> Result<(), Lack> {
+        let offered = &self.client.reads;
         self.need(
-            self.client.leaders,
-            "does not tell which node leads: name the nodes",
+            offered.contains(&level),
+            Lack::Reads(level, offered.clone()),
         )
     }
 
-    fn check_read(&self, level: Consistency) -> Result<(), String> {
-        let offered: Vec<&str> = self.client.reads.iter().map(|read| read.as_str()).collect();
-        let lack = format!(
-            "has no {} reads (it has: {})",
-            level.as_str(),
-            offered.join(", ")
-        );
-        self.need(self.client.reads.contains(&level), &lack)
-    }
-
-    fn need(&self, is_offered: bool, lack: &str) -> Result<(), String> {
+    fn need(&self, is_offered: bool, lack: Lack) -> Result<(), Lack> {
         self.check_client()?;
-        is_offered
-            .then_some(())
-            .ok_or_else(|| format!("its store client {lack}"))
+        is_offered.then_some(()).ok_or(lack)
     }
 
-    fn check_client(&self) -> Result<(), String> {
-        let client = self.store.capabilities.client.as_ref();
-        client
-            .map(drop)
-            .ok_or_else(|| "its recipe names no store client".to_owned())
+    fn check_client(&self) -> Result<(), Lack> {
+        let client = self.store.client().map(drop);
+        client.ok_or_else(|| other("its recipe names no store client"))
     }
+}
+
+fn other(why: &str) -> Lack {
+    Lack::Other(why.to_owned())
 }
 
 fn fault_key(fault: &Fault) -> &'static str {

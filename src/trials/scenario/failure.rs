@@ -128,8 +128,7 @@ fn cause_in_terms(observed: &ClusterObservation) -> Option<Narration> {
 
 impl From<String> for Mismatch {
     fn from(why: String) -> Mismatch {
-        let expected = both("a step that can be played", "une étape qui peut être jouée");
-        Mismatch::new(Concern::Harness, expected, both(&why, &why)).worded(why)
+        Mismatch::of_harness(both(&why, &why))
     }
 }
 
@@ -144,6 +143,11 @@ impl Mismatch {
             expected,
             seen,
         }
+    }
+
+    pub(super) fn of_harness(why: Narration) -> Mismatch {
+        let expected = both("a step that can be played", "une étape qui peut être jouée");
+        Mismatch::new(Concern::Harness, expected, why.clone()).worded(why.english)
     }
 
     pub(super) fn worded(self, what: String) -> Mismatch {

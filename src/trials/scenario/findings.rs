@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use crate::base::event::event_text::{Lang, say};
 use crate::base::types::NodeId;
 use crate::model::plan::Micros;
 use crate::trials::scenario::failure::Failure;
@@ -42,14 +43,12 @@ pub(crate) enum ScheduleOutcome {
 }
 
 impl Findings {
-    /// Returns why the run lacks a schedule that its file has.
-    pub(crate) fn why_missed(&self) -> Option<String> {
-        self.schedules
-            .iter()
-            .find_map(|schedule| match &schedule.outcome {
-                ScheduleOutcome::Missed(why) => Some(format!("{MISSED}: {why}")),
-                _ => None,
-            })
+    /// Returns what stopped the first schedule that the file has and the run lacks.
+    pub(crate) fn missed(&self) -> Option<&str> {
+        self.schedules.iter().find_map(|it| match &it.outcome {
+            ScheduleOutcome::Missed(why) => Some(why.as_str()),
+            _ => None,
+        })
     }
 
     pub(crate) fn count(&self, outcome: &ScheduleOutcome) -> usize {
@@ -60,4 +59,10 @@ impl Findings {
     }
 }
 
-pub(crate) const MISSED: &str = "the schedule did not come about";
+pub(crate) fn describe_missed(why: &str, lang: Lang) -> String {
+    say!(
+        lang,
+        "the schedule did not come about: {why}",
+        "le scénario ne s'est pas produit: {why}"
+    )
+}

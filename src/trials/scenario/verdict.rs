@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::base::event::event_text::Lang;
 use crate::check::history::{Call, Completion};
 use crate::model::plan::{Expect, Plan};
 use crate::model::wire::data::Consistency;
@@ -13,7 +14,7 @@ use crate::trials::chaos::not_checked::{Check, NotChecked};
 use crate::trials::chaos::verdict::{Judge, Verdict};
 use crate::trials::harness::recorded_run::RecordedRun;
 use crate::trials::scenario::failure::Failure;
-use crate::trials::scenario::findings::Findings;
+use crate::trials::scenario::findings::{Findings, describe_missed};
 use crate::trials::scenario::format::{ConditionTable, ExpectedVerdict};
 use crate::trials::scenario::script::{Step, StepAction};
 use crate::trials::scenario::{PlayedScenario, Scenario, StepFailure};
@@ -47,7 +48,7 @@ impl ScenarioOutcome {
                 && self.failed.is_some())
             .then(|| format!("line {line}: {}", mismatch.what)),
             None if matches!(self.verdict, Verdict::Broken(_)) => None,
-            None => findings.why_missed(),
+            None => findings.missed().map(|why| describe_missed(why, Lang::En)),
         };
         if why.is_some() {
             let what = early_mismatch(scenario.verdict, &self.verdict);

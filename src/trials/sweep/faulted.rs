@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::base::text::{cut, format_count};
 use crate::hosts::cluster::requests::LoggedRequest;
-use crate::model::wire::triggers::{ClientRequest, Moment, RequestFault, WAS_EXECUTED};
+use crate::model::wire::triggers::{ClientRequest, Moment, RequestFault, Shown};
 use crate::trials::points::attempt::Hit;
 use crate::trials::points::point::Point;
 use crate::trials::points::run::{Ending, Run};
@@ -87,7 +87,7 @@ impl FaultedRun {
         let request = self.request();
         // The reply to a script or a transaction of Redis shows no effect, but they rarely only read.
         let is_script = (request.script.is_some() || request.method == "EXEC")
-            && request.outcome.as_deref() == Some(WAS_EXECUTED);
+            && request.outcome == Some(Shown::Executed);
         let is_lasting =
             is_script || (request.took_effect() && request.likeness.idempotency_key.is_none());
         match self.run.ending {

@@ -2,7 +2,9 @@
 
 use serde::Serialize;
 
+use crate::base::event::event_text::Lang;
 use crate::base::text::{format_count, format_duration};
+use crate::trials::chaos::reach::describe_bypasses;
 use crate::trials::points::selection::Selection;
 
 use crate::hosts::cluster::requests::LoggedRequest;
@@ -27,10 +29,10 @@ impl Limits {
     ) -> Limits {
         let (mut limits, unwatched) = (Limits::default(), baseline.run.unwatched);
         let connections = |count: usize| format_count(count, "connection", "connections");
-        let bypasses = baseline.run.store.bypasses.iter();
-        limits.doubts.extend(
-            bypasses.map(|bypass| format!("faults cannot reach the whole cluster: {bypass}")),
-        );
+        let bypasses = baseline.run.store.bypasses.chunks(1);
+        limits
+            .doubts
+            .extend(bypasses.filter_map(|one| describe_bypasses(one, Lang::En)));
         let requests = &baseline.run.requests;
         for (node, name) in baseline
             .run

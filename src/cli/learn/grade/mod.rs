@@ -95,12 +95,7 @@ async fn grade(args: &Grade, global: &GlobalArgs) -> Result<(), CliError> {
     let start = |setup: &Setup, engine: EngineSpec, recorder| {
         let mut launch = temporary_cluster::launch(engine.into(), Some(setup), global);
         launch.options.recorder = Some(recorder);
-        async {
-            TemporaryCluster::start(launch)
-                .await
-                .map_err(|error| error.to_string())
-        }
-        .boxed_local()
+        TemporaryCluster::start(launch).boxed_local()
     };
     if program.has_routes() {
         // The first start tries the routes. It waits for a leader, which would spoil a check that measures an election.

@@ -6,7 +6,7 @@ use std::time::Instant;
 use serde::Serialize;
 use serde_json::json;
 
-use crate::base::event::event_text::Lang;
+use crate::base::event::event_text::{Lang, say};
 use crate::base::text::{clean, for_terminal};
 use crate::cli::learn::grade::Grade;
 use crate::cli::shared::command_line::name_of;
@@ -15,7 +15,7 @@ use crate::cli::shared::{CliError, GlobalArgs, out, report};
 use crate::front::views::junit::{self, Outcome, TestCase};
 use crate::trials::grade::finding::Finding;
 use crate::trials::grade::grader::interrupted;
-use crate::trials::grade::{Check, Graded, Verdict, say};
+use crate::trials::grade::{Check, Graded, Verdict};
 use crate::trials::scenario::check::Level;
 
 /// The columns before the text of a row.
@@ -88,7 +88,7 @@ impl<'a> Report<'a> {
     }
 
     pub(super) fn add(&mut self, graded: Graded<'a>) {
-        let is_ruled_out = graded.check.lack.is_some();
+        let is_ruled_out = graded.check.exclusion.is_some();
         let entry = self.entry(graded);
         let headline = self.headline(&entry);
         if is_ruled_out {

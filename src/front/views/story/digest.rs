@@ -47,6 +47,8 @@ pub(super) struct NodeAction {
     pub(super) many: String,
     /// The result of the action.
     pub(super) tail: String,
+    /// Whether the node finds a leader, and follows it.
+    pub(super) finds_leader: bool,
 }
 
 impl NodeAction {
@@ -56,6 +58,7 @@ impl NodeAction {
             one: one.to_owned(),
             many: many.to_owned(),
             tail: String::new(),
+            finds_leader: false,
         }
     }
 

@@ -176,7 +176,9 @@ impl Narrator<'_> {
         if self.cluster.at(index).is_back {
             let one = format!("finds {leader} leading term {term}, and follows");
             let many = format!("find {leader} leading term {term}, and follow");
-            self.say_action(SentenceKind::Lead, NodeAction::new(index, &one, &many));
+            let mut action = NodeAction::new(index, &one, &many);
+            action.finds_leader = true;
+            self.say_action(SentenceKind::Lead, action);
         }
     }
 

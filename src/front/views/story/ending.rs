@@ -10,6 +10,7 @@ use crate::front::views::story::names::{capitalized, node, times};
 use crate::front::views::story::operation_log::OperationRecord;
 use crate::front::views::story::{Narrator, SentenceKind, stamp};
 use crate::model::plan::{Expect, NodeIndex};
+use crate::sim::words::NOT_LEADER;
 
 impl Narrator<'_> {
     /// Adds the sentences about the violation. Returns the operations that they are about.
@@ -108,7 +109,7 @@ impl Narrator<'_> {
         };
         let reasons: Vec<_> = probes.filter_map(reason).collect();
         let is_reason = |(_, _, (_, reason)): &&(usize, u16, (NodeIndex, String))| {
-            !reason.starts_with("not the leader")
+            !reason.starts_with(NOT_LEADER)
         };
         let last = reasons.iter().rev().find(is_reason).or(reasons.last());
         let Some((number, client, (index, reason))) = last else {

@@ -79,7 +79,7 @@ impl<'a> Narrator<'a> {
         if let Some(story_event) = last
             && let About::Each(action) = &story_event.about
             && action.index == index
-            && action.one.starts_with("finds ")
+            && action.finds_leader
         {
             story_event.about = About::Nothing;
         }

@@ -74,7 +74,7 @@ impl Narrator<'_> {
         };
         let text = format!("{kind} {delivery}{how}.");
         let story_event = self.say(SentenceKind::Fault, About::Message { kind, delivery }, text);
-        if delivery == "is late" {
+        if arrival.arrives.is_some() && arrival.again.is_none() {
             self.message_faults.late.push((which, story_event));
         }
     }

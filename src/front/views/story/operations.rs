@@ -8,6 +8,7 @@ use crate::front::views::story::operation_log::{FinalRead, OperationRecord};
 use crate::front::views::story::{Narrator, SentenceKind, stamp};
 use crate::model::plan::NodeIndex;
 use crate::sim::TraceEventKind;
+use crate::sim::words::NOT_LEADER;
 
 impl Narrator<'_> {
     pub(super) fn tell_operation(&mut self, index: NodeIndex, what: &TraceEventKind) {
@@ -80,7 +81,7 @@ impl Narrator<'_> {
             return;
         };
         record.answered_by = Some(index);
-        if record.reason.is_none() || !what.starts_with("not the leader") {
+        if record.reason.is_none() || !what.starts_with(NOT_LEADER) {
             record.reason = Some((index, what.to_owned()));
         }
         let (true, Some(entry)) = (record.call != Call::Read, entry) else {

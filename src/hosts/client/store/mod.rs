@@ -11,10 +11,12 @@ pub(crate) mod sites;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 
 use self::digest::Digest;
+use crate::base::event::event_text::{Lang, say};
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::hosts::client::data::{RequestError, WriteOptions, WriteOutcome};
@@ -121,6 +123,53 @@ pub(crate) struct StoreClients {
     pub(crate) client: Arc<dyn StoreClient>,
     /// Reaches the nodes directly.
     pub(crate) observer: Arc<dyn StoreClient>,
+}
+
+/// Why a running node gives no status.
+#[derive(Debug, Clone)]
+pub(crate) enum ProbeFailure {
+    /// No whole answer came within this time.
+    Silent(Duration),
+    Closed,
+    /// The text describes the answer.
+    Wrong(String),
+    /// The same for an answer that is no attempt at the chapter's status.
+    OtherRoutes(String),
+}
+
+impl From<RequestError> for ProbeFailure {
+    fn from(error: RequestError) -> ProbeFailure {
+        use RequestError::{ConnectionRefused, OutcomeUnknown, Unavailable, UnexpectedResponse};
+        match error {
+            ConnectionRefused => ProbeFailure::Closed,
+            UnexpectedResponse(why) | OutcomeUnknown(why) | Unavailable(why) => {
+                ProbeFailure::Wrong(why)
+            }
+        }
+    }
+}
+
+impl ProbeFailure {
+    pub(crate) fn describe(&self, lang: Lang) -> String {
+        match self {
+            ProbeFailure::Silent(limit) => say!(
+                lang,
+                "it gave no answer within {limit:?}, so it hangs or waits for another node",
+                "il n'a pas répondu en {limit:?}, donc il est bloqué ou attend un autre nœud"
+            ),
+            ProbeFailure::Closed => say!(
+                lang,
+                "it runs, but has closed its port",
+                "il tourne, mais a fermé son port"
+            ),
+            ProbeFailure::Wrong(why) => why.clone(),
+            ProbeFailure::OtherRoutes(why) => say!(
+                lang,
+                "{why} (so it has other routes than the chapter)",
+                "{why} (il a donc d'autres routes que le chapitre)"
+            ),
+        }
+    }
 }
 
 #[derive(Debug, Clone, Default)]

@@ -18,8 +18,21 @@ const CODE_ENDINGS: [&str; 8] = ["class", "go", "java", "js", "mjs", "py", "rb",
 /// What is installed in the user's home directory, and has no variable that leads a tool there.
 const HOME_PACKAGES: [&str; 3] = [".gem", ".local/share/gem", "Library/Python"];
 
-/// Begins the error for a service that is left out by default.
-pub(super) const IN_IMAGE: &str = "its program is in the image";
+/// Why a service cannot become a node.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Unfit {
+    /// Such a service is left out by default.
+    #[error("its program is in the image {0}, and only Docker runs images; add `build`")]
+    InImage(String),
+    #[error("{0}")]
+    Mistake(String),
+}
+
+impl From<String> for Unfit {
+    fn from(why: String) -> Unfit {
+        Unfit::Mistake(why)
+    }
+}
 
 /// What Docker would run, with the addresses and paths of a container.
 pub(super) struct Container {
@@ -45,7 +58,7 @@ pub(super) struct Container {
 }
 
 impl Container {
-    pub(super) fn new(service: &Service, project: &mut Project) -> Result<Container, String> {
+    pub(super) fn new(service: &Service, project: &mut Project) -> Result<Container, Unfit> {
         let build = service.build.as_ref();
         let image = build
             .map(dockerfile::image)
@@ -101,7 +114,8 @@ impl Container {
             None => container.use_mounted_program(service, project)?,
         }
         if container.command.is_empty() {
-            return Err("it has no command; add `command`, or CMD to its Dockerfile".to_owned());
+            let why = "it has no command; add `command`, or CMD to its Dockerfile";
+            return Err(why.to_owned().into());
         }
         container.mount(&service.volumes, layers, project)?;
         container.link_outer_modules(build.map_or(&project.directory, |build| &build.context));
@@ -159,20 +173,18 @@ impl Container {
     }
 
     /// An image can be left out if it only supplies the interpreter.
-    fn use_mounted_program(&self, service: &Service, project: &mut Project) -> Result<(), String> {
+    fn use_mounted_program(&self, service: &Service, project: &mut Project) -> Result<(), Unfit> {
         let image = service
             .image
             .as_ref()
-            .ok_or("it has neither `build` nor `image`; add `build: .`")?;
+            .ok_or("it has neither `build` nor `image`; add `build: .`".to_owned())?;
         if self.command.is_empty()
             || !service
                 .volumes
                 .iter()
                 .any(|volume| self.has_program_in(volume))
         {
-            return Err(format!(
-                "{IN_IMAGE} {image}, and only Docker runs images; add `build`"
-            ));
+            return Err(Unfit::InImage(image.clone()));
         }
         project.ignored.insert(format!("image {image}"));
         Ok(())

@@ -157,7 +157,8 @@ impl Project {
         let services = self.services(text)?;
         let mut containers = Vec::new();
         for service in &services {
-            containers.push(Container::new(service, self).map_err(in_service(&service.name))?);
+            let container = Container::new(service, self).map_err(|why| why.to_string());
+            containers.push(container.map_err(in_service(&service.name))?);
         }
         containers.sort_by(|a, b| a.id.cmp(&b.id));
         container::check_distinct(&containers)?;

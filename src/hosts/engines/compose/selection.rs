@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::{Map, Value};
 
-use super::container::{Container, IN_IMAGE};
+use super::container::{Container, Unfit};
 use super::service::{self, Service};
 use super::{Project, in_service};
 use crate::base::shell::quote_path;
@@ -48,7 +48,8 @@ impl Project {
                     .build
                     .is_none()
                     .then(|| Container::new(service, &mut self.scratch()).err());
-                let why = why.flatten().filter(|why| why.starts_with(IN_IMAGE));
+                let why = why.flatten().filter(|why| matches!(why, Unfit::InImage(_)));
+                let why = why.map(|why| why.to_string());
                 images.extend(
                     why.clone()
                         .map(|why| (in_service(&service.name)(why), service.hosts.clone())),

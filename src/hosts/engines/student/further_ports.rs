@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use crate::hosts::engines::failure::{Cause, NodeFailure};
 use crate::hosts::engines::layout::{link_port, loopback};
 use crate::hosts::engines::node::NodeProcesses;
 use crate::hosts::engines::student::{Part, StudentNode};
@@ -68,7 +69,10 @@ impl NodeProcesses {
     }
 
     /// Waits for the ports to which nodes connect. Returns one whose front the program has bound.
-    pub(super) async fn find_bound_front(&self, node: &StudentNode) -> Result<Option<u16>, String> {
+    pub(super) async fn find_bound_front(
+        &self,
+        node: &StudentNode,
+    ) -> Result<Option<u16>, NodeFailure> {
         let began = Instant::now();
         for (&port, _) in node.further_ports.iter().filter(|(_, is_used)| **is_used) {
             let pair = self.further_pair(self.position, port);
@@ -80,15 +84,15 @@ impl NodeProcesses {
                 } else if has(pair.private) {
                     break;
                 }
-                self.check_running(pair.private).await?;
+                self.check_running(Some(pair.private)).await?;
                 if began.elapsed() > LISTEN_TIMEOUT {
-                    let others = Vec::from_iter(listeners.iter().map(ToString::to_string));
-                    let cause = format!(
-                        "got {} in place of the port {port}, to which its peers connect, but listens only on {}; it must take that port from a variable or an argument",
-                        loopback(pair.private),
-                        others.join(" and ")
-                    );
-                    return Err(self.failure(&cause).await);
+                    let (address, others) = (loopback(pair.private), listeners);
+                    let cause = Cause::IgnoresFurtherPort {
+                        port,
+                        address,
+                        others,
+                    };
+                    return Err(self.program_failure(cause).await);
                 }
                 sleep(POLL_INTERVAL).await;
             }

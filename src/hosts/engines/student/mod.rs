@@ -33,9 +33,6 @@ pub(super) const SERVICE_HINT: &str =
 
 pub(super) const ROUTES_HINT: &str = "no verdict is possible until the routes work without faults; to look at the store, start it with `cluster up` and without --routes; see: cluster manual routes";
 
-pub(crate) const ELECTION_HINT: &str = "`cluster grade` says what the election lacks; the addresses in PEERS are opaque, so \
-    read the ids from PEER_IDS (in the same order), or from GET /status of each peer";
-
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct StudentNode {
     pub(crate) id: NodeId,
@@ -128,16 +125,10 @@ impl EngineSpec {
 
     fn of_students(students: Students) -> EngineSpec {
         let text = include_str!("recipe.toml");
+        let recipe = Recipe::parse(text).expect("the built-in recipe is valid");
         EngineSpec {
-            recipe: Recipe::parse(text).expect("the built-in recipe is valid"),
-            text: text.to_owned(),
-            directory: PathBuf::new(),
-            arguments: BTreeMap::new(),
-            setting_lines: BTreeMap::new(),
-            prepared: Default::default(),
             students: Some(students),
-            routes: Routes::chapter().into(),
-            may_lack_status: false,
+            ..EngineSpec::new(recipe, text.to_owned(), PathBuf::new())
         }
     }
 

@@ -12,10 +12,12 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::base::own_connections;
 use crate::base::task;
-use crate::hosts::client::data::RequestError;
+use crate::hosts::client::store::ProbeFailure;
 use crate::hosts::client::store::StoreClient;
-use crate::hosts::client::store::routes::NO_STATUS;
+use crate::hosts::client::store::routes::RoutesClient;
+use crate::hosts::cluster::warnings::Warning;
 use crate::hosts::engines::boot::{Side, routes_client};
+use crate::hosts::engines::failure::{Cause, NodeFailure};
 use crate::hosts::engines::layout::{claim_port, is_unused, link_port, loopback};
 use crate::hosts::engines::node::{NodeProcesses, command_for};
 use crate::hosts::engines::recipe::{CLIENT_PORT, ProcessRecipe};
@@ -45,7 +47,7 @@ impl NodeProcesses {
     pub(in crate::hosts::engines) async fn start_student(
         &mut self,
         students: &Students,
-    ) -> Result<(), String> {
+    ) -> Result<(), NodeFailure> {
         let (environment, began) = (self.environment.clone(), Instant::now());
         let recipe = &environment.spec.recipe.processes[0];
         let node = students.node(self.position, environment.layout.nodes.len());
@@ -65,19 +67,20 @@ impl NodeProcesses {
             };
             self.undo_start(is_fresh, &mark)
                 .await
-                .map_err(|error| format!("{}: cannot use its directory: {error}", self.id))?;
+                .map_err(|error| self.problem(format!("cannot use its directory: {error}")))?;
         };
         // This keeps what has reached the former private port, which a new one replaces.
         environment.proxy.leaks.findings().await;
         self.declare_ports(address.port());
         self.move_fronts(address)
             .await
-            .map_err(|error| format!("{}: cannot keep its ports: {error}", self.id))?;
+            .map_err(|error| self.problem(format!("cannot keep its ports: {error}")))?;
         if began.elapsed() > SLOW_START {
-            environment.warn("slow", || format!("{} took {} s to listen, and each revive will take as long; build the program beforehand if you can", self.id, began.elapsed().as_secs()));
+            let (node, seconds) = (self.id.clone(), began.elapsed().as_secs());
+            environment.warn(Warning::SlowStart { node, seconds });
         }
         self.open_fronts(recipe).await?;
-        self.send_setup(address.port()).await
+        Ok(self.send_setup(address.port()).await?)
     }
 
     /// The variables of a setup are the id of this node, and the address of each node by its id or its service.
@@ -101,12 +104,12 @@ impl NodeProcesses {
     }
 
     /// Returns the address on which the program listens.
-    async fn launch(&mut self, node: &StudentNode) -> Result<SocketAddr, String> {
+    async fn launch(&mut self, node: &StudentNode) -> Result<SocketAddr, NodeFailure> {
         let environment = self.environment.clone();
         let former = environment.proxy.leaks.private_port(&self.id);
         self.prepare_directory(node, former.is_none())
             .await
-            .map_err(|error| format!("{}: cannot make its directory: {error}", self.id))?;
+            .map_err(|error| self.problem(format!("cannot make its directory: {error}")))?;
         let former_claim = self.claim.take();
         let port = self.unused_port()?;
         let mut ports = vec![port];
@@ -128,18 +131,15 @@ impl NodeProcesses {
         let command = self.student_command(node, port)?;
         let program = command.as_std().get_program().to_owned();
         let input = self
-            .spawn_with_input(command, &environment.spec.recipe.processes[0])
+            .spawn(command, &environment.spec.recipe.processes[0])
             .map_err(|error| {
                 let program = Path::new(&program);
                 let inside = program
                     .strip_prefix(self.root())
                     .map(|path| Path::new("/").join(path));
-                format!(
-                    "{}: cannot start {} in {}: {error}",
-                    self.id,
-                    inside.as_deref().unwrap_or(program).display(),
-                    node.directory.display()
-                )
+                let program = inside.as_deref().unwrap_or(program).display();
+                let place = format!("{program} in {}", node.directory.display());
+                self.failure(Cause::CannotStart(place, error))
             })?;
         ports.dedup();
         let address = self.wait_until_listening(&ports, input).await?;
@@ -248,7 +248,7 @@ impl NodeProcesses {
         &self,
         ports: &[u16],
         mut input: Option<ChildStdin>,
-    ) -> Result<SocketAddr, String> {
+    ) -> Result<SocketAddr, NodeFailure> {
         let port = ports[0];
         let (began, limit) = (Instant::now(), self.environment.spec.recipe.timers.start);
         let (mut searched, mut findings) = (began, 0);
@@ -264,7 +264,7 @@ impl NodeProcesses {
                 // The pipe is empty, so this does not block. It fails if the program has closed its input.
                 let _ = input.write_all(MAELSTROM_INIT).await;
             }
-            let running = self.check_running(port).await;
+            let running = self.check_running(Some(port)).await;
             self.refuse_maelstrom()?;
             running?;
             if searched.elapsed() > SEARCH_INTERVAL {
@@ -272,77 +272,68 @@ impl NodeProcesses {
                 let others = self.environment.proxy.listeners(&self.id).await;
                 findings += usize::from(!others.is_empty());
                 if findings == MAX_SEARCHES_WITH_OTHER_PORT {
-                    return Err(self.failure(&listens_elsewhere(others[0], port)).await);
+                    let cause = Cause::ListensElsewhere(port, others[0]);
+                    return Err(self.program_failure(cause).await);
                 }
             }
             sleep(POLL_INTERVAL).await;
         }
-        let cause = format!(
-            "did not listen on PORT={port} within {limit:?}: it hangs, starts too slowly or ignores PORT"
-        );
-        Err(self.failure(&cause).await)
+        Err(self.program_failure(Cause::NotListening(port, limit)).await)
     }
 
-    fn refuse_maelstrom(&self) -> Result<(), String> {
+    fn refuse_maelstrom(&self) -> Result<(), NodeFailure> {
         let lines = self
             .environment
             .output
             .latest(&self.id, &self.recipe().name, 20);
         if lines.iter().any(|line| line.contains("\"init_ok\"")) {
-            return Err(format!(
-                "{}: the program speaks Maelstrom's protocol on standard input, and cluster does not run such nodes; run it under Maelstrom, whose history `cluster check` reads",
-                self.id
-            ));
+            return Err(self.failure(Cause::SpeaksMaelstrom));
         }
         Ok(())
     }
 
-    pub(super) async fn check_running(&self, port: u16) -> Result<(), String> {
-        let Some(exit) = self.exit().await else {
+    /// Fails if the program has ended. With the `port` that it should open, looks for a complaint about another one.
+    pub(in crate::hosts::engines) async fn check_running(
+        &self,
+        port: Option<u16>,
+    ) -> Result<(), NodeFailure> {
+        let Some((status, recipe)) = self.exit() else {
             return Ok(());
         };
+        let mut failure = self.with_output(recipe, Cause::Ended(status)).await;
+        let output = failure.output.clone().unwrap_or_default().join("\n");
         let is_port_taken = ["already in use", "eaddrinuse", "addrinuse", "is in use"]
             .iter()
-            .any(|sign| exit.to_lowercase().contains(sign));
-        if is_port_taken && !exit.contains(&port.to_string()) {
-            return Err(format!(
-                "{}: the program seems to ignore PORT={port}, because it asked for a port that is taken. The {exit}",
-                self.id
-            ));
+            .any(|sign| output.to_lowercase().contains(sign));
+        if let Some(port) = port.filter(|port| is_port_taken && !output.contains(&port.to_string()))
+        {
+            *failure.cause = Cause::PortTaken(port, status);
         }
-        Err(format!("{}: the {exit}", self.id))
+        Err(failure)
     }
 
-    /// Waits for a status that the store client can read. Returns what is missing, if the program may go without.
+    /// Waits for a status that the store client can read. Returns a warning instead, if the program may go without.
     pub(in crate::hosts::engines) async fn wait_for_status(
         &self,
-        observer: &dyn StoreClient,
-    ) -> Result<Option<String>, String> {
+        observer: &RoutesClient,
+    ) -> Result<Option<Warning>, NodeFailure> {
         let began = Instant::now();
         let lack = loop {
-            let cause = match timeout(ANSWER_TIMEOUT, observer.probe(&self.id)).await {
-                Ok(Ok(_)) => break None,
-                Err(_) => format!(
-                    "hangs: it accepts connections, but did not finish an answer to GET /status within {ANSWER_TIMEOUT:?}"
-                ),
-                Ok(Err(RequestError::ConnectionRefused)) => "closed its port again".to_owned(),
-                Ok(Err(
-                    RequestError::UnexpectedResponse(why)
-                    | RequestError::OutcomeUnknown(why)
-                    | RequestError::Unavailable(why),
-                )) => format!("fails at GET /status: {why}"),
+            let failure = match timeout(ANSWER_TIMEOUT, observer.examine(&self.id)).await {
+                Ok(Ok(Ok(_))) => break None,
+                Ok(Ok(Err(failure))) => failure,
+                Ok(Err(error)) => error.into(),
+                Err(_) => ProbeFailure::Silent(ANSWER_TIMEOUT),
             };
-            if let Some(exit) = self.exit().await {
-                return Err(format!("{}: the {exit}", self.id));
-            }
-            if began.elapsed() > WRONG_ANSWER_TIMEOUT {
-                let lack = cause.strip_suffix(NO_STATUS);
-                if let Some(lack) = lack.filter(|_| self.environment.spec.may_lack_status) {
-                    break Some(format!("{} {lack}", self.id));
+            self.check_running(None).await?;
+            match failure {
+                _ if began.elapsed() <= WRONG_ANSWER_TIMEOUT => sleep(ANSWER_INTERVAL).await,
+                ProbeFailure::OtherRoutes(answer) if self.environment.spec.may_lack_status => {
+                    let node = self.id.clone();
+                    break Some(Warning::OtherRoutes { node, answer });
                 }
-                return Err(self.failure(&cause).await);
+                failure => return Err(self.program_failure(Cause::NoStatus(failure)).await),
             }
-            sleep(ANSWER_INTERVAL).await;
         };
         self.warn_if_public().await;
         Ok(lack)
@@ -354,24 +345,12 @@ impl NodeProcesses {
             .iter()
             .find(|address| address.ip().is_unspecified())
         {
-            self.environment.warn("public", || format!("the program listens on all addresses ({}), so other machines can read and write its keys; outside Docker, listen on 127.0.0.1", public.ip()));
+            self.environment.warn(Warning::AllAddresses(public.ip()));
         }
     }
 
-    pub(super) async fn failure(&self, cause: &str) -> String {
-        format!(
-            "{}: the program {cause}{}",
-            self.id,
-            self.last_lines(self.recipe()).await
-        )
-    }
-}
-
-fn listens_elsewhere(address: SocketAddr, port: u16) -> String {
-    if address.port() == port {
-        format!("listens on {address}, not on 127.0.0.1")
-    } else {
-        format!("ignores PORT={port}: it listens on {address}")
+    pub(super) async fn program_failure(&self, cause: Cause) -> NodeFailure {
+        self.with_output(self.recipe(), cause).await
     }
 }
 

@@ -1,11 +1,11 @@
-//! Says what is wrong with programs that run.
+//! Finds what is wrong with programs that run.
 
 use std::sync::Arc;
 
 use crate::base::text::{clean, cut};
 use crate::base::types::NodeId;
+use crate::hosts::cluster::warnings::Warning;
 use crate::hosts::engines::node::Environment;
-use crate::hosts::engines::student::ELECTION_HINT;
 use crate::hosts::monitor::Monitor;
 
 const QUOTED_LINES: usize = 3;
@@ -27,29 +27,28 @@ impl Environment {
     pub(in crate::hosts::engines) fn program_warnings(
         &self,
         monitor: Option<&Arc<Monitor>>,
-    ) -> Vec<String> {
+    ) -> Vec<Warning> {
         self.warn_of_unknown_hosts();
-        let mut warnings: Vec<String> = self.warnings.borrow().values().cloned().collect();
-        let status = if self.spec.has_routes() {
-            "its status"
-        } else {
-            "GET /status"
-        };
-        for (node, why) in monitor.iter().flat_map(|monitor| monitor.failing_probes()) {
-            warnings.push(format!(
-                "{node} fails at {status}: {why}{}",
-                self.quote(&node)
-            ));
+        let (mut warnings, has_routes) = (self.warnings.borrow().clone(), self.spec.has_routes());
+        for (node, failure) in monitor.iter().flat_map(|monitor| monitor.failing_probes()) {
+            let output = self.quote(&node);
+            warnings.push(Warning::NoStatus {
+                node,
+                failure,
+                has_routes,
+                output,
+            });
         }
         if let Some(node) = self.output.flooding_node() {
-            warnings.push(format!("{node} floods its output, which slows all nodes, and only the latest lines are kept{}", self.quote(&node)));
+            let output = self.quote(&node);
+            warnings.push(Warning::Flood { node, output });
         }
         // The trial of other routes has seen a leader, if the store has any.
-        let monitor = monitor.filter(|_| !self.spec.has_routes());
+        let monitor = monitor.filter(|_| !has_routes);
         if monitor
             .is_some_and(|it| it.has_found_no_leader_for(2 * self.spec.recipe.timers.failover))
         {
-            warnings.push(format!("no node has led yet; {ELECTION_HINT}"));
+            warnings.push(Warning::NoLeader);
         }
         warnings
     }
@@ -62,7 +61,7 @@ impl Environment {
                 .iter()
                 .any(|line| UNKNOWN_HOST.iter().any(|sign| line.contains(sign)))
             {
-                self.warn("unknown host", || format!("{node} looks up a host that does not exist outside Docker, so it may not reach its peers; use the addresses in PEERS as they are"));
+                self.warn(Warning::UnknownHost(node));
             }
         }
     }
@@ -73,13 +72,11 @@ impl Environment {
             .output
             .latest(node, &self.spec.recipe.processes[0].name, QUOTED_LINES);
         lines.dedup();
-        if lines.is_empty() {
-            return String::new();
-        }
+
         let lines: Vec<_> = lines
             .iter()
             .map(|line| cut(line.trim(), QUOTED_CHARACTERS))
             .collect();
-        format!("; its last lines: {}", clean(&lines.join(" | ")))
+        clean(&lines.join(" | "))
     }
 }

@@ -6,8 +6,7 @@ use super::{Message, Side, resp};
 use crate::hosts::cluster::requests::Answer;
 use crate::hosts::proxy::http::framing::{Frame, Stop};
 use crate::model::wire::triggers::{
-    CHANGED_NOTHING, ClientRequest, Likeness, MESSAGE, Protocol, SUBSCRIPTIONS, TOOK_EFFECT,
-    WAS_EXECUTED,
+    ClientRequest, Likeness, MESSAGE, Protocol, SUBSCRIPTIONS, Shown,
 };
 
 /// These change data unless their reply is an error.
@@ -168,11 +167,11 @@ fn answer(kind: &str, reply: &[u8]) -> Option<Answer> {
     } else if SUBSCRIPTIONS.contains(&kind) {
         Answer::answered("was confirmed")
     } else if is_among(kind, CONDITIONAL_WRITES) && (is_nil || begins(&[":0\r", "*0\r", "~0\r"])) {
-        Answer::applied(CHANGED_NOTHING)
+        Answer::applied(Shown::ChangedNothing)
     } else if is_among(kind, CONDITIONAL_WRITES) || is_among(kind, WRITES) {
-        Answer::applied(TOOK_EFFECT)
+        Answer::applied(Shown::TookEffect)
     } else {
-        Answer::applied(WAS_EXECUTED)
+        Answer::applied(Shown::Executed)
     })
 }
 
@@ -180,6 +179,7 @@ fn answer(kind: &str, reply: &[u8]) -> Option<Answer> {
 mod tests {
     use super::*;
     use crate::model::wire::triggers::Moment::{Answered, Applied};
+    use crate::model::wire::triggers::Shown::{ChangedNothing, Executed, Other, TookEffect};
 
     fn command(words: &[&str]) -> Vec<u8> {
         let parts = words
@@ -194,44 +194,46 @@ mod tests {
             (
                 &["set", "k", "v", "NX"][..],
                 "+OK\r\n",
-                Some((Applied, TOOK_EFFECT)),
+                Some((Applied, TookEffect)),
             ),
             (
                 &["set", "k", "v", "NX"],
                 "$-1\r\n",
-                Some((Applied, CHANGED_NOTHING)),
+                Some((Applied, ChangedNothing)),
             ),
             (
                 &["set", "k", "v", "NX", "GET"],
                 "$-1\r\n",
-                Some((Applied, WAS_EXECUTED)),
+                Some((Applied, Executed)),
             ),
             (
                 &["set", "get", "get"],
                 "_\r\n",
-                Some((Applied, CHANGED_NOTHING)),
+                Some((Applied, ChangedNothing)),
             ),
-            (&["decr", "k"], ":0\r\n", Some((Applied, TOOK_EFFECT))),
-            (&["del", "k"], ":0\r\n", Some((Applied, CHANGED_NOTHING))),
-            (&["hgetall", "k"], "*0\r\n", Some((Applied, WAS_EXECUTED))),
-            (&["exec"], "*-1\r\n", Some((Answered, "was aborted"))),
+            (&["decr", "k"], ":0\r\n", Some((Applied, TookEffect))),
+            (&["del", "k"], ":0\r\n", Some((Applied, ChangedNothing))),
+            (&["hgetall", "k"], "*0\r\n", Some((Applied, Executed))),
+            (
+                &["exec"],
+                "*-1\r\n",
+                Some((Answered, Other("was aborted".into()))),
+            ),
             (
                 &["eval", "x", "0"],
                 "-LIMIT\r\n",
-                Some((Answered, "was answered with an error")),
+                Some((Answered, Other("was answered with an error".into()))),
             ),
             (&["in multi"], "+QUEUED\r\n", None),
             (
                 &["eval", "x", "0"],
                 "+QUEUED\r\n",
-                Some((Applied, WAS_EXECUTED)),
+                Some((Applied, Executed)),
             ),
         ] {
             let (_, kind) = name_and_kind(&command(words)).unwrap();
             let read = answer(&kind, reply.as_bytes());
-            let read = read
-                .as_ref()
-                .map(|answer| (answer.moment, &*answer.outcome));
+            let read = read.map(|answer| (answer.moment, answer.outcome));
             assert_eq!(read, expected, "{words:?}");
         }
     }

@@ -1,12 +1,13 @@
 //! Conditions that must hold for a time. A node that cannot be seen neither breaks such a condition nor fulfils it.
 
+use crate::base::event::event_text::Lang;
 use crate::model::plan::Micros;
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::ClusterObservation;
-use crate::trials::scenario::failure::Mismatch;
+use crate::trials::scenario::failure::{Mismatch, both, words};
 use crate::trials::scenario::format::ConditionTable;
 use crate::trials::scenario::player::{Player, StepError};
-use crate::trials::scenario::script::Step;
+use crate::trials::scenario::script::{Narration, Step};
 
 pub(super) struct Always {
     line: usize,
@@ -14,7 +15,7 @@ pub(super) struct Always {
     began: Micros,
     was_seen: bool,
     /// Since when no poll has shown the condition, and why.
-    hidden: Option<(Micros, String)>,
+    hidden: Option<(Micros, Narration)>,
 }
 
 impl Always {
@@ -22,10 +23,14 @@ impl Always {
     pub(super) fn end(self, now: Micros) -> Result<(), StepError> {
         match self.hidden {
             Some((since, why)) if !self.was_seen || since < self.began.midpoint(now) => {
-                let what = format!("the condition could not be observed: {why}");
+                let start = both(
+                    "the condition could not be observed:",
+                    "la condition n'a pas pu être observée :",
+                );
+                let what = Narration::join(&[start, why], " ");
                 Err(StepError {
                     line: Some(self.line),
-                    ..Mismatch::from(what).unobserved().into()
+                    ..Mismatch::of_harness(what).unobserved().into()
                 })
             }
             _ => Ok(()),
@@ -82,9 +87,10 @@ impl<D: ClusterDriver> Player<'_, D> {
             line, condition, ..
         }: &Always,
         observed: &ClusterObservation,
-    ) -> Result<Option<String>, StepError> {
+    ) -> Result<Option<Narration>, StepError> {
         let silent = self.silent_node(condition, observed);
-        let silence = silent.map(|node| format!("{node} gives no status"));
+        let silence =
+            silent.map(|node| words!("{node} gives no status", "{node} ne donne pas son statut"));
         // A leader whose status is late has not stopped leading, unless the term has risen.
         let remembered = self.selectors.remembered_leader.as_ref();
         let is_same_term = remembered.is_some_and(|(_, term)| observed.term() <= *term);
@@ -94,7 +100,9 @@ impl<D: ClusterDriver> Player<'_, D> {
         }
         match self.find_unmet(condition, observed).await {
             None => Ok(silence),
-            Some(unmet) if unmet.is_unobserved => Ok(Some(unmet.what)),
+            Some(unmet) if unmet.is_unobserved => {
+                Ok(Some(both(unmet.what, unmet.seen.text(Lang::Fr))))
+            }
             Some(unmet) => {
                 let what = format!("the condition no longer holds: {}", unmet.what);
                 Err(StepError {

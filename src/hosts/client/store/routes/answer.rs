@@ -6,21 +6,22 @@ use reqwest::StatusCode;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 
+use crate::base::event::event_text::{Lang, say};
 use crate::base::text::{clean, cut};
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::hosts::client::data::{RequestError, WriteOutcome};
+use crate::hosts::client::store::ProbeFailure;
 use crate::model::faults::target::unlike_roles;
 use crate::model::wire::data::NodeStatus;
 
 const QUOTED_CHARACTERS: usize = 160;
 
-/// Ends the error for an answer that is no attempt at the chapter's status.
-pub(crate) const NO_STATUS: &str = " (so it has other routes than the chapter)";
-
 pub(super) struct Answer {
     pub(super) status: StatusCode,
     pub(super) location: Option<String>,
+    /// The language in which errors describe it.
+    pub(super) lang: Lang,
     /// The body as it came.
     pub(super) text: String,
     /// The same without the white space around it.
@@ -47,6 +48,7 @@ impl Answer {
         Answer {
             status,
             location,
+            lang: Lang::En,
             text,
             body,
             fields,
@@ -79,7 +81,7 @@ impl Answer {
     pub(super) fn quoted(&self) -> String {
         let words = Vec::from_iter(self.body.split_whitespace().take(2 * QUOTED_CHARACTERS));
         let body = match words.as_slice() {
-            [] => " without a body".to_owned(),
+            [] => say!(self.lang, " without a body", " sans corps"),
             words => format!(": {}", cut(&words.join(" "), 2 * QUOTED_CHARACTERS)),
         };
         let location = self
@@ -93,29 +95,36 @@ impl Answer {
         ))
     }
 
+    /// Begins an error with what came: `it answered 404 Not Found`.
+    pub(super) fn answered(&self, what: &str) -> String {
+        say!(self.lang, "it answered {what}", "il a répondu {what}")
+    }
+
     fn describe(&self, defect: &str) -> String {
         let defect = match self.fields {
             Some(_) => defect,
             None if self.body.is_empty() => {
-                return format!("it answered {} without a body", self.status);
+                let status = self.status;
+                return self.answered(&say!(
+                    self.lang,
+                    "{status} without a body",
+                    "{status} sans corps"
+                ));
             }
-            None if self.body.starts_with('<') => " with HTML, not JSON",
-            None => " with text that is no JSON object",
+            None if self.body.starts_with('<') => &say!(
+                self.lang,
+                " with HTML, not JSON",
+                " avec du HTML au lieu de JSON"
+            ),
+            None => &say!(
+                self.lang,
+                " with text that is no JSON object",
+                " avec un texte qui n'est pas un objet JSON"
+            ),
         };
-        let words: Vec<&str> = self
-            .body
-            .split_whitespace()
-            .take(QUOTED_CHARACTERS)
-            .collect();
-        format!(
-            "it answered {}{defect}: {}",
-            self.status,
-            clean(&cut(&words.join(" "), QUOTED_CHARACTERS))
-        )
-    }
-
-    fn unexpected(&self, defect: &str) -> RequestError {
-        RequestError::UnexpectedResponse(self.describe(defect))
+        let words = Vec::from_iter(self.body.split_whitespace().take(QUOTED_CHARACTERS));
+        let body = clean(&cut(&words.join(" "), QUOTED_CHARACTERS));
+        self.answered(&format!("{}{defect}: {body}", self.status))
     }
 
     /// A program may read an id such as `1` as a number.
@@ -133,32 +142,35 @@ impl Answer {
         &self,
         node: &NodeId,
         leader_id: Option<NodeId>,
-    ) -> Result<NodeStatus, RequestError> {
+    ) -> Result<NodeStatus, ProbeFailure> {
         let has_field = |name| self.field::<Box<RawValue>>(name).is_some();
         let is_foreign = match self.fields {
             Some(_) => !(has_field("nodeId") && has_field("role")),
             // Broken JSON and a page of errors are failed attempts.
             None => !self.body.starts_with(['{', '<']),
         };
-        if self.status.is_client_error()
-            || self.status == StatusCode::NOT_IMPLEMENTED
-            || (self.status == StatusCode::OK && is_foreign)
-        {
-            let lack = if self.status == StatusCode::OK {
-                " without the fields nodeId and role"
-            } else {
-                ""
-            };
-            return Err(RequestError::UnexpectedResponse(
-                self.describe(lack) + NO_STATUS,
-            ));
+        let (lang, wrong) = (self.lang, |defect: &str| {
+            ProbeFailure::Wrong(self.describe(defect))
+        });
+        if self.status == StatusCode::OK && is_foreign {
+            let lack = say!(
+                lang,
+                " without the fields nodeId and role",
+                " sans les champs nodeId et role"
+            );
+            return Err(ProbeFailure::OtherRoutes(self.describe(&lack)));
+        }
+        if self.status.is_client_error() || self.status == StatusCode::NOT_IMPLEMENTED {
+            return Err(ProbeFailure::OtherRoutes(self.describe("")));
         }
         if self.status != StatusCode::OK {
-            return Err(self.unexpected(""));
+            return Err(wrong(""));
         }
         if self.id("nodeId").as_deref() != Some(node.as_str()) {
-            return Err(self.unexpected(&format!(
-                ", but nodeId is not \"{node}\", the value of NODE_ID"
+            return Err(wrong(&say!(
+                lang,
+                ", but nodeId is not \"{node}\", the value of NODE_ID",
+                ", mais nodeId n'est pas \"{node}\", la valeur de NODE_ID"
             )));
         }
         let role = self
@@ -170,11 +182,19 @@ impl Answer {
         Ok(NodeStatus {
             node_id: node.clone(),
             role: role.ok_or_else(|| {
-                self.unexpected(", but role is not leader, follower or candidate")
+                wrong(&say!(
+                    lang,
+                    ", but role is not leader, follower or candidate",
+                    ", mais role n'est ni leader, ni follower, ni candidate"
+                ))
             })?,
-            term: self
-                .field("term")
-                .ok_or_else(|| self.unexpected(", but term is not a whole number"))?,
+            term: self.field("term").ok_or_else(|| {
+                wrong(&say!(
+                    lang,
+                    ", but term is not a whole number",
+                    ", mais term n'est pas un entier"
+                ))
+            })?,
             leader_id,
             total_keys: self
                 .field("totalKeys")
@@ -186,10 +206,9 @@ impl Answer {
 
     pub(super) fn value(&self) -> Result<Option<Value>, RequestError> {
         match self.status {
-            StatusCode::OK => self
-                .field("value")
-                .map(Some)
-                .ok_or_else(|| self.unexpected(" without the field value")),
+            StatusCode::OK => self.field("value").map(Some).ok_or_else(|| {
+                RequestError::UnexpectedResponse(self.describe(" without the field value"))
+            }),
             StatusCode::NOT_FOUND => Ok(None),
             _ => Err(RequestError::Unavailable(self.describe(""))),
         }

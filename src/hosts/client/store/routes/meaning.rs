@@ -93,7 +93,7 @@ impl Routes {
         key: &Key,
         is_delete: bool,
     ) -> Result<WriteOutcome, RequestError> {
-        let why = || format!("it answered {}", answer.quoted());
+        let why = || answer.answered(&answer.quoted());
         if matches(&self.not_done, answer, key) == Some(true) {
             Err(RequestError::Unavailable(why()))
         } else if matches(&self.done, answer, key).unwrap_or_else(|| looks_successful(answer)) {
@@ -109,9 +109,8 @@ impl Routes {
     }
 
     pub(super) fn value(&self, answer: &Answer, key: &Key) -> Result<Option<Value>, RequestError> {
-        let refused = |defect: &str| {
-            RequestError::Unavailable(format!("it answered {}{defect}", answer.quoted()))
-        };
+        let refused =
+            |defect: &str| RequestError::Unavailable(answer.answered(&answer.quoted()) + &defect);
         // A bare 404 in `not-done` means a follower that has no route for writes.
         let refusals = self.not_done.iter().flat_map(|list| &list.it);
         let mut refusals = refusals.filter(|pattern| !pattern.is_only(404));

@@ -19,15 +19,16 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
+use crate::base::event::event_text::Lang;
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::hosts::client::data::{RequestError, WriteOptions, WriteOutcome};
+use crate::hosts::client::store::ProbeFailure;
 use crate::hosts::client::store::bytes::{compact, from_stored};
 use crate::hosts::client::store::{Page, RawEntry, Scan, StoreClient, unsupported};
 use crate::model::wire::data::{Consistency, NodeStatus};
 use crate::model::wire::store::ClientCapabilities;
 
-pub(crate) use answer::NO_STATUS;
 pub(crate) use description::{CHAPTER, Routes};
 use request::{Request, Route, Values};
 use roles::Roles;
@@ -56,6 +57,12 @@ impl RoutesClient {
         })
     }
 
+    /// Describes the answers of the nodes in this language.
+    pub(crate) fn speaking(mut self, lang: Lang) -> RoutesClient {
+        self.transport.lang = lang;
+        self
+    }
+
     fn request(
         &self,
         route: &Route,
@@ -77,16 +84,25 @@ impl RoutesClient {
         Ok(request)
     }
 
-    async fn status(&self, node: &NodeId) -> Result<NodeStatus, RequestError> {
+    /// Returns the status of a node, or else what is wrong with its answer. Fails without an answer.
+    pub(crate) async fn examine(
+        &self,
+        node: &NodeId,
+    ) -> Result<Result<NodeStatus, ProbeFailure>, RequestError> {
         let Some(route) = &self.routes.status else {
-            return Ok(roles::without_role(node));
+            return Ok(Ok(roles::without_role(node)));
         };
         let request = self.request(route, &Key::new(""), None)?;
         let answer = self.transport.send(node, &request).await?;
         match self.routes.is_chapter {
-            true => answer.node_status(node, self.chapter_leader(&answer)),
-            false => self.read_status(node, &answer),
+            true => Ok(answer.node_status(node, self.chapter_leader(&answer))),
+            false => self.read_status(node, &answer).map(Ok),
         }
+    }
+
+    async fn status(&self, node: &NodeId) -> Result<NodeStatus, RequestError> {
+        let status = self.examine(node).await?;
+        status.map_err(|it| RequestError::UnexpectedResponse(it.describe(self.transport.lang)))
     }
 
     /// Without a `value`, deletes the key.

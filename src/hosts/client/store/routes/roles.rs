@@ -59,7 +59,7 @@ impl RoutesClient {
     ) -> Result<NodeStatus, RequestError> {
         let routes = &self.routes;
         let unexpected = |defect: String| {
-            RequestError::UnexpectedResponse(format!("it answered {}{defect}", answer.quoted()))
+            RequestError::UnexpectedResponse(answer.answered(&answer.quoted()) + &defect)
         };
         let lacks = |what: &str, pointer: &Lined<String>| {
             unexpected(format!(

@@ -11,6 +11,7 @@ use tokio::sync::{Semaphore, watch};
 
 use super::answer::Answer;
 use super::request::Request;
+use crate::base::event::event_text::{Lang, say};
 use crate::base::own_connections;
 use crate::base::types::NodeId;
 use crate::base::value::Value;
@@ -38,6 +39,7 @@ pub(crate) struct HttpNode {
 pub(super) struct Transport {
     http: Client,
     headers: HeaderMap,
+    pub(super) lang: Lang,
     nodes: BTreeMap<NodeId, (HttpNode, Semaphore)>,
 }
 
@@ -57,6 +59,7 @@ impl Transport {
         Ok(Transport {
             http: http.map_err(|error| error.to_string())?,
             headers,
+            lang: Lang::En,
             nodes: nodes.collect(),
         })
     }
@@ -84,6 +87,7 @@ impl Transport {
             sent = sent.header("content-type", *kind).body(body.clone());
         }
         let sent = sent.headers(self.headers.clone());
+        let no_answer = |error| no_answer(error, self.lang);
         let mut response = sent.send().await.map_err(no_answer)?;
         let mut body = Vec::new();
         while let Some(chunk) = response.chunk().await.transpose() {
@@ -101,7 +105,9 @@ impl Transport {
         }
         let location = response.headers().get(LOCATION);
         let location = location.and_then(|it| it.to_str().ok()).map(str::to_owned);
-        Ok(Answer::new(response.status(), location, &body))
+        let mut answer = Answer::new(response.status(), location, &body);
+        answer.lang = self.lang;
+        Ok(answer)
     }
 
     /// Follows redirects to other nodes, at their ports for clients. Returns any other redirect as the answer.
@@ -175,14 +181,22 @@ fn note_connection<C: Connection>(connection: C) -> C {
     connection
 }
 
-fn no_answer(error: reqwest::Error) -> RequestError {
+fn no_answer(error: reqwest::Error, lang: Lang) -> RequestError {
     if error.is_connect() {
         return RequestError::ConnectionRefused;
     }
     let mut causes =
         std::iter::successors(std::error::Error::source(&error), |cause| cause.source());
     if causes.any(|cause| cause.downcast_ref().is_some_and(hyper::Error::is_parse)) {
-        return RequestError::UnexpectedResponse("its answer is not HTTP".to_owned());
+        return RequestError::UnexpectedResponse(say!(
+            lang,
+            "its answer is not HTTP",
+            "sa réponse n'est pas du HTTP"
+        ));
     }
-    RequestError::OutcomeUnknown("the connection ended before a whole answer came".to_owned())
+    RequestError::OutcomeUnknown(say!(
+        lang,
+        "the connection ended before a whole answer came",
+        "la connexion s'est fermée avant la fin de la réponse"
+    ))
 }

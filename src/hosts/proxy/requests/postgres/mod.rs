@@ -21,10 +21,7 @@ use super::{MAX_HELD_TIME, Message, Side};
 use crate::base::types::NodeId;
 use crate::hosts::cluster::requests::{Answer, SqlEffect, WatchedRequest};
 use crate::hosts::proxy::http::framing::Stop;
-use crate::model::wire::triggers::{
-    AUTOCOMMITTED, CHANGED_NOTHING, ClientRequest, IN_TRANSACTION, Likeness, Protocol, Sql,
-    TOOK_EFFECT, WAS_EXECUTED,
-};
+use crate::model::wire::triggers::{ClientRequest, Likeness, Protocol, Shown, Sql};
 use session::{Ended, GSS_REQUEST, Outcome, Request, SSL_REQUEST, Session, first_code};
 
 /// The SQLSTATE with which `pg_hba.conf` refuses a connection, among others one without encryption.
@@ -172,11 +169,11 @@ fn describe(
 
 fn answer<T>(ended: Ended<T>) -> Answer {
     let answer = match ended.outcome {
-        Outcome::Committed => Answer::applied(TOOK_EFFECT),
-        Outcome::Autocommitted => Answer::applied(AUTOCOMMITTED),
-        Outcome::InTransaction => Answer::applied(IN_TRANSACTION),
-        Outcome::ChangedNothing => Answer::applied(CHANGED_NOTHING),
-        Outcome::Executed => Answer::applied(WAS_EXECUTED),
+        Outcome::Committed => Answer::applied(Shown::TookEffect),
+        Outcome::Autocommitted => Answer::applied(Shown::Autocommitted),
+        Outcome::InTransaction => Answer::applied(Shown::InTransaction),
+        Outcome::ChangedNothing => Answer::applied(Shown::ChangedNothing),
+        Outcome::Executed => Answer::applied(Shown::Executed),
         Outcome::RolledBack => Answer::answered("ended in a rollback"),
         Outcome::Skipped => Answer::answered("was skipped after an error"),
         Outcome::Failed(code) => Answer::answered(format!("was answered with the error {code:.5}")),

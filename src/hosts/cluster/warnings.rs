@@ -1,0 +1,107 @@
+//! What is wrong with a user's own programs, although they run.
+
+use std::mem::{Discriminant, discriminant};
+use std::net::IpAddr;
+
+use crate::base::event::event_text::{Lang, say};
+use crate::base::types::NodeId;
+use crate::hosts::client::store::ProbeFailure;
+
+pub(crate) const ELECTION_HINT: &str = "`cluster grade` says what the election lacks; the addresses in PEERS are opaque, so \
+    read the ids from PEER_IDS (in the same order), or from GET /status of each peer";
+
+/// Each `output` has the last lines of the node, joined into one.
+#[derive(Debug, Clone)]
+pub(crate) enum Warning {
+    AllAddresses(IpAddr),
+    SlowStart {
+        node: NodeId,
+        seconds: u64,
+    },
+    /// The programs run without a store client, because this one has given this answer.
+    OtherRoutes {
+        node: NodeId,
+        answer: String,
+    },
+    UnknownHost(NodeId),
+    NoStatus {
+        node: NodeId,
+        failure: ProbeFailure,
+        has_routes: bool,
+        output: String,
+    },
+    Flood {
+        node: NodeId,
+        output: String,
+    },
+    NoLeader,
+}
+
+impl Warning {
+    /// Two warnings with one topic differ only in their details.
+    pub(crate) fn topic(&self) -> (Discriminant<Warning>, Option<NodeId>) {
+        match self {
+            Warning::NoStatus { node, .. } | Warning::Flood { node, .. } => {
+                (discriminant(self), Some(node.clone()))
+            }
+            _ => (discriminant(self), None),
+        }
+    }
+
+    pub(crate) fn describe(&self, lang: Lang) -> String {
+        let quote = |output: &str| match output {
+            "" => String::new(),
+            _ => say!(
+                lang,
+                "; its last lines: {output}",
+                " ; ses dernières lignes : {output}"
+            ),
+        };
+        match self {
+            Warning::AllAddresses(ip) => say!(
+                lang,
+                "the program listens on all addresses ({ip}), so other machines can read and write its keys; outside Docker, listen on 127.0.0.1",
+                "le programme écoute sur toutes les adresses ({ip}), donc d'autres machines peuvent lire et écrire ses clés ; hors de Docker, écoutez sur 127.0.0.1"
+            ),
+            Warning::SlowStart { node, seconds } => say!(
+                lang,
+                "{node} took {seconds} s to listen, and each revive will take as long; build the program beforehand if you can",
+                "{node} a mis {seconds} s à écouter, et chaque redémarrage sera aussi long ; compilez le programme avant, si possible"
+            ),
+            Warning::UnknownHost(node) => say!(
+                lang,
+                "{node} looks up a host that does not exist outside Docker, so it may not reach its peers; use the addresses in PEERS as they are",
+                "{node} cherche un hôte qui n'existe pas hors de Docker, et n'atteint peut-être pas ses pairs ; utilisez les adresses de PEERS telles quelles"
+            ),
+            Warning::NoStatus {
+                node,
+                failure,
+                has_routes,
+                output,
+            } => {
+                let status = match has_routes {
+                    true => say!(lang, "its status", "son statut"),
+                    false => "GET /status".to_owned(),
+                };
+                let why = failure.describe(lang) + &quote(output);
+                say!(
+                    lang,
+                    "{node} fails at {status}: {why}",
+                    "{node} échoue sur {status} : {why}"
+                )
+            }
+            Warning::Flood { node, output } => {
+                say!(
+                    lang,
+                    "{node} floods its output, which slows all nodes, and only the latest lines are kept",
+                    "{node} inonde sa sortie, ce qui ralentit tous les nœuds ; seules les dernières lignes sont gardées"
+                ) + &quote(output)
+            }
+            // Only `grade` speaks French, and it shows neither of these.
+            Warning::OtherRoutes { node, answer } => format!(
+                "{node} fails at GET /status: {answer}; faults, logs and the page work, but roles, put, get and verdicts need --routes FILE; for a file to fill in, type: cluster init routes"
+            ),
+            Warning::NoLeader => format!("no node has led yet; {ELECTION_HINT}"),
+        }
+    }
+}

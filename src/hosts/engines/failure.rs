@@ -1,0 +1,186 @@
+//! Why a node did not start, or ended.
+//!
+//! The grader reads the [`Cause`] to tell a mistake of the program from a problem of the machine. The sentences come
+//! last, and nothing reads them.
+
+use std::net::SocketAddr;
+use std::process::ExitStatus;
+use std::time::Duration;
+use std::{fmt, io};
+
+use rustix::io::Errno;
+
+use crate::base::event::event_text::{Lang, say};
+use crate::base::types::NodeId;
+use crate::hosts::client::store::ProbeFailure;
+use crate::hosts::process::describe_exit_in;
+
+#[derive(Debug)]
+pub(crate) struct NodeFailure {
+    pub(super) node: Option<NodeId>,
+    pub(super) cause: Box<Cause>,
+    /// The last lines of the process, if they may explain the failure.
+    pub(super) output: Option<Vec<String>>,
+}
+
+/// Each `u16` is the port that a user's program has got in `PORT`.
+#[derive(Debug)]
+pub(super) enum Cause {
+    /// The process with this name in the recipe ended by itself.
+    Crashed(String, ExitStatus),
+    /// A user's program ended before it had become a node.
+    Ended(ExitStatus),
+    /// The same, after it had complained about another port.
+    PortTaken(u16, ExitStatus),
+    /// The text names the program.
+    CannotStart(String, io::Error),
+    SpeaksMaelstrom,
+    NotListening(u16, Duration),
+    ListensElsewhere(u16, SocketAddr),
+    /// It has got `address` for the second `port` of its container, and listens only on `others`.
+    IgnoresFurtherPort {
+        port: u16,
+        address: SocketAddr,
+        others: Vec<SocketAddr>,
+    },
+    NoStatus(ProbeFailure),
+    /// The machine or the recipe has a problem. The text is in English.
+    Other(String),
+}
+
+impl From<String> for NodeFailure {
+    fn from(why: String) -> NodeFailure {
+        NodeFailure {
+            node: None,
+            cause: Box::new(Cause::Other(why)),
+            output: None,
+        }
+    }
+}
+
+impl NodeFailure {
+    /// Whether the program is at fault, and not the lack of a port, a directory or a process.
+    pub(crate) fn blames_program(&self) -> bool {
+        match &*self.cause {
+            Cause::CannotStart(_, error) => matches!(
+                Errno::from_io_error(error),
+                Some(Errno::NOENT | Errno::NOEXEC | Errno::ACCESS)
+            ),
+            Cause::Crashed(..)
+            | Cause::Ended(_)
+            | Cause::PortTaken(..)
+            | Cause::SpeaksMaelstrom
+            | Cause::NotListening(..)
+            | Cause::ListensElsewhere(..)
+            | Cause::IgnoresFurtherPort { .. }
+            | Cause::NoStatus(_) => true,
+            Cause::Other(_) => false,
+        }
+    }
+
+    pub(crate) fn describe(&self, lang: Lang) -> String {
+        let node = self.node.as_ref().map(|node| format!("{node}: "));
+        node.unwrap_or_default() + &self.without_node(lang)
+    }
+
+    pub(super) fn without_node(&self, lang: Lang) -> String {
+        let output = match self
+            .output
+            .as_deref()
+            .map(|lines| (lines.len(), lines.join("\n    ")))
+        {
+            None => String::new(),
+            Some((0, _)) => say!(lang, ", and printed nothing", ", sans rien afficher"),
+            Some((_, lines)) => say!(
+                lang,
+                "; its last lines:\n    {lines}",
+                " ; ses dernières lignes :\n    {lines}"
+            ),
+        };
+        self.cause.describe(lang) + &output
+    }
+}
+
+impl fmt::Display for NodeFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.describe(Lang::En))
+    }
+}
+
+impl Cause {
+    fn describe(&self, lang: Lang) -> String {
+        let what = match self {
+            Cause::Other(why) => return why.clone(),
+            Cause::CannotStart(program, error) => {
+                return say!(
+                    lang,
+                    "cannot start {program}: {error}",
+                    "impossible de lancer {program}: {error}"
+                );
+            }
+            // Only a user's own program is described in French, and it has one process.
+            Cause::Crashed(name, status) if lang == Lang::En => {
+                return format!("{name} {}", describe_exit_in(lang, *status));
+            }
+            Cause::Crashed(_, status) | Cause::Ended(status) => describe_exit_in(lang, *status),
+            Cause::PortTaken(port, status) => {
+                let exit = describe_exit_in(lang, *status);
+                say!(
+                    lang,
+                    "seems to ignore PORT={port}, because it asked for a port that is taken. The program {exit}",
+                    "semble ignorer PORT={port}, car il a demandé un port déjà pris. Le programme {exit}"
+                )
+            }
+            Cause::SpeaksMaelstrom => say!(
+                lang,
+                "speaks Maelstrom's protocol on standard input, and cluster does not run such nodes; run it under Maelstrom, whose history `cluster check` reads",
+                "parle le protocole de Maelstrom sur son entrée standard, et cluster ne lance pas de tels nœuds ; lancez-le sous Maelstrom, dont `cluster check` lit l'historique"
+            ),
+            Cause::NotListening(port, limit) => say!(
+                lang,
+                "did not listen on PORT={port} within {limit:?}: it hangs, starts too slowly or ignores PORT",
+                "n'a pas écouté sur PORT={port} en {limit:?} : il est bloqué, démarre trop lentement ou ignore PORT"
+            ),
+            Cause::ListensElsewhere(port, address) if address.port() == *port => say!(
+                lang,
+                "listens on {address}, not on 127.0.0.1",
+                "écoute sur {address}, et non sur 127.0.0.1"
+            ),
+            Cause::ListensElsewhere(port, address) => say!(
+                lang,
+                "ignores PORT={port}: it listens on {address}",
+                "ignore PORT={port} : il écoute sur {address}"
+            ),
+            Cause::IgnoresFurtherPort {
+                port,
+                address,
+                others,
+            } => {
+                let others = Vec::from_iter(others.iter().map(ToString::to_string));
+                let others = others.join(&say!(lang, " and ", " et "));
+                say!(
+                    lang,
+                    "got {address} in place of the port {port}, to which its peers connect, but listens only on {others}; it must take that port from a variable or an argument",
+                    "a reçu {address} à la place du port {port}, auquel ses pairs se connectent, mais n'écoute que sur {others} ; il doit lire ce port dans une variable ou un argument"
+                )
+            }
+            Cause::NoStatus(ProbeFailure::Silent(limit)) => say!(
+                lang,
+                "hangs: it accepts connections, but did not finish an answer to GET /status within {limit:?}",
+                "est bloqué : il accepte les connexions, mais n'a pas fini de répondre à GET /status en {limit:?}"
+            ),
+            Cause::NoStatus(ProbeFailure::Closed) => {
+                say!(lang, "closed its port again", "a refermé son port")
+            }
+            Cause::NoStatus(failure @ (ProbeFailure::Wrong(_) | ProbeFailure::OtherRoutes(_))) => {
+                let why = failure.describe(lang);
+                say!(
+                    lang,
+                    "fails at GET /status: {why}",
+                    "échoue sur GET /status : {why}"
+                )
+            }
+        };
+        say!(lang, "the program {what}", "le programme {what}")
+    }
+}
