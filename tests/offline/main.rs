@@ -8,6 +8,5 @@ mod check;
 mod corpus;
 mod disk;
 mod protocol;
-mod regressions;
 mod sim;
 mod story;

@@ -6,7 +6,7 @@
 //!
 //! The authors of the second list did not know what the simulator checks. So the share that it finds shows how well it
 //! finds unexpected bugs. No mutant is removed because it was found, or because it was not. Each has a case in
-//! `tests/mutants.rs` that shows its wrong behaviour.
+//! `tests/offline/sim/planted/main.rs` that shows its wrong behaviour.
 
 /// The flags of `cluster sim` that select the modes of a mutant, one string for each mode.
 type Flags = &'static [&'static str];

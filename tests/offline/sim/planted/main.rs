@@ -3,7 +3,7 @@
 //!
 //! One test runs all cases, because a process has one active mutant at a time.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use cluster::event::Event;
@@ -27,9 +27,13 @@ use cluster::value::{Key, Value};
 
 use world::{Envelope, World};
 
+mod catalogue;
 #[allow(dead_code)]
-#[path = "offline/protocol/world.rs"]
+#[path = "../../protocol/world.rs"]
 mod world;
+
+/// A test holds this lock while it activates bugs, because a process has one active bug at a time.
+static ACTIVE_BUG: Mutex<()> = Mutex::new(());
 
 /// A mutant, and whether its wrong behaviour appears.
 type Case = (Mutant, fn() -> bool);
@@ -261,6 +265,7 @@ const RAFT_SYNC: Mode = Mode {
 
 #[test]
 fn each_mutant_misbehaves_and_only_while_it_is_active() {
+    let _alone = ACTIVE_BUG.lock();
     let shown: Vec<Mutant> = CASES.iter().map(|(mutant, _)| *mutant).collect();
     for mutant in Mutant::ALL
         .iter()

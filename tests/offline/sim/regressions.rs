@@ -9,7 +9,7 @@ use assert_cmd::Command;
 
 #[test]
 fn saved_failures_stay_fixed() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/regressions");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/offline/sim/regressions");
     let files = std::fs::read_dir(&folder).expect("the folder");
     let mut played = 0;
     for file in files.flatten().map(|file| file.path()) {
