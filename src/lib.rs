@@ -55,7 +55,7 @@
 // Comments often mention *the course chapter*. The program keeps the HTTP API and the defaults of the key-value store
 // in that chapter, and its nodes understand the chapter's programs: see `manual/exercises.md`.
 //
-// # Two paths through the code
+// # Four paths through the code
 //
 // **A PUT.**
 //
@@ -86,9 +86,34 @@
 //
 // `manual/modes.md` ends with a table from questions, such as why a leader steps down, to functions.
 //
+// **One point of a sweep**, as in `cluster sweep --env DATABASE_URL --point 3:applied:reset -- pytest`.
+//
+// 1. `cli/judge/sweep/mod.rs` reads the flags into a `Launch` (`hosts/launch.rs`), which says what is under test.
+// 2. `trials/points/runner.rs` runs the command without faults. The proxy finds its requests
+//    (`hosts/proxy/requests/mod.rs`), and `hosts/cluster/requests.rs` logs them.
+// 3. `trials/points/selection.rs` chooses the points. `trials/sweep/mod.rs` tries each within the budget.
+// 4. `trials/points/attempt.rs` makes a trigger for the point, and the runner arms it on a new cluster. When the proxy
+//    sees the answer to that request, the trigger fires (`hosts/cluster/requests.rs`). If it does not, the run is repeated.
+// 5. `trials/sweep/faulted.rs` reads from the later requests what the client did. `trials/sweep/result.rs` gives the
+//    verdict, and `cli/judge/sweep/report.rs` prints it.
+//
+// **One chaos run on etcd**, as in `cluster chaos --engine etcd`.
+//
+// 1. `cli/judge/chaos/mod.rs` boots a `Launch`. `hosts/engines/boot.rs` starts the processes of etcd's recipe behind the
+//    proxy. `trials/chaos/plan_generator.rs` then makes a plan from what the store offers.
+// 2. `trials/chaos/trial.rs` plays the plan with `trials/chaos/live.rs`, and uses only the control API for that.
+// 3. Each client (`trials/chaos/clients.rs`) sends its operations to the gateway (`front/control/gateway.rs`), and
+//    records them. The gateway passes them to etcd with `hosts/client/store/etcd/mod.rs`.
+// 4. Meanwhile `trials/chaos/nemesis.rs` injects the faults. `hosts/engines/host.rs` kills or pauses a process, and
+//    `hosts/proxy/link.rs` stops or delays the bytes between two nodes.
+// 5. At the end, `trials/harness/settle.rs` waits until the nodes agree, and reads every key. `trials/chaos/verdict.rs`
+//    gives the history to the checker in `check`, and `cli/judge/chaos/report.rs` prints the result.
+//
 // # Where to add things
 //
 // - **A fault**: see `Fault` in `model/faults/fault.rs`.
+// - **Something new to test**: a variant of `Subject` (`model/wire/subject.rs`), and of `Nodes` (`hosts/launch.rs`) if
+//   it needs a new host. The compiler then lists what it must answer.
 // - **A column of `cluster status`**: the protocol reports it in `Status`, or the host in the
 //   node's view (`hosts/tasks/view.rs`). `hosts/tasks/http/reads.rs` copies it to `NodeDetail`, the
 //   JSON of `GET /status`; its field needs `#[serde(default)]`, because older nodes do not send it.
