@@ -20,7 +20,7 @@ use crate::cli::shared::report::{
 };
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::subject_args::{StoreArgs, with_needs};
-use crate::cli::shared::temporary_cluster::{TemporaryDirectory, remove_directory};
+
 use crate::cli::shared::{CliError, GlobalArgs, out, report, temporary_cluster};
 use crate::front::views::chaos::RunPage;
 use crate::front::views::page::Tone;
@@ -253,14 +253,12 @@ async fn play_live(
     global: &GlobalArgs,
     log: scenario::LogFn<'_>,
 ) -> Result<(Played, Option<String>, Option<StoreInfo>), CliError> {
-    let directory = TemporaryDirectory::for_scenario(scenario)?;
-    let path = directory.as_ref().map(TemporaryDirectory::path);
+    let directory = temporary_cluster::directory_for(scenario)?;
+    let path = directory.as_ref().map(|it| it.path().to_owned());
     let path_to_remove = path.clone();
-    let interrupted = ShutdownSignal::new()?.into_token_with_message(move || {
-        path_to_remove
-            .iter()
-            .for_each(|path| remove_directory(path))
-    });
+    // A second signal ends the process, and drops nothing.
+    let remove = move || _ = path_to_remove.map(std::fs::remove_dir_all);
+    let interrupted = ShutdownSignal::new()?.into_token_with_message(remove);
     let mut launch = temporary_cluster::launch(nodes, Some(&scenario.setup), global);
     launch.options.data_dir = path;
     launch.options.recorder = temporary_cluster::recorder(is_drawn);

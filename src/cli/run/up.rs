@@ -12,18 +12,17 @@ use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::Lang;
-use crate::base::task;
 use crate::cli::shared::boot_errors::CONTROL_SERVER;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::notices::{announce_servers, notify};
+use crate::cli::shared::serving::publish;
 use crate::cli::shared::shutdown_signal::DETACHED;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
-use crate::cli::shared::state_file::{republish, state_file};
 use crate::cli::shared::up_args::Up;
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::hosts::cluster::warnings::Warning;
+use crate::trials::harness::temporary_cluster::TemporaryCluster;
 
-use crate::front::control;
 use crate::front::views::lines::EventFormatter;
 use crate::front::views::table::describe_sites;
 use crate::hosts::cluster::boot::{self};
@@ -59,71 +58,43 @@ pub(crate) async fn serve(
         return Ok(());
     }
     let name_lock = registry::claim_name(&global.cluster.clone().unwrap_or_default())?;
-    let boot = async {
-        // All ports are bound before a node starts, so that a taken port leaves nothing behind.
-        let control = boot::reserve_port(address, CONTROL_SERVER)?;
-        let cluster = host.await?;
-        let listener = control.listen().and_then(tokio::net::TcpListener::from_std);
-        let listener = listener.map_err(|error| CliError::system("cannot serve", &error))?;
-        Ok::<_, CliError>((cluster, listener))
+    // All ports are bound before a node starts, so that a taken port leaves nothing behind.
+    let port = boot::reserve_port(address, CONTROL_SERVER)?;
+    let cluster = tokio::select! {
+    booted = host => booted?,
+    () = shutdown.wait() => return Ok(()),
     };
-    let (cluster, listener) = tokio::select! {
-        booted = boot => booted?,
-        () = shutdown.wait() => return Ok(()),
-    };
-    let (down, stop) = (CancellationToken::new(), CancellationToken::new());
-    let log = std::env::var(DETACHED)
-        .ok()
-        .map(|log| name_lock.adopt_log(&log));
-    let state = StateFile {
-        log: log.transpose()?,
-        ..state_file(&*cluster, &listener)?
-    };
-    let name_lock = Arc::new(name_lock);
-    let engine = cluster.store().map(|store| store.engine);
-    name_lock.publish_with(&state, engine)?;
-    let access = control::Access {
-        token: state.token.clone(),
-        members_changed: republish(&cluster, &name_lock, &state),
-    };
-    let server = control::serve_host(
-        cluster.clone(),
-        listener,
-        access,
-        down.clone(),
-        stop.clone(),
-    );
-    let server = task::spawn(server);
-    let shown = print_events(&mut lines, global, &cluster, &state, &down, &mut shutdown).await;
+    let log = std::env::var(DETACHED).ok();
+    let log = log.map(|log| name_lock.adopt_log(&log)).transpose()?;
+    let (name_lock, down) = (Arc::new(name_lock), CancellationToken::new());
+    let served =
+        TemporaryCluster::serve(cluster, port, Some(name_lock.clone()), log, down.clone())?;
+    let (cluster, state) = (served.host(), &served.state);
+    publish(&name_lock, state, cluster)?;
+    let shown = print_events(&mut lines, global, cluster, state, &down, &mut shutdown).await;
     shutdown.exit_on_next_signal();
     cluster.stop().await;
-    let last = match &shown {
-        Ok(seq) => print_from(*seq, &mut lines, global, &*cluster, &state).map(drop),
-        Err(_) => Ok(()),
-    };
-    stop.cancel();
-    // The server ends by itself after the cancellation. How it ended does not matter.
-    let _ = server.await;
-    drop(name_lock);
-    shown.and(last)
+    let last = shown.and_then(|seq| print_from(seq, &mut lines, global, cluster, state));
+    served.stop_server().await;
+    last.map(drop)
 }
 
 /// Prints the banner, then events until the cluster is to stop. Returns the sequence number of the last printed event.
 async fn print_events(
     lines: &mut EventFormatter,
     global: &GlobalArgs,
-    cluster: &Arc<dyn NodeHost>,
+    cluster: &dyn NodeHost,
     state: &StateFile,
     down: &CancellationToken,
     shutdown: &mut ShutdownSignal,
 ) -> Result<u64, CliError> {
     if !global.json {
-        out::print(&banner(global, &**cluster, state))?;
+        out::print(&banner(global, cluster, state))?;
     }
     let mut seq = 0;
-    let mut warnings = std::pin::pin!(print_warnings(global, &**cluster));
+    let mut warnings = std::pin::pin!(print_warnings(global, cluster));
     loop {
-        seq = print_from(seq, lines, global, &**cluster, state)?;
+        seq = print_from(seq, lines, global, cluster, state)?;
         tokio::select! {
             () = cluster.core().events.wait_after(seq) => {}
             never = &mut warnings => match never {},

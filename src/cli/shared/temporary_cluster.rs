@@ -1,24 +1,21 @@
 //! Boots a [`TemporaryCluster`] on free ports, for the flags of `up` or for a scenario.
 
-use std::fs::DirBuilder;
+use std::fs::Permissions;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::os::unix::fs::DirBuilderExt;
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::PermissionsExt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Parser;
+use tempfile::{Builder, TempDir};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::Lang;
-use crate::base::task;
 use crate::cli::shared::boot_errors::CONTROL_SERVER;
 use crate::cli::shared::notices::notify;
-use crate::cli::shared::state_file::{republish, state_file};
+use crate::cli::shared::serving::publish;
 use crate::cli::shared::{CliError, GlobalArgs, out};
-use crate::front::control::{self, Access};
-use crate::hosts::client::control::ControlClient;
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::boot::{self, random_seed};
 use crate::hosts::cluster::warnings::ELECTION_HINT;
@@ -87,10 +84,7 @@ impl TemporaryCluster {
         name_lock.name().clone_into(&mut launch.options.name);
         let booted = TemporaryCluster::start_as(launch, Some(name_lock.clone()), down).await?;
         let booted = booted.with_leader().await?;
-        if let Err(error) = name_lock.publish_with(
-            &booted.state,
-            booted.cluster.store().map(|store| store.engine),
-        ) {
+        if let Err(error) = publish(&name_lock, &booted.state, booted.host()) {
             booted.stop().await;
             return Err(error.into());
         }
@@ -110,11 +104,12 @@ impl TemporaryCluster {
             return Ok(self);
         }
         self.stop().await;
-        Err(StartError::Failed {
-            code: "boot-failed",
-            message: format!("the cluster elected no leader within {limit:?}"),
-            hint: failover.map(|_| ELECTION_HINT.to_owned()),
-        })
+        let message = format!("the cluster elected no leader within {limit:?}");
+        Err(StartError::new(
+            "boot-failed",
+            message,
+            failover.and(Some(ELECTION_HINT)),
+        ))
     }
 
     /// Boots a cluster, and returns once its nodes answer. They may never elect a leader.
@@ -127,34 +122,9 @@ impl TemporaryCluster {
         name_lock: Option<Arc<StateFileLock>>,
         down: CancellationToken,
     ) -> Result<TemporaryCluster, StartError> {
-        let serve_error = |error: std::io::Error| StartError::system("cannot serve", &error);
         let address = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), 0);
-        let reserved = boot::reserve_port(address, CONTROL_SERVER)?;
-        let cluster = launch.boot(notify).await?;
-        let listener = reserved
-            .listen()
-            .and_then(tokio::net::TcpListener::from_std);
-        let listener = listener.map_err(serve_error)?;
-        let state = state_file(&*cluster, &listener)?;
-        let control = ControlClient::new(&state.control, &state.token)
-            .map_err(|error| StartError::system("cannot start a client", &error))?;
-        let access = Access {
-            token: state.token.clone(),
-            members_changed: match &name_lock {
-                Some(name_lock) => republish(&cluster, name_lock, &state),
-                None => Box::new(|| ()),
-            },
-        };
-        let stop = CancellationToken::new();
-        let server = control::serve_host(cluster.clone(), listener, access, down, stop.clone());
-        Ok(TemporaryCluster {
-            control,
-            state,
-            _name_lock: name_lock,
-            cluster,
-            stop,
-            server: task::spawn(server),
-        })
+        let port = boot::reserve_port(address, CONTROL_SERVER)?;
+        TemporaryCluster::serve(launch.boot(notify).await?, port, name_lock, None, down)
     }
 
     async fn await_leader(&self, limit: Duration) -> bool {
@@ -172,38 +142,14 @@ impl TemporaryCluster {
     }
 }
 
-/// A directory for the disks of a scenario. It is removed at the end.
-pub(crate) struct TemporaryDirectory(PathBuf);
-
-impl TemporaryDirectory {
-    /// Creates a directory if the scenario needs data on disk.
-    pub(crate) fn for_scenario(
-        scenario: &Scenario,
-    ) -> Result<Option<TemporaryDirectory>, CliError> {
-        if !scenario.needs_disks() {
-            return Ok(None);
-        }
-        let name = format!("cluster-run-{:016x}", random_seed()?);
-        let path = std::env::temp_dir().join(name);
-        let created = DirBuilder::new().mode(0o700).create(&path);
-        created.map_err(|error| {
-            CliError::system(&format!("cannot create {}", path.display()), &error)
-        })?;
-        Ok(Some(TemporaryDirectory(path)))
-    }
-
-    pub(crate) fn path(&self) -> PathBuf {
-        self.0.clone()
-    }
-}
-
-impl Drop for TemporaryDirectory {
-    fn drop(&mut self) {
-        remove_directory(&self.0);
-    }
-}
-
-pub(crate) fn remove_directory(path: &Path) {
-    // Files that cannot be removed do no harm in a temporary directory.
-    let _ = std::fs::remove_dir_all(path);
+/// Creates a directory if the scenario needs data on disk. Dropping it removes it.
+pub(crate) fn directory_for(scenario: &Scenario) -> Result<Option<TempDir>, CliError> {
+    let create = || {
+        Builder::new()
+            .prefix("cluster-run-")
+            .permissions(Permissions::from_mode(0o700))
+            .tempdir()
+    };
+    let created = scenario.needs_disks().then(create).transpose();
+    created.map_err(|error| CliError::system("cannot create a temporary directory", &error))
 }

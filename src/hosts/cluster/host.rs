@@ -70,9 +70,14 @@ pub(crate) trait NodeHost: Send + Sync + 'static {
 
     async fn transfer(&self, caller: &Caller, to: Option<NodeId>) -> Result<NodeId, EngineError>;
 
-    fn lost_writes(&self) -> LostTotals;
+    /// A host that shares its data with other clients finds none, because a changed value proves no loss.
+    fn lost_writes(&self) -> LostTotals {
+        LostTotals::default()
+    }
 
-    fn explain_losses(&self, key: Option<&str>) -> LostWrites;
+    fn explain_losses(&self, _key: Option<&str>) -> LostWrites {
+        LostWrites::default()
+    }
 
     /// Returns what the monitor of an engine could not decide.
     fn unchecked_writes(&self) -> Option<UncheckedWrites> {

@@ -17,8 +17,8 @@ use crate::hosts::engines::recipe::Recipe;
 use crate::hosts::monitor::Monitor;
 use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::model::faults::{DiskDamage, Fault};
-use crate::model::wire::control::{ClusterInfo, LostTotals, ModeInfo, NodeAddress};
-use crate::model::wire::lost::{LostWrites, UncheckedWrites};
+use crate::model::wire::control::{ClusterInfo, ModeInfo, NodeAddress};
+use crate::model::wire::lost::UncheckedWrites;
 use crate::model::wire::store::{Capabilities, LinkControl, StoreInfo, Timers};
 
 /// A recipe shortens the timers of its engine. Other people's clusters usually keep the defaults.
@@ -147,15 +147,6 @@ impl NodeHost for AttachedHost {
             .ok_or(EngineError::Stopping)?
             .transfer(to)
             .await
-    }
-
-    // Other clients write too, so a changed value proves no loss.
-    fn lost_writes(&self) -> LostTotals {
-        LostTotals::default()
-    }
-
-    fn explain_losses(&self, _key: Option<&str>) -> LostWrites {
-        LostWrites::default()
     }
 
     fn unchecked_writes(&self) -> Option<UncheckedWrites> {

@@ -54,24 +54,21 @@ impl StartError {
         StartError::Invalid { message, hint }
     }
 
-    pub(crate) fn failed(
-        code: &'static str,
-        message: String,
-        hint: impl Into<String>,
-    ) -> StartError {
+    pub(crate) fn new(code: &'static str, message: String, hint: Option<&str>) -> StartError {
+        let hint = hint.map(str::to_owned);
         StartError::Failed {
             code,
             message,
-            hint: Some(hint.into()),
+            hint,
         }
+    }
+
+    pub(crate) fn failed(code: &'static str, message: String, hint: impl AsRef<str>) -> StartError {
+        StartError::new(code, message, Some(hint.as_ref()))
     }
 
     /// Wraps an error of the operating system. `failure` says what did not work.
     pub(crate) fn system(failure: &str, error: &dyn std::fmt::Display) -> StartError {
-        StartError::Failed {
-            code: "system",
-            message: format!("{failure}: {error}"),
-            hint: None,
-        }
+        StartError::new("system", format!("{failure}: {error}"), None)
     }
 }

@@ -1,4 +1,4 @@
-//! A cluster in this process, with its control server, that exists only for one run.
+//! A cluster in this process, with its control server, that exists only for one run or one `up`.
 //!
 //! The control server lives above this folder, so a trial that needs fresh clusters gets a function that starts one.
 
@@ -76,7 +76,7 @@ impl TemporaryCluster {
         self.stop_server().await;
     }
 
-    async fn stop_server(self) {
+    pub(crate) async fn stop_server(self) {
         self.stop.cancel();
         // The server ends by itself after the cancellation. How it ended does not matter.
         let _ = self.server.await;

@@ -66,29 +66,8 @@ impl fmt::Display for Ending {
     }
 }
 
-/// Why a run shows nothing about the command.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum RunError {
-    #[error(transparent)]
-    Start(#[from] StartError),
-    #[error("{message}")]
-    Failed {
-        code: &'static str,
-        message: String,
-        hint: Option<String>,
-    },
-}
-
-impl RunError {
-    pub(super) fn new(code: &'static str, message: String, hint: Option<&str>) -> RunError {
-        let hint = hint.map(str::to_owned);
-        RunError::Failed {
-            code,
-            message,
-            hint,
-        }
-    }
-}
+/// Why a run shows nothing about the command: its cluster did not start, or the command could not use it.
+pub(crate) type RunError = StartError;
 
 /// Formats the last lines of a command for the end of a message.
 pub(super) fn indented(lines: &[String]) -> String {

@@ -12,7 +12,6 @@ use futures_util::{FutureExt, StreamExt};
 use crate::base::text::format_count;
 use crate::cli::judge::sweep::report::Report;
 use crate::trials::points::data::RunData;
-use crate::trials::points::run::RunError;
 use crate::trials::points::schedule::{Schedule, default_jobs};
 use crate::trials::points::selection::{Selection, Wanted};
 use crate::trials::sweep;
@@ -194,21 +193,6 @@ fn announce(baseline: &Baseline, selection: &Selection, schedule: &Schedule, glo
         global,
         &format!("{plan}\nexpected time: about {expected}{limit}"),
     );
-}
-
-impl From<RunError> for CliError {
-    fn from(error: RunError) -> CliError {
-        match error {
-            RunError::Start(error) => error.into(),
-            RunError::Failed {
-                code,
-                message,
-                hint,
-            } => hint
-                .into_iter()
-                .fold(CliError::new(code, message), CliError::hint),
-        }
-    }
 }
 
 impl Sweep {

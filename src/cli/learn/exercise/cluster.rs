@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use tokio_util::sync::CancellationToken;
 
-use crate::cli::shared::temporary_cluster::TemporaryDirectory;
 use crate::cli::shared::{CliError, GlobalArgs, temporary_cluster};
 use crate::hosts::client::control::{ControlClient, ControlError};
 use crate::hosts::launch::Nodes;
@@ -24,7 +23,7 @@ pub(super) struct ExerciseCluster {
     down: CancellationToken,
     booted: Option<TemporaryCluster>,
     /// The disks, if the scenario damages them.
-    directory: Option<TemporaryDirectory>,
+    directory: Option<tempfile::TempDir>,
 }
 
 impl ExerciseCluster {
@@ -53,10 +52,10 @@ impl ExerciseCluster {
             cluster: Some(name()),
             ..GlobalArgs::default()
         };
-        self.directory = TemporaryDirectory::for_scenario(scenario)?;
+        self.directory = temporary_cluster::directory_for(scenario)?;
         let nodes = sites.map_or(Nodes::BuiltIn, Nodes::Sites);
         let mut launch = temporary_cluster::launch(nodes, Some(&scenario.setup), &global);
-        launch.options.data_dir = self.directory.as_ref().map(TemporaryDirectory::path);
+        launch.options.data_dir = self.directory.as_ref().map(|it| it.path().to_owned());
         let booting =
             TemporaryCluster::boot_named(launch, self.name_lock.clone(), self.down.clone());
         self.booted = Some(booting.await?);

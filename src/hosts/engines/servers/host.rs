@@ -21,8 +21,7 @@ use crate::hosts::engines::layout::{claim_port, loopback};
 use crate::hosts::proxy::{Front, Postgres, Proxy};
 use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::model::faults::{DiskDamage, Fault};
-use crate::model::wire::control::{ClusterInfo, LostTotals, NodeAddress};
-use crate::model::wire::lost::LostWrites;
+use crate::model::wire::control::{ClusterInfo, NodeAddress};
 use crate::model::wire::store::{
     Capabilities, LinkControl, NOT_OUR_SERVER, Promise, StoreInfo, Timers,
 };
@@ -202,14 +201,6 @@ impl NodeHost for ServerHost {
 
     async fn transfer(&self, _: &Caller, _: Option<NodeId>) -> Result<NodeId, EngineError> {
         not_ours()
-    }
-
-    fn lost_writes(&self) -> LostTotals {
-        LostTotals::default()
-    }
-
-    fn explain_losses(&self, _: Option<&str>) -> LostWrites {
-        LostWrites::default()
     }
 
     fn store(&self) -> Option<StoreInfo> {
