@@ -15,6 +15,7 @@
 //! | `types` | node ids, terms, log positions, modes, configuration |
 //! | `value` | keys and values |
 //! | `rng` | a seeded random generator |
+//! | `sync` | a mutex that ignores poison |
 //! | `mutants` | deliberate bugs for testing the tests |
 
 pub mod event;
@@ -24,6 +25,7 @@ pub mod rng;
 pub(crate) mod secrets;
 pub mod server;
 pub(crate) mod shell;
+pub(crate) mod sync;
 pub mod task;
 pub(crate) mod template;
 pub mod text;

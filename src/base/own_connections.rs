@@ -5,10 +5,12 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 use std::time::{Duration, Instant};
 
 use tokio::net::TcpStream;
+
+use crate::base::sync::Mutex;
 
 /// A connection is forgotten after the system has not listed it for this time, since its port may be used again.
 const MEMORY: Duration = Duration::from_secs(5);
@@ -18,7 +20,7 @@ type Watched = BTreeMap<u16, BTreeMap<u16, Instant>>;
 
 fn watched() -> MutexGuard<'static, Watched> {
     static WATCHED: Mutex<Watched> = Mutex::new(BTreeMap::new());
-    WATCHED.lock().unwrap_or_else(PoisonError::into_inner)
+    WATCHED.lock()
 }
 
 pub(crate) fn watch(port: u16) {

@@ -15,7 +15,7 @@ use std::mem::MaybeUninit;
 use std::net::Shutdown;
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -31,6 +31,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, Sleep, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use crate::base::sync::Mutex;
 use crate::base::task;
 
 /// The time in which a client must send the head of a request, and then each [`BODY_PIECE`] of its body.
@@ -142,7 +143,7 @@ impl Connections {
     }
 
     fn open(&self) -> MutexGuard<'_, Open> {
-        self.0.open.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.open.lock()
     }
 
     fn now(&self) -> u64 {
@@ -166,8 +167,7 @@ impl Drop for Connection {
     /// machine. A linger of zero does that and also frees the port at once.
     fn drop(&mut self) {
         if self.activity.close.is_cancelled() {
-            let stream = self.stream.get_mut();
-            let stream = stream.unwrap_or_else(PoisonError::into_inner);
+            let stream = self.stream.lock();
             let _ = SockRef::from(&*stream).set_linger(Some(Duration::ZERO));
         }
         self.pool.open().all.remove(&self.number);
@@ -294,7 +294,7 @@ impl ClientConnection {
     }
 
     fn stream(&self) -> MutexGuard<'_, TcpStream> {
-        self.0.stream.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.stream.lock()
     }
 }
 
@@ -331,7 +331,7 @@ impl HeadTimer {
     }
 
     fn lock(&self) -> MutexGuard<'_, Pin<Box<Sleep>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

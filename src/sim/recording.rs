@@ -1,10 +1,11 @@
 //! Records a simulated run in the format of running clusters, in virtual time.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::base::event::Event;
+use crate::base::sync::Mutex;
 use crate::base::types::{NodeId, Time};
 use crate::model::faults::{self, Fault, fault_text};
 use crate::model::plan::{NodeIndex, Plan, node_id};
@@ -31,13 +32,13 @@ pub fn record(plan: &Arc<Plan>, words: fn(&Event) -> String, has_messages: bool)
     let recorder = Arc::new(Mutex::new(recorder));
     let sink = recorder.clone();
     let sink = move |event| {
-        let mut recorder = sink.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recorder = sink.lock();
         recorder.take(event);
     };
     let mut world = World::new(plan.clone(), Some(Box::new(sink)));
     world.traces_views = true;
     run_world(world, STEPS);
-    let recorder = recorder.lock().unwrap_or_else(PoisonError::into_inner);
+    let recorder = recorder.lock();
     recorder.text()
 }
 

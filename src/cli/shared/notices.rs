@@ -1,7 +1,6 @@
 //! What the user learns about a cluster while it starts, even with `-q`.
 
-use std::sync::{Mutex, PoisonError};
-
+use crate::base::sync::Mutex;
 use crate::cli::shared::out;
 use crate::hosts::launch::Launch;
 
@@ -11,7 +10,7 @@ const NOTICE: &str = "notice: ";
 /// Prints `sentence` once, however many clusters this process boots.
 pub(crate) fn notify(sentence: String) {
     static SHOWN: Mutex<Vec<String>> = Mutex::new(Vec::new());
-    let mut shown = SHOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut shown = SHOWN.lock();
     if !shown.contains(&sentence) {
         out::warn(&format!("{NOTICE}{sentence}"));
         shown.push(sentence);

@@ -1,7 +1,7 @@
 //! Checks the Host header and the token of each request.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 use std::time::{Duration, Instant};
 
 use axum::body::Body;
@@ -12,7 +12,8 @@ use http::{HeaderValue, Method, StatusCode, header};
 use http_body_util::{BodyExt, Limited};
 
 use crate::base::server::{ClientConnection, READ_TIMEOUT};
-use crate::front::control::{ControlState, error_response, json};
+use crate::base::sync::Mutex;
+use crate::front::control::{Shared, error_response, json};
 use crate::model::engine::Engine;
 use crate::model::wire::control::{Session, Ticket};
 
@@ -49,16 +50,14 @@ impl Tickets {
     }
 
     fn valid(&self) -> MutexGuard<'_, Vec<(String, Instant)>> {
-        let mut tickets = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tickets = self.0.lock();
         let now = Instant::now();
         tickets.retain(|(_, until)| now < *until);
         tickets
     }
 }
 
-pub(super) async fn create_ticket<E: Engine>(
-    State(shared): State<Arc<ControlState<E>>>,
-) -> Response {
+pub(super) async fn create_ticket<E: Engine>(State(shared): Shared<E>) -> Response {
     match shared.tickets.create() {
         Ok(ticket) => json(StatusCode::OK, &Ticket { ticket }),
         Err(error) => {
@@ -68,10 +67,7 @@ pub(super) async fn create_ticket<E: Engine>(
     }
 }
 
-pub(super) async fn redeem_ticket<E: Engine>(
-    State(shared): State<Arc<ControlState<E>>>,
-    ticket: String,
-) -> Response {
+pub(super) async fn redeem_ticket<E: Engine>(State(shared): Shared<E>, ticket: String) -> Response {
     if shared.tickets.redeem(&ticket) {
         let token = shared.access.token.clone();
         return json(StatusCode::OK, &Session { token });
@@ -117,7 +113,7 @@ impl AllowedHosts {
 }
 
 pub(super) async fn authorize<E: Engine>(
-    State(shared): State<Arc<ControlState<E>>>,
+    State(shared): Shared<E>,
     request: Request,
     next: Next,
 ) -> Response {

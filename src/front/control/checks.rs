@@ -1,7 +1,6 @@
 //! Checks the data of an engine, whose logs no probe shows.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::State;
@@ -10,7 +9,7 @@ use http::StatusCode;
 use tokio::time::timeout;
 
 use crate::base::types::NodeId;
-use crate::front::control::{ControlState, error_response, gateway, json};
+use crate::front::control::{Shared, error_response, gateway, json};
 use crate::hosts::client::cluster_status::why_unobserved;
 use crate::hosts::client::store::digest::are_equal;
 use crate::hosts::cluster::host::NodeHost;
@@ -20,14 +19,14 @@ use crate::model::wire::store::NOT_OBSERVED;
 /// The answer must arrive before the timeout of a command's request.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(3);
 
-pub(super) async fn unchecked<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
+pub(super) async fn unchecked<E: Engine>(State(shared): Shared<E>) -> Response {
     json(
         StatusCode::OK,
         &shared.other_store().and_then(NodeHost::unchecked_writes),
     )
 }
 
-pub(super) async fn equal<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
+pub(super) async fn equal<E: Engine>(State(shared): Shared<E>) -> Response {
     let is_equal = async { has_equal_data(shared.other_store()?).await };
     match is_equal.await.transpose() {
         Ok(is_equal) => json(StatusCode::OK, &is_equal),

@@ -1,7 +1,5 @@
 //! `/api/nodes/{id}/keys`: reads and writes many keys of another store at once, byte for byte.
 
-use std::sync::Arc;
-
 use axum::body::{Body, to_bytes};
 use axum::extract::{Path, Request, State};
 use axum::response::Response;
@@ -11,7 +9,7 @@ use crate::base::server::ClientConnection;
 use crate::base::types::NodeId;
 use crate::base::value::Key;
 use crate::front::control::gateway::{REQUEST_TIMEOUT, failure, not_offered, within};
-use crate::front::control::{ControlState, auth, error_response, json, query_text, unknown_node};
+use crate::front::control::{Shared, auth, error_response, json, query_text, unknown_node};
 use crate::hosts::client::data::RequestError;
 use crate::hosts::client::store::bytes::{from_stored, to_stored};
 use crate::hosts::client::store::{RawEntry, Scan, StoreClient};
@@ -22,7 +20,7 @@ use crate::model::wire::dump::{Content, Entry, EntryPage, MAX_ENTRY_BYTES, as_te
 const MAX_BODY: usize = 2 * MAX_ENTRY_BYTES;
 
 pub(super) async fn serve<E: Engine>(
-    State(shared): State<Arc<ControlState<E>>>,
+    State(shared): Shared<E>,
     Path(name): Path<String>,
     request: Request,
 ) -> Response {

@@ -8,7 +8,9 @@ use axum::response::Response;
 use http::StatusCode;
 
 use crate::base::types::NodeId;
-use crate::front::control::{ControlState, change_node, error_response, json, roles, run_change};
+use crate::front::control::{
+    ControlState, Shared, change_node, error_response, json, roles, run_change,
+};
 use crate::model::engine::{Engine, EngineError};
 use crate::model::faults::target::Target;
 use crate::model::faults::{Fault, LinkExtras};
@@ -17,15 +19,12 @@ use crate::model::wire::faults::{
     FaultList, FaultRequest, HealRequest, HoldList, InjectedFaults, NO_PATHS,
 };
 
-pub(super) async fn list<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
+pub(super) async fn list<E: Engine>(State(shared): Shared<E>) -> Response {
     let faults = shared.engine.faults();
     json(StatusCode::OK, &FaultList { faults })
 }
 
-pub(super) async fn inject<E: Engine>(
-    State(shared): State<Arc<ControlState<E>>>,
-    body: Bytes,
-) -> Response {
+pub(super) async fn inject<E: Engine>(State(shared): Shared<E>, body: Bytes) -> Response {
     let (request, extras) = match FaultRequest::parse_with_extras(&body) {
         Ok(parsed) => parsed,
         Err(error) => return invalid_json(&error),
@@ -48,7 +47,7 @@ fn no_holds() -> EngineError {
     EngineError::Unsupported("this cluster has no holds and no growing delays".to_owned())
 }
 
-pub(super) async fn holds<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
+pub(super) async fn holds<E: Engine>(State(shared): Shared<E>) -> Response {
     let holds = shared
         .host
         .iter()
@@ -58,7 +57,7 @@ pub(super) async fn holds<E: Engine>(State(shared): State<Arc<ControlState<E>>>)
 }
 
 pub(super) async fn let_pass<E: Engine>(
-    State(shared): State<Arc<ControlState<E>>>,
+    State(shared): Shared<E>,
     Path(name): Path<String>,
 ) -> Response {
     run_change(&shared, "pass".to_owned(), |shared, _| async move {
@@ -73,10 +72,7 @@ pub(super) async fn let_pass<E: Engine>(
     .await
 }
 
-pub(super) async fn heal<E: Engine>(
-    State(shared): State<Arc<ControlState<E>>>,
-    body: Bytes,
-) -> Response {
+pub(super) async fn heal<E: Engine>(State(shared): Shared<E>, body: Bytes) -> Response {
     // No body means the same as an empty object: heal everything.
     let body = if body.is_empty() { b"{}" } else { &body[..] };
     let request: HealRequest = match serde_json::from_slice(body) {
@@ -96,7 +92,7 @@ pub(super) fn invalid_json(error: &serde_json::Error) -> Response {
 }
 
 pub(super) async fn pause<E: Engine>(
-    State(shared): State<Arc<ControlState<E>>>,
+    State(shared): Shared<E>,
     Path(name): Path<String>,
 ) -> Response {
     if let Some(role) = Target::role(&name).filter(|role| !role.is_group()) {
@@ -139,7 +135,7 @@ async fn pause_role<E: Engine>(shared: &Arc<ControlState<E>>, role: Target) -> R
 }
 
 pub(super) async fn resume<E: Engine>(
-    State(shared): State<Arc<ControlState<E>>>,
+    State(shared): Shared<E>,
     Path(name): Path<String>,
 ) -> Response {
     let resume = |engine: Arc<E>, caller, id: NodeId| async move {

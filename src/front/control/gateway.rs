@@ -15,7 +15,7 @@ use crate::base::server::{ClientConnection, READ_TIMEOUT};
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::front::control::{
-    ControlState, NODE_TIMEOUT, auth, json, query_number, query_text, unknown_node,
+    ControlState, NODE_TIMEOUT, Shared, auth, json, query_number, query_text, unknown_node,
 };
 use crate::hosts::client::cluster_status;
 use crate::hosts::client::data::{RequestError, WriteOptions, WriteOutcome};
@@ -44,7 +44,7 @@ pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// The most lines in one answer of `/api/output`.
 const OUTPUT_PAGE: usize = 1000;
 
-pub(super) async fn store<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
+pub(super) async fn store<E: Engine>(State(shared): Shared<E>) -> Response {
     json(
         StatusCode::OK,
         &shared.host.as_ref().and_then(|host| host.store()),
@@ -52,7 +52,7 @@ pub(super) async fn store<E: Engine>(State(shared): State<Arc<ControlState<E>>>)
 }
 
 pub(super) async fn output<E: Engine>(
-    State(shared): State<Arc<ControlState<E>>>,
+    State(shared): Shared<E>,
     RawQuery(query): RawQuery,
 ) -> Response {
     let seq = query_number(query.as_deref(), "from").unwrap_or(0);
@@ -96,10 +96,7 @@ pub(super) async fn within<T>(
 }
 
 /// Serves `/api/nodes/{id}/status` and `/api/nodes/{id}/key/{key}`.
-pub(super) async fn serve<E: Engine>(
-    State(shared): State<Arc<ControlState<E>>>,
-    request: Request,
-) -> Response {
+pub(super) async fn serve<E: Engine>(State(shared): Shared<E>, request: Request) -> Response {
     if !auth::has_token(&request, &shared.access.token) {
         return auth::missing_token("a request for the data of an engine");
     }

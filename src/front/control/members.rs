@@ -1,15 +1,13 @@
 //! Routes that change the members of the cluster and its leader.
 
-use std::sync::Arc;
-
 use axum::extract::{Path, RawQuery, State};
 use axum::response::Response;
 
-use crate::front::control::{ControlState, engine_error, query_text, roles, run_change};
+use crate::front::control::{Shared, engine_error, query_text, roles, run_change};
 use crate::model::engine::Engine;
 use crate::model::wire::control::{LeadershipTransferred, NodeRemoved};
 
-pub(super) async fn add<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
+pub(super) async fn add<E: Engine>(State(shared): Shared<E>) -> Response {
     run_change(&shared, "add".to_owned(), |shared, caller| async move {
         let added = shared.engine.add(&caller).await;
         // The new node runs even if it is unknown whether it has become a member.
@@ -20,7 +18,7 @@ pub(super) async fn add<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -
 }
 
 pub(super) async fn remove<E: Engine>(
-    State(shared): State<Arc<ControlState<E>>>,
+    State(shared): Shared<E>,
     Path(name): Path<String>,
 ) -> Response {
     let node = match roles::running(&shared, &name).await {
@@ -40,7 +38,7 @@ pub(super) async fn remove<E: Engine>(
 }
 
 pub(super) async fn transfer<E: Engine>(
-    State(shared): State<Arc<ControlState<E>>>,
+    State(shared): Shared<E>,
     RawQuery(query): RawQuery,
 ) -> Response {
     let to = match query_text(query.as_deref(), "to") {

@@ -1,6 +1,5 @@
 //! Routes that count the messages between nodes, and list those of the recording by number.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use axum::extract::{RawQuery, State};
@@ -8,8 +7,9 @@ use axum::response::Response;
 use http::StatusCode;
 use serde::Serialize;
 
+use crate::base::sync::Mutex;
 use crate::front::control::recording::no_recording;
-use crate::front::control::{ControlState, error_response, json, panicked, query_number};
+use crate::front::control::{ControlState, Shared, error_response, json, panicked, query_number};
 use crate::model::engine::Engine;
 use crate::model::recording::message_list::{MessageList, Origin};
 use crate::model::wire::messages::{MessageCounts, Traffic};
@@ -29,11 +29,7 @@ struct Window {
     until: Option<Instant>,
 }
 
-impl Listing {
-    fn window(&self) -> MutexGuard<'_, Window> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
+impl Listing {}
 
 /// Programs read the counts in both places.
 #[derive(Serialize)]
@@ -48,7 +44,7 @@ pub(super) struct Messages {
 }
 
 pub(super) async fn list<E: Engine>(
-    State(shared): State<Arc<ControlState<E>>>,
+    State(shared): Shared<E>,
     RawQuery(query): RawQuery,
 ) -> Response {
     let from = query_number(query.as_deref(), "from");
@@ -60,7 +56,7 @@ pub(super) async fn list<E: Engine>(
 }
 
 fn read<E: Engine>(shared: &ControlState<E>, from: Option<u64>) -> Messages {
-    let Window { origin, until } = *shared.listing.window();
+    let Window { origin, until } = *shared.listing.0.lock();
     let is_open = until.is_none_or(|until| Instant::now() < until);
     let (from, limit) = from.map_or((0, 0), |from| (from, MAX_LISTED));
     let list = match shared.engine.recorder() {
@@ -76,7 +72,7 @@ fn read<E: Engine>(shared: &ControlState<E>, from: Option<u64>) -> Messages {
     }
 }
 
-pub(super) async fn http<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
+pub(super) async fn http<E: Engine>(State(shared): Shared<E>) -> Response {
     let Some(recorder) = shared.engine.recorder().cloned() else {
         return no_recording();
     };
@@ -93,7 +89,7 @@ pub(super) struct ListRestarted {
 }
 
 pub(super) async fn restart<E: Engine>(
-    State(shared): State<Arc<ControlState<E>>>,
+    State(shared): Shared<E>,
     RawQuery(query): RawQuery,
 ) -> Response {
     let Some(seconds @ ..=MAX_SECONDS) = query_number(query.as_deref(), "seconds") else {
@@ -104,7 +100,7 @@ pub(super) async fn restart<E: Engine>(
     let Some(recorder) = shared.engine.recorder() else {
         return no_recording();
     };
-    *shared.listing.window() = Window {
+    *shared.listing.0.lock() = Window {
         origin: recorder.next_message(),
         until: Some(Instant::now() + Duration::from_secs(seconds)),
     };

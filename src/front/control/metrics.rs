@@ -1,13 +1,11 @@
 //! `GET /metrics`: the status in the text format of Prometheus, version 0.0.4.
 
-use std::sync::Arc;
-
 use axum::extract::State;
 use axum::response::Response;
 use http::StatusCode;
 
 use crate::base::types::Role;
-use crate::front::control::{ControlState, query_status, respond};
+use crate::front::control::{Shared, query_status, respond};
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::engine::Engine;
 use crate::model::wire::control::{NodeRow, NodeState};
@@ -43,7 +41,7 @@ fn label(name: &str, value: &str) -> String {
     )
 }
 
-pub(super) async fn serve<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
+pub(super) async fn serve<E: Engine>(State(shared): Shared<E>) -> Response {
     let status = query_status(&shared).await;
     let store = shared.other_store().and_then(NodeHost::store);
     let visible = Visible::of(store.as_ref());

@@ -86,6 +86,9 @@ pub(crate) struct ControlState<E> {
     stop: CancellationToken,
 }
 
+/// The first argument of a request handler.
+type Shared<E> = State<Arc<ControlState<E>>>;
+
 impl<E> ControlState<E> {
     /// Returns the host if its store is not the built-in one.
     fn other_store(&self) -> Option<&dyn NodeHost> {
@@ -249,11 +252,11 @@ async fn openapi() -> Response {
     )
 }
 
-async fn info<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
+async fn info<E: Engine>(State(shared): Shared<E>) -> Response {
     json(StatusCode::OK, &shared.engine.info())
 }
 
-async fn status<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
+async fn status<E: Engine>(State(shared): Shared<E>) -> Response {
     json(StatusCode::OK, &query_status(&shared).await)
 }
 
@@ -286,19 +289,19 @@ async fn query_status<E: Engine>(shared: &ControlState<E>) -> ClusterStatus {
     status
 }
 
-async fn lost<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
+async fn lost<E: Engine>(State(shared): Shared<E>) -> Response {
     json(StatusCode::OK, &shared.engine.explain_losses(None))
 }
 
 async fn lost_writes_of_key<E: Engine>(
-    State(shared): State<Arc<ControlState<E>>>,
+    State(shared): Shared<E>,
     Path(key): Path<String>,
 ) -> Response {
     json(StatusCode::OK, &shared.engine.explain_losses(Some(&key)))
 }
 
 async fn kill<E: Engine>(
-    State(shared): State<Arc<ControlState<E>>>,
+    State(shared): Shared<E>,
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
 ) -> Response {
@@ -323,7 +326,7 @@ async fn kill<E: Engine>(
 }
 
 async fn revive<E: Engine>(
-    State(shared): State<Arc<ControlState<E>>>,
+    State(shared): Shared<E>,
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
 ) -> Response {
@@ -439,7 +442,7 @@ struct Stopping {
     stopping: bool,
 }
 
-async fn down<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
+async fn down<E: Engine>(State(shared): Shared<E>) -> Response {
     shared.down.cancel();
     json(StatusCode::OK, &Stopping { stopping: true })
 }

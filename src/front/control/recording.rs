@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::future::pending;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use axum::body::{Body, Bytes};
@@ -15,8 +14,9 @@ use tokio::sync::{Notify, broadcast};
 use tokio::time::{Instant, timeout_at};
 
 use crate::base::event::{Event, Loss};
+use crate::base::sync::Mutex;
 use crate::base::types::NodeId;
-use crate::front::control::{ControlState, error_response, query_number};
+use crate::front::control::{ControlState, Shared, error_response, query_number};
 use crate::model::engine::{DesiredState, Engine};
 use crate::model::recording::{
     self, COLLECTION_INTERVAL, ClusterView, NodeEntry, Recorder, Recording, Records,
@@ -67,7 +67,7 @@ impl Feed {
                 self.page_opened.notified().await;
             }
             tokio::time::sleep(UPDATE_INTERVAL).await;
-            let mut sent = self.lock();
+            let mut sent = self.sent.lock();
             self.send(recorder.read(|recording| self.next(&mut sent, recording)));
         }
     }
@@ -91,7 +91,7 @@ impl Feed {
         recorder: &Recorder,
         select: impl FnOnce(&Recording) -> Records,
     ) -> (Records, broadcast::Receiver<Bytes>) {
-        let mut sent = self.lock();
+        let mut sent = self.sent.lock();
         let (next, selected) =
             recorder.read(|recording| (self.next(&mut sent, recording), select(recording)));
         self.send(next);
@@ -99,10 +99,6 @@ impl Feed {
         drop(sent);
         self.page_opened.notify_one();
         (selected, updates)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, u64> {
-        self.sent.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -226,7 +222,7 @@ fn node_entry(desired: DesiredState, failed_disk: Option<String>) -> NodeEntry {
     }
 }
 
-pub(super) async fn page<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
+pub(super) async fn page<E: Engine>(State(shared): Shared<E>) -> Response {
     // The page reaches the nodes of an engine only through this server.
     let nodes = shared
         .other_store()
@@ -245,7 +241,7 @@ pub(super) async fn page<E: Engine>(State(shared): State<Arc<ControlState<E>>>) 
 
 /// Sends the recording as lines of JSON, and then what follows.
 pub(super) async fn stream<E: Engine>(
-    State(shared): State<Arc<ControlState<E>>>,
+    State(shared): Shared<E>,
     RawQuery(query): RawQuery,
 ) -> Response {
     let Some(recorder) = shared.engine.recorder() else {

@@ -12,7 +12,7 @@ use futures_util::stream::{self, Stream};
 use http::{HeaderMap, HeaderValue, Uri};
 
 use crate::base::event::Event;
-use crate::front::control::ControlState;
+use crate::front::control::{ControlState, Shared};
 use crate::model::engine::Engine;
 use crate::model::wire::control::{EventRecord, VERSION_HEADER};
 
@@ -31,7 +31,7 @@ struct EventReader<E> {
 }
 
 pub(super) async fn events<E: Engine>(
-    State(shared): State<Arc<ControlState<E>>>,
+    State(shared): Shared<E>,
     uri: Uri,
     headers: HeaderMap,
 ) -> Response {

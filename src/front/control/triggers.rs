@@ -1,18 +1,16 @@
 //! Routes that arm and list triggers.
 
-use std::sync::Arc;
-
 use axum::body::Bytes;
 use axum::extract::State;
 use axum::response::Response;
 use http::StatusCode;
 
 use crate::front::control::faults::invalid_json;
-use crate::front::control::{ControlState, engine_error, json};
+use crate::front::control::{Shared, engine_error, json};
 use crate::model::engine::{Engine, EngineError};
 use crate::model::wire::triggers::TriggerList;
 
-pub(super) async fn list<E: Engine>(State(shared): State<Arc<ControlState<E>>>) -> Response {
+pub(super) async fn list<E: Engine>(State(shared): Shared<E>) -> Response {
     let triggers = shared
         .host
         .as_ref()
@@ -25,10 +23,7 @@ pub(super) async fn list<E: Engine>(State(shared): State<Arc<ControlState<E>>>) 
     )
 }
 
-pub(super) async fn arm<E: Engine>(
-    State(shared): State<Arc<ControlState<E>>>,
-    body: Bytes,
-) -> Response {
+pub(super) async fn arm<E: Engine>(State(shared): Shared<E>, body: Bytes) -> Response {
     let trigger = match serde_json::from_slice(&body) {
         Ok(trigger) => trigger,
         Err(error) => return invalid_json(&error),

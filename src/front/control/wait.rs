@@ -9,7 +9,7 @@ use http::StatusCode;
 use tokio::time::{Instant, sleep};
 
 use crate::front::control::{
-    ControlState, checks, engine_error, error_response, json, query_status, roles,
+    ControlState, Shared, checks, engine_error, error_response, json, query_status, roles,
 };
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::engine::{Engine, EngineError};
@@ -24,7 +24,7 @@ use crate::trials::harness::condition::{
 const MAX_TIMEOUT_MS: u64 = 86_400_000;
 
 pub(super) async fn wait<E: Engine>(
-    State(shared): State<Arc<ControlState<E>>>,
+    State(shared): Shared<E>,
     RawQuery(query): RawQuery,
 ) -> Response {
     match poll(&shared, &query.unwrap_or_default()).await {

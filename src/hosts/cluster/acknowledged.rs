@@ -10,12 +10,13 @@
 //! unknown. Applied entries then count as acknowledged if the mode of the earlier run allows that.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
 use crate::base::event::{EntryRange, KEYS_NAMED, Loss, LostWrite};
+use crate::base::sync::Mutex;
 use crate::base::types::{EntryId, Incarnation, Index, Mode, NodeId, Replication, Term};
 use crate::hosts::cluster::loss_causes::{AcknowledgedWrite, LossCauses, RecentWrites};
 use crate::model::wire::control::{GoneEntries, LostTotals, MissingWrites};
@@ -189,7 +190,7 @@ pub struct SavedTracker {
 
 impl AcknowledgedEntries {
     pub fn save(&self) -> SavedTracker {
-        let state = self.lock();
+        let state = self.0.lock();
         SavedTracker {
             known_terms: state.known_terms.clone(),
             // Lost writes can come back with a disk, and be lost again.
@@ -200,7 +201,7 @@ impl AcknowledgedEntries {
 
     /// Continues where an earlier run stopped. Each of `nodes` counts as dead, with the log that it had, until it starts.
     pub fn restore(&self, mut saved: SavedTracker, nodes: &[NodeId]) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         saved.logs.retain(|id, _| nodes.contains(id));
         (state.known_terms, state.logs) = (saved.known_terms, saved.logs);
         for range in &saved.acknowledged {
@@ -211,7 +212,7 @@ impl AcknowledgedEntries {
 
     /// Records that a node of this process leads `term`.
     pub fn add_leader_term(&self, term: Term, leader: &NodeId) {
-        let known = &mut self.lock().known_terms;
+        let known = &mut self.0.lock().known_terms;
         known.insert((term, leader.clone()));
         if known.len() > MAX_RANGES {
             known.pop_first();
@@ -220,7 +221,7 @@ impl AcknowledgedEntries {
 
     pub fn add(&self, writes: impl IntoIterator<Item = AcknowledgedWrite>) {
         let now = SystemTime::now();
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         for write in writes {
             state.add(&write.entry);
             state.recent.add(write, now);
@@ -229,7 +230,7 @@ impl AcknowledgedEntries {
 
     /// `earlier`: the mode in which the disks were last used, if there are any.
     pub fn set_mode(&self, mode: Mode, earlier: Option<Mode>, nodes: usize) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         (state.mode, state.earlier_mode) = (mode, earlier.unwrap_or(mode));
         state.nodes = nodes;
     }
@@ -237,7 +238,7 @@ impl AcknowledgedEntries {
     /// Records that the disk of `node` is gone, and that its log had ended at `last`. If the node ran in this process,
     /// its entries are known exactly, and [`record_log`](Self::record_log) finds those that are lost.
     pub fn add_lost_disk(&self, node: &NodeId, last: Option<Index>) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         if !state.inherited.contains_key(node) {
             let saved = state.logs.get(node);
             let is_known = |epoch: &LeaderEpoch| {
@@ -255,7 +256,7 @@ impl AcknowledgedEntries {
 
     /// Whether any node that could read its disk has a log with entries.
     pub fn has_entries(&self) -> bool {
-        let state = self.lock();
+        let state = self.0.lock();
         let mut logs = state.logs.iter();
         logs.any(|(id, log)| log.last > 0 && state.inherited.contains_key(id))
     }
@@ -278,7 +279,7 @@ impl AcknowledgedEntries {
     /// Whether all acknowledgements of the leader that wrote `entry` are known.
     fn knows_leader_of(&self, entry: &EntryId) -> bool {
         let leader_term = (entry.term, entry.leader.clone());
-        self.lock().known_terms.contains(&leader_term)
+        self.0.lock().known_terms.contains(&leader_term)
     }
 
     /// Records that the log on the disk of `node` has this history and ends at `last`.
@@ -288,7 +289,7 @@ impl AcknowledgedEntries {
         history: &Arc<Vec<LeaderEpoch>>,
         last: Index,
     ) -> LogChange {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         let state = &mut *state;
         let log = state.logs.entry(node.clone()).or_default();
         let common = if log.is_continued_by(history, last) {
@@ -314,23 +315,19 @@ impl AcknowledgedEntries {
 
     /// Records whether the node is running.
     pub fn set_running(&self, node: &NodeId, is_running: bool) {
-        if let Some(log) = self.lock().logs.get_mut(node) {
+        if let Some(log) = self.0.lock().logs.get_mut(node) {
             log.is_running = is_running;
         }
     }
 
     /// Returns the entries that only lost disks held, if acknowledged writes may be among them.
     pub fn gone_with_disks(&self) -> Option<GoneEntries> {
-        self.lock().gone_with_disks()
+        self.0.lock().gone_with_disks()
     }
 
     /// Returns the acknowledged writes that only dead nodes hold.
     pub fn missing(&self) -> Option<MissingWrites> {
-        self.lock().missing()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Tracker> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().missing()
     }
 }
 
@@ -509,7 +506,7 @@ impl LossCounter {
         was_applied: bool,
         acknowledged: &AcknowledgedEntries,
     ) -> Option<Loss> {
-        let mut state = acknowledged.lock();
+        let mut state = acknowledged.0.lock();
         if let Some(node) = node {
             let leader = loss.to.clone().or_else(|| self.causes.new_leader(node));
             for range in &loss.entries {
@@ -648,8 +645,8 @@ mod tests {
         let acknowledged = AcknowledgedEntries::default();
         acknowledged.add([1, 2, 5, 4, 9, 3, 7, 3].map(write));
         // The ranges are 1 to 5, 7, and 9.
-        assert_eq!(acknowledged.lock().acknowledged.count, 3);
-        let mut state = acknowledged.lock();
+        assert_eq!(acknowledged.0.lock().acknowledged.count, 3);
+        let mut state = acknowledged.0.lock();
         assert!(state.is_lost(&entry(4)) && !state.is_lost(&entry(6)));
         assert_eq!(state.take_lost(&range(2, 3)), [range(2, 3)]);
         assert!(state.is_lost(&entry(1)) && state.is_lost(&entry(4)));
@@ -802,7 +799,7 @@ mod tests {
         let leader = NodeId::nth(1);
         acknowledged.add_leader_term(1, &leader);
         acknowledged.add((0..=MAX_RANGES as Index).map(|n| write(2 * n + 1)));
-        assert_eq!(acknowledged.lock().acknowledged.count, 0);
+        assert_eq!(acknowledged.0.lock().acknowledged.count, 0);
         assert!(!acknowledged.knows_leader_of(&entry(1)));
     }
 }

@@ -1,12 +1,13 @@
 //! The clocks of the nodes. They all count from the same start and are accurate until a fault makes one run wrong.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use crate::base::sync::Mutex;
 use crate::base::types::Time;
 use crate::model::faults::{UNBREAKABLE, clock};
 
@@ -94,7 +95,7 @@ impl Clock {
     }
 
     fn skewed(&self) -> MutexGuard<'_, clock::Clock> {
-        self.0.skewed.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.skewed.lock()
     }
 
     /// Returns the wall-clock time in Unix milliseconds, which some messages show.

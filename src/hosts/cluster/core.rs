@@ -1,10 +1,11 @@
 //! What every cluster has, whatever runs its nodes: faults, events, links and the recorder.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, MutexGuard, Weak};
 
 use crate::base::event::Event;
 use crate::base::rng::Rng;
 use crate::base::shell::{self, CommandLine};
+use crate::base::sync::Mutex;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::events::EventLog;
 use crate::hosts::cluster::faults::FaultRegistry;
@@ -81,6 +82,6 @@ impl ClusterCore {
     }
 
     pub(crate) fn seeds(&self) -> MutexGuard<'_, Rng> {
-        self.seeds.lock().unwrap_or_else(PoisonError::into_inner)
+        self.seeds.lock()
     }
 }

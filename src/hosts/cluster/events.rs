@@ -2,12 +2,13 @@
 //! once.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use tokio::sync::watch;
 
 use crate::base::event::Event;
+use crate::base::sync::Mutex;
 use crate::base::types::{Mode, NodeId};
 use crate::hosts::cluster::acknowledged::{AcknowledgedEntries, LossCounter};
 use crate::hosts::cluster::clock::rfc3339;
@@ -45,7 +46,7 @@ impl EventLog {
     /// Adds an event. If a node has discarded entries, adds a loss only for acknowledged writes that no node holds any
     /// more.
     pub fn add(&self, node: Option<NodeId>, event: Event) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.lost.causes.record_event(node.as_ref(), &event);
         let loss = match event {
             Event::Lost(loss) => state
@@ -89,7 +90,7 @@ impl EventLog {
 
     /// Adds lost or found writes that the caller has checked against the store, and counts itself.
     pub(crate) fn add_checked(&self, node: NodeId, event: Event) {
-        self.push(&mut self.lock(), Some(node), event);
+        self.push(&mut self.state.lock(), Some(node), event);
     }
 
     /// Returns the fault that held back bytes on a link from the time `sent` to `until`.
@@ -99,7 +100,11 @@ impl EventLog {
         sent: SystemTime,
         until: SystemTime,
     ) -> Option<Cause> {
-        self.lock().lost.causes.blocking_fault(link, sent, until)
+        self.state
+            .lock()
+            .lost
+            .causes
+            .blocking_fault(link, sent, until)
     }
 
     /// Keeps track of leaders and running nodes.
@@ -132,7 +137,7 @@ impl EventLog {
 
     /// Returns up to `limit` events with numbers above `seq`.
     pub fn after(&self, seq: u64, limit: usize) -> Vec<EventRecord> {
-        let state = self.lock();
+        let state = self.state.lock();
         let first = state.last - state.records.len() as u64;
         let skip = seq.saturating_sub(first) as usize;
         state
@@ -162,12 +167,12 @@ impl EventLog {
 
     /// Records a fault as a possible cause of lost writes.
     pub fn record_fault(&self, fault: &ActiveFault) {
-        self.lock().lost.causes.record_fault(fault);
+        self.state.lock().lost.causes.record_fault(fault);
     }
 
     /// Returns the lost writes with their causes, of one key if `key` is given.
     pub fn explain_losses(&self, key: Option<&str>, mode: Mode) -> LostWrites {
-        let state = self.lock();
+        let state = self.state.lock();
         state
             .lost
             .causes
@@ -178,12 +183,8 @@ impl EventLog {
         LostTotals {
             missing: self.acknowledged.missing(),
             gone: self.acknowledged.gone_with_disks(),
-            ..self.lock().lost.totals().clone()
+            ..self.state.lock().lost.totals().clone()
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, LogState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -4,8 +4,8 @@
 //! rule has left that link. So no queue owns the messages, and each kind of link delivers them in its own way.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use crate::base::sync::Mutex;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::net::Network;
 use crate::model::faults::{Cargo, Hold, Topic};
@@ -33,17 +33,13 @@ pub(crate) struct Held {
 pub(crate) struct Full;
 
 impl Holds {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u32, HoldState>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn change<T>(&self, number: u32, change: impl FnOnce(&mut HoldState) -> T) -> T {
-        change(self.lock().entry(number).or_default())
+        change(self.0.lock().entry(number).or_default())
     }
 
     pub(super) fn add(&self, number: u32, name: &str, active: &[u32]) {
         self.change(number, |hold| name.clone_into(&mut hold.name));
-        let mut holds = self.lock();
+        let mut holds = self.0.lock();
         let is_over =
             |(number, hold): &(&u32, &HoldState)| hold.waiting == 0 && !active.contains(number);
         let over: Vec<u32> = holds
@@ -57,12 +53,12 @@ impl Holds {
     }
 
     pub(super) fn list(&self) -> Vec<HoldState> {
-        self.lock().values().cloned().collect()
+        self.0.lock().values().cloned().collect()
     }
 
     /// Marks the hold `name` as one that lets later messages pass. Returns its number and its state.
     pub(super) fn open(&self, name: &str) -> Option<(u32, HoldState)> {
-        let mut holds = self.lock();
+        let mut holds = self.0.lock();
         let (number, hold) = holds.iter_mut().find(|(_, hold)| hold.name == name)?;
         hold.lets_pass = true;
         Some((*number, hold.clone()))

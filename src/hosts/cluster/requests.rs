@@ -6,11 +6,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
 
 use tokio::sync::watch;
 
+use crate::base::sync::Mutex;
 use crate::base::task;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::host::NodeHost;
@@ -179,12 +180,8 @@ impl Answer {
 }
 
 impl RequestWatch {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let result = change(&mut state);
         let is_active = state.log.is_some() || state.triggers.iter().any(Armed::waits);
         self.is_active.store(is_active, Ordering::SeqCst);
@@ -203,7 +200,7 @@ impl RequestWatch {
     ) -> Option<Arc<WatchedRequest>> {
         self.note_client();
         let request = self.is_active().then(request)?;
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let log = state
             .log
             .as_mut()
@@ -238,7 +235,7 @@ impl RequestWatch {
 
     /// Whether the numbers of turns matter now, which is worth a delay of each answer.
     pub(crate) fn counts_turns(&self) -> bool {
-        let state = self.lock();
+        let state = self.state.lock();
         let counts = |armed: &Armed| armed.waits() && armed.state.trigger.can_fire_at_turn();
         state.log.is_some() || state.triggers.iter().any(counts)
     }
@@ -249,17 +246,17 @@ impl RequestWatch {
 
     /// These have numbers of their own, which a further health check over HTTP does not shift.
     pub(crate) fn new_connection_with_turns(&self) -> u64 {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.last_connection_with_turns += 1;
         state.last_connection_with_turns
     }
 
     pub(crate) fn note_unwatched(&self, note: impl FnOnce(&mut Unwatched)) {
-        note(&mut self.lock().unwatched);
+        note(&mut self.state.lock().unwatched);
     }
 
     pub(crate) fn unwatched(&self) -> Unwatched {
-        self.lock().unwatched
+        self.state.lock().unwatched
     }
 
     pub(crate) fn note_client(&self) {
@@ -268,11 +265,16 @@ impl RequestWatch {
 
     pub(crate) fn note_connection(&self, node: &NodeId) {
         self.note_client();
-        *self.lock().connections.entry(node.to_string()).or_default() += 1;
+        *self
+            .state
+            .lock()
+            .connections
+            .entry(node.to_string())
+            .or_default() += 1;
     }
 
     pub(crate) fn connections(&self) -> BTreeMap<String, u64> {
-        self.lock().connections.clone()
+        self.state.lock().connections.clone()
     }
 
     pub(crate) fn contacts(&self) -> u64 {
@@ -281,7 +283,7 @@ impl RequestWatch {
 
     /// Returns the requests since [`begin_log`](RequestWatch::begin_log), in the order of their arrival.
     pub(crate) fn log(&self) -> Vec<LoggedRequest> {
-        self.lock().log.clone().unwrap_or_default()
+        self.state.lock().log.clone().unwrap_or_default()
     }
 
     /// Returns `None` if too many triggers wait. Forgets the oldest fired trigger to make room.
@@ -311,7 +313,8 @@ impl RequestWatch {
     }
 
     pub(crate) fn triggers(&self) -> Vec<TriggerState> {
-        self.lock()
+        self.state
+            .lock()
             .triggers
             .iter()
             .map(|armed| armed.state.clone())
@@ -323,7 +326,8 @@ impl RequestWatch {
     }
 
     fn any_waiting<T>(&self, find: impl FnMut(&Armed) -> Option<T>) -> Option<T> {
-        self.lock()
+        self.state
+            .lock()
             .triggers
             .iter()
             .filter(|armed| armed.waits())
@@ -406,7 +410,7 @@ impl RequestWatch {
     }
 
     fn set_result(&self, name: &str, result: Result<Vec<String>, String>) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if let Some(armed) = state
             .triggers
             .iter_mut()
@@ -494,7 +498,7 @@ impl WatchedRequest {
 
     /// Logs what `answer` shows, without reaching its moment.
     pub(crate) fn note_outcome(&self, answer: &Answer) {
-        let mut state = self.watch.lock();
+        let mut state = self.watch.state.lock();
         let logged = state.log.as_mut().zip(self.log_position);
         if let Some(logged) = logged.and_then(|(log, position)| log.get_mut(position)) {
             (logged.request.outcome, logged.effect) = (Some(answer.outcome.clone()), answer.effect);
@@ -503,7 +507,7 @@ impl WatchedRequest {
 
     /// Whether a trigger would fire if the request reached `moment` now.
     pub(crate) fn would_fire(&self, moment: Moment) -> bool {
-        self.watch.lock().triggers.iter().any(|armed| {
+        self.watch.state.lock().triggers.iter().any(|armed| {
             let trigger = &armed.state.trigger;
             trigger.at == moment
                 && trigger.matches(&self.request)

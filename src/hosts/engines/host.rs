@@ -1,7 +1,7 @@
 //! The node host whose nodes are processes.
 
 use std::io;
-use std::sync::{Arc, Mutex as SyncMutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 use crate::base::event::Event;
 use crate::base::event::event_text::Lang;
 use crate::base::rng::Rng;
+use crate::base::sync::Mutex as SyncMutex;
 use crate::base::task;
 use crate::base::types::{NodeId, Term};
 use crate::hosts::client::store::StoreClients;
@@ -60,10 +61,6 @@ struct Slot {
     desired: SyncMutex<DesiredState>,
 }
 
-fn lock<T>(mutex: &SyncMutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Slot {
     fn new((address, processes): (NodeAddress, NodeProcesses)) -> Arc<Slot> {
         let NodeAddress { id, url } = address;
@@ -84,7 +81,7 @@ impl Slot {
     }
 
     fn set_desired(&self, alive: bool, crash: Option<String>) {
-        let mut desired = lock(&self.desired);
+        let mut desired = self.desired.lock();
         (desired.alive, desired.crash) = (alive, crash);
         desired.since = rfc3339(SystemTime::now());
     }
@@ -102,7 +99,7 @@ impl Slot {
 
     /// Whether the node is dead, and no start is under way.
     fn is_dead(&self) -> bool {
-        let desired = lock(&self.desired);
+        let desired = self.desired.lock();
         (!desired.alive || desired.crash.is_some()) && self.processes.try_lock().is_ok()
     }
 
@@ -171,7 +168,7 @@ impl ProcessHost {
 
     /// Reports that a node runs, and watches it until it dies.
     fn announce(&self, slot: &Arc<Slot>, processes: &NodeProcesses) {
-        let url = lock(&slot.desired).url.clone();
+        let url = slot.desired.lock().url.clone();
         self.core
             .report(Some(slot.id.clone()), Event::Listening { url });
         let (host, id) = (self.weak_self.clone(), slot.id.clone());
@@ -191,7 +188,7 @@ impl ProcessHost {
     /// Returns the first bypass that was ever seen.
     async fn find_bypasses(&self) -> Option<String> {
         let found = self.environment.proxy.bypasses().await;
-        let known = &mut lock(&self.store).bypasses;
+        let known = &mut self.store.lock().bypasses;
         for bypass in found {
             if known.len() < MAX_BYPASSES && !known.contains(&bypass) {
                 known.push(bypass);
@@ -312,7 +309,7 @@ impl NodeHost for ProcessHost {
     fn desired_states(&self) -> Vec<DesiredState> {
         let desired = |slot: &Arc<Slot>| DesiredState {
             paused: self.core.is_paused(&slot.id),
-            ..lock(&slot.desired).clone()
+            ..slot.desired.lock().clone()
         };
         self.slots.iter().map(desired).collect()
     }
@@ -442,7 +439,7 @@ impl NodeHost for ProcessHost {
     }
 
     fn store(&self) -> Option<StoreInfo> {
-        let mut store = lock(&self.store).clone();
+        let mut store = self.store.lock().clone();
         let escapes = self.environment.escapes.borrow().clone();
         store
             .bypasses

@@ -6,13 +6,14 @@ mod roles;
 mod watched_client;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::{Duration, Instant, SystemTime};
 
 use futures_util::future::join_all;
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::base::sync::Mutex;
 use crate::base::task;
 use crate::base::types::{NodeId, Term};
 use crate::hosts::client::data::RequestError;
@@ -291,7 +292,7 @@ impl Shared {
 
     /// Locks the state, and tells it of the nodes that stopped. A node may stop and return between two probes.
     fn state(&self) -> MutexGuard<'_, State> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         for record in self.core.events.after(state.last_event, usize::MAX) {
             state.last_event = record.seq;
             if let (Some(node), Ok(at)) = (&record.node, humantime::parse_rfc3339(&record.time)) {

@@ -11,7 +11,7 @@ use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::hosts::client::data::{RequestError, WriteOptions, WriteOutcome};
 use crate::hosts::client::store::digest::Digest;
-use crate::hosts::client::store::{Page, RawEntry, Scan, StoreClient};
+use crate::hosts::client::store::{Page, RawEntry, ReadResult, Scan, StoreClient, WriteResult};
 use crate::hosts::monitor::Shared;
 use crate::model::recording::{EndedOperation, WriteCounters};
 use crate::model::wire::data::{Consistency, NodeStatus};
@@ -155,12 +155,7 @@ impl StoreClient for WatchedClient {
         Ok(answer)
     }
 
-    async fn get(
-        &self,
-        node: &NodeId,
-        key: &Key,
-        consistency: Consistency,
-    ) -> Result<Option<(Value, Option<String>)>, RequestError> {
+    async fn get(&self, node: &NodeId, key: &Key, consistency: Consistency) -> ReadResult {
         let operation = self
             .records_reads
             .then(|| self.begin(Method::GET, node, key));
@@ -181,16 +176,11 @@ impl StoreClient for WatchedClient {
         key: &Key,
         value: &Value,
         options: &WriteOptions,
-    ) -> Result<WriteOutcome, RequestError> {
+    ) -> WriteResult {
         self.write(node, key, Some(value), options).await
     }
 
-    async fn delete(
-        &self,
-        node: &NodeId,
-        key: &Key,
-        options: &WriteOptions,
-    ) -> Result<WriteOutcome, RequestError> {
+    async fn delete(&self, node: &NodeId, key: &Key, options: &WriteOptions) -> WriteResult {
         self.write(node, key, None, options).await
     }
 

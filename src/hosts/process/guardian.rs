@@ -7,13 +7,15 @@ use std::os::unix::fs::DirBuilderExt;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 
 use tokio::process::{ChildStderr, ChildStdin, ChildStdout, Command};
 
+use super::User;
 use super::supervised::{Kind, Process, Supervisor};
 use super::supervisor::{self, Launch};
-use super::{User, lock};
+
+use crate::base::sync::Mutex;
 
 /// Its orders hold only names that we made. It repeats a removal, because a program may have left a read-only
 /// directory.
@@ -69,7 +71,7 @@ impl Guardian {
 
     /// Makes a directory that only this user can read.
     pub(crate) fn temporary_directory(&self) -> io::Result<PathBuf> {
-        let mut guarded = lock(&self.guarded);
+        let mut guarded = self.guarded.lock();
         guarded.check_running()?;
         let random = getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?;
         let name = format!("cluster-{random:016x}");
@@ -136,7 +138,7 @@ impl Guardian {
         streams: [BorrowedFd; 3],
         kind: Kind,
     ) -> io::Result<Process> {
-        let mut guarded = lock(&self.guarded);
+        let mut guarded = self.guarded.lock();
         guarded.check_running()?;
         let (group, orders) = self.shell.group_and_orders()?;
         let mut launch = Launch::new(command.as_std(), Some(group))?;
@@ -161,7 +163,7 @@ impl Guardian {
     }
 
     fn hang_up(&self) -> (Vec<Arc<Supervisor>>, Vec<PathBuf>) {
-        let mut guarded = lock(&self.guarded);
+        let mut guarded = self.guarded.lock();
         guarded.is_stopped = true;
         let supervisors = guarded.supervisors.iter().filter_map(Weak::upgrade);
         let supervisors: Vec<_> = supervisors.collect();
@@ -198,21 +200,21 @@ impl Guarded {
 impl GuardianShell {
     /// Ignores a shell that someone has killed.
     fn remove_at_end(&self, name: &str) {
-        if let Some(orders) = &mut lock(&self.0).stdin {
+        if let Some(orders) = &mut self.0.lock().stdin {
             let _ = orders.write_all(format!("remove {name}\n").as_bytes());
         }
     }
 
     /// Returns the process group of the shell, and a copy of the pipe whose end starts the clean-up.
     fn group_and_orders(&self) -> io::Result<(u32, OwnedFd)> {
-        let shell = lock(&self.0);
+        let shell = self.0.lock();
         let orders = shell.stdin.as_ref().expect("the guardian has not stopped");
         Ok((shell.id(), orders.as_fd().try_clone_to_owned()?))
     }
 
     /// Ends the orders, waits for the clean-up, and removes what a killed shell has left.
     fn finish(&self, directories: &[PathBuf]) {
-        let _ = lock(&self.0).wait();
+        let _ = self.0.lock().wait();
         for directory in directories {
             let _ = fs::remove_dir_all(directory);
         }

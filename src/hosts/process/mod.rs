@@ -28,7 +28,6 @@ mod user;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rustix::fs::{Access, access};
@@ -96,9 +95,4 @@ pub(crate) fn find_program(name: &str) -> Option<PathBuf> {
 fn executable(path: &Path) -> Option<PathBuf> {
     let path = std::path::absolute(path).ok()?;
     (path.is_file() && access(&path, Access::EXEC_OK).is_ok()).then_some(path)
-}
-
-/// Ignores poison, because the clean-up must also run during a panic.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

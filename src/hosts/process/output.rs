@@ -1,13 +1,14 @@
 //! Keeps the latest lines that the processes of each node have printed.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
 use tokio_util::task::TaskTracker;
 
-use super::{Process, lock};
+use super::Process;
+use crate::base::sync::Mutex;
 use crate::base::types::NodeId;
 use crate::model::wire::store::OutputLine;
 
@@ -58,7 +59,7 @@ struct Source {
 impl OutputLog {
     /// Takes and reads whichever of stdout and stderr `process` still has.
     pub(crate) fn capture(&self, node: &NodeId, name: &str, process: &mut Process) {
-        let mut stored = lock(&self.0);
+        let mut stored = self.0.lock();
         let output = stored.process(node, name);
         output.starts += 1;
         output.has_flooded = false;
@@ -80,7 +81,7 @@ impl OutputLog {
 
     /// Returns at most `limit` lines with a number above `seq`, oldest first.
     pub(crate) fn after(&self, seq: u64, limit: usize) -> Vec<OutputLine> {
-        let stored = lock(&self.0);
+        let stored = self.0.lock();
         let mut found = Vec::new();
         for (node, processes) in &stored.nodes {
             for (name, output) in processes {
@@ -104,14 +105,14 @@ impl OutputLog {
 
     /// Returns the last `count` lines of the latest start of a process, after a brief wait for its pipes to end.
     pub(crate) async fn last_lines(&self, node: &NodeId, name: &str, count: usize) -> Vec<String> {
-        let readers = lock(&self.0).process(node, name).readers.clone();
+        let readers = self.0.lock().process(node, name).readers.clone();
         let _ = tokio::time::timeout(DRAIN_TIMEOUT, readers.wait()).await;
         self.latest(node, name, count)
     }
 
     /// Returns the first node with a process that has flooded its output.
     pub(crate) fn flooding_node(&self) -> Option<NodeId> {
-        let stored = lock(&self.0);
+        let stored = self.0.lock();
         let mut nodes = stored.nodes.iter();
         Some(
             nodes
@@ -123,7 +124,7 @@ impl OutputLog {
 
     /// Like [`last_lines`](OutputLog::last_lines), without the wait.
     pub(crate) fn latest(&self, node: &NodeId, name: &str, count: usize) -> Vec<String> {
-        let mut stored = lock(&self.0);
+        let mut stored = self.0.lock();
         let output = stored.process(node, name);
         let latest = output
             .lines
@@ -194,7 +195,9 @@ impl Source {
             starts_line = piece.ends_with(b"\n");
             bytes += size_of::<Line>() + piece.len();
             if bytes > FLOOD_BYTES {
-                lock(&self.log.0)
+                self.log
+                    .0
+                    .lock()
                     .process(&self.node, &self.name)
                     .has_flooded |= since.elapsed() < FLOOD_PERIOD;
                 (since, bytes) = (Instant::now(), 0);
@@ -205,7 +208,7 @@ impl Source {
     }
 
     fn store(&self, text: Box<str>) {
-        let mut stored = lock(&self.log.0);
+        let mut stored = self.log.0.lock();
         stored.last_seq += 1;
         let line = Line {
             seq: stored.last_seq,

@@ -6,13 +6,13 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
-use std::sync::Mutex;
 
 use serde::{Deserialize, Serialize};
 
+use super::as_owner_of;
 use super::table::Entry;
-use super::{as_owner_of, lock};
 use crate::base::shell::quote_path;
+use crate::base::sync::Mutex;
 
 /// What the killed nodes of all clusters in this process had mapped.
 static OF_KILLED: Mutex<BTreeSet<Segment>> = Mutex::new(BTreeSet::new());
@@ -66,12 +66,12 @@ impl Segment {
 }
 
 pub(super) fn remember(segments: BTreeSet<Segment>) {
-    lock(&OF_KILLED).extend(segments);
+    OF_KILLED.lock().extend(segments);
 }
 
 /// Names the shared memory of killed nodes that still exists.
 pub(crate) fn left_behind() -> Option<String> {
-    let mut segments = lock(&OF_KILLED);
+    let mut segments = OF_KILLED.lock();
     segments.retain(Segment::exists);
     let (mut ids, mut files) = (String::new(), String::new());
     for segment in segments.iter() {

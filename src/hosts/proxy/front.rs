@@ -5,8 +5,8 @@ use std::io;
 use std::mem::MaybeUninit;
 use std::net::SocketAddr;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -25,6 +25,7 @@ use super::requests::{self, Postgres};
 use super::sender::Sender;
 use super::{Proxy, http};
 use crate::base::own_connections;
+use crate::base::sync::Mutex;
 use crate::base::task;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::sockets::{ReservedPort, port_taken};
@@ -119,11 +120,7 @@ impl Front {
 
     /// Passes later connections on to another private port.
     pub(crate) fn lead_to(&self, backend: SocketAddr) {
-        *self
-            .route
-            .backend
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner) = backend;
+        *self.route.backend.lock() = backend;
     }
 
     /// Accepts connections from now on. An open front stays as it is.
@@ -169,7 +166,7 @@ impl Front {
 
 impl Route {
     pub(super) fn backend(&self) -> SocketAddr {
-        *self.backend.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.backend.lock()
     }
 
     async fn accept(self: Arc<Self>, listener: TcpListener, mut stopped: oneshot::Receiver<()>) {
@@ -272,7 +269,7 @@ impl Route {
 
     /// Counts a connection as held until the result is dropped. The result completes if newer ones displace it.
     pub(super) fn hold(&self, sender: Sender) -> oneshot::Receiver<()> {
-        let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut held = self.held.lock();
         let held = held.entry(sender).or_default();
         held.retain(|connection| !connection.is_closed());
         if held.len() == MAX_HELD_CONNECTIONS {

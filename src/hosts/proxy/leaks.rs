@@ -12,7 +12,7 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use tokio::net::TcpStream;
 use tokio::sync::OnceCell;
@@ -21,6 +21,7 @@ use super::Proxy;
 use super::front::Route;
 use super::sender::Sender;
 use crate::base::own_connections;
+use crate::base::sync::Mutex;
 use crate::base::types::NodeId;
 
 /// A few connections lose their sender because it was killed or gave up.
@@ -54,10 +55,6 @@ impl Drop for PrivatePort {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Leaks {
     /// Declares the port on which `node` listens, and those of its links to the other nodes.
     pub(crate) fn declare(
@@ -68,7 +65,7 @@ impl Leaks {
         links: impl Iterator<Item = u16>,
     ) {
         let is_new = self.private_port(node) != Some(port);
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if is_new {
             let watched = OnceCell::new();
             let private = Arc::new(PrivatePort {
@@ -84,7 +81,7 @@ impl Leaks {
     }
 
     pub(crate) fn private_port(&self, node: &NodeId) -> Option<u16> {
-        Some(lock(&self.state).private.get(node)?.port)
+        Some(self.state.lock().private.get(node)?.port)
     }
 
     /// Reads a message from `from` to a node or a client before it arrives. It travels through the front at the port `front`.
@@ -104,7 +101,7 @@ impl Leaks {
             if own == Some(port) {
                 self.watch(from, is_address()).await;
             }
-            let state = &mut *lock(&self.state);
+            let state = &mut *self.state.lock();
             let link = state.links.get_mut(&port).map(|is_told| *is_told = true);
             if (link.is_some() || own == Some(port)) && !Proxy::identifies_senders() && is_address()
             {
@@ -117,7 +114,8 @@ impl Leaks {
 
     /// A client that speaks another protocol may learn the port of any link.
     pub(super) fn suspect_links(&self) {
-        lock(&self.state)
+        self.state
+            .lock()
             .links
             .values_mut()
             .for_each(|is_told| *is_told = true);
@@ -125,7 +123,7 @@ impl Leaks {
 
     /// From now on, each connection to the private port of `node` that is not ours is a finding.
     pub(super) async fn watch(&self, node: &NodeId, is_address_told: bool) {
-        let private = lock(&self.state).private.get(node).cloned();
+        let private = self.state.lock().private.get(node).cloned();
         let Some(private) = private.filter(|port| is_address_told || !port.may_call_itself) else {
             return;
         };
@@ -140,7 +138,7 @@ impl Leaks {
     }
 
     pub(crate) async fn findings(&self) -> Vec<String> {
-        let mut watched = lock(&self.state).private.clone();
+        let mut watched = self.state.lock().private.clone();
         watched.retain(|_, private| private.watched.initialized());
         let listed = connections(watched.values().map(|private| private.port).collect()).await;
         let mut found = Vec::new();
@@ -151,7 +149,7 @@ impl Leaks {
                 ));
             }
         }
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.findings.extend(found);
         state.findings.iter().cloned().collect()
     }
@@ -207,7 +205,7 @@ impl Route {
         };
         let leaks = &self.proxy.leaks;
         let is_shared = matches!(&owner, Sender::Node(node) if *node == self.node);
-        if !is_shared && lock(&leaks.state).links.get(&front.port()) != Some(&true) {
+        if !is_shared && leaks.state.lock().links.get(&front.port()) != Some(&true) {
             return owner;
         }
         let (_turn, sender) = tokio::join!(leaks.order.lock(), self.proxy.sender(source, front));
@@ -216,7 +214,7 @@ impl Route {
             Sender::Client if Proxy::identifies_senders() => {}
             _ if !is_shared => return owner,
             Sender::Unknown if self.link_from(&sender).is_cut() => {
-                let mut state = lock(&leaks.state);
+                let mut state = leaks.state.lock();
                 state.unknown_senders += 1;
                 if state.unknown_senders == MAX_UNKNOWN_SENDERS {
                     state.findings.insert(format!(

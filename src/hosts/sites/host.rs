@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex as SyncMutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use async_trait::async_trait;
@@ -13,6 +13,7 @@ use tokio::sync::{Mutex, MutexGuard};
 use crate::base::event::Event;
 use crate::base::rng::Rng;
 use crate::base::server::Connections;
+use crate::base::sync::Mutex as SyncMutex;
 use crate::base::types::{Mode, NodeId};
 use crate::hosts::client::store::StoreClients;
 use crate::hosts::client::store::sites::{capabilities, connect};
@@ -26,7 +27,7 @@ use crate::hosts::cluster::{BootError, ClusterOptions, descriptors};
 use crate::hosts::sites::disk::{self, Header, LogFile};
 use crate::hosts::sites::losses::Losses;
 use crate::hosts::sites::node::{Node, Shared, State};
-use crate::hosts::sites::{SitesError, directory, http, lock, node_id, store_info};
+use crate::hosts::sites::{SitesError, directory, http, node_id, store_info};
 use crate::hosts::tasks::task_host::{ACCURATE_RATE, check_clock_or_disk};
 use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::model::faults::{DiskDamage, Fault, of_links, of_nodes};
@@ -151,11 +152,11 @@ impl Slot {
     }
 
     fn node(&self) -> Option<Arc<Node>> {
-        lock(&self.running).0.clone()
+        self.running.lock().0.clone()
     }
 
     fn set_node(&self, node: Option<Arc<Node>>) {
-        *lock(&self.running) = (node, rfc3339(SystemTime::now()));
+        *self.running.lock() = (node, rfc3339(SystemTime::now()));
     }
 
     async fn take_turn(&self, caller: &Caller) -> Result<MutexGuard<'_, Remains>, EngineError> {
@@ -326,7 +327,7 @@ impl SitesHost {
             return Ok(false);
         }
         self.core.report(Some(slot.id.clone()), Event::Wiped);
-        lock(&self.shared.losses).replace_disk(
+        self.shared.losses.lock().replace_disk(
             &self.core.events,
             slot.position,
             &remains.registers,
@@ -353,7 +354,7 @@ impl NodeHost for SitesHost {
 
     fn desired_states(&self) -> Vec<DesiredState> {
         let desired = |slot: &Slot| {
-            let (node, since) = lock(&slot.running).clone();
+            let (node, since) = slot.running.lock().clone();
             DesiredState {
                 id: slot.id.clone(),
                 url: self.shared.url(slot.position),
@@ -416,7 +417,10 @@ impl NodeHost for SitesHost {
             remains.registers.clear();
             self.core.report(Some(id.clone()), Event::Revived);
             // A user may have removed the log meanwhile.
-            lock(&self.shared.losses).replace_disk(&self.core.events, slot.position, &disk.1);
+            self.shared
+                .losses
+                .lock()
+                .replace_disk(&self.core.events, slot.position, &disk.1);
             self.start(slot, &mut remains, listener, disk);
         }
         let untrusted = force_voter
@@ -482,16 +486,16 @@ impl NodeHost for SitesHost {
     }
 
     fn lost_writes(&self) -> LostTotals {
-        lock(&self.shared.losses).totals()
+        self.shared.losses.lock().totals()
     }
 
     fn explain_losses(&self, key: Option<&str>) -> LostWrites {
-        lock(&self.shared.losses).explain(key)
+        self.shared.losses.lock().explain(key)
     }
 
     fn unchecked_writes(&self) -> Option<UncheckedWrites> {
         Some(UncheckedWrites {
-            waiting: lock(&self.shared.losses).undecided(),
+            waiting: self.shared.losses.lock().undecided(),
             ..UncheckedWrites::default()
         })
     }
@@ -525,7 +529,7 @@ impl NodeHost for SitesHost {
                 node.kill().await;
             }
         }
-        lock(&self.directory_lock).take();
+        self.directory_lock.lock().take();
     }
 }
 

@@ -13,8 +13,6 @@ pub(crate) use description::store_info;
 pub(crate) use directory::stored_topology;
 pub(crate) use host::boot;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 use crate::base::types::NodeId;
 use crate::hosts::cluster::BootError;
 use crate::replica::disk::DiskError;
@@ -37,8 +35,4 @@ impl From<DiskError> for SitesError {
 
 fn node_id(position: usize) -> NodeId {
     NodeId::nth(position + 1)
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::mem;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use tokio::sync::{Notify, oneshot};
@@ -14,6 +14,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::base::event::Event;
 use crate::base::server::Connections;
+use crate::base::sync::Mutex;
 use crate::base::types::{NodeId, Role};
 use crate::hosts::client::store::sites::capabilities;
 use crate::hosts::cluster::ClusterOptions;
@@ -22,7 +23,7 @@ use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::sites::disk::LogFile;
 use crate::hosts::sites::link::Link;
 use crate::hosts::sites::losses::Losses;
-use crate::hosts::sites::{lock, node_id};
+use crate::hosts::sites::node_id;
 use crate::hosts::tasks::pause::NodePause;
 use crate::model::recording::{ProbedView, WriteCounters};
 use crate::model::wire::data::NodeStatus;
@@ -86,7 +87,7 @@ pub(super) struct Node {
 
 impl Node {
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
-        lock(&self.state)
+        self.state.lock()
     }
 
     /// Starts the tasks. Without a `log`, the saved state of the replica is the disk.
@@ -214,7 +215,10 @@ impl Node {
                 }
             }
             // The ledger comes first: a reader of the new state must also find the losses that it has caused.
-            lock(&self.cluster.losses).add(&self.core.events, self.position, &save);
+            self.cluster
+                .losses
+                .lock()
+                .add(&self.core.events, self.position, &save);
             self.state().replica.finish_save();
             self.set_disk_error(None);
             for client in waiting {
@@ -246,7 +250,7 @@ impl Node {
         }
         let (node, save, log) = (self.clone(), save.clone(), log.clone());
         let stored = tokio::task::spawn_blocking(move || match log {
-            Some(log) => lock(&log).save(&save.registers, || node.saved()),
+            Some(log) => log.lock().save(&save.registers, || node.saved()),
             None => node.store_in_memory(),
         });
         let stored = stored.await.map_err(std::io::Error::other);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex as SyncMutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, MutexGuard, PoisonError, Weak};
 
 use futures_util::future::join_all;
 use tokio::net::TcpListener;
@@ -13,6 +13,7 @@ use crate::base::event::Event;
 use crate::base::rng::Rng;
 use crate::base::server::Connections;
 use crate::base::shell::CommandLine;
+use crate::base::sync::Mutex as SyncMutex;
 use crate::base::types::{ClusterId, Config, Election, Members, Mode, NodeId};
 use crate::hosts::cluster::boot::{
     BootError, ClusterOptions, info, random_seed, reserve_node_port,
@@ -279,9 +280,7 @@ impl Cluster {
     }
 
     pub(super) fn unreadable(&self) -> MutexGuard<'_, BTreeMap<NodeId, String>> {
-        self.unreadable
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.unreadable.lock()
     }
 
     pub(super) fn report_listening(&self, id: &NodeId, slot: &Slot) {
@@ -348,38 +347,34 @@ impl Cluster {
         self.core.net.change(change);
     }
 
-    fn lock_slots(&self) -> MutexGuard<'_, BTreeMap<NodeId, Arc<Slot>>> {
-        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns all slots in order of the node ids.
     pub(super) fn slots(&self) -> Vec<(NodeId, Arc<Slot>)> {
-        let all = self.lock_slots();
+        let all = self.slots.lock();
         let slots = all.iter().map(|(id, slot)| (id.clone(), slot.clone()));
         slots.collect()
     }
 
     /// Returns all node ids in order.
     pub(super) fn ids(&self) -> Vec<NodeId> {
-        self.lock_slots().keys().cloned().collect()
+        self.slots.lock().keys().cloned().collect()
     }
 
     pub(super) fn slot(&self, id: &NodeId) -> Result<Arc<Slot>, EngineError> {
-        let slot = self.lock_slots().get(id).cloned();
+        let slot = self.slots.lock().get(id).cloned();
         slot.ok_or_else(|| EngineError::UnknownNode(id.to_string()))
     }
 
     pub(super) fn insert_slot(&self, id: &NodeId, slot: Arc<Slot>) {
         let mut urls = self.urls.write().unwrap_or_else(PoisonError::into_inner);
         urls.insert(id.clone(), slot.url.clone());
-        self.lock_slots().insert(id.clone(), slot);
+        self.slots.lock().insert(id.clone(), slot);
     }
 
     pub(super) fn remove_slot(&self, id: &NodeId) -> Option<Arc<Slot>> {
         let mut urls = self.urls.write().unwrap_or_else(PoisonError::into_inner);
         urls.remove(id);
         self.unreadable().remove(id);
-        self.lock_slots().remove(id)
+        self.slots.lock().remove(id)
     }
 
     /// Returns an id that no node ever had, so that old events of a removed node do not seem to concern the new one.

@@ -4,11 +4,13 @@ use std::any::Any;
 use std::future::{Future, poll_fn};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::Poll;
 
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
+
+use crate::base::sync::Mutex;
 
 /// Runs the tasks of a node, and stops the node when one of them panics. Clones guard the same node.
 #[derive(Clone)]
@@ -45,7 +47,7 @@ impl PanicGuard {
 
     fn report_panic(&self, reason: String) {
         self.0.stop.cancel();
-        let mut report = self.0.report.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut report = self.0.report.lock();
         if let Some(report) = report.take() {
             // Sending fails if the node is being killed, and then the reason is not needed.
             let _ = report.send(reason);

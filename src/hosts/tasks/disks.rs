@@ -2,8 +2,8 @@
 //! them.
 
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
 
 use crate::base::event::{Event, Loss};
 use crate::base::types::{DiskId, NodeId};
@@ -68,10 +68,7 @@ impl Cluster {
 
     /// Returns the faults of the disk of `id`, in memory or in files.
     pub(super) fn disk_faults(&self, id: &NodeId) -> DiskFaults {
-        let mut all = self
-            .disk_faults
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.disk_faults.lock();
         all.entry(id.clone()).or_default().clone()
     }
 

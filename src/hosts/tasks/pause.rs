@@ -6,11 +6,12 @@
 
 use std::future::{Future, poll_fn};
 use std::pin::pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use crate::base::sync::Mutex;
 use crate::model::faults::UNBREAKABLE;
 
 /// How long the network tasks run before the node's own task, to deliver waiting messages.
@@ -44,7 +45,7 @@ impl PauseGate {
         if !self.0.is_paused.load(Ordering::Relaxed) {
             return Poll::Ready(());
         }
-        let mut wakers = self.0.wakers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut wakers = self.0.wakers.lock();
         // Checked again under the lock: `resume` either finds this waker, or has already cleared the flag.
         if !self.0.is_paused.load(Ordering::SeqCst) {
             return Poll::Ready(());
@@ -60,7 +61,7 @@ impl PauseGate {
     }
 
     fn resume(&self) {
-        let mut wakers = self.0.wakers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut wakers = self.0.wakers.lock();
         self.0.is_paused.store(false, Ordering::SeqCst);
         let woken = std::mem::take(&mut *wakers);
         drop(wakers);

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,6 +15,7 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
+use crate::base::sync::Mutex;
 use crate::base::task;
 use crate::base::types::{Mode, NodeId, Role};
 use crate::hosts::cluster::clock::Clock;
@@ -494,7 +495,7 @@ impl DelayQueue {
         let Some(fault_version) = self.reserve(sender.fault_version()) else {
             return sender.record_loss(&message);
         };
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let arrival = (Instant::now() + delay, state.next);
         state.next += 1;
         state.messages.insert(arrival, (message, fault_version));
@@ -526,7 +527,7 @@ impl DelayQueue {
     async fn deliver_all(&self, sender: &mut PeerSender) {
         loop {
             let first = {
-                let mut state = self.lock();
+                let mut state = self.state.lock();
                 let first = state.messages.first_key_value();
                 let Some((at, message)) = first.map(|(at, message)| (*at, message.clone())) else {
                     let unconnected = sender.connection.unconnected_copy();
@@ -546,19 +547,15 @@ impl DelayQueue {
             }
             sender.deliver(message).await;
             // Removed only now: if the node ends during the delivery, the message is posted again.
-            self.lock().messages.remove(&at);
+            self.state.lock().messages.remove(&at);
             self.release(fault_version);
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, QueueState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Reserves room for a message and returns the version of the faults for which it counts. After a change of faults,
     /// messages that are still delayed do not count.
     pub(super) fn reserve(&self, fault_version: u64) -> Option<u64> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         // A caller may have read an older version than another one before it.
         if state.fault_version < fault_version {
             (state.fault_version, state.in_flight) = (fault_version, 0);
@@ -570,7 +567,7 @@ impl DelayQueue {
 
     /// Frees the room of a message that has arrived.
     pub(super) fn release(&self, fault_version: u64) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.fault_version == fault_version {
             state.in_flight -= 1;
         }

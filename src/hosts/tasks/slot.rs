@@ -1,13 +1,14 @@
 //! The slot of a node in the cluster. It keeps the node's disk and port while the node is dead.
 
 use std::net::SocketAddr;
+use std::sync::MutexGuard;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex as SyncMutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
+use crate::base::sync::Mutex as SyncMutex;
 use crate::base::types::{Index, NodeId, index_of};
 use crate::hosts::cluster::clock::{Clock, timestamp};
 use crate::hosts::cluster::sockets::ReservedPort;
@@ -93,15 +94,15 @@ impl Slot {
     /// Records whether the node should run from now on.
     pub(super) fn set_desired(&self, alive: bool) {
         *self.crash() = None;
-        *self.desired.lock().unwrap_or_else(PoisonError::into_inner) = (alive, timestamp());
+        *self.desired.lock() = (alive, timestamp());
     }
 
     pub(super) fn crash(&self) -> MutexGuard<'_, Option<String>> {
-        self.crash.lock().unwrap_or_else(PoisonError::into_inner)
+        self.crash.lock()
     }
 
     pub(super) fn desired_state(&self, id: &NodeId) -> DesiredState {
-        let desired = self.desired.lock().unwrap_or_else(PoisonError::into_inner);
+        let desired = self.desired.lock();
         let (alive, since) = desired.clone();
         DesiredState {
             id: id.clone(),

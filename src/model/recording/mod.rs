@@ -27,13 +27,14 @@ mod writes;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use http::StatusCode;
 use serde::{Deserialize, Serialize};
 
 use crate::base::event::Event;
+use crate::base::sync::Mutex;
 use crate::base::types::{NodeId, Time};
 use crate::model::wire::control::{ClusterInfo, EventRecord, RecordingReach};
 use crate::model::wire::lost::ExplainedLoss;
@@ -617,10 +618,7 @@ impl Recorder {
     }
 
     fn lock(&self) -> MutexGuard<'_, Recording> {
-        self.0
-            .recording
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.0.recording.lock()
     }
 }
 

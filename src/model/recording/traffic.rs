@@ -7,12 +7,13 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use serde::Serialize;
 
+use crate::base::sync::Mutex;
 use crate::base::types::{EntryId, NodeId, Time};
 use crate::base::value::{Key, Value};
 use crate::model::recording::http_messages::{HttpRecord, HttpView};
@@ -84,7 +85,7 @@ impl<T> Inbox<T> {
 
     /// Takes all items, and the number of those that were left out since the last call.
     pub(super) fn take(&self) -> (Vec<T>, u64) {
-        let receiver = self.receiver.lock().unwrap_or_else(PoisonError::into_inner);
+        let receiver = self.receiver.lock();
         let items: Vec<T> = receiver.try_iter().collect();
         self.waiting.fetch_sub(items.len(), Ordering::Relaxed);
         (items, self.left_out.swap(0, Ordering::Relaxed))

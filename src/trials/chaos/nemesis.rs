@@ -2,13 +2,14 @@
 //! API.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use futures_util::future::join_all;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::rng::mix;
+use crate::base::sync::Mutex;
 use crate::base::types::NodeId;
 use crate::model::faults::target::Target;
 use crate::model::faults::{DiskDamage, Fault, fault_text, of_links};
@@ -61,10 +62,6 @@ impl Nemesis {
             ends: plan.steps.iter().filter_map(end).collect(),
             active: Mutex::new(BTreeMap::new()),
         }
-    }
-
-    fn active(&self) -> MutexGuard<'_, BTreeMap<u32, InjectedFault>> {
-        self.active.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Performs the steps at their times, until `stop`.
@@ -134,7 +131,9 @@ impl Nemesis {
         });
         if let Ok(names) = result {
             let fault = fault.clone();
-            self.active().insert(number, InjectedFault { fault, names });
+            self.active
+                .lock()
+                .insert(number, InjectedFault { fault, names });
         }
         self.recorder.lock().run.faults.push(RecordedFault {
             planned: description_of_plan,
@@ -203,7 +202,7 @@ impl Nemesis {
     }
 
     async fn heal_fault(&self, number: u32) {
-        let injected = self.active().remove(&number);
+        let injected = self.active.lock().remove(&number);
         let Some(injected) = injected else {
             return;
         };
@@ -259,7 +258,7 @@ impl Nemesis {
     }
 
     pub(super) async fn heal_all(&self) {
-        let numbers: Vec<u32> = self.active().keys().copied().collect();
+        let numbers: Vec<u32> = self.active.lock().keys().copied().collect();
         if self.driver.subject().is_behind_gateway() {
             // A revived node may wait for the end of another fault.
             join_all(numbers.into_iter().map(|number| self.heal_fault(number))).await;

@@ -2,8 +2,9 @@
 //! after every event.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use crate::base::sync::Mutex;
 use crate::check::History;
 use crate::check::history::Call;
 use crate::model::faults::fault_text;
@@ -40,12 +41,11 @@ pub fn play(plan: &Arc<Plan>) -> SimulatedRun {
     let outcome = run(
         plan,
         Some(Box::new(move |event| {
-            let mut recorder = sink.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut recorder = sink.lock();
             recorder.record(event);
         })),
     );
-    let mut recorder =
-        std::mem::take(&mut *recorder.lock().unwrap_or_else(PoisonError::into_inner));
+    let mut recorder = std::mem::take(&mut *recorder.lock());
     recorder.keys_in_order(&outcome.history);
     let mut run = recorder.recorder.run;
     run.keys = outcome.history.keys.clone();

@@ -1,13 +1,13 @@
 //! Follows a live cluster from outside: its nodes, their leaders, and the events that they report.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::event::Event;
+use crate::base::sync::Mutex;
 use crate::base::types::{LeaderTerm, NodeId, Role};
 use crate::hosts::client::control::{ControlClient, ControlError};
 use crate::model::faults::target::Resolver;
@@ -106,35 +106,30 @@ impl ClusterObserver {
         })
     }
 
-    fn known(&self) -> MutexGuard<'_, KnownState> {
-        // The state is consistent even if a thread panicked while it held the lock.
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn nodes(&self) -> Vec<NodeAddress> {
-        self.known().nodes.clone()
+        self.known.lock().nodes.clone()
     }
 
     /// Returns the node at an index. Indexes beyond the last node wrap around.
     pub(crate) fn node(&self, index: usize) -> Option<NodeAddress> {
-        let known = self.known();
+        let known = self.known.lock();
         let wrapped = index.checked_rem(known.nodes.len())?;
         Some(known.nodes[wrapped].clone())
     }
 
     pub(crate) fn index_of(&self, id: &str) -> Option<usize> {
-        let known = self.known();
+        let known = self.known.lock();
         known.nodes.iter().position(|node| node.id.as_str() == id)
     }
 
     /// Returns the leader with the highest term, without dead and paused nodes.
     pub(crate) fn leader(&self) -> Option<NodeId> {
-        self.known().leader()
+        self.known.lock().leader()
     }
 
     /// Returns the nodes that targets select now.
     pub(crate) fn resolver(&self, seed: u64) -> Resolver {
-        let known = self.known();
+        let known = self.known.lock();
         let ids = || known.nodes.iter().map(|node| node.id.clone());
         let running = ids().filter(|id| !known.unavailable.contains(id));
         Resolver::new(ids().collect(), running.collect(), known.leader(), seed)
@@ -142,7 +137,7 @@ impl ClusterObserver {
 
     /// Records that a node is paused or resumed, because no event reports it.
     pub(crate) fn set_paused(&self, id: &NodeId, is_paused: bool) {
-        let mut known = self.known();
+        let mut known = self.known.lock();
         match is_paused {
             true => known.unavailable.insert(id.clone()),
             false => known.unavailable.remove(id),
@@ -153,28 +148,28 @@ impl ClusterObserver {
     /// only. Returns `false` if there are fewer than three nodes, or while another node has not
     /// recovered from the loss of its disk. The reservation counts before an event reports the loss.
     pub(crate) fn reserve_wipe(&self, id: &NodeId) -> bool {
-        self.known().reserve_wipe(id)
+        self.known.lock().reserve_wipe(id)
     }
 
     /// Releases the reservation of a disk that was not wiped.
     pub(crate) fn cancel_wipe(&self, id: &NodeId) {
-        self.known().wiping.remove(id);
+        self.known.lock().wiping.remove(id);
     }
 
     pub(crate) fn add_node(&self, node: NodeAddress) {
-        let mut known = self.known();
+        let mut known = self.known.lock();
         if known.nodes.iter().all(|other| other.id != node.id) {
             known.nodes.push(node);
         }
     }
 
     pub(crate) fn events(&self) -> Vec<TimedEvent> {
-        self.known().events.clone()
+        self.known.lock().events.clone()
     }
 
     /// Returns the sequence number of the last event received.
     pub(crate) fn last_event(&self) -> u64 {
-        self.known().seq
+        self.known.lock().seq
     }
 
     /// Receives the cluster's events, until `stop`.
@@ -199,11 +194,11 @@ impl ClusterObserver {
     }
 
     async fn read_events(&self) -> Result<(), ControlError> {
-        let from = self.known().seq;
+        let from = self.known.lock().seq;
         let mut events = self.control.events(from, true).await?;
         while let Some(record) = events.next().await {
             let at = self.clock.of(&record);
-            self.known().apply(record, at);
+            self.known.lock().apply(record, at);
         }
         Ok(())
     }

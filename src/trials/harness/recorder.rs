@@ -1,8 +1,9 @@
 //! Records the operations and faults of a run, live or simulated.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
+use crate::base::sync::Mutex;
 use crate::base::types::NodeId;
 use crate::check::history::{Call, Completion};
 use crate::model::plan::Micros;
@@ -29,7 +30,7 @@ impl SharedRecorder {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, OperationRecorder> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Takes what was recorded. The clients must have ended.

@@ -1,9 +1,10 @@
 //! Drives a cluster in virtual time, by driving the simulator step by step.
 
 use std::cell::{RefCell, RefMut};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use crate::base::event::Event;
+use crate::base::sync::Mutex;
 use crate::base::types::{EntryId, NodeId};
 use crate::base::value::{Key, Value};
 use crate::model::faults::{DiskDamage, Fault, fault_text, of_links};
@@ -76,7 +77,7 @@ impl SimulatedDriver {
         let has_views = log.views.is_some();
         let log = Arc::new(Mutex::new(log));
         let sink = log.clone();
-        let sink = Box::new(move |moment| lock(&sink).record(moment));
+        let sink = Box::new(move |moment| sink.lock().record(moment));
         let stepper = match has_views {
             true => Stepper::with_views(plan, sink),
             false => Stepper::new(plan, Some(sink)),
@@ -91,7 +92,7 @@ impl SimulatedDriver {
 
     /// Returns the text of the recording, if the driver makes one.
     pub(crate) fn recording(&self) -> Option<String> {
-        lock(&self.log).views.as_ref().map(RunRecorder::text)
+        self.log.lock().views.as_ref().map(RunRecorder::text)
     }
 
     fn stepper(&self) -> RefMut<'_, Stepper> {
@@ -144,13 +145,13 @@ impl SimulatedDriver {
     ) -> Result<(), String> {
         let mut why = "there is no leader".to_owned();
         for _ in 0..TRIES {
-            lock(&self.log).operator_reply = None;
+            self.log.lock().operator_reply = None;
             self.stepper().operate(operation, target);
             let end = self.stepper().now() + OPERATOR_TIMEOUT;
-            while self.stepper().now() < end && lock(&self.log).operator_reply.is_none() {
+            while self.stepper().now() < end && self.log.lock().operator_reply.is_none() {
                 self.stepper().advance(1_000);
             }
-            match lock(&self.log).operator_reply.take() {
+            match self.log.lock().operator_reply.take() {
                 Some(Reply::Completed) => return Ok(()),
                 Some(Reply::Rejected {
                     rejection: Rejection::Denied,
@@ -171,10 +172,6 @@ impl SimulatedDriver {
         }
         Err(why)
     }
-}
-
-fn lock(log: &Mutex<SimulationLog>) -> MutexGuard<'_, SimulationLog> {
-    log.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl ClusterDriver for SimulatedDriver {
@@ -301,7 +298,7 @@ impl ClusterDriver for SimulatedDriver {
     }
 
     async fn events(&self) -> Vec<TimedEvent> {
-        std::mem::take(&mut lock(&self.log).events)
+        std::mem::take(&mut self.log.lock().events)
     }
 
     fn violation(&self) -> Option<(String, String)> {

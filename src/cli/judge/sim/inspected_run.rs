@@ -1,10 +1,11 @@
 //! A single run in detail: the first failing run, shrunk, or the run of `--seed`.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::base::event::event_text::Lang;
+use crate::base::sync::Mutex;
 use crate::cli::shared::{CliError, GlobalArgs, report};
 use crate::front::views::story::SentenceKind;
 use crate::front::views::{spacetime, story};
@@ -125,12 +126,8 @@ impl InspectedRun {
 fn record_trace(plan: &Arc<Plan>) -> Vec<TraceEvent> {
     let trace = Arc::new(Mutex::new(Vec::new()));
     let sink = trace.clone();
-    let record = move |event| {
-        sink.lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .push(event)
-    };
+    let record = move |event| sink.lock().push(event);
     run(plan, Some(Box::new(record)));
-    let mut trace = trace.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut trace = trace.lock();
     std::mem::take(&mut *trace)
 }

@@ -23,6 +23,10 @@ use crate::hosts::client::data::{RequestError, WriteOptions, WriteOutcome};
 use crate::model::wire::data::{Consistency, NodeStatus};
 use crate::model::wire::store::ClientCapabilities;
 
+/// The value of a key and its version; `None` if the key does not exist.
+pub(crate) type ReadResult = Result<Option<(Value, Option<String>)>, RequestError>;
+pub(crate) type WriteResult = Result<WriteOutcome, RequestError>;
+
 /// A client of all nodes of one cluster. Many tasks use it at once, and may drop its futures at any time.
 ///
 /// It sends a write at most once. It reports "not done" only if the store proves that; every other failure of a write
@@ -34,13 +38,7 @@ pub(crate) trait StoreClient: Send + Sync {
     /// Returns what `node` itself believes, without asking other nodes.
     async fn probe(&self, node: &NodeId) -> Result<NodeStatus, RequestError>;
 
-    /// Returns the value and its version.
-    async fn get(
-        &self,
-        node: &NodeId,
-        key: &Key,
-        consistency: Consistency,
-    ) -> Result<Option<(Value, Option<String>)>, RequestError>;
+    async fn get(&self, node: &NodeId, key: &Key, consistency: Consistency) -> ReadResult;
 
     /// Returns all concurrent values of the key, and their version.
     async fn get_siblings(
@@ -62,14 +60,9 @@ pub(crate) trait StoreClient: Send + Sync {
         key: &Key,
         value: &Value,
         options: &WriteOptions,
-    ) -> Result<WriteOutcome, RequestError>;
+    ) -> WriteResult;
 
-    async fn delete(
-        &self,
-        node: &NodeId,
-        key: &Key,
-        options: &WriteOptions,
-    ) -> Result<WriteOutcome, RequestError>;
+    async fn delete(&self, node: &NodeId, key: &Key, options: &WriteOptions) -> WriteResult;
 
     /// Returns one page of the keys that `node` holds.
     async fn scan(&self, _node: &NodeId, _scan: &Scan) -> Result<Page, RequestError> {

@@ -14,7 +14,9 @@ use crate::hosts::client::data::{
     DataClient, RequestError, WriteOptions, WriteOutcome, encode_key, send, text, unavailable,
 };
 use crate::hosts::client::store::bytes::{from_stored, to_stored};
-use crate::hosts::client::store::{Page, RawEntry, Scan, StoreClient, StoreClients};
+use crate::hosts::client::store::{
+    Page, RawEntry, ReadResult, Scan, StoreClient, StoreClients, WriteResult,
+};
 use crate::model::wire::control::NodeAddress;
 use crate::model::wire::data::{Consistency, NodeStatus};
 use crate::model::wire::dump::EntryPage;
@@ -109,12 +111,7 @@ impl StoreClient for SitesClient {
         self.http.status(self.url(node)?, false).await
     }
 
-    async fn get(
-        &self,
-        node: &NodeId,
-        key: &Key,
-        consistency: Consistency,
-    ) -> Result<Option<(Value, Option<String>)>, RequestError> {
+    async fn get(&self, node: &NodeId, key: &Key, consistency: Consistency) -> ReadResult {
         self.http.get(self.url(node)?, key, consistency).await
     }
 
@@ -129,22 +126,11 @@ impl StoreClient for SitesClient {
             .await
     }
 
-    async fn put(
-        &self,
-        node: &NodeId,
-        key: &Key,
-        value: &Value,
-        _: &WriteOptions,
-    ) -> Result<WriteOutcome, RequestError> {
+    async fn put(&self, node: &NodeId, key: &Key, value: &Value, _: &WriteOptions) -> WriteResult {
         self.write(node, key, Some(value)).await
     }
 
-    async fn delete(
-        &self,
-        node: &NodeId,
-        key: &Key,
-        _: &WriteOptions,
-    ) -> Result<WriteOutcome, RequestError> {
+    async fn delete(&self, node: &NodeId, key: &Key, _: &WriteOptions) -> WriteResult {
         self.write(node, key, None).await
     }
 

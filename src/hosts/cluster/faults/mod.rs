@@ -5,10 +5,10 @@ pub(in crate::hosts) mod nodes;
 mod triggers;
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use crate::base::event::Event;
+use crate::base::sync::Mutex;
 use crate::base::task;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::clock::rfc3339;
@@ -68,12 +68,8 @@ struct FaultContext {
 }
 
 impl FaultRegistry {
-    fn lock(&self) -> MutexGuard<'_, RegistryState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn list(&self) -> Vec<ActiveFault> {
-        let state = self.lock();
+        let state = self.state.lock();
         state
             .faults
             .iter()
@@ -82,7 +78,7 @@ impl FaultRegistry {
     }
 
     fn has_any(&self, predicate: impl Fn(&ActiveFault) -> bool) -> bool {
-        let state = self.lock();
+        let state = self.state.lock();
         state
             .faults
             .iter()
@@ -90,14 +86,14 @@ impl FaultRegistry {
     }
 
     fn next_number(&self) -> u32 {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.last += 1;
         state.last
     }
 
     /// Registers a fault under a new name. Does not keep a fault that happens only once.
     fn add(&self, number: u32, entry: NewFault, context: &FaultContext) -> ActiveFault {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let prefix = match context.extras.hold {
             Some(_) => HOLD,
             None if context.extras.outage => OUTAGE,
@@ -149,24 +145,24 @@ impl FaultRegistry {
     }
 
     fn all(&self) -> Vec<RegisteredFault> {
-        self.lock().faults.clone()
+        self.state.lock().faults.clone()
     }
 
     fn find(&self, name: &str) -> Option<RegisteredFault> {
-        let state = self.lock();
+        let state = self.state.lock();
         let mut faults = state.faults.iter();
         faults.find(|known| known.active.name == name).cloned()
     }
 
     fn remove(&self, name: &str) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state
             .faults
             .retain(|registered| registered.active.name != name);
     }
 
     fn update(&self, registered: &RegisteredFault) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let mut known = state.faults.iter_mut();
         if let Some(known) = known.find(|known| known.number == registered.number) {
             *known = registered.clone();

@@ -7,8 +7,8 @@ mod host;
 mod url;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::net::{TcpStream, lookup_host};
@@ -17,6 +17,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::secrets::Secrets;
+use crate::base::sync::Mutex;
 use crate::hosts::engines::StartError;
 use crate::hosts::proxy::Postgres;
 use crate::model::wire::control::NodeAddress;
@@ -105,10 +106,7 @@ impl Servers {
     /// Lets later clusters pass encryption where the latest one has met a refusal. Returns whether that is anywhere.
     pub(crate) fn accept_refusals(&self) -> bool {
         let is_new = |server: &&Server| {
-            let refusal = server
-                .refusal
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner);
+            let refusal = server.refusal.lock();
             refusal.is_cancelled() && !server.passes_encryption.swap(true, Ordering::Relaxed)
         };
         self.0.iter().filter(is_new).count() > 0
@@ -157,7 +155,7 @@ impl Server {
         if self.passes_encryption.load(Ordering::Relaxed) {
             return Postgres::Read;
         }
-        let mut refusal = self.refusal.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut refusal = self.refusal.lock();
         *refusal = CancellationToken::new();
         Postgres::Declining(refusal.clone())
     }

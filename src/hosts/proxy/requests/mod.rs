@@ -19,7 +19,7 @@ mod turns;
 use std::collections::VecDeque;
 use std::io;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -34,6 +34,7 @@ use tokio_util::sync::CancellationToken;
 use super::front::{Route, carry_both_ways};
 use super::http::framing::{Frame, Reader, Rest, Stop};
 use super::link::Link;
+use crate::base::sync::Mutex;
 use crate::hosts::cluster::requests::{Answer, Interruption, RequestWatch, WatchedRequest};
 use crate::model::wire::triggers::{ClientRequest, Moment, Protocol};
 pub(crate) use postgres::Postgres;
@@ -157,11 +158,11 @@ async fn detect(client: &TcpStream, node: &TcpStream, postgres: &Postgres) -> Pr
 
 impl Connection<'_> {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn session(&self) -> MutexGuard<'_, postgres::WatchedSession> {
-        self.session.lock().unwrap_or_else(PoisonError::into_inner)
+        self.session.lock()
     }
 
     fn watch(&self) -> &Arc<RequestWatch> {

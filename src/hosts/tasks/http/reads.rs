@@ -1,7 +1,7 @@
 //! Reads of clients: the status of the node, and keys with the requested consistency.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, PoisonError};
 
 use axum::extract::Request;
 use axum::response::Response;
@@ -9,6 +9,7 @@ use http::StatusCode;
 use tokio::sync::oneshot;
 
 use crate::base::event::Event;
+use crate::base::sync::Mutex;
 use crate::base::task;
 use crate::base::types::{Members, NodeId, Role, index_of};
 use crate::base::value::Key;
@@ -178,7 +179,7 @@ struct WaitingReads {
 impl ReadIndexBatcher {
     /// Takes the reads for the next request. Returns `None`, and stops, if there are none.
     fn take_waiting(&self) -> Option<Vec<oneshot::Sender<Reply>>> {
-        let mut queue = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut queue = self.0.lock();
         let waiting = std::mem::take(&mut queue.waiting);
         queue.is_request_in_flight = !waiting.is_empty();
         queue.is_request_in_flight.then_some(waiting)
@@ -187,7 +188,7 @@ impl ReadIndexBatcher {
     /// Adds a read. Returns where its reply arrives, and whether the caller has to start the requests.
     fn join(&self) -> (oneshot::Receiver<Reply>, bool) {
         let (reply_to, response) = oneshot::channel();
-        let mut queue = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut queue = self.0.lock();
         queue.waiting.push(reply_to);
         (
             response,

@@ -1,7 +1,6 @@
 //! Calls to the JSON gateway of one member, with the token of a user.
 
 use std::error::Error;
-use std::sync::Mutex;
 use std::time::{Duration, Instant};
 use std::{io, iter};
 
@@ -17,7 +16,8 @@ use serde_json::{Value as Json, json};
 
 use super::failure::{Failure, Refusal};
 use super::json::{ListedMember, MemberList, Status, Token};
-use super::lock;
+
+use crate::base::sync::Mutex;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Most callers give up earlier.
@@ -115,7 +115,7 @@ impl Connection {
 
     /// Sends `call` again only after etcd has refused its token, which proves that the first one had no effect.
     async fn send_as_user(&self, call: &Call) -> Result<Bytes, Failure> {
-        let token = lock(&self.token).clone();
+        let token = self.token.lock().clone();
         match self.send(call, token.clone()).await {
             Err(Failure::Refused(Refusal::NeedsToken, _)) => {
                 self.send(call, self.renew(token).await?).await
@@ -131,7 +131,7 @@ impl Connection {
             return Err(Failure::Refused(Refusal::NeedsToken, why.to_owned()));
         };
         let mut last_refusal = self.login.lock().await;
-        let current = lock(&self.token).clone();
+        let current = self.token.lock().clone();
         if current != refused {
             return Ok(current);
         }
@@ -159,7 +159,7 @@ impl Connection {
                 return Err(Failure::NotSent(format!("cannot log in: {why}")));
             }
         };
-        lock(&self.token).clone_from(&token);
+        self.token.lock().clone_from(&token);
         Ok(token)
     }
 

@@ -3,7 +3,7 @@
 //! Both can take long, so tasks find them out, and a probe waits only briefly.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use serde_json::json;
@@ -13,7 +13,7 @@ use super::connection::{CALL_TIMEOUT, Call, Connection, within};
 use super::failure::{Failure, Refusal};
 use super::json::{Range, Status, encode};
 use super::key_range::KeyRange;
-use super::lock;
+use crate::base::sync::Mutex;
 use crate::base::task;
 use crate::base::types::{Role, Term};
 
@@ -118,11 +118,11 @@ impl Member {
             let count = task::spawn(async move { member.recount(revision, &readable).await });
             let _ = timeout(PROBE_WAIT, count).await;
         }
-        lock(&self.keys).total
+        self.keys.lock().total
     }
 
     fn begins_count(&self, revision: u64) -> bool {
-        let (mut keys, now) = (lock(&self.keys), Instant::now());
+        let (mut keys, now) = (self.keys.lock(), Instant::now());
         let is_due =
             keys.revision != Some(revision) && keys.paused_until.is_none_or(|end| end <= now);
         if is_due && (keys.revision.is_none() || keys.total > FEW_KEYS) {
@@ -134,7 +134,7 @@ impl Member {
     pub(super) async fn recount(&self, revision: u64, readable: &[KeyRange]) {
         let start = Instant::now();
         let counted = self.count(readable).await;
-        let (mut keys, now) = (lock(&self.keys), Instant::now());
+        let (mut keys, now) = (self.keys.lock(), Instant::now());
         let Ok(total) = counted else {
             keys.paused_until = Some(now + FAILED_COUNT_PAUSE);
             return;

@@ -11,8 +11,8 @@ mod tls;
 mod writes;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
 use serde::de::IgnoredAny;
@@ -25,10 +25,13 @@ use self::key_range::KeyRange;
 use self::member::Member;
 pub(crate) use self::remote::{Remote, remote, url_of};
 pub(crate) use self::tls::Tls;
+use crate::base::sync::Mutex;
 use crate::base::types::{NodeId, Role};
 use crate::base::value::{Key, Value};
 use crate::hosts::client::data::{RequestError, WriteOptions, WriteOutcome};
-use crate::hosts::client::store::{Endpoint, Page, RawEntry, Scan, StoreClient, bytes};
+use crate::hosts::client::store::{
+    Endpoint, Page, RawEntry, ReadResult, Scan, StoreClient, WriteResult, bytes,
+};
 use crate::model::wire::data::{Consistency, NodeStatus};
 use crate::model::wire::store::ClientCapabilities;
 
@@ -118,13 +121,13 @@ impl Etcd {
     async fn leader_name(&self, id: u64, connection: &Connection) -> Option<NodeId> {
         let known = self
             .node_of(id)
-            .or_else(|| lock(&self.names).get(&id).cloned());
+            .or_else(|| self.names.lock().get(&id).cloned());
         if id == 0 || known.is_some() {
             return known;
         }
         let names = names(&connection.members().await.ok()?);
         let name = names.get(&id).cloned();
-        *lock(&self.names) = names;
+        *self.names.lock() = names;
         name
     }
 
@@ -176,12 +179,7 @@ impl StoreClient for Etcd {
         })
     }
 
-    async fn get(
-        &self,
-        node: &NodeId,
-        key: &Key,
-        consistency: Consistency,
-    ) -> Result<Option<(Value, Option<String>)>, RequestError> {
+    async fn get(&self, node: &NodeId, key: &Key, consistency: Consistency) -> ReadResult {
         let read = |serializable: bool| {
             Call::new(
                 "kv/range",
@@ -216,17 +214,12 @@ impl StoreClient for Etcd {
         key: &Key,
         value: &Value,
         options: &WriteOptions,
-    ) -> Result<WriteOutcome, RequestError> {
+    ) -> WriteResult {
         let put = writes::put(key.as_str().as_bytes(), &bytes::to_stored(value));
         self.write(node, key, put, options).await
     }
 
-    async fn delete(
-        &self,
-        node: &NodeId,
-        key: &Key,
-        options: &WriteOptions,
-    ) -> Result<WriteOutcome, RequestError> {
+    async fn delete(&self, node: &NodeId, key: &Key, options: &WriteOptions) -> WriteResult {
         self.write(node, key, writes::delete(key), options).await
     }
 
@@ -275,8 +268,4 @@ fn names(members: &[json::ListedMember]) -> BTreeMap<u64, NodeId> {
 
 fn id_as_name(id: u64) -> NodeId {
     NodeId::new(&format!("{id:x}")).expect("hexadecimal digits are a node id")
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,7 +1,7 @@
 //! Connects to a cluster that someone else runs: checks the endpoints and the user, and names the members.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{join_all, select_ok};
@@ -15,6 +15,7 @@ use super::key_range::KeyRange;
 use super::member::Member;
 use super::tls::{self, Tls};
 use super::{Etcd, id_as_name, names};
+use crate::base::sync::Mutex;
 use crate::base::text::join_names;
 use crate::base::types::NodeId;
 use crate::hosts::client::store::StoreClient;

@@ -4,7 +4,6 @@
 //! not tell. Values travel as parameters, never as SQL.
 
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rustix::net::RecvFlags;
@@ -12,6 +11,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use crate::base::sync::Mutex;
 use crate::base::text::cut;
 use crate::hosts::client::data::RequestError;
 
@@ -75,7 +75,7 @@ impl Pool {
         let mut connection = self.take().await.map_err(Failure::Other)?;
         let why = match timeout(ANSWER_TIMEOUT, connection.query(sql, parameters)).await {
             Ok(Ok(answer)) => {
-                let mut idle = self.idle();
+                let mut idle = self.idle.lock();
                 if idle.len() < MAX_IDLE {
                     idle.push(connection);
                 }
@@ -88,7 +88,8 @@ impl Pool {
     }
 
     async fn take(&self) -> Result<Connection, RequestError> {
-        if let Some(open) = std::iter::from_fn(|| self.idle().pop()).find(Connection::is_open) {
+        if let Some(open) = std::iter::from_fn(|| self.idle.lock().pop()).find(Connection::is_open)
+        {
             return Ok(open);
         }
         let connected = timeout(CONNECT_TIMEOUT, Connection::open(&self.address)).await;
@@ -98,10 +99,6 @@ impl Pool {
                 io::ErrorKind::ConnectionRefused => RequestError::ConnectionRefused,
                 _ => RequestError::Unavailable(format!("the request was not sent: {error}")),
             })
-    }
-
-    fn idle(&self) -> MutexGuard<'_, Vec<Connection>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

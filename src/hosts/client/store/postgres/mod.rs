@@ -10,7 +10,9 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 use self::connection::{Failure, Pool, Rows};
-use super::{Endpoint, Page, RawEntry, Scan, StoreClient, bytes, unsupported};
+use super::{
+    Endpoint, Page, RawEntry, ReadResult, Scan, StoreClient, WriteResult, bytes, unsupported,
+};
 use crate::base::types::{NodeId, Role};
 use crate::base::value::{Key, Value};
 use crate::hosts::client::data::{RequestError, WriteOptions, WriteOutcome};
@@ -221,12 +223,7 @@ impl StoreClient for PostgresClient {
         })
     }
 
-    async fn get(
-        &self,
-        id: &NodeId,
-        key: &Key,
-        consistency: Consistency,
-    ) -> Result<Option<(Value, Option<String>)>, RequestError> {
+    async fn get(&self, id: &NodeId, key: &Key, consistency: Consistency) -> ReadResult {
         if !self.capabilities().reads.contains(&consistency) {
             return Err(unsupported(
                 "read linearizably: use the consistency leader or local",
@@ -256,17 +253,12 @@ impl StoreClient for PostgresClient {
         key: &Key,
         value: &Value,
         options: &WriteOptions,
-    ) -> Result<WriteOutcome, RequestError> {
+    ) -> WriteResult {
         self.write(id, key, Some(&bytes::to_stored(value)), options)
             .await
     }
 
-    async fn delete(
-        &self,
-        id: &NodeId,
-        key: &Key,
-        options: &WriteOptions,
-    ) -> Result<WriteOutcome, RequestError> {
+    async fn delete(&self, id: &NodeId, key: &Key, options: &WriteOptions) -> WriteResult {
         self.write(id, key, None, options).await
     }
 

@@ -12,10 +12,10 @@ use futures_util::future::try_join_all;
 
 use self::pool::{Pool, Program};
 use self::protocol::{Request, Response};
-use super::{Endpoint, StoreClient, bytes, unsupported};
+use super::{Endpoint, ReadResult, StoreClient, WriteResult, bytes, unsupported};
 use crate::base::types::{NodeId, Role};
 use crate::base::value::{Key, Value};
-use crate::hosts::client::data::{RequestError, WriteOptions, WriteOutcome};
+use crate::hosts::client::data::{RequestError, WriteOptions};
 use crate::hosts::process::{Guardian, OutputLog, find_program};
 use crate::model::wire::data::{Consistency, NodeStatus};
 use crate::model::wire::store::ClientCapabilities;
@@ -110,12 +110,7 @@ impl StoreClient for ProgramClient {
         })
     }
 
-    async fn get(
-        &self,
-        node: &NodeId,
-        key: &Key,
-        consistency: Consistency,
-    ) -> Result<Option<(Value, Option<String>)>, RequestError> {
+    async fn get(&self, node: &NodeId, key: &Key, consistency: Consistency) -> ReadResult {
         // A stronger read can stand in for a weaker one.
         let offered = self.capabilities.reads.iter().copied();
         let consistency = offered
@@ -148,18 +143,13 @@ impl StoreClient for ProgramClient {
         key: &Key,
         value: &Value,
         options: &WriteOptions,
-    ) -> Result<WriteOutcome, RequestError> {
+    ) -> WriteResult {
         let text = String::from_utf8(bytes::to_stored(value)).expect("a value is UTF-8");
         let request = self.write_request(key, Some(text), options)?;
         self.call(node, &request).await?.into_outcome(&request)
     }
 
-    async fn delete(
-        &self,
-        node: &NodeId,
-        key: &Key,
-        options: &WriteOptions,
-    ) -> Result<WriteOutcome, RequestError> {
+    async fn delete(&self, node: &NodeId, key: &Key, options: &WriteOptions) -> WriteResult {
         let request = self.write_request(key, None, options)?;
         self.call(node, &request).await?.into_outcome(&request)
     }

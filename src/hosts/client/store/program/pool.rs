@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 use std::process::Stdio;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
@@ -11,6 +11,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{sleep, timeout};
 
 use super::protocol::{Request, Response};
+use crate::base::sync::Mutex;
 use crate::hosts::client::data::RequestError;
 use crate::hosts::client::store::Endpoint;
 use crate::hosts::process::{Guardian, OutputLog, Process, describe_exit};
@@ -124,7 +125,7 @@ impl Pool {
     }
 
     fn take_or_grow(self: &Arc<Self>) -> Result<Option<Worker>, String> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state
             .idle
             .retain(|worker| worker.process.exit_status().is_none());
@@ -140,11 +141,11 @@ impl Pool {
 
     async fn grow_for_waiters(self: Arc<Self>) {
         if let Err(why) = self.grow().await {
-            self.state().start_error = Some(why);
+            self.state.lock().start_error = Some(why);
             self.changed.notify_waiters();
             sleep(RESTART_DELAY).await;
         }
-        let mut state = self.state();
+        let mut state = self.state.lock();
         (state.is_starting, state.start_error) = (false, None);
         self.changed.notify_waiters();
     }
@@ -194,7 +195,7 @@ impl Pool {
             )),
         };
         match &response {
-            Ok(_) => self.state().idle.push(worker),
+            Ok(_) => self.state.lock().idle.push(worker),
             Err(_) => drop(worker),
         }
         self.changed.notify_waiters();
@@ -213,10 +214,6 @@ impl Pool {
             Some(line) => format!("{}: {line}", describe_exit(status)),
             None => describe_exit(status),
         }
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

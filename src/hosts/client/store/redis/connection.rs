@@ -4,7 +4,6 @@
 //! whether a request has left, which the crate's shared connections do not tell.
 
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use redis::{Cmd, RedisResult, Value as Reply};
@@ -13,6 +12,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use crate::base::sync::Mutex;
 use crate::hosts::client::data::RequestError;
 
 const MAX_IDLE: usize = 32;
@@ -50,7 +50,8 @@ impl Pool {
     }
 
     pub(super) async fn take(&self) -> Result<Connection, RequestError> {
-        if let Some(open) = std::iter::from_fn(|| self.idle().pop()).find(Connection::is_open) {
+        if let Some(open) = std::iter::from_fn(|| self.idle.lock().pop()).find(Connection::is_open)
+        {
             return Ok(open);
         }
         self.connect().await.map_err(|error| match error.kind() {
@@ -61,7 +62,7 @@ impl Pool {
 
     /// Takes back a connection on which every command has its reply.
     pub(super) fn release(&self, connection: Connection) {
-        let mut idle = self.idle();
+        let mut idle = self.idle.lock();
         if idle.len() < MAX_IDLE {
             idle.push(connection);
         }
@@ -71,10 +72,6 @@ impl Pool {
         let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(&self.address)).await??;
         stream.set_nodelay(true)?;
         Ok(Connection(stream))
-    }
-
-    fn idle(&self) -> MutexGuard<'_, Vec<Connection>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

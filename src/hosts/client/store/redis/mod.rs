@@ -16,7 +16,9 @@ use redis::{Cmd, FromRedisValue, ToRedisArgs, Value as Reply, cmd};
 use self::connection::{Connection, Pool};
 use self::probe::{MASTER_NAME, SentinelView, ServerView};
 use super::digest::Digest;
-use super::{Endpoint, Page, RawEntry, Scan, StoreClient, bytes, unsupported};
+use super::{
+    Endpoint, Page, RawEntry, ReadResult, Scan, StoreClient, WriteResult, bytes, unsupported,
+};
 use crate::base::text;
 use crate::base::types::{NodeId, Role};
 use crate::base::value::{Key, Value};
@@ -109,12 +111,7 @@ impl StoreClient for RedisClient {
         })
     }
 
-    async fn get(
-        &self,
-        node: &NodeId,
-        key: &Key,
-        consistency: Consistency,
-    ) -> Result<Option<(Value, Option<String>)>, RequestError> {
+    async fn get(&self, node: &NodeId, key: &Key, consistency: Consistency) -> ReadResult {
         let Some(stored) = self.read(node, key, consistency).await? else {
             return Ok(None);
         };
@@ -133,7 +130,7 @@ impl StoreClient for RedisClient {
         key: &Key,
         value: &Value,
         options: &WriteOptions,
-    ) -> Result<WriteOutcome, RequestError> {
+    ) -> WriteResult {
         let stored = bytes::to_stored(value);
         let value = Some(stored.as_slice());
         self.write(
@@ -147,12 +144,7 @@ impl StoreClient for RedisClient {
         .await
     }
 
-    async fn delete(
-        &self,
-        node: &NodeId,
-        key: &Key,
-        options: &WriteOptions,
-    ) -> Result<WriteOutcome, RequestError> {
+    async fn delete(&self, node: &NodeId, key: &Key, options: &WriteOptions) -> WriteResult {
         self.write(
             node,
             &Write {

@@ -1,7 +1,6 @@
 //! Reads a file of routes, and refuses what could never work.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
 use std::sync::atomic::AtomicBool;
 
 use reqwest::Method;
@@ -12,6 +11,7 @@ use toml::Spanned;
 
 use super::pattern::Pattern;
 use super::request::{Body, Route, Values};
+use crate::base::sync::Mutex;
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::ClientCapabilities;
 

@@ -1,8 +1,8 @@
 //! Decides by a user's routes what the answer to a read or a write means. In doubt, it means nothing.
 
 use std::collections::BTreeSet;
+use std::sync::MutexGuard;
 use std::sync::atomic::Ordering;
-use std::sync::{MutexGuard, PoisonError};
 
 use super::answer::Answer;
 use super::description::{Lined, Routes};
@@ -65,7 +65,7 @@ impl Routes {
     }
 
     fn absences(&self) -> MutexGuard<'_, BTreeSet<BTreeSet<String>>> {
-        self.absences.lock().unwrap_or_else(PoisonError::into_inner)
+        self.absences.lock()
     }
 
     /// Notes how the store speaks of a key that is known to be absent.

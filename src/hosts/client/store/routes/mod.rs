@@ -25,7 +25,9 @@ use crate::base::value::{Key, Value};
 use crate::hosts::client::data::{RequestError, WriteOptions, WriteOutcome};
 use crate::hosts::client::store::ProbeFailure;
 use crate::hosts::client::store::bytes::{compact, from_stored};
-use crate::hosts::client::store::{Page, RawEntry, Scan, StoreClient, unsupported};
+use crate::hosts::client::store::{
+    Page, RawEntry, ReadResult, Scan, StoreClient, WriteResult, unsupported,
+};
 use crate::model::wire::data::{Consistency, NodeStatus};
 use crate::model::wire::store::ClientCapabilities;
 
@@ -148,12 +150,7 @@ impl StoreClient for RoutesClient {
         })
     }
 
-    async fn get(
-        &self,
-        node: &NodeId,
-        key: &Key,
-        consistency: Consistency,
-    ) -> Result<Option<(Value, Option<String>)>, RequestError> {
+    async fn get(&self, node: &NodeId, key: &Key, consistency: Consistency) -> ReadResult {
         let mut request = self.request(&self.routes.get, key, None)?;
         let value = if self.routes.is_chapter {
             if consistency != Consistency::Local {
@@ -167,22 +164,11 @@ impl StoreClient for RoutesClient {
         Ok(value.map(|value| (compact(&value), None)))
     }
 
-    async fn put(
-        &self,
-        node: &NodeId,
-        key: &Key,
-        value: &Value,
-        _: &WriteOptions,
-    ) -> Result<WriteOutcome, RequestError> {
+    async fn put(&self, node: &NodeId, key: &Key, value: &Value, _: &WriteOptions) -> WriteResult {
         self.write(node, key, Some(value)).await
     }
 
-    async fn delete(
-        &self,
-        node: &NodeId,
-        key: &Key,
-        _: &WriteOptions,
-    ) -> Result<WriteOutcome, RequestError> {
+    async fn delete(&self, node: &NodeId, key: &Key, _: &WriteOptions) -> WriteResult {
         self.write(node, key, None).await
     }
 

@@ -4,12 +4,12 @@
 //! leader itself. Where a follower names none that is known, it counts as following the only node that claims to lead.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::RoutesClient;
 use super::answer::Answer;
 use super::description::Lined;
+use crate::base::sync::Mutex;
 use crate::base::types::{NodeId, Role};
 use crate::hosts::client::data::RequestError;
 use crate::model::wire::data::NodeStatus;
@@ -116,7 +116,7 @@ impl RoutesClient {
 
     /// `name` is that of the leader in the status of `node`; `None` if the routes do not say where that is.
     fn leader(&self, node: &NodeId, role: Role, name: Option<String>) -> Option<NodeId> {
-        let mut claims = self.roles.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut claims = self.roles.0.lock();
         let is_none = |name: &str| NO_LEADER.contains(&&*name.to_lowercase());
         let own = claims.entry(node.clone()).or_default();
         own.at = (role == Role::Leader).then(Instant::now);
