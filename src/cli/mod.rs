@@ -40,8 +40,7 @@ use crate::cli::run::{
     attach, detach, down, engines, ls, members, node, open, save, status, up, up_command, wait,
     watch,
 };
-use crate::cli::shared::{CliError, GlobalArgs};
-use crate::cli::shared::{error, notices, up_args};
+use crate::cli::shared::{CliError, GlobalArgs, error, notices, up_args};
 use crate::hosts::process;
 
 /// Run, break, watch and judge a replicated key-value store on one machine, in one process.

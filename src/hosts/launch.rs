@@ -13,6 +13,7 @@ use crate::hosts::engines::{self, EngineSpec, Servers, StartError};
 use crate::hosts::sites::{self, SitesError};
 use crate::hosts::tasks::Cluster;
 use crate::model::wire::control::NodeAddress;
+use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
 use crate::replica::multi_leader::Topology;
 
@@ -42,13 +43,18 @@ impl From<EngineSpec> for Nodes {
 }
 
 impl Launch {
-    pub(crate) fn subject(&self) -> Subject {
+    /// Describes the store before its boot, as far as the flags tell.
+    pub(crate) fn store(&self) -> Option<StoreInfo> {
         match &self.nodes {
-            Nodes::BuiltIn => Subject::BuiltIn,
-            Nodes::Sites(_) => Subject::Sites,
-            Nodes::Processes(spec) => spec.store().subject(),
-            Nodes::Servers(_) => Subject::Servers,
+            Nodes::BuiltIn => None,
+            Nodes::Sites(sites) => Some(sites::store_info(*sites, self.options.election_timeout)),
+            Nodes::Processes(spec) => Some(spec.store()),
+            Nodes::Servers(servers) => Some(servers.store()),
         }
+    }
+
+    pub(crate) fn subject(&self) -> Subject {
+        Subject::of(self.store().as_ref())
     }
 
     pub(crate) fn engine(&self) -> Option<&EngineSpec> {
@@ -68,11 +74,8 @@ impl Launch {
 
     /// Returns the usual time from the loss of a leader to a new one.
     pub(crate) fn failover(&self) -> Duration {
-        match &self.nodes {
-            Nodes::BuiltIn | Nodes::Sites(_) => 2 * self.options.election_timeout,
-            Nodes::Processes(spec) => spec.store().failover(),
-            Nodes::Servers(servers) => servers.store().failover(),
-        }
+        let other = self.store().filter(|it| !it.subject().is_in_process());
+        other.map_or(2 * self.options.election_timeout, |it| it.failover())
     }
 
     /// Returns the variables of a command besides those that every cluster sets.

@@ -10,8 +10,7 @@ use futures_util::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::base::types::{Index, Role, Term};
-use crate::cli::shared::target::ROLES_HINT;
-use crate::cli::shared::target::{NODE_TIMEOUT, unknown_node};
+use crate::cli::shared::target::{NODE_TIMEOUT, ROLES_HINT, unknown_node};
 use crate::cli::shared::{CliError, target};
 use crate::hosts::client::data::RequestError;
 use crate::model::faults::target::Target;

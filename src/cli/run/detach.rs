@@ -11,8 +11,7 @@ use crate::base::shell;
 use crate::base::text::clean;
 use crate::cli::run::up::{CLIENTS_REACH, USE_PROXY, WithControl, addresses, control_address};
 use crate::cli::shared::command_line::CommandLine;
-use crate::cli::shared::notices::announce_servers;
-use crate::cli::shared::notices::repeat_notices;
+use crate::cli::shared::notices::{announce_servers, repeat_notices};
 use crate::cli::shared::report::INTERRUPTED;
 use crate::cli::shared::shutdown_signal::{DETACHED, ShutdownSignal};
 use crate::cli::shared::target::RunningCluster;
@@ -24,9 +23,9 @@ use crate::hosts::registry::NewLog;
 use crate::model::wire::control::{ClusterStatus, ErrorBody, NodeRow, NodeState};
 use crate::model::wire::store::StoreInfo;
 use crate::trials::harness::cluster_observation::ClusterObservation;
-use crate::trials::harness::temporary_cluster::is_ready;
-use crate::trials::harness::temporary_cluster::own_failover;
-use crate::trials::harness::temporary_cluster::{BOOT_TIMEOUT, poll_interval};
+use crate::trials::harness::temporary_cluster::{
+    BOOT_TIMEOUT, is_ready, own_failover, poll_interval,
+};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// After this time the user learns what the command waits for.

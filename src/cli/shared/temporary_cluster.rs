@@ -23,9 +23,9 @@ use crate::hosts::engines::StartError;
 use crate::hosts::launch::{Launch, Nodes};
 use crate::hosts::registry::{self, StateFileLock};
 use crate::model::recording::Recorder;
-use crate::trials::harness::temporary_cluster::is_ready;
-use crate::trials::harness::temporary_cluster::own_failover;
-use crate::trials::harness::temporary_cluster::{BOOT_TIMEOUT, TemporaryCluster, poll_interval};
+use crate::trials::harness::temporary_cluster::{
+    BOOT_TIMEOUT, TemporaryCluster, is_ready, own_failover, poll_interval,
+};
 use crate::trials::scenario::{Scenario, Setup};
 
 /// The most bytes of a recording that will be drawn.

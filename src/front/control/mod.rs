@@ -26,12 +26,11 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Router;
 use axum::body::Body;
 use axum::extract::{Path, RawQuery, State};
-use axum::middleware;
 use axum::response::Response;
 use axum::routing::{get, post};
+use axum::{Router, middleware};
 use http::{Method, StatusCode, header};
 use serde::Serialize;
 use tokio::net::TcpListener;

@@ -18,8 +18,9 @@ use crate::model::wire::data::{
     FailedResponse, NodeStatus, ReadResponse, Redirection, WriteResponse,
 };
 use crate::model::wire::dump::{Entry, EntryPage};
-use crate::model::wire::faults::{FaultList, FaultRequest, HealRequest, Healed, InjectedFaults};
-use crate::model::wire::faults::{HoldList, HoldState};
+use crate::model::wire::faults::{
+    FaultList, FaultRequest, HealRequest, Healed, HoldList, HoldState, InjectedFaults,
+};
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
 use crate::model::wire::store::{HttpMessage, OutputLine, StoreInfo};
 use crate::model::wire::triggers::{Trigger, TriggerList, TriggerState};

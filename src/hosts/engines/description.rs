@@ -1,8 +1,7 @@
 //! Describes a cluster of processes for the control API.
 
 use crate::base::types::Mode;
-use crate::hosts::cluster::ClusterOptions;
-use crate::hosts::cluster::boot;
+use crate::hosts::cluster::{ClusterOptions, boot};
 use crate::hosts::engines::layout::loopback;
 use crate::hosts::engines::node::Environment;
 use crate::hosts::engines::recipe::CLIENT_PORT;

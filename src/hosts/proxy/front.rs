@@ -24,10 +24,9 @@ use super::link::Link;
 use super::requests::{self, Postgres};
 use super::sender::Sender;
 use super::{Proxy, http};
-use crate::base::own_connections;
 use crate::base::sync::Mutex;
-use crate::base::task;
 use crate::base::types::NodeId;
+use crate::base::{own_connections, task};
 use crate::hosts::cluster::sockets::{ReservedPort, port_taken};
 
 /// Further connections wait in the backlog of the port.

@@ -4,11 +4,10 @@
 //! directory is checked before any file in it is opened. Files are opened relative to the checked directory, even if
 //! its path now leads elsewhere, and links are never followed.
 
-use std::fmt;
 use std::fs::{DirBuilder, File, Metadata};
-use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
+use std::{fmt, io};
 
 use rustix::fs::{AtFlags, Dir, Mode, OFlags};
 

@@ -9,7 +9,9 @@ use serde::{Deserialize, Serialize};
 use crate::base::types::NodeId;
 use crate::model::faults::{DiskDamage, Fault, Hold, LinkFault};
 use crate::model::wire::data::Consistency;
-use crate::model::wire::subject::Subject;
+use crate::model::wire::subject::Subject::{
+    self, Attached, BareEngine, BuiltIn, Engine, Program, Servers, Service, Sites,
+};
 use crate::model::wire::triggers::{Moment, RequestFault};
 
 /// Marks the gateway's answer for a node whose port refuses connections.
@@ -182,7 +184,6 @@ impl Subject {
 
     /// Returns why the store takes no operations of ours; `None` if it does.
     pub(crate) fn operation_refusal(self) -> Option<&'static str> {
-        use Subject::{Attached, BareEngine, BuiltIn, Engine, Program, Servers, Service, Sites};
         match self {
             Servers => Some(NOT_OUR_DATA),
             BareEngine | Service => Some(NO_CLIENT),
@@ -208,18 +209,23 @@ impl StoreInfo {
     pub(crate) fn failover(&self) -> Duration {
         Duration::from_millis(self.timers.failover_ms)
     }
-}
 
-impl Capabilities {
     /// Returns why the store cannot have `fault`; `None` if it can.
     pub(crate) fn refusal(&self, fault: &Fault) -> Option<&str> {
-        if self.attached {
-            return Some("an attached cluster gets no faults, because someone else runs its nodes");
+        match (self.subject(), fault) {
+            (Attached, _) => {
+                Some("an attached cluster gets no faults, because someone else runs its nodes")
+            }
+            (BuiltIn | Sites, _) => None,
+            (Servers, Fault::Client { fault, .. }) => stream_refusal(fault),
+            (Servers, _) => Some(NOT_OUR_SERVER),
+            (Engine | BareEngine | Program | Service, _) => self.process_refusal(fault),
         }
+    }
+
+    fn process_refusal(&self, fault: &Fault) -> Option<&str> {
+        let links = self.capabilities.links;
         match fault {
-            _ if self.in_process => None,
-            Fault::Client { fault, .. } if self.servers => stream_refusal(fault),
-            _ if self.servers => Some(NOT_OUR_SERVER),
             Fault::Pause { .. } => None,
             Fault::Kill { disk, .. } => self.damage_refusal(*disk),
             Fault::ClockSkew { .. } | Fault::ClockJump { .. } => {
@@ -229,10 +235,10 @@ impl Capabilities {
             | Fault::FullDisk { .. }
             | Fault::FailSync { .. }
             | Fault::CorruptTail { .. } => Some(REAL_DISK),
-            _ if self.links == LinkControl::None => Some(
+            _ if links == LinkControl::None => Some(
                 "faults of links need Linux: only there can the proxy tell which node opened a connection",
             ),
-            _ if self.links == LinkControl::Messages => None,
+            _ if links == LinkControl::Messages => None,
             Fault::Links { only, .. } if !only.is_empty() => {
                 Some("the links carry byte streams, in which the proxy sees no classes of messages")
             }
@@ -247,10 +253,10 @@ impl Capabilities {
 
     /// Returns why the store cannot hold these messages; `None` if it can.
     pub(crate) fn hold_refusal(&self, hold: Hold) -> Option<&'static str> {
-        if self.in_process {
+        if self.subject().is_in_process() {
             Some("the links between sites hold no messages; use a delay")
         } else {
-            (self.links != LinkControl::Messages && hold != Hold::All).then_some(
+            (self.capabilities.links != LinkControl::Messages && hold != Hold::All).then_some(
                 "the links carry byte streams, in which the proxy sees no requests or answers; hold all",
             )
         }
@@ -258,19 +264,20 @@ impl Capabilities {
 
     /// Returns why no trigger can fire at this moment; `None` if one can.
     pub(crate) fn trigger_refusal(&self, at: Moment) -> Option<&str> {
-        if self.attached {
+        let (links, subject) = (self.capabilities.links, self.subject());
+        if subject.has_operator() {
             Some("the clients of an attached cluster do not pass the proxy")
-        } else if self.links == LinkControl::None {
+        } else if links == LinkControl::None {
             Some("triggers need Linux: only there can the proxy tell clients from nodes")
         } else if at == Moment::Delivered
-            && (self.in_process || self.links != LinkControl::Messages)
+            && (subject.is_in_process() || links != LinkControl::Messages)
         {
             Some("cluster does not read the messages between these nodes")
         } else if at == Moment::Term
-            && (self.in_process || !self.client.as_ref().is_some_and(|it| it.terms))
+            && (subject.is_in_process() || !self.client().is_some_and(|it| it.terms))
         {
             Some("its nodes report no terms")
-        } else if self.in_process {
+        } else if subject.is_in_process() {
             (at == Moment::Logged)
                 .then_some("these nodes log and apply a write in one step; use the moment applied")
         } else {
@@ -282,7 +289,7 @@ impl Capabilities {
     fn damage_refusal(&self, damage: DiskDamage) -> Option<&str> {
         match damage {
             DiskDamage::None => None,
-            DiskDamage::Wipe => self.wipe_refusal.as_deref(),
+            DiskDamage::Wipe => self.capabilities.wipe_refusal.as_deref(),
             DiskDamage::LoseUnsynced | DiskDamage::TearTail => Some(REAL_DISK),
         }
     }

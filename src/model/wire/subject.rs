@@ -1,8 +1,8 @@
 //! What is under test.
 //!
-//! The flags decide the subject of a new cluster (`hosts/launch.rs`), and [`Subject::of`] reads that of a running one
-//! from its description. Other code asks the questions below, or matches on all variants. No question has a default
-//! answer, so the compiler lists what a new subject needs.
+//! The flags choose the nodes of a new cluster (`hosts/launch.rs`). Their description says which subject they are, before
+//! the boot and after it, and only [`StoreInfo::subject`] reads that. Other code asks the questions below, or matches on
+//! all variants. No question has a default answer, so the compiler lists what a new subject needs.
 
 use Subject::{Attached, BareEngine, BuiltIn, Engine, Program, Servers, Service, Sites};
 
@@ -101,6 +101,14 @@ impl Subject {
         match self {
             Servers => true,
             BuiltIn | Sites | Engine | BareEngine | Program | Service | Attached => false,
+        }
+    }
+
+    /// Whether it is the user's own service or server, for which no store client can exist.
+    pub(crate) fn needs_command(self) -> bool {
+        match self {
+            Service | Servers => true,
+            BuiltIn | Sites | Engine | BareEngine | Program | Attached => false,
         }
     }
 

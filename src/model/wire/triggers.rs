@@ -31,7 +31,7 @@ pub(crate) const SUBSCRIPTIONS: [&str; 6] = [
     "SUNSUBSCRIBE",
 ];
 
-/// What the answer to a request shows. The JSON has it in words.
+/// What the answer to a request shows. The JSON has it in fixed words. A reader of the JSON gets a `Status` as `Other`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", from = "String")]
 pub(crate) enum Shown {
@@ -61,13 +61,19 @@ impl From<Shown> for String {
     }
 }
 
-/// Commands that read the JSON only print it, and add a clause for a transaction.
 impl From<String> for Shown {
     fn from(words: String) -> Shown {
-        match words == String::from(Shown::InTransaction) {
-            true => Shown::InTransaction,
-            false => Shown::Other(words),
-        }
+        use Shown::{Autocommitted, ChangedNothing, Executed, InTransaction, TookEffect};
+        let mut fixed = [
+            TookEffect,
+            ChangedNothing,
+            Executed,
+            Autocommitted,
+            InTransaction,
+        ]
+        .into_iter();
+        let found = fixed.find(|it| String::from(it.clone()) == words);
+        found.unwrap_or(Shown::Other(words))
     }
 }
 

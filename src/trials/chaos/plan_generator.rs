@@ -13,8 +13,7 @@ use crate::model::plan::{
     ReadConsistency, Scale, Schedule, TimedStep,
 };
 use crate::model::wire::data::Consistency;
-use crate::model::wire::store::ClientCapabilities;
-use crate::model::wire::store::StoreInfo;
+use crate::model::wire::store::{ClientCapabilities, StoreInfo};
 use crate::model::wire::subject::Subject;
 use crate::trials::chaos::store_plan::{self, PlanRefusal, StoreOptions, StorePlan};
 

@@ -154,7 +154,7 @@ fn refusal(store: &StoreInfo, kind: FaultKind) -> Option<&str> {
         reorder: (kind == FaultKind::Reorder).into(),
         ..LinkFault::default()
     };
-    store.capabilities.refusal(&match kind {
+    store.refusal(&match kind {
         FaultKind::Membership if !can_transfer && !store.subject().has_operator() => {
             return Some(
                 "the members of an engine are fixed, and its client cannot transfer the leadership",
@@ -264,7 +264,7 @@ mod tests {
             assert_eq!(kinds, [Drop, Duplicate, Reorder, Skew, Disk, Membership]);
             assert_eq!(faults(&plan)[0].nodes(), Some(&[Target::Leader][..]));
             for fault in faults(&plan) {
-                assert_eq!(store.capabilities.refusal(fault), None);
+                assert_eq!(store.refusal(fault), None);
             }
             for (client, call) in calls(&plan) {
                 assert!(!call.has_idempotency_key() && !matches!(call, ClientCall::Swap { .. }));

@@ -19,8 +19,7 @@ use crate::trials::grade::suite::under_contract;
 use crate::trials::grade::{Check, Graded, Verdict};
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
 use crate::trials::scenario::Setup;
-use crate::trials::scenario::check::Level;
-use crate::trials::scenario::check::{CheckVerdict, PlayedCheck, play_check};
+use crate::trials::scenario::check::{CheckVerdict, Level, PlayedCheck, play_check};
 use crate::trials::scenario::findings::describe_missed;
 
 const RECORDING_BYTES: usize = 16 << 20;

@@ -13,7 +13,6 @@ use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::registry::{StateFile, StateFileLock};
 use crate::model::wire::control::ClusterStatus;
 use crate::model::wire::store::StoreInfo;
-use crate::model::wire::subject::Subject;
 use crate::model::wire::visible::Visible;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 
@@ -37,9 +36,8 @@ pub(crate) fn is_ready(status: &ClusterStatus, store: Option<&StoreInfo>) -> boo
 
 /// Returns how long a user's own programs take to elect a leader; `None` for any other store.
 pub(crate) fn own_failover(store: Option<&StoreInfo>) -> Option<Duration> {
-    store
-        .filter(|it| it.subject() == Subject::Program)
-        .map(StoreInfo::failover)
+    let store = store.filter(|it| it.subject().is_users_program())?;
+    store.client().map(|_| store.failover())
 }
 
 pub(crate) struct TemporaryCluster {

@@ -406,7 +406,7 @@ impl Offer<'_> {
                 }
                 "clients" => self.check_client(),
                 "trigger" | "hold" => {
-                    let offer = &self.store.capabilities;
+                    let offer = self.store;
                     let refusal = (extras
                         .trigger
                         .as_ref()
@@ -426,7 +426,7 @@ impl Offer<'_> {
     }
 
     fn check_fault(&self, fault: &Fault) -> Result<(), Lack> {
-        match self.store.capabilities.refusal(fault) {
+        match self.store.refusal(fault) {
             Some(why) => Err(other(why)),
             None => self.check_targets(
                 fault

@@ -4,9 +4,8 @@
 use std::collections::BTreeSet;
 
 use crate::base::types::{Mode, NodeId};
-use crate::model::faults::Fault;
-use crate::model::faults::MessageSelector;
 use crate::model::faults::target::Target;
+use crate::model::faults::{Fault, MessageSelector};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::triggers::RequestFault;
 use crate::trials::scenario::clients::{MAX_CLIENTS, MAX_READERS};

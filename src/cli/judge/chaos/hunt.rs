@@ -15,8 +15,7 @@ use crate::cli::shared::report::{
 };
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::subject_args::StoreArgs;
-use crate::cli::shared::up_option;
-use crate::cli::shared::{CliError, GlobalArgs, out, report, temporary_cluster};
+use crate::cli::shared::{CliError, GlobalArgs, out, report, temporary_cluster, up_option};
 use crate::front::views::chaos::RunPage;
 use crate::front::views::intervals;
 use crate::front::views::page::Tone;

@@ -26,8 +26,7 @@ use crate::cli::shared::notices::announce_servers;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::subject_args::SubjectArgs;
 use crate::cli::shared::temporary_cluster::claim_unique_name;
-use crate::cli::shared::up_option;
-use crate::cli::shared::{CliError, GlobalArgs, out, target, temporary_cluster};
+use crate::cli::shared::{CliError, GlobalArgs, out, target, temporary_cluster, up_option};
 use crate::hosts::client::control::ControlClient;
 use crate::hosts::cluster::boot::random_seed;
 use crate::hosts::launch::{Launch, Nodes};
@@ -148,7 +147,7 @@ impl Chaos {
 
     /// On a user's server or service, only the command sends requests.
     fn for_subject(&self, subject: Subject, name: &str) -> Result<Chaos, CliError> {
-        if !matches!(subject, Subject::Servers | Subject::Service) {
+        if !subject.needs_command() {
             return Ok(self.clone());
         }
         if self.clients.is_some_and(|clients| clients > 0) || self.command.is_empty() {
@@ -203,48 +202,39 @@ async fn run_chaos(args: &Chaos, global: &GlobalArgs) -> Result<(), CliError> {
     out::check_writable(args.html.as_ref())?;
     let up = up_option::parse(args.up.as_deref(), &args.subject)?;
     let launch = up.map(|up| up.launch(global)).transpose()?;
-    // Any other store than the built-in one tells what it offers only once it runs.
-    let (config, store) = match launch
-        .as_ref()
-        .map(|launch| (&launch.nodes, &launch.options))
-    {
-        Some((Nodes::BuiltIn, options)) => (Some(ClusterConfig::of_built_in(options)?), None),
-        Some((Nodes::Sites(_), _)) => (None, None),
-        Some((Nodes::Processes(spec), _)) => (None, Some(spec.store())),
-        Some((Nodes::Servers(servers), _)) => (None, Some(servers.store())),
+    let config = match &launch {
+        Some(Launch {
+            nodes: Nodes::BuiltIn,
+            options,
+            ..
+        }) => Some(ClusterConfig::of_built_in(options)?),
+        // Any other store tells what it offers only once it runs.
+        Some(_) => None,
         None => {
             let running = target::find_running(global)?;
             let config = ClusterConfig::fetch(&running.control).await;
-            let config = config.map_err(|error| running.to_error(error))?;
-            let store = config.store.clone();
-            (Some(config), store)
+            Some(config.map_err(|error| running.to_error(error))?)
         }
     };
-    let subject = launch
-        .as_ref()
-        .map_or(Subject::of(store.as_ref()), Launch::subject);
+    let store = config.as_ref().and_then(|config| config.store.clone());
+    let store = store.or(launch.as_ref().and_then(Launch::store));
+    let subject = Subject::of(store.as_ref());
     if let Some(why) = why_not_simulated(subject).filter(|_| args.sim) {
         let hint = "leave out --sim, or simulate the built-in store: --sim --up '--raft'";
         return Err(CliError::usage(why).hint(hint));
     }
     let mut args = args.for_subject(subject, &store.unwrap_or_default().engine)?;
     if let Some(launch) = &launch {
-        announce_servers(
-            launch,
-            "the faults may make the command repeat writes there",
-        );
+        let effect = "the faults may make the command repeat writes there";
+        announce_servers(launch, effect);
+        // From here on, the words of the command are only printed.
+        args.command = launch.mask_words(&args.command);
     }
-    // From here on, the words of the command are only printed.
-    args.command = launch.as_ref().map_or(args.command.clone(), |launch| {
-        launch.mask_words(&args.command)
-    });
     let args = &args;
-    match config
-        .map(|config| PlannedRun::announce(args, global, config))
-        .transpose()?
-    {
+    let planned = config.map(|config| PlannedRun::announce(args, global, config));
+    match planned.transpose()? {
         Some(planned) if args.sim => simulate(args, global, &planned),
-        planned => live(args, global, launch, planned, command).await,
+        planned => live(args, global, launch, subject, planned, command).await,
     }
 }
 
@@ -280,18 +270,14 @@ async fn live(
     args: &Chaos,
     global: &GlobalArgs,
     launch: Option<Launch>,
+    subject: Subject,
     planned: Option<PlannedRun>,
     command: Option<ClientCommand<'_>>,
 ) -> Result<(), CliError> {
-    let has_operator = planned
-        .as_ref()
-        .is_some_and(|it| it.subject().has_operator());
     // A command may use any key.
     let prefix = prefix(launch.as_ref().filter(|_| command.is_none()))?;
-    let interrupted = listen_for_interrupt(
-        global,
-        interrupt_message(launch.is_some(), has_operator, &prefix, global),
-    )?;
+    let last_message = interrupt_message(launch.is_some(), subject.has_operator(), &prefix, global);
+    let interrupted = listen_for_interrupt(global, last_message)?;
     let command =
         command.map(|command| launch.as_ref().map_or(command, |launch| command.on(launch)));
     let booted = match launch.clone() {
@@ -316,11 +302,8 @@ async fn live(
             Some(planned) => planned,
             None => {
                 let config = ClusterConfig::fetch(&control).await;
-                PlannedRun::announce(
-                    args,
-                    global,
-                    config.map_err(|it| PlayError(describe_error(it)))?,
-                )?
+                let config = config.map_err(|it| PlayError(describe_error(it)))?;
+                PlannedRun::announce(args, global, config)?
             }
         };
         let live = live_run(global, &planned, control.clone(), prefix, interrupted);
@@ -402,7 +385,7 @@ fn prefix(launch: Option<&Launch>) -> Result<String, CliError> {
 /// keeps its faults and keys.
 fn interrupt_message(
     is_temporary: bool,
-    is_attached: bool,
+    has_operator: bool,
     prefix: &str,
     global: &GlobalArgs,
 ) -> String {
@@ -412,7 +395,7 @@ fn interrupt_message(
     let left = match (is_temporary, prefix) {
         (true, "") => String::new(),
         (true, prefix) => format!("; keys that begin with {prefix} remain in its --data-dir"),
-        (false, prefix) if is_attached => format!("; keys that begin with {prefix} remain"),
+        (false, prefix) if has_operator => format!("; keys that begin with {prefix} remain"),
         (false, prefix) => format!(
             "; faults may still be active (to end them: {heal}), nodes may be dead ({revive}) or removed \
         ({add}), and keys that begin with {prefix} remain"

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::base::text::clean;
-use crate::base::types::{Config, Mode, RaftOptions};
 use crate::cli::judge::chaos::{Chaos, FAULTS, report};
 use crate::cli::judge::sim::search_config::format_kinds;
 use crate::cli::shared::args::seed_or_random;
@@ -25,12 +24,8 @@ use crate::trials::harness::recorded_run::RecordedRun;
 /// The configuration of the cluster under test.
 pub(super) struct ClusterConfig {
     nodes: usize,
-    mode: Mode,
-    raft_options: RaftOptions,
-    heartbeat: Duration,
-    election_timeout: Duration,
-    write_timeout: Duration,
-    snapshot_every: Option<usize>,
+    /// Only its mode and its timers count.
+    options: ClusterOptions,
     /// `None`: the built-in store.
     pub(super) store: Option<StoreInfo>,
 }
@@ -41,12 +36,7 @@ impl ClusterConfig {
         let layout = ClusterLayout::from_options(options)?;
         Ok(ClusterConfig {
             nodes: layout.nodes.len(),
-            mode: options.mode,
-            raft_options: options.raft,
-            heartbeat: options.heartbeat,
-            election_timeout: options.election_timeout,
-            write_timeout: options.write_timeout,
-            snapshot_every: options.snapshot_every,
+            options: options.clone(),
             store: None,
         })
     }
@@ -55,23 +45,26 @@ impl ClusterConfig {
         let info = control.info().await?;
         Ok(ClusterConfig {
             nodes: info.nodes.len(),
-            mode: Mode {
-                election: info.mode.election,
-                replication: info.mode.replication,
+            // The control API reports no further options.
+            options: ClusterOptions {
+                mode: info.mode.mode(),
+                heartbeat: Duration::from_millis(info.heartbeat_ms),
+                election_timeout: Duration::from_millis(info.election_timeout_ms),
+                ..ClusterOptions::default()
             },
-            raft_options: RaftOptions::default(),
-            heartbeat: Duration::from_millis(info.heartbeat_ms),
-            election_timeout: Duration::from_millis(info.election_timeout_ms),
-            // The control API does not report these.
-            write_timeout: Config::WRITE_TIMEOUT,
-            snapshot_every: None,
             store: control.store().await?,
         })
     }
 
+    fn subject(&self) -> Subject {
+        Subject::of(self.store.as_ref())
+    }
+
     /// The plan generator decides this for an engine.
     fn allows(&self, kind: FaultKind) -> bool {
-        kind != FaultKind::Membership || self.store.is_some() || self.mode.is_linearizable()
+        kind != FaultKind::Membership
+            || self.subject().is_behind_gateway()
+            || self.options.mode.is_linearizable()
     }
 }
 
@@ -149,7 +142,7 @@ const MAX_NODES: usize = 200;
 
 fn check_limits(args: &Chaos, config: &ClusterConfig) -> Result<(), CliError> {
     let operations = args
-        .rate(Subject::of(config.store.as_ref()))
+        .rate(config.subject())
         .saturating_mul(args.time.as_secs());
     if operations > MAX_OPERATIONS {
         let message =
@@ -182,17 +175,17 @@ fn plan_options(args: &Chaos, config: &ClusterConfig) -> plan_generator::ChaosOp
     faults.retain(|kind| config.allows(*kind));
     plan_generator::ChaosOptions {
         nodes: config.nodes,
-        mode: config.mode,
-        safeguards: config.raft_options,
-        heartbeat: config.heartbeat,
-        election_timeout: config.election_timeout,
-        write_timeout: config.write_timeout,
-        snapshot_every: config.snapshot_every,
+        mode: config.options.mode,
+        safeguards: config.options.raft,
+        heartbeat: config.options.heartbeat,
+        election_timeout: config.options.election_timeout,
+        write_timeout: config.options.write_timeout,
+        snapshot_every: config.options.snapshot_every,
         faults,
         targets: args.target.clone(),
         time: args.time.as_micros() as u64,
         clients: args.clients().into(),
-        rate: args.rate(Subject::of(config.store.as_ref())),
+        rate: args.rate(config.subject()),
         keys: args.keys.into(),
         expect: args.expect,
     }

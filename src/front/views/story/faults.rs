@@ -9,8 +9,7 @@ use crate::front::views::story::{Narrator, SentenceKind};
 use crate::model::faults::{Direction, Fault, fault_text, of_nodes};
 use crate::model::plan::{AdminOperation, NodeIndex, node_indexes};
 use crate::replica::protocol::Reply;
-use crate::sim::TraceEventKind;
-use crate::sim::words;
+use crate::sim::{TraceEventKind, words};
 
 /// The active faults, and the open request of an operator.
 #[derive(Default)]

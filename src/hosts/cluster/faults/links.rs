@@ -92,7 +92,7 @@ impl ClusterCore {
 
     pub(super) fn check_hold(&self, hold: Hold) -> Result<(), EngineError> {
         let refusal = self.host()?.store().and_then(|store| {
-            let why = store.capabilities.hold_refusal(hold)?;
+            let why = store.hold_refusal(hold)?;
             Some(format!("{} cannot have this fault: {why}", store.engine))
         });
         refusal.map_or(Ok(()), |why| Err(EngineError::Unsupported(why)))

@@ -206,7 +206,7 @@ impl ClusterCore {
         let Some(store) = self.host()?.store() else {
             return Ok(());
         };
-        match store.capabilities.refusal(fault) {
+        match store.refusal(fault) {
             Some(why) => Err(EngineError::Unsupported(format!(
                 "{} cannot have this fault: {why}",
                 store.engine

@@ -90,7 +90,7 @@ impl ClusterCore {
             return Err(EngineError::Unsupported(why.to_owned()));
         }
         if let Some(store) = self.host()?.store()
-            && let Some(why) = store.capabilities.trigger_refusal(trigger.at)
+            && let Some(why) = store.trigger_refusal(trigger.at)
         {
             return Err(EngineError::Unsupported(format!(
                 "{} cannot have this trigger: {why}",

@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use super::Env;
 use super::service::Build;
 use super::variables::Interpolator;
-use super::{paths, patterns};
+use super::{Env, paths, patterns};
 
 const MAX_INSTRUCTIONS: usize = 500;
 /// Each stage can double the copies of the one before.

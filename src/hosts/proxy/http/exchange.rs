@@ -11,9 +11,8 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use super::framing::{Frame, Framing, Reader, RequestHead, Stop};
-use crate::base::own_connections;
-use crate::base::task;
 use crate::base::types::NodeId;
+use crate::base::{own_connections, task};
 use crate::hosts::cluster::holds::Held;
 use crate::hosts::proxy::Proxy;
 use crate::hosts::proxy::front::Route;

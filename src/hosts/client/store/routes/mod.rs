@@ -23,10 +23,9 @@ use crate::base::event::event_text::Lang;
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::hosts::client::data::{RequestError, WriteOptions, WriteOutcome};
-use crate::hosts::client::store::ProbeFailure;
 use crate::hosts::client::store::bytes::{compact, from_stored};
 use crate::hosts::client::store::{
-    Page, RawEntry, ReadResult, Scan, StoreClient, WriteResult, unsupported,
+    Page, ProbeFailure, RawEntry, ReadResult, Scan, StoreClient, WriteResult, unsupported,
 };
 use crate::model::wire::data::{Consistency, NodeStatus};
 use crate::model::wire::store::ClientCapabilities;
