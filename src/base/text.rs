@@ -84,6 +84,28 @@ pub(crate) fn wrap(line: &str, width: usize) -> String {
     wrapped
 }
 
+/// Fills lines of at most `width` characters with words; a longer word stays whole. The first line begins with `start`,
+/// and the others with `indent`.
+pub(crate) fn fill_lines<'a>(
+    words: impl Iterator<Item = &'a str>,
+    start: &str,
+    indent: &str,
+    width: usize,
+) -> Vec<String> {
+    let mut lines = vec![start.to_owned()];
+    for word in words {
+        match lines.last_mut() {
+            Some(line) if line.is_empty() => line.push_str(word),
+            Some(line) if line.chars().count() + word.chars().count() < width => {
+                line.push(' ');
+                line.push_str(word);
+            }
+            _ => lines.push(format!("{indent}{word}")),
+        }
+    }
+    lines
+}
+
 /// Splits a line into words. A command such as `cluster heal cut-1` is one word, so that it can be copied.
 fn unbroken(line: &str) -> Vec<String> {
     const PROGRAMS: [&str; 6] = ["cluster", "chmod", "mkdir", "mv", "rm", "truncate"];
@@ -158,6 +180,12 @@ pub fn format_count(number: impl TryInto<u64>, singular: &str, plural: &str) -> 
     let number = number.try_into().unwrap_or(u64::MAX);
     let noun = if number == 1 { singular } else { plural };
     format!("{} {noun}", format_number(number))
+}
+
+/// Returns the items with `separator` between them.
+pub(crate) fn join(items: impl IntoIterator<Item: ToString>, separator: &str) -> String {
+    let texts: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
+    texts.join(separator)
 }
 
 /// Joins names: `a`, `a and b`, `a, b and c`.

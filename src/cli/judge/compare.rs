@@ -10,6 +10,7 @@ use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::task;
+use crate::base::text::join;
 use crate::base::types::Mode;
 use crate::cli::shared::args::duration;
 use crate::cli::shared::command_line::{CommandLine, format_duration};
@@ -75,10 +76,8 @@ fn pair(text: &str) -> Result<Choice, String> {
     }
     let spaced = text.replace(' ', "").replace('+', " + ");
     spaced.parse().map(Choice::Pair).map_err(|()| {
-        let known: Vec<String> = Mode::all()
-            .map(|mode| mode.to_string().replace(' ', ""))
-            .collect();
-        format!("write one of {}, {MULTI_LEADER}", known.join(", "))
+        let known = Mode::all().map(|mode| mode.to_string().replace(' ', ""));
+        format!("write one of {}, {MULTI_LEADER}", join(known, ", "))
     })
 }
 
@@ -312,10 +311,9 @@ fn show(
 }
 
 fn repeat_command(args: &Compare) -> String {
-    let nodes: Vec<String> = args.nodes.iter().map(u8::to_string).collect();
     let mut command = CommandLine::new("compare")
         .flag("sim", args.sim)
-        .option_unless_default("nodes", nodes.join(","), "3".to_owned())
+        .option_unless_default("nodes", join(&args.nodes, ","), "3".to_owned())
         .option_unless_default("seeds", args.seeds, 20);
     for choice in &args.only {
         command = match choice {

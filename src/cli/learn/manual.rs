@@ -5,7 +5,7 @@ use clap::Args;
 use clap_complete::{ArgValueCandidates, CompletionCandidate};
 use serde::Serialize;
 
-use crate::base::text::clean_lines;
+use crate::base::text::{clean_lines, join};
 use crate::cli::shared::{CliError, GlobalArgs, out};
 
 /// List the pages of the manual, or print one
@@ -113,18 +113,9 @@ fn no_page(wanted: &str) -> CliError {
         .filter(|(count, _)| *count > 0 && !word.is_empty())
         .collect();
     mentions.sort();
-    let most: Vec<&str> = mentions
-        .iter()
-        .rev()
-        .take(3)
-        .map(|(_, topic)| *topic)
-        .collect();
-    let hint = match most.is_empty() {
-        true => "to list all pages: cluster manual".to_owned(),
-        false => format!(
-            "these mention it: {}; to list all pages: cluster manual",
-            most.join(", ")
-        ),
-    };
-    error.hint(hint)
+    let most = mentions.iter().rev().take(3).map(|(_, topic)| topic);
+    error.hint(match join(most, ", ").as_str() {
+        "" => "to list all pages: cluster manual".to_owned(),
+        most => format!("these mention it: {most}; to list all pages: cluster manual"),
+    })
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use comfy_table::CellAlignment;
 
-use crate::base::text::format_number;
+use crate::base::text::{fill_lines, format_number, join};
 use crate::front::views::lanes::escape;
 use crate::front::views::page::{Tone, html_header, html_start, paragraphs};
 use crate::front::views::table::{fitted, plain_table};
@@ -239,25 +239,13 @@ fn aligned_table(
     }
     // The last columns say least.
     let table = fitted(table, width, (3..heads.len()).rev());
-    let lines: Vec<&str> = table.lines().map(str::trim_end).collect();
-    lines.join("\n")
+    join(table.lines().map(str::trim_end), "\n")
 }
 
 /// Formats a sentence as a list item, in lines of at most 100 characters, or of `width` if that is less.
 fn list_item(sentence: &str, width: Option<usize>) -> String {
     let width = width.map_or(100, |width| width.min(100));
-    let mut text = String::new();
-    let mut line = "·".to_owned();
-    for word in sentence.split(' ') {
-        if line.chars().count() + 1 + word.chars().count() > width {
-            text.push_str(&line);
-            text.push('\n');
-            line = " ".to_owned();
-        }
-        line.push(' ');
-        line.push_str(word);
-    }
-    text + &line + "\n"
+    fill_lines(sentence.split(' '), "·", "  ", width).join("\n") + "\n"
 }
 
 fn format_rate(speed: &Speed) -> String {

@@ -1,6 +1,6 @@
 //! Draws the operations of an explanation on the terminal, and describes operations in words.
 
-use crate::base::text::clean;
+use crate::base::text::{clean, join};
 use crate::check::history::{Call, Completion, Operation};
 use crate::check::{Explanation, History};
 
@@ -92,10 +92,7 @@ pub fn describe_explanation(explanation: &Explanation) -> Vec<String> {
         1 => format!("this operation{of_key} cannot have happened"),
         _ => format!("these {count} operations{of_key} fit into {no_order}"),
     }];
-    let names = |positions: &[usize]| {
-        let names: Vec<String> = positions.iter().map(|at| format!("#{}", at + 1)).collect();
-        names.join(", ")
-    };
+    let names = |positions: &[usize]| join(positions.iter().map(|at| format!("#{}", at + 1)), ", ");
     let position = |number: &usize| operations.iter().position(|other| other == number);
     let order: Vec<usize> = explanation.order.iter().filter_map(position).collect();
     let left_over: Vec<usize> = (0..count).filter(|at| !order.contains(at)).collect();

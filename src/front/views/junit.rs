@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::base::text::join;
 use crate::front::views::lanes;
 
 pub(crate) struct TestCase {
@@ -55,12 +56,7 @@ fn element(suite: &str, case: &TestCase) -> String {
         Outcome::Skipped => "skipped",
     };
     let message = escape(&case.message);
-    let details = case
-        .details
-        .lines()
-        .map(escape)
-        .collect::<Vec<_>>()
-        .join("\n");
+    let details = join(case.details.lines().map(escape), "\n");
     format!("{start}>\n      <{tag} message=\"{message}\">{details}</{tag}>\n    </testcase>\n")
 }
 

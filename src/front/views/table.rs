@@ -6,7 +6,7 @@ use comfy_table::{CellAlignment, ColumnConstraint, ContentArrangement, Table};
 
 use crate::base::event::event_text::lost_keys;
 use crate::base::shell::CommandLine;
-use crate::base::text::{clean, join_names};
+use crate::base::text::{clean, join, join_names};
 use crate::base::types::NodeId;
 use crate::front::views::faults;
 use crate::model::wire::control::{ClusterStatus, GoneEntries, NodeRow, NodeState, RecordingReach};
@@ -184,14 +184,8 @@ fn describe_engine(store: &StoreInfo, reach: Option<&RecordingReach>) -> String 
 
 /// Lists the sites as `cluster partition` takes them.
 pub(crate) fn describe_sites(store: &StoreInfo) -> String {
-    let names = |site: &Vec<NodeId>| {
-        site.iter()
-            .map(NodeId::as_str)
-            .collect::<Vec<_>>()
-            .join(",")
-    };
-    let sites: Vec<String> = store.sites.iter().map(names).collect();
-    clean(&format!("sites: {}", sites.join(" / ")))
+    let sites = store.sites.iter().map(|site| join(site, ","));
+    clean(&format!("sites: {}", join(sites, " / ")))
 }
 
 fn recorded(reach: &RecordingReach) -> String {
@@ -328,8 +322,7 @@ pub fn gone_entries(gone: &GoneEntries) -> String {
 pub(crate) fn gone_entries_with(gone: &GoneEntries, name_cluster: FormatCommand) -> String {
     let down = name_cluster(CommandLine::new("down"));
     let up = name_cluster(CommandLine::new("up").option("data-dir", "old"));
-    let nodes: Vec<String> = gone.nodes.iter().map(|id| clean(id.as_str())).collect();
-    let (first, nodes) = (gone.first, nodes.join(", "));
+    let (first, nodes) = (gone.first, clean(&join(&gone.nodes, ", ")));
     match gone.last {
         Some(last) => format!(
             "✗ lost: log positions {first} to {last}, which may hold acknowledged writes: only the lost disks \
@@ -415,8 +408,7 @@ pub fn ago(timestamp: &str) -> String {
 /// Formats the two largest units of a duration: `3m 12s`.
 fn roughly(time: Duration) -> String {
     let text = humantime::format_duration(Duration::from_secs(time.as_secs())).to_string();
-    let parts: Vec<&str> = text.split(' ').take(2).collect();
-    parts.join(" ")
+    join(text.split(' ').take(2), " ")
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use futures_util::{StreamExt, stream};
 
 use crate::base::event::event_text::split_crash;
 use crate::base::shell::{self, CommandLine};
+use crate::base::text::join;
 use crate::base::types::{ClusterId, Election, LeaderTerm, Mode, NodeId, Replication};
 use crate::hosts::client::data::{DataClient, RequestError};
 use crate::model::engine::DesiredState;
@@ -307,14 +308,11 @@ fn warnings(status: &ClusterStatus, cluster: Option<&str>) -> Vec<String> {
     let leader_terms = leaders(rows);
     let mixed_clusters = mixed_clusters(rows);
     if leader_terms.len() > 1 && mixed_clusters.is_none() {
-        let list: Vec<String> = leader_terms
-            .iter()
-            .map(|leader_term| format!("{} (term {})", leader_term.leader, leader_term.term))
-            .collect();
+        let describe = |one: &LeaderTerm| format!("{} (term {})", one.leader, one.term);
         warnings.push(format!(
             "{} nodes claim to lead: {}; writes to all but one of them will be lost",
             leader_terms.len(),
-            list.join(", ")
+            join(leader_terms.iter().map(describe), ", ")
         ));
     }
     let voters: Vec<&NodeRow> = status.voters().collect();
@@ -359,10 +357,9 @@ fn warnings(status: &ClusterStatus, cluster: Option<&str>) -> Vec<String> {
     let modes = rows.iter().filter_map(NodeRow::detail);
     let modes: BTreeSet<&str> = modes.map(|detail| detail.mode.as_str()).collect();
     if modes.len() > 1 {
-        let list: Vec<&str> = modes.into_iter().collect();
         warnings.push(format!(
             "the nodes run in different modes and reject each other's messages: {}",
-            list.join("; ")
+            join(modes, "; ")
         ));
     }
     warnings.extend(mixed_clusters);

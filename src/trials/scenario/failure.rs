@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::base::event::event_text::Lang;
+use crate::base::text;
 use crate::base::types::NodeId;
 use crate::check::history::{Call, Completion};
 use crate::model::plan::Micros;
@@ -91,13 +92,7 @@ impl Narration {
     }
 
     pub(super) fn join(parts: &[Narration], separator: &str) -> Narration {
-        let join = |lang| {
-            parts
-                .iter()
-                .map(|part| part.text(lang))
-                .collect::<Vec<_>>()
-                .join(separator)
-        };
+        let join = |lang| text::join(parts.iter().map(|part| part.text(lang)), separator);
         both(join(Lang::En), join(Lang::Fr))
     }
 }

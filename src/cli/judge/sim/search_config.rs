@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use clap::ValueEnum;
 
+use crate::base::text::join;
 use crate::cli::judge::sim::Sim;
 use crate::cli::shared::CliError;
 use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
@@ -44,11 +45,8 @@ pub(crate) fn faults(text: &str) -> Result<FaultKinds, String> {
     }
     let kinds = text.split(',').map(|name| {
         FaultKind::from_str(name.trim(), true).map_err(|_| {
-            let known: Vec<String> = FaultKind::ALL.iter().map(|kind| name_of(*kind)).collect();
-            format!(
-                "{name:?} is not a kind of fault; write {}, all or none",
-                known.join(", ")
-            )
+            let known = join(FaultKind::ALL.map(name_of), ", ");
+            format!("{name:?} is not a kind of fault; write {known}, all or none")
         })
     });
     let mut kinds = kinds.collect::<Result<Vec<FaultKind>, String>>()?;
@@ -62,10 +60,7 @@ pub(crate) fn format_kinds(kinds: &[FaultKind]) -> String {
     match kinds.len() {
         0 => "none".to_owned(),
         n if n == FaultKind::ALL.len() => "all".to_owned(),
-        _ => {
-            let names: Vec<String> = kinds.iter().map(|kind| name_of(*kind)).collect();
-            names.join(",")
-        }
+        _ => join(kinds.iter().copied().map(name_of), ","),
     }
 }
 

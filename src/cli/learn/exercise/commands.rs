@@ -2,10 +2,11 @@
 
 use serde_json::Value as Json;
 
+use crate::base::text::join;
 use crate::base::types::{Config, Mode, RaftOptions};
 use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
 use crate::cli::shared::mode_args::ModeFlags;
-use crate::model::faults::target::{Target, join};
+use crate::model::faults::target::Target;
 use crate::model::faults::{Direction, DiskDamage, Fault, LinkFault};
 use crate::model::wire::data::Consistency;
 use crate::replica::multi_leader::{Conflicts, Topology};
@@ -148,13 +149,8 @@ fn injection(fault: &Fault) -> Option<CommandLine> {
                 ("all", to) if *one_way => command.arg("to").arg(to),
                 (from, to) => command.arg(from).arg(to).flag("one-way", *one_way),
             };
-            let command = match only.is_empty() {
-                true => command,
-                false => {
-                    let names: Vec<String> = only.iter().copied().map(name_of).collect();
-                    command.option("only", names.join(","))
-                }
-            };
+            let only = join(only.iter().copied().map(name_of), ",");
+            let command = command.option_unless_default("only", &*only, "");
             let delayed = LinkFault {
                 delay: fault.delay,
                 ..LinkFault::default()

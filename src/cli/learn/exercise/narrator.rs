@@ -4,7 +4,7 @@ use anstyle::Style;
 use tokio::sync::mpsc::Sender;
 
 use crate::base::event::event_text::Lang;
-use crate::base::text::clean_lines;
+use crate::base::text::{clean_lines, fill_lines};
 use crate::base::types::{RaftOptions, Term};
 use crate::cli::learn::exercise::cluster::ExerciseCluster;
 use crate::cli::learn::exercise::commands;
@@ -18,7 +18,7 @@ use crate::trials::harness::cluster_driver::OperationResult;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::scenario::Scenario;
 use crate::trials::scenario::listener::Listener;
-use crate::trials::scenario::script::{Call, ExpectedOperation, Narration, Step, StepAction};
+use crate::trials::scenario::script::{Call, ExpectedOperation, Step, StepAction};
 
 /// What became of the cluster of a scenario.
 pub(super) struct PlayedMode {
@@ -94,7 +94,7 @@ impl Narrator<'_> {
             self.compare().await?;
         }
         if let Some(narration) = &step.narration {
-            out::print(&paragraphs(in_language(narration, self.lang)))?;
+            out::print(&paragraphs(narration.text(self.lang)))?;
         }
         if is_at(steps.first()) {
             type_command(&commands::up(&self.scenario.setup, self.sites))?;
@@ -180,13 +180,6 @@ impl Narrator<'_> {
     }
 }
 
-fn in_language(narration: &Narration, lang: Lang) -> &str {
-    match (lang, &narration.french) {
-        (Lang::Fr, Some(french)) => french,
-        _ => &narration.english,
-    }
-}
-
 /// Prints a command line, as if it was typed.
 fn type_command(command: &CommandLine) -> Result<(), CliError> {
     let strong = Style::new().fg_color(Some(anstyle::AnsiColor::Cyan.into()));
@@ -255,15 +248,5 @@ fn fold(text: &str) -> String {
         text.replace(mark, &mark.replace(' ', "\u{a0}"))
     });
     let text = text.replace("« ", "«\u{a0}");
-    let mut lines = vec![String::from(" ")];
-    for word in text.split(' ') {
-        match lines.last_mut() {
-            Some(line) if line.chars().count() + word.chars().count() < WIDTH => {
-                line.push(' ');
-                line.push_str(word);
-            }
-            _ => lines.push(format!("    {word}")),
-        }
-    }
-    lines.join("\n")
+    fill_lines(text.split(' '), " ", "    ", WIDTH).join("\n")
 }

@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::base::event::event_text::{Lang, say};
-use crate::base::text::{clean, for_terminal};
+use crate::base::text::{clean, for_terminal, join};
 use crate::cli::learn::grade::Grade;
 use crate::cli::shared::command_line::name_of;
 use crate::cli::shared::report::{BROKEN, INTERRUPTED, UNKNOWN};
@@ -221,11 +221,7 @@ impl<'a> Report<'a> {
             Verdict::Unknown,
             Verdict::Skipped,
         ];
-        let counts = counts
-            .into_iter()
-            .filter_map(counted)
-            .collect::<Vec<_>>()
-            .join(", ");
+        let counts = join(counts.into_iter().filter_map(counted), ", ");
         let word = verdict_word(verdict, lang).to_uppercase();
         let seconds = self.began.elapsed().as_secs_f64();
         say!(

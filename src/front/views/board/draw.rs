@@ -5,7 +5,7 @@ use ratatui_core::style::{Color, Modifier, Style};
 use ratatui_core::text::Span;
 
 use crate::base::event::event_text::split_crash;
-use crate::base::text::{clean, format_count, format_number, wrap};
+use crate::base::text::{clean, format_count, format_number, join, wrap};
 use crate::base::types::{NodeId, Role};
 use crate::front::views::board::Board;
 use crate::front::views::board::canvas::Canvas;
@@ -124,11 +124,9 @@ fn headline(board: &Board, mut canvas: Canvas) {
             (format!("♛ {} lead their sites", leaders.join(", ")), LEADER)
         }
         (_, _, several) => {
-            let leaders = several.iter();
-            let leaders = leaders.map(|(id, term)| clean(&visible.leader(id, *term)));
-            let leaders: Vec<String> = leaders.collect();
-            let text = format!("✗ {} leaders: {}", several.len(), leaders.join(", "));
-            (text, DEAD)
+            let leaders = several.iter().map(|(id, term)| visible.leader(id, *term));
+            let leaders = clean(&join(leaders, ", "));
+            (format!("✗ {} leaders: {leaders}", several.len()), DEAD)
         }
     };
     canvas.fill(style);
@@ -207,10 +205,7 @@ fn summary(board: &Board, mut canvas: Canvas) {
 pub(super) fn names(nodes: &[NodeId], others: usize) -> String {
     match nodes.len() {
         all if all == others && all > 1 => "all others".to_owned(),
-        0..=3 => {
-            let names: Vec<String> = nodes.iter().map(|id| clean(id.as_str())).collect();
-            names.join(", ")
-        }
+        0..=3 => clean(&join(nodes, ", ")),
         many => format!("{many} nodes"),
     }
 }

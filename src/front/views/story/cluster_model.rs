@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::base::event::Event;
+use crate::base::text::join;
 use crate::base::types::{DiskId, EntryId, Term};
 use crate::front::views::story::names::{effect, node, nodes, some};
 use crate::model::plan::{NodeIndex, Plan};
@@ -240,10 +241,7 @@ impl<'a> ClusterModel<'a> {
                 None => word.to_owned(),
             }
         };
-        text.split(' ')
-            .map(reword)
-            .collect::<Vec<String>>()
-            .join(" ")
+        join(text.split(' ').map(reword), " ")
     }
 
     /// Whether an entry changes anything. The first entry of a leader does not.

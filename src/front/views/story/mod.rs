@@ -26,6 +26,7 @@ mod recorded;
 mod violation;
 
 use crate::base::event::Event;
+use crate::base::text::fill_lines;
 use crate::base::types::{Election, EntryId, Mode, Replication, Term};
 use crate::model::plan::{NodeIndex, Plan};
 use crate::sim::{TraceEvent, TraceEventKind};
@@ -70,7 +71,9 @@ pub fn story(plan: &Plan, trace: &[TraceEvent]) -> Vec<String> {
     let stamps: Vec<String> = sentences.iter().map(|s| stamp(s.at)).collect();
     let width = stamps.iter().map(|stamp| stamp.len()).max().unwrap_or(0);
     let lines = |(stamp, sentence): (&String, &Sentence)| {
-        let lines = wrapped(&sentence.text, LINE.saturating_sub(width + 2));
+        let words = unbreakable(&sentence.text);
+        let words = words.iter().map(String::as_str);
+        let lines = fill_lines(words, "", "", LINE.saturating_sub(width + 2));
         let stamps = std::iter::once(stamp.as_str()).chain(std::iter::repeat(""));
         let lines = stamps.zip(lines);
         lines
@@ -81,25 +84,6 @@ pub fn story(plan: &Plan, trace: &[TraceEvent]) -> Vec<String> {
 }
 
 const LINE: usize = 112;
-
-/// Wraps text at `width` characters. Longer words stay whole.
-fn wrapped(text: &str, width: usize) -> Vec<String> {
-    let mut lines = vec![String::new()];
-    let mut width_so_far = 0;
-    for word in unbreakable(text) {
-        let length = word.chars().count();
-        if width_so_far > 0 && width_so_far + 1 + length > width {
-            lines.push(String::new());
-            width_so_far = 0;
-        }
-        if let Some(line) = lines.last_mut() {
-            line.push_str(if width_so_far > 0 { " " } else { "" });
-            line.push_str(&word);
-        }
-        width_so_far += length + usize::from(width_so_far > 0);
-    }
-    lines
-}
 
 /// Splits text into words, but keeps a number with its unit.
 fn unbreakable(text: &str) -> Vec<String> {
