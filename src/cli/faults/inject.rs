@@ -371,8 +371,7 @@ pub(crate) struct Resume {
 /// Returns the nodes that were paused as `role`. A paused node has no role, so `resume leader` means the node that
 /// `pause leader` paused.
 async fn paused_by_role(role: &Target, running: &RunningCluster) -> Result<Vec<NodeId>, CliError> {
-    let faults = running.control.faults().await;
-    let faults = faults.map_err(|error| running.to_error(error))?;
+    let faults = running.ask(running.control.faults()).await?;
     let pauses = faults.into_iter().filter(|fault| fault.pauses_as(role));
     let paused: Vec<NodeId> = pauses.flat_map(|fault| fault.affected_nodes).collect();
     match paused.is_empty() {
@@ -402,8 +401,7 @@ pub(crate) async fn resume(args: &Resume, global: &GlobalArgs) -> Result<(), Cli
     }
     let mut all_resumed = Vec::new();
     for node in &nodes {
-        let resumed = running.control.resume(node).await;
-        let resumed = resumed.map_err(|error| running.to_error(error))?;
+        let resumed = running.ask(running.control.resume(node)).await?;
         if !global.json {
             out::print(&match resumed.changed {
                 true => format!("{node} resumed"),
@@ -520,8 +518,7 @@ pub(crate) struct Faults {}
 
 pub(crate) async fn list(_: &Faults, global: &GlobalArgs) -> Result<(), CliError> {
     let running = target::find_running(global)?;
-    let faults = running.control.faults().await;
-    let mut faults = faults.map_err(|error| running.to_error(error))?;
+    let mut faults = running.ask(running.control.faults()).await?;
     if global.json {
         return out::print_json(&FaultList { faults });
     }
@@ -531,11 +528,7 @@ pub(crate) async fn list(_: &Faults, global: &GlobalArgs) -> Result<(), CliError
         false => out::print(&views::faults::table(&faults, out::width()))?,
     }
     if faults.iter().any(|fault| fault.name.starts_with("hold-")) {
-        let holds = running
-            .control
-            .holds()
-            .await
-            .map_err(|error| running.to_error(error))?;
+        let holds = running.ask(running.control.holds()).await?;
         for hold in holds
             .iter()
             .filter(|hold| faults.iter().any(|fault| fault.name == hold.name))
@@ -592,26 +585,16 @@ impl Heal {
         let is_fault = |name: &String| active.iter().any(|fault| fault.name == *name);
         let is_link =
             |a: &String, b: &String| !is_fault(a) && !is_fault(b) && (is_node(a) || is_node(b));
-        let by = "cluster heal".to_owned();
         let between = match self.names.as_slice() {
             [a, b] if is_link(a, b) => a.parse().ok().zip(b.parse().ok()),
             _ => None,
         };
-        match self.names.as_slice() {
-            [] => HealRequest {
-                by,
-                ..HealRequest::default()
-            },
-            _ if between.is_some() => HealRequest {
-                between,
-                by,
-                ..HealRequest::default()
-            },
-            names => HealRequest {
-                names: Some(names.to_vec()),
-                by,
-                ..HealRequest::default()
-            },
+        let names_faults = between.is_none() && !self.names.is_empty();
+        HealRequest {
+            names: names_faults.then(|| self.names.clone()),
+            between,
+            by: "cluster heal".to_owned(),
+            ..HealRequest::default()
         }
     }
 }
@@ -629,8 +612,7 @@ pub(crate) async fn heal(args: &Heal, global: &GlobalArgs) -> Result<(), CliErro
             false => holds.iter().try_for_each(print_hold),
         };
     }
-    let active = running.control.faults().await;
-    let active = active.map_err(|error| running.to_error(error))?;
+    let active = running.ask(running.control.faults()).await?;
     let triggers = trigger::waiting(&running).await?;
     let healed = running.control.heal(&args.request(&active)).await;
     let healed = healed.map_err(|error| request_error(&running, error))?;
@@ -860,8 +842,7 @@ async fn wait_after_fault(
     if !waiting.wait {
         return Ok(());
     }
-    let to_error = |error| running.to_error(error);
-    let info = running.control.info().await.map_err(to_error)?;
+    let info = running.ask(running.control.info()).await?;
     let store = running.store().await?;
     let visible = Visible::of(store.as_ref());
     let quiet_time = match store {
@@ -881,7 +862,7 @@ async fn wait_after_fault(
             );
             return Err(CliError::new("timeout", message).suggest("see", CommandLine::new("watch")));
         }
-        let events = running.control.events(seq, false).await.map_err(to_error)?;
+        let events = running.ask(running.control.events(seq, false)).await?;
         for record in events.collect().await {
             seq = record.seq;
             if is_leadership_change(&record.event) {

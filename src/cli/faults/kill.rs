@@ -118,15 +118,15 @@ async fn run(args: &Nodes, global: &GlobalArgs, change: NodeChange) -> Result<()
     let chosen = choose(args, &running, change).await?;
     let limit = Deadline::new(args.timeout);
     let change_node = async |node: &NodeId| {
-        let changing = async {
+        let changing = running.ask(async {
             match change {
                 NodeChange::Kill(damage) => running.control.kill(node, damage).await,
                 NodeChange::Revive { force_voter } => {
                     running.control.revive(node, force_voter).await
                 }
             }
-        };
-        let changed = match args.wait {
+        });
+        match args.wait {
             true => timeout_at(limit.deadline, changing).await.map_err(|_| {
                 let what = if change.kills() { "killed" } else { "revived" };
                 let message =
@@ -136,8 +136,7 @@ async fn run(args: &Nodes, global: &GlobalArgs, change: NodeChange) -> Result<()
                     .suggest("a fault may slow its disk, see", CommandLine::new("faults"))
             })?,
             false => changing.await,
-        };
-        changed.map_err(|error| running.to_error(error))
+        }
     };
     // The processes of one node may wait for those of another.
     let is_engine = !running.subject().await?.is_in_process();

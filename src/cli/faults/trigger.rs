@@ -120,11 +120,7 @@ async fn fired(
 ) -> Result<TriggerState, CliError> {
     let began = Instant::now();
     loop {
-        let triggers = running
-            .control
-            .triggers()
-            .await
-            .map_err(|error| running.to_error(error))?;
+        let triggers = running.ask(running.control.triggers()).await?;
         match triggers.into_iter().find(|trigger| trigger.name == name) {
             None => {
                 return Err(CliError::new(
@@ -147,8 +143,7 @@ async fn fired(
 }
 
 async fn list(running: &RunningCluster, global: &GlobalArgs) -> Result<(), CliError> {
-    let triggers = running.control.triggers().await;
-    let triggers = triggers.map_err(|error| running.to_error(error))?;
+    let triggers = running.ask(running.control.triggers()).await?;
     if global.json {
         out::print_json(&TriggerList { triggers })
     } else if triggers.is_empty() {
@@ -161,8 +156,7 @@ async fn list(running: &RunningCluster, global: &GlobalArgs) -> Result<(), CliEr
 }
 
 pub(crate) async fn waiting(running: &RunningCluster) -> Result<Vec<TriggerState>, CliError> {
-    let triggers = running.control.triggers().await;
-    let mut triggers = triggers.map_err(|error| running.to_error(error))?;
+    let mut triggers = running.ask(running.control.triggers()).await?;
     triggers.retain(|trigger| trigger.fired.is_none());
     Ok(triggers)
 }

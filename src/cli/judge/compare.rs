@@ -17,6 +17,7 @@ use crate::cli::shared::command_line::{CommandLine, format_duration};
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::{CliError, GlobalArgs, out, report, temporary_cluster};
 use crate::front::views::compare::{Comparison, page_with, text_with};
+use crate::hosts::client::control::ControlClient;
 use crate::hosts::launch::Nodes;
 use crate::replica::multi_leader::{Conflicts, Topology};
 use crate::trials::compare::findings::Findings;
@@ -163,21 +164,11 @@ async fn measure_sites(
         out::note(global, &format!("two sites: {name}"));
         let setup = compare::setup(mode, sites::NODES);
         let nodes = topology.map_or(Nodes::BuiltIn, Nodes::Sites);
-        let launch = temporary_cluster::launch(nodes, Some(&setup), global);
-        let measured = match TemporaryCluster::boot(launch).await {
-            Ok(booted) => {
-                let measuring =
-                    sites::measure(booted.control.clone(), name.clone(), &setup, args.time);
-                let measured = stop.token.run_until_cancelled(measuring).await;
-                booted.stop().await;
-                measured
-            }
-            Err(error) => Some(Err(error.to_string())),
-        };
-        match measured {
-            Some(Ok(row)) => rows.push(row),
-            Some(Err(why)) => all.unmeasured.push(format!("{name}, two sites: {why}")),
-            None => {
+        let measure = |control| sites::measure(control, name.clone(), &setup, args.time);
+        match on_new_cluster(nodes, &setup, global, stop, measure).await {
+            Ok(Some(row)) => rows.push(row),
+            Err(why) => all.unmeasured.push(format!("{name}, two sites: {why}")),
+            Ok(None) => {
                 all.interrupted = true;
                 break;
             }
@@ -227,8 +218,14 @@ async fn measure(
     stop: &StopSignal,
 ) -> Result<MeasureResult, CliError> {
     let result = match args.sim {
-        true => simulated(args, setup, stop).await?,
-        false => live(args, setup, global, stop).await?,
+        true => {
+            let (setup, seeds, flag) = (*setup, args.seeds, stop.flag.clone());
+            run_blocking(move || compare::simulated(&setup, 0..seeds, &flag)).await?
+        }
+        false => {
+            let measure = |control| compare::live(control, setup, args.time);
+            on_new_cluster(Nodes::BuiltIn, setup, global, stop, measure).await
+        }
     };
     let mut findings = match result {
         Ok(Some(findings)) => findings,
@@ -242,32 +239,21 @@ async fn measure(
     })))
 }
 
-async fn simulated(
-    args: &Compare,
-    setup: &Setup,
-    stop: &StopSignal,
-) -> Result<MeasureResult, CliError> {
-    let (setup, seeds, flag) = (*setup, args.seeds, stop.flag.clone());
-    run_blocking(move || compare::simulated(&setup, 0..seeds, &flag)).await
-}
-
-async fn live(
-    args: &Compare,
+/// Boots a cluster, measures it, and stops it. Returns `None` if it was interrupted.
+async fn on_new_cluster<T, F: Future<Output = Result<T, String>>>(
+    nodes: Nodes,
     setup: &Setup,
     global: &GlobalArgs,
     stop: &StopSignal,
-) -> Result<MeasureResult, CliError> {
-    let launch = temporary_cluster::launch(Nodes::BuiltIn, Some(setup), global);
-    let booted = match TemporaryCluster::boot(launch).await {
-        Ok(booted) => booted,
-        Err(error) => return Ok(Err(error.to_string())),
-    };
-    let findings = tokio::select! {
-    findings = compare::live(booted.control.clone(), setup, args.time) => Some(findings),
-    () = stop.token.cancelled() => None,
-    };
+    measure: impl FnOnce(ControlClient) -> F,
+) -> Result<Option<T>, String> {
+    let launch = temporary_cluster::launch(nodes, Some(setup), global);
+    let booted = TemporaryCluster::boot(launch).await;
+    let booted = booted.map_err(|error| error.to_string())?;
+    let measuring = measure(booted.control.clone());
+    let measured = stop.token.run_until_cancelled(measuring).await;
     booted.stop().await;
-    Ok(findings.transpose())
+    measured.transpose()
 }
 
 /// Runs a long computation on a thread of its own, so that it does not block the nodes.

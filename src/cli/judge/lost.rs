@@ -56,8 +56,7 @@ pub(crate) async fn run(args: &Lost, global: &GlobalArgs) -> Result<(), CliError
         Some(store) => Some(await_check(&running, store).await?),
         None => None,
     };
-    let lost = running.control.lost(key.as_ref()).await;
-    let lost = lost.map_err(|error| running.to_error(error))?;
+    let lost = running.ask(running.control.lost(key.as_ref())).await?;
     let report = Report { lost, unchecked };
     if global.json {
         return out::print_json(&report);
@@ -93,8 +92,7 @@ async fn await_check(
     }
     let deadline = Instant::now() + CHECK_TIME;
     loop {
-        let writes = running.control.unchecked_writes().await;
-        let writes = writes.map_err(|error| running.to_error(error))?;
+        let writes = running.ask(running.control.unchecked_writes()).await?;
         let writes = writes.ok_or_else(|| refuse("the recipe names no store client"))?;
         if writes.waiting == 0 || Instant::now() >= deadline {
             return Ok(writes);

@@ -45,7 +45,12 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     }
     let name = global.cluster.clone().unwrap_or_default();
     let log = NewLog::create(&name)?;
-    let mut child = spawn(&log)?;
+    let arguments = std::env::args_os()
+        .skip(1)
+        .filter(|argument| argument != "--detach");
+    let mut child = background_command(&log)
+        .and_then(|mut command| command.args(arguments).stdin(Stdio::null()).spawn())
+        .map_err(|error| CliError::system("cannot start in the background", &error))?;
     let named = GlobalArgs {
         cluster: Some(name),
         quiet: true,
@@ -70,12 +75,14 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
             }
         };
         match observed {
-            StartupState::Ready(running, store, status) => break (running, store, status),
-            StartupState::Leaderless(running, store, status) => {
+            Some((running, store, status)) if has_started(&status, store.as_ref()) => {
+                break (running, store, status);
+            }
+            Some((running, store, status)) => {
                 let waited = answering_since.get_or_insert_with(Instant::now).elapsed();
-                match own_failover(store.as_deref()) {
+                match own_failover(store.as_ref()) {
                     Some(failover) if waited > 2 * failover => {
-                        return Err(no_election_error(&running, store.as_deref(), status));
+                        return Err(no_election_error(&running, store.as_ref(), status));
                     }
                     None if waited > leader_timeout(&status) => {
                         return Err(no_leader_error(&running, &status));
@@ -83,13 +90,13 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
                     _ => {}
                 }
             }
-            StartupState::NotRunning if began.elapsed() > boot_limit => {
+            None if began.elapsed() > boot_limit => {
                 let _ = child.kill();
                 let message = format!("the cluster did not start within {boot_limit:?}");
                 return Err(CliError::new("boot-failed", message)
                     .hint(format!("see its log: {}", log.path().display())));
             }
-            StartupState::NotRunning => {}
+            None => {}
         }
         if subject.is_users_program()
             && began.elapsed() > NOTE_DELAY
@@ -136,7 +143,7 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
         }
     }
     for node in &state.nodes {
-        out::print(&format!("  {}", addresses(node, store.as_deref())))?;
+        out::print(&format!("  {}", addresses(node, store.as_ref())))?;
     }
     out::print(&format!("  {}", control_address(state)))?;
     let data = match &up.data_dir {
@@ -167,68 +174,41 @@ async fn stop(child: &mut Child) {
     }
 }
 
-fn spawn(log: &NewLog) -> Result<Child, CliError> {
-    let start_error = |error| CliError::system("cannot start in the background", &error);
-    let out = log.writer().map_err(start_error)?;
-    let errors = log.writer().map_err(start_error)?;
-    let program = std::env::current_exe().map_err(start_error)?;
-    let arguments = std::env::args_os()
-        .skip(1)
-        .filter(|argument| argument != "--detach");
-    Command::new(program)
-        .args(arguments)
+/// Prepares a start of this program in the background, with its output in `log`.
+pub(super) fn background_command(log: &NewLog) -> std::io::Result<Command> {
+    let mut command = Command::new(std::env::current_exe()?);
+    command
         .env(DETACHED, log.name())
-        .stdin(Stdio::null())
-        .stdout(out)
-        .stderr(errors)
+        .stdout(log.writer()?)
+        .stderr(log.writer()?)
         // Its own process group does not receive the Ctrl-C of this terminal.
-        .process_group(0)
-        .spawn()
-        .map_err(start_error)
+        .process_group(0);
+    Ok(command)
 }
 
-enum StartupState {
-    NotRunning,
-    /// The control server answers, but there is no leader yet.
-    Leaderless(RunningCluster, Option<Box<StoreInfo>>, ClusterStatus),
-    /// All nodes follow one leader.
-    Ready(RunningCluster, Option<Box<StoreInfo>>, ClusterStatus),
-}
-
-async fn observe(named: &GlobalArgs, pid: u32) -> StartupState {
+/// Returns `None` until the control server of the process `pid` answers.
+async fn observe(
+    named: &GlobalArgs,
+    pid: u32,
+) -> Option<(RunningCluster, Option<StoreInfo>, ClusterStatus)> {
     let running = target::find_running(named).ok();
-    let Some(running) = running.filter(|running| running.state.pid == pid) else {
-        return StartupState::NotRunning;
-    };
-    let Ok(status) = running.control.status().await else {
-        return StartupState::NotRunning;
-    };
-    let Ok(store) = running.store().await else {
-        return StartupState::NotRunning;
-    };
+    let running = running.filter(|running| running.state.pid == pid)?;
+    let status = running.control.status().await.ok()?;
+    let store = running.store().await.ok()?;
+    Some((running, store, status))
+}
+
+/// Whether all nodes follow one leader.
+fn has_started(status: &ClusterStatus, store: Option<&StoreInfo>) -> bool {
     // A silent node may still be starting.
-    if is_ready(&status, store.as_ref())
-        && status
-            .nodes
-            .iter()
-            .all(|row| row.state != NodeState::Silent)
-    {
-        StartupState::Ready(running, store.map(Box::new), status)
-    } else {
-        StartupState::Leaderless(running, store.map(Box::new), status)
-    }
+    let is_silent = |row: &NodeRow| row.state == NodeState::Silent;
+    is_ready(status, store) && !status.nodes.iter().any(is_silent)
 }
 
 /// Returns how long to wait for a leader. The wait is short if nodes cannot vote, because they lost their disks or did
 /// not start: then there may never be a leader.
 fn leader_timeout(status: &ClusterStatus) -> Duration {
-    let recovering = |row: &NodeRow| {
-        let detail = row
-            .answer
-            .as_ref()
-            .and_then(|answer| answer.detail.as_ref());
-        detail.is_some_and(|detail| detail.recovering)
-    };
+    let recovering = |row: &NodeRow| row.detail().is_some_and(|detail| detail.recovering);
     let is_missing = |row: &NodeRow| row.state != NodeState::Up;
     if status.nodes.iter().any(recovering) {
         Duration::from_secs(5)

@@ -74,21 +74,14 @@ pub(crate) async fn run(args: &Down, global: &GlobalArgs) -> Result<(), CliError
     if let Some(Ok(last_words)) = log.map(io::read_to_string) {
         repeat_notices(&last_words);
     }
-    if let Some(store) = attached {
-        if global.json {
-            return out::print_json(
-                &serde_json::json!({ "name": name, "pid": pid, "stopped": true, "detached": true }),
-            );
-        }
-        return out::print(&format!(
-            "cluster {name} is detached; {} keeps running, with its data",
-            store.engine
-        ));
-    }
-    match global.json {
-        true => out::print_json(&serde_json::json!({ "name": name, "pid": pid, "stopped": true })),
-        false => out::print(&format!("cluster {name} is down")),
-    }
+    let mut json = serde_json::json!({ "name": name, "pid": pid, "stopped": true });
+    let Some(store) = attached else {
+        return out::print_result(global, &json, &format!("cluster {name} is down"));
+    };
+    json["detached"] = true.into();
+    let engine = store.engine;
+    let text = format!("cluster {name} is detached; {engine} keeps running, with its data");
+    out::print_result(global, &json, &text)
 }
 
 fn is_node(name: &ClusterName, global: &GlobalArgs) -> bool {

@@ -45,23 +45,17 @@ pub(crate) struct Transfer {
 
 pub(crate) async fn add(_: &Add, global: &GlobalArgs) -> Result<(), CliError> {
     let running = target::find_running(global)?;
-    let added = running.control.add().await;
-    let added = added.map_err(|error| running.to_error(error))?;
-    match global.json {
-        true => out::print_json(&added),
-        false => out::print(&format!("{} added at {}", added.id, added.url)),
-    }
+    let added = running.ask(running.control.add()).await?;
+    let text = format!("{} added at {}", added.id, added.url);
+    out::print_result(global, &added, &text)
 }
 
 pub(crate) async fn remove(args: &Remove, global: &GlobalArgs) -> Result<(), CliError> {
     let running = target::find_running(global)?;
     let node = resolve_node(&args.node, &running).await?;
-    let removed = running.control.remove(&node).await;
-    let removed = removed.map_err(|error| running.to_error(error))?;
-    match global.json {
-        true => out::print_json(&removed),
-        false => out::print(&format!("{} removed", removed.node)),
-    }
+    let removed = running.ask(running.control.remove(&node)).await?;
+    let text = format!("{} removed", removed.node);
+    out::print_result(global, &removed, &text)
 }
 
 pub(crate) async fn transfer(args: &Transfer, global: &GlobalArgs) -> Result<(), CliError> {
@@ -70,12 +64,9 @@ pub(crate) async fn transfer(args: &Transfer, global: &GlobalArgs) -> Result<(),
         Some(name) => Some(resolve_node(name, &running).await?),
         None => None,
     };
-    let transferred = running.control.transfer(to.as_ref()).await;
-    let transferred = transferred.map_err(|error| running.to_error(error))?;
-    match global.json {
-        true => out::print_json(&transferred),
-        false => out::print(&format!("{} leads", transferred.leader)),
-    }
+    let transferred = running.ask(running.control.transfer(to.as_ref())).await?;
+    let text = format!("{} leads", transferred.leader);
+    out::print_result(global, &transferred, &text)
 }
 
 /// Returns the node that a name or a role means now.

@@ -23,8 +23,7 @@ pub(crate) struct Open {
 
 pub(crate) async fn run(args: &Open, global: &GlobalArgs) -> Result<(), CliError> {
     let running = target::find_running(global)?;
-    let ticket = running.control.ticket().await;
-    let ticket = ticket.map_err(|error| running.to_error(error))?;
+    let ticket = running.ask(running.control.ticket()).await?;
     let address = format!("{}/#ticket={ticket}", running.state.control);
     if args.print {
         return out::print(&address);

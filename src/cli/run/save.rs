@@ -26,11 +26,10 @@ pub(crate) struct Save {
 pub(crate) async fn run(args: &Save, global: &GlobalArgs) -> Result<(), CliError> {
     out::check_writable(Some(&args.file))?;
     let running = target::find_running(global)?;
-    let recording = running.control.recorded_text(Duration::MAX).await;
-    let recording = recording.map_err(|error| running.to_error(error))?;
+    let recording = running
+        .ask(running.control.recorded_text(Duration::MAX))
+        .await?;
     out::write(&args.file, &page::saved(&recording))?;
-    match global.json {
-        true => out::print_json(&json!({ "saved": args.file })),
-        false => out::print(&format!("saved in {}", args.file.display())),
-    }
+    let text = format!("saved in {}", args.file.display());
+    out::print_result(global, &json!({ "saved": args.file }), &text)
 }

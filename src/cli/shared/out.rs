@@ -55,6 +55,18 @@ pub(crate) fn print_json(value: &impl Serialize) -> Result<(), CliError> {
     print_exactly(&json, safe_json)
 }
 
+/// Prints a result: `json` if `--json` was given, otherwise `text`.
+pub(crate) fn print_result(
+    global: &GlobalArgs,
+    json: &impl Serialize,
+    text: &str,
+) -> Result<(), CliError> {
+    match global.json {
+        true => print_json(json),
+        false => print(text),
+    }
+}
+
 /// Prints a report as one line of JSON. Fields have camel-case names (`leaderChanges`), as in all other JSON. Their old
 /// names (`leader_changes`) remain beside them for good.
 pub(crate) fn print_report(report: &impl Serialize) -> Result<(), CliError> {
@@ -163,7 +175,7 @@ pub(crate) fn warn(text: &str) {
 /// Prints a detail to stderr, if `-v` was given.
 pub(crate) fn detail(global: &GlobalArgs, text: &str) {
     if global.verbose {
-        let _ = writeln!(anstream::stderr().lock(), "{}", safe(text));
+        warn(text);
     }
 }
 

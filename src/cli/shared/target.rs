@@ -100,6 +100,14 @@ fn not_found(error: FindError) -> CliError {
 }
 
 impl RunningCluster {
+    /// Waits for the answer to a request to the control server, and explains a failure.
+    pub(crate) async fn ask<T>(
+        &self,
+        request: impl Future<Output = Result<T, ControlError>>,
+    ) -> Result<T, CliError> {
+        request.await.map_err(|error| self.to_error(error))
+    }
+
     /// Explains why a request to the control server failed.
     pub(crate) fn to_error(&self, error: ControlError) -> CliError {
         let StateFile { name, pid, .. } = &self.state;
@@ -160,10 +168,7 @@ impl RunningCluster {
         if registry::engine(&self.state).is_none() {
             return Ok(None);
         }
-        self.control
-            .store()
-            .await
-            .map_err(|error| self.to_error(error))
+        self.ask(self.control.store()).await
     }
 
     pub(crate) async fn subject(&self) -> Result<Subject, CliError> {
@@ -185,10 +190,7 @@ impl RunningCluster {
     }
 
     pub(crate) async fn status(&self) -> Result<ClusterStatus, CliError> {
-        self.control
-            .status()
-            .await
-            .map_err(|error| self.to_error(error))
+        self.ask(self.control.status()).await
     }
 }
 
@@ -254,10 +256,7 @@ pub(crate) async fn nodes(
 /// Parses `URL` or `NAME=URL`. Without a name, the URL is also the id.
 pub(crate) fn peer(url: &str) -> Result<NodeAddress, CliError> {
     let url = url.trim().trim_end_matches('/');
-    let (name, url) = match url.split_once('=') {
-        Some((name, url)) => (name, url),
-        None => (url, url),
-    };
+    let (name, url) = url.split_once('=').unwrap_or((url, url));
     let host = url.strip_prefix("http://").unwrap_or_default();
     let is_base = !host.is_empty() && !host.contains(['/', '?', '#', ' ', '@']);
     match NodeId::new(name) {

@@ -64,17 +64,10 @@ pub(crate) async fn run(args: &Export, global: &GlobalArgs) -> Result<(), CliErr
         return Ok(());
     };
     let count = source.save(file).await?;
-    if global.json {
-        return out::print_json(
-            &json!({"exported": count, "file": file.to_string_lossy(), "node": source.node.id}),
-        );
-    }
-    out::print(&format!(
-        "{} to {}  ({})",
-        exported(count),
-        file.display(),
-        source.node.id
-    ))
+    let node = &source.node.id;
+    let json = json!({"exported": count, "file": file.to_string_lossy(), "node": node});
+    let text = format!("{} to {}  ({node})", exported(count), file.display());
+    out::print_result(global, &json, &text)
 }
 
 fn exported(count: usize) -> String {

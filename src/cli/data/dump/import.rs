@@ -56,10 +56,8 @@ pub(crate) async fn run(args: &Import, global: &GlobalArgs) -> Result<(), CliErr
     let total = check(&mut lines, &sink, global)?;
     lines.again()?;
     write(&mut lines, &sink, &cluster, total).await?;
-    if global.json {
-        return out::print_json(&json!({ "imported": total }));
-    }
-    out::print(&format!("imported {}", format_count(total, "key", "keys")))
+    let text = format!("imported {}", format_count(total, "key", "keys"));
+    out::print_result(global, &json!({ "imported": total }), &text)
 }
 
 /// Returns the number of entries if `sink` can hold all of them.

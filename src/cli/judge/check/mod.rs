@@ -114,7 +114,7 @@ pub(crate) fn run(args: &Check, global: &GlobalArgs) -> Result<(), CliError> {
             }
         }
     }
-    let worst = [UNUSABLE, BROKEN, UNKNOWN].into_iter();
+    let worst = [UNUSABLE, BROKEN, UNKNOWN];
     match worst.into_iter().find(|exit| exits.contains(exit)) {
         Some(exit) => Err(CliError::silent(exit)),
         None => Ok(()),

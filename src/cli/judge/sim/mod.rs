@@ -130,10 +130,7 @@ fn run_one(
     config: Option<&SearchConfig>,
 ) -> Result<(), CliError> {
     let is_closed = Arc::new(AtomicBool::new(false));
-    let sink: Option<Box<dyn FnMut(TraceEvent) + Send>> = match args.trace {
-        true => Some(trace_printer(is_closed.clone())),
-        false => None,
-    };
+    let sink = args.trace.then(|| trace_printer(is_closed.clone()));
     let outcome = crate::sim::run(plan, sink);
     if args.trace {
         // The trace is the whole output.

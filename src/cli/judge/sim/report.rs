@@ -79,9 +79,9 @@ impl SearchReport<'_> {
         let inspected = self.inspected_run(first, plan)?;
         // Files come first: they are written even if the reader closes stdout. A file that cannot be written does not
         // suppress the report.
-        let written = self
-            .save_run(first, inspected.as_ref())
-            .and_then(|()| self.draw(first, inspected.as_ref()));
+        let written = inspected
+            .as_ref()
+            .map_or(Ok(()), |run| self.write_files(first, run));
         let printed = match self.global.json {
             true => out::print_report(&self.summary(inspected.as_ref())),
             false => self.print(inspected.as_ref()),
@@ -117,8 +117,7 @@ impl SearchReport<'_> {
             (runs, _) => format!("UNDECIDED in {}", format_count(runs, "run", "runs")),
         };
         match self.tally.violations.first() {
-            Some(violation) if violation.is_liveness_violation() => "STUCK".to_owned(),
-            Some(_) => "UNSAFE".to_owned(),
+            Some(violation) => verdict_of(violation).to_uppercase(),
             None if self.is_complete => kept,
             None => format!("interrupted; {kept}"),
         }
@@ -251,11 +250,7 @@ impl SearchReport<'_> {
         let Some(first) = all.first() else {
             return self.print_unbroken(run);
         };
-        let what = if first.is_liveness_violation() {
-            "STUCK"
-        } else {
-            "UNSAFE"
-        };
+        let what = verdict_of(first).to_uppercase();
         out::print(&format!(
             "\n{what}: {} (seed {}, after {:.3} s)",
             first.invariant,
@@ -317,31 +312,27 @@ impl SearchReport<'_> {
         }
     }
 
-    fn draw(
+    /// Writes the files of `--keep` and `--html`.
+    fn write_files(
         &self,
         violation: Option<&SeedViolation>,
-        run: Option<&InspectedRun>,
+        run: &InspectedRun,
     ) -> Result<(), CliError> {
-        let (Some(file), Some(run)) = (&self.args.html, run) else {
-            return Ok(());
-        };
-        let command = self.command(run.plan.seed);
-        run.draw(file, violation, &command, self.global)
-    }
-
-    fn save_run(
-        &self,
-        violation: Option<&SeedViolation>,
-        run: Option<&InspectedRun>,
-    ) -> Result<(), CliError> {
-        let (Some(violation), Some(run)) = (violation, run) else {
-            return Ok(());
-        };
-        if let Some(file) = &self.args.keep {
+        if let (Some(file), Some(violation)) = (&self.args.keep, violation) {
             let command = self.command(violation.seed);
             resume::save_run(file, &command, &violation.invariant, &run.plan)?;
         }
+        if let Some(file) = &self.args.html {
+            run.draw(file, violation, &self.command(run.plan.seed), self.global)?;
+        }
         Ok(())
+    }
+}
+
+fn verdict_of(violation: &SeedViolation) -> &'static str {
+    match violation.is_liveness_violation() {
+        true => "stuck",
+        false => "unsafe",
     }
 }
 
@@ -412,8 +403,7 @@ impl SearchReport<'_> {
                 .config
                 .map_or(String::new(), |config| config.flags.clone()),
             verdict: match tally.violations.first() {
-                Some(found) if found.is_liveness_violation() => "stuck",
-                Some(_) => "unsafe",
+                Some(found) => verdict_of(found),
                 None if stats.undecided > 0 => "undecided",
                 None => "safe",
             },
@@ -460,10 +450,7 @@ impl SearchReport<'_> {
     ) -> ViolationSummary<'a> {
         ViolationSummary {
             seed: violation.seed,
-            verdict: match violation.is_liveness_violation() {
-                true => "stuck",
-                false => "unsafe",
-            },
+            verdict: verdict_of(violation),
             invariant: &violation.invariant,
             what: &violation.what,
             at_ms: violation.at as f64 / 1e3,

@@ -4,8 +4,7 @@ mod access;
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::os::unix::process::CommandExt;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,7 +18,7 @@ use crate::cli::run::up::{self, control_address};
 use crate::cli::shared::args::recording_size;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::report::INTERRUPTED;
-use crate::cli::shared::shutdown_signal::{DETACHED, ShutdownSignal};
+use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::front::views::lines::{EventFormatter, event_line};
 use crate::hosts::cluster::ClusterOptions;
@@ -139,7 +138,7 @@ async fn start(args: &Attach, access: &Access, global: &GlobalArgs) -> Result<St
 
 /// Passes `access` through a pipe: the command line and the environment of a process stay readable while it runs.
 fn spawn(args: &Attach, access: &Access, name: &ClusterName, log: &NewLog) -> io::Result<Child> {
-    let mut command = Command::new(std::env::current_exe()?);
+    let mut command = detach::background_command(log)?;
     for (variable, _) in std::env::vars_os() {
         if variable.as_encoded_bytes().starts_with(b"ETCDCTL_") {
             command.env_remove(variable);
@@ -151,12 +150,7 @@ fn spawn(args: &Attach, access: &Access, name: &ClusterName, log: &NewLog) -> io
         .arg(format!("--control-port={}", args.control_port))
         .arg(format!("--record={}", args.record))
         .arg("--color=never")
-        .env(DETACHED, log.name())
         .stdin(Stdio::piped())
-        .stdout(log.writer()?)
-        .stderr(log.writer()?)
-        // Its own process group does not receive the Ctrl-C of this terminal.
-        .process_group(0)
         .spawn()?;
     match serde_json::to_writer(child.stdin.take().expect("stdin is piped"), access) {
         Err(error) if !error.is_io() => Err(error.into()),

@@ -102,7 +102,7 @@ impl Node {
             return Ok(None);
         };
         let meta = meta::read_meta(&directory.join(self.id.as_str()));
-        let meta = meta.map_err(|error| unreadable(&error))?;
+        let meta = meta.map_err(unreadable)?;
         Ok(meta.and_then(|meta| meta.mode.parse().ok()))
     }
 
@@ -126,14 +126,12 @@ impl Node {
         let is_behind = (is_lost || !is_raft) && config.members.iter().count() > 1;
         let Some(directory) = &self.data_dir else {
             let mut memory = MemoryDisk::new(disk_id);
-            memory
-                .wipe(disk_id, is_behind)
-                .map_err(|error| unreadable(&error))?;
+            memory.wipe(disk_id, is_behind).map_err(unreadable)?;
             return Ok(Box::new(memory));
         };
         let directory = directory.join(self.id.as_str());
         let members: Vec<NodeId> = config.members.iter().cloned().collect();
-        let found = meta::read_meta(&directory).map_err(|error| unreadable(&error))?;
+        let found = meta::read_meta(&directory).map_err(unreadable)?;
         if let Some(meta) = found
             && contradicts_members(&meta.members, &members)
             && !peers.is_spelled_as(&meta.members)
@@ -161,12 +159,12 @@ impl Node {
             wiping: false,
         };
         let files = FileDisk::open(&directory, meta, Io::default());
-        Ok(Box::new(files.map_err(|error| unreadable(&error))?))
+        Ok(Box::new(files.map_err(unreadable)?))
     }
 }
 
 /// Explains why the node's disk cannot be used. The disk was not changed. The other nodes may still have the data.
-fn unreadable(error: &DiskError) -> CliError {
+fn unreadable(error: DiskError) -> CliError {
     match error {
         DiskError::Damaged { .. } => CliError::new("damaged", error.to_string()).hint(
             "nothing was changed; if other nodes have the data, move this node's directory to another place and start the node with --lost-disk: it copies their data",
@@ -174,7 +172,7 @@ fn unreadable(error: &DiskError) -> CliError {
         DiskError::OldCopy { .. } => CliError::new("old-copy", error.to_string()).hint(
             "nothing was changed; put the newer directory back; or move this one to another place and start the node with --lost-disk: it copies the data of the others",
         ),
-        _ => disk_failure(error),
+        _ => disk_failure(&error),
     }
 }
 
@@ -237,11 +235,10 @@ pub(crate) async fn run(node: &Node, global: &GlobalArgs) -> Result<(), CliError
         out::note(global, note);
     }
     let mut disk = node.disk(&config, &peer_list, DiskId(rng.id()))?;
-    let mut recovered = disk.recover().map_err(|error| unreadable(&error))?;
+    let mut recovered = disk.recover().map_err(unreadable)?;
     if node.lost_disk && !recovered.recovering && !peers.is_empty() {
         // An old copy has forgotten votes and entries, as an empty disk has. The mark must outlast this process.
-        disk.write(&[WalOp::Recovering(true)])
-            .map_err(|error| unreadable(&error))?;
+        disk.write(&[WalOp::Recovering(true)]).map_err(unreadable)?;
         recovered.recovering = true;
         events.add(Some(node.id.clone()), Event::Wiped);
     }

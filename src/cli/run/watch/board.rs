@@ -286,7 +286,7 @@ impl Action {
                 (false, None) => format!("{} needed no change", changed.node),
             })
         };
-        done.await.map_err(|error| running.to_error(error))
+        running.ask(done).await
     }
 }
 
@@ -313,11 +313,8 @@ async fn follow(mut running: Arc<RunningCluster>, inputs: Sender<Input>) {
         let past = Start::Ago(Duration::from_secs(past.clamp(5, 60)));
         let connecting = async {
             let store = running.store().await?.map(Box::new);
-            let recording = running
-                .control
-                .recording(last.map_or(past, Start::After))
-                .await;
-            Ok::<_, CliError>((store, recording.map_err(|error| running.to_error(error))?))
+            let recording = running.control.recording(last.map_or(past, Start::After));
+            Ok::<_, CliError>((store, running.ask(recording).await?))
         };
         let error = match connecting.await {
             Ok((store, (header, mut records))) => {

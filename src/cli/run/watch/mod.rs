@@ -67,7 +67,7 @@ pub(crate) async fn watch(args: &Watch, global: &GlobalArgs) -> Result<(), CliEr
             Err(error) => return Err(running.to_error(error)),
         }
     }
-    let mut formatter = event_formatter(&running).await?;
+    let printer = LogPrinter::new(&running, None, global).await?;
     let status = running.status().await?;
     match global.json {
         true => out::print_json(&status)?,
@@ -76,40 +76,13 @@ pub(crate) async fn watch(args: &Watch, global: &GlobalArgs) -> Result<(), CliEr
             status_table(&status, running.store().await?.as_ref(), global)
         ))?,
     }
-    let show = |record: &EventRecord| show(record, &mut formatter, global);
-    follow_while_read(follow(&running, status.last_event, show)).await
+    printer.print_events(&running, status.last_event).await
 }
 
 /// Returns whether the user sees the output in a terminal that can show more than lines, and can press keys.
 fn has_screen() -> bool {
     let is_dumb = std::env::var_os("TERM").is_none_or(|term| term.is_empty() || term == "dumb");
     std::io::stdout().is_terminal() && std::io::stdin().is_terminal() && !is_dumb
-}
-
-/// Returns a formatter with the wording and the language that the cluster itself uses.
-async fn event_formatter(running: &RunningCluster) -> Result<EventFormatter, CliError> {
-    let info = running
-        .control
-        .info()
-        .await
-        .map_err(|error| running.to_error(error))?;
-    let lang = if info.lang == "fr" {
-        Lang::Fr
-    } else {
-        Lang::En
-    };
-    Ok(EventFormatter::new(lang, info.course))
-}
-
-fn show(
-    record: &EventRecord,
-    formatter: &mut EventFormatter,
-    global: &GlobalArgs,
-) -> Result<(), CliError> {
-    match Shown::of(record, formatter, global) {
-        Some(shown) => shown.print(),
-        None => Ok(()),
-    }
 }
 
 /// An event or a line of a process, ready to be printed.
@@ -222,23 +195,13 @@ pub(crate) async fn logs(args: &Logs, global: &GlobalArgs) -> Result<(), CliErro
         Some(name) => Some(resolve_node(name, &running).await?),
         None => None,
     };
-    let formatter = event_formatter(&running).await?;
-    let mut printer = LogPrinter {
-        node,
-        formatter,
-        global,
-    };
-    let (control, failed) = (&running.control, |error| running.to_error(error));
-    let has_output = !args.events && control.store().await.map_err(failed)?.is_some();
-    let past = control
-        .events(0, false)
-        .await
-        .map_err(failed)?
-        .collect()
-        .await;
+    let mut printer = LogPrinter::new(&running, node, global).await?;
+    let control = &running.control;
+    let has_output = !args.events && running.ask(control.store()).await?.is_some();
+    let past = running.ask(control.events(0, false)).await?.collect().await;
     let (mut reader, mut output) = (OutputReader::default(), Vec::new());
     if has_output {
-        output = reader.read(control, global).await.map_err(failed)?;
+        output = running.ask(reader.read(control, global)).await?;
     }
     print_past(args, printer.merge(&past, &output))?;
     let seq = past.last().map_or(0, |record| record.seq);
@@ -247,8 +210,7 @@ pub(crate) async fn logs(args: &Logs, global: &GlobalArgs) -> Result<(), CliErro
     } else if has_output {
         follow_while_read(follow_with_output(&running, seq, reader, printer)).await
     } else {
-        let show = |record: &EventRecord| printer.print(std::slice::from_ref(record), &[]);
-        follow_while_read(follow(&running, seq, show)).await
+        printer.print_events(&running, seq).await
     }
 }
 
@@ -296,6 +258,31 @@ struct LogPrinter<'a> {
 }
 
 impl LogPrinter<'_> {
+    /// Returns a printer with the wording and the language that the cluster itself uses.
+    async fn new<'a>(
+        running: &RunningCluster,
+        node: Option<NodeId>,
+        global: &'a GlobalArgs,
+    ) -> Result<LogPrinter<'a>, CliError> {
+        let info = running.ask(running.control.info()).await?;
+        let lang = if info.lang == "fr" {
+            Lang::Fr
+        } else {
+            Lang::En
+        };
+        Ok(LogPrinter {
+            node,
+            formatter: EventFormatter::new(lang, info.course),
+            global,
+        })
+    }
+
+    /// Prints the events after `seq` as they happen.
+    async fn print_events(mut self, running: &RunningCluster, seq: u64) -> Result<(), CliError> {
+        let show = |record: &EventRecord| self.print(std::slice::from_ref(record), &[]);
+        follow_while_read(follow(running, seq, show)).await
+    }
+
     /// Returns the selected lines with their times. Both lists keep their own order, even if the clock was set back.
     fn merge<'a>(
         &mut self,
