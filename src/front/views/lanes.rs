@@ -34,6 +34,7 @@ pub struct Lanes<'a> {
 /// Escapes text for HTML, in attributes or elsewhere.
 pub(super) fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
+    // Characters that change the writing direction can make one text look like another. `clean` escapes them.
     for c in clean(text).chars() {
         match c {
             '&' => escaped.push_str("&amp;"),
@@ -41,10 +42,6 @@ pub(super) fn escape(text: &str) -> String {
             '>' => escaped.push_str("&gt;"),
             '"' => escaped.push_str("&quot;"),
             '\'' => escaped.push_str("&#39;"),
-            // Characters that change the writing direction can make one text look like another.
-            '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => {
-                escaped.extend(c.escape_unicode());
-            }
             c => escaped.push(c),
         }
     }

@@ -9,8 +9,9 @@ use crate::base::shell::CommandLine;
 use crate::base::text::{clean, join, join_names};
 use crate::base::types::NodeId;
 use crate::front::views::faults;
+use crate::hosts::client::cluster_status::leader_row;
 use crate::model::wire::control::{ClusterStatus, GoneEntries, NodeRow, NodeState, RecordingReach};
-use crate::model::wire::data::{MemberState, NodeDetail};
+use crate::model::wire::data::MemberState;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
 use crate::model::wire::visible::Visible;
@@ -135,10 +136,7 @@ fn headline(status: &ClusterStatus, store: Option<&StoreInfo>) -> String {
     let Some(mode) = &status.info.mode else {
         return head;
     };
-    let mode_name = crate::base::types::Mode {
-        election: mode.election,
-        replication: mode.replication,
-    };
+    let mode_name = mode.mode();
     let storage = status.info.storage.as_deref().unwrap_or("memory");
     let (storage, promise) = (clean(storage), clean(&mode.promise));
     let recorded = status.recording.as_ref().map(recorded);
@@ -213,9 +211,7 @@ fn columns(status: &ClusterStatus, store: Option<&StoreInfo>) -> Vec<Column> {
         is_number,
         cell,
     };
-    let votes = |detail: &NodeDetail| detail.voted_for.is_some();
-    let snapshots = |detail: &NodeDetail| detail.snapshot_index > 0;
-    let any = |test: fn(&NodeDetail) -> bool| status.nodes.iter().filter_map(detail).any(test);
+    let details = || status.nodes.iter().filter_map(NodeRow::detail);
     let mut columns = vec![
         column("", false, |status, row| {
             let leads = status.leader.as_ref() == Some(&row.id) && row.answer.is_some();
@@ -231,19 +227,19 @@ fn columns(status: &ClusterStatus, store: Option<&StoreInfo>) -> Vec<Column> {
             format_id(row.answer.as_ref().and_then(|a| a.leader_id.as_ref()))
         }),
         column("vote", false, |_, row| {
-            format_id(detail(row).and_then(|detail| detail.voted_for.as_ref()))
+            format_id(row.detail().and_then(|detail| detail.voted_for.as_ref()))
         }),
         column("keys", true, |_, row| {
             format_number(row.answer.as_ref().map(|answer| answer.total_keys))
         }),
         column("log", true, |_, row| {
-            format_number(detail(row).map(|detail| detail.last_index))
+            format_number(row.detail().map(|detail| detail.last_index))
         }),
         column("commit", true, |_, row| {
-            format_number(detail(row).map(|detail| detail.commit_index))
+            format_number(row.detail().map(|detail| detail.commit_index))
         }),
         column("snapshot", true, |_, row| {
-            format_number(detail(row).map(|detail| detail.snapshot_index))
+            format_number(row.detail().map(|detail| detail.snapshot_index))
         }),
         column("lag", true, lag),
         column("address", false, |_, row| clean(&row.url)),
@@ -255,16 +251,12 @@ fn columns(status: &ClusterStatus, store: Option<&StoreInfo>) -> Vec<Column> {
         columns[0].cell = |_, row| if claims_to_lead(row) { "*" } else { "" }.to_owned();
     }
     columns.retain(|column| match column.header {
-        "vote" => any(votes),
-        "snapshot" => any(snapshots),
+        "vote" => details().any(|detail| detail.voted_for.is_some()),
+        "snapshot" => details().any(|detail| detail.snapshot_index > 0),
         "since" => !Subject::of(store).has_operator(),
         header => Visible::of(store).has_column(header),
     });
     columns
-}
-
-fn detail(row: &NodeRow) -> Option<&NodeDetail> {
-    row.answer.as_ref()?.detail.as_ref()
 }
 
 fn format_number(number: Option<impl ToString>) -> String {
@@ -287,9 +279,7 @@ fn state_name(state: NodeState) -> &'static str {
 
 /// Returns what the leader knows about the node of this row.
 fn member<'a>(status: &'a ClusterStatus, row: &NodeRow) -> Option<&'a MemberState> {
-    let leads = |other: &&NodeRow| Some(&other.id) == status.leader.as_ref();
-    let leader = status.nodes.iter().find(leads)?;
-    let mut members = detail(leader)?.members.iter();
+    let mut members = leader_row(status)?.detail()?.members.iter();
     members.find(|member| member.id == row.id)
 }
 
@@ -297,7 +287,7 @@ fn role(status: &ClusterStatus, row: &NodeRow) -> String {
     let Some(answer) = &row.answer else {
         return "-".to_owned();
     };
-    match (detail(row), member(status, row)) {
+    match (row.detail(), member(status, row)) {
         (Some(detail), _) if detail.disk.is_some() => "no disk".to_owned(),
         (Some(detail), _) if detail.recovering => "recovering".to_owned(),
         (_, Some(member)) if !member.voter => "learner".to_owned(),

@@ -50,27 +50,19 @@ pub(crate) fn row(node: DesiredState, answer: Result<NodeStatus, RequestError>) 
             | RequestError::Unavailable(_),
         ) => NodeState::Silent,
     };
-    let DesiredState {
-        id,
-        url,
-        since,
-        crash,
-        cannot_start,
-        ..
-    } = node;
     // A peer known only by its address gets the id from its answer.
     let id = match &answer {
-        Ok(status) if id.is_address() => status.node_id.clone(),
-        _ => id,
+        Ok(status) if node.id.is_address() => status.node_id.clone(),
+        _ => node.id,
     };
-    let since = Some(since).filter(|since| !since.is_empty());
+    let since = Some(node.since).filter(|since| !since.is_empty());
     NodeRow {
         id,
-        url,
+        url: node.url,
         state,
         since,
-        crash,
-        cannot_start,
+        crash: node.crash,
+        cannot_start: node.cannot_start,
         lag: None,
         answer: answer.ok(),
     }
@@ -157,6 +149,11 @@ fn leaders(rows: &[NodeRow]) -> Vec<LeaderTerm> {
         .collect()
 }
 
+pub(crate) fn leader_row(status: &ClusterStatus) -> Option<&NodeRow> {
+    let leader = status.leader.as_ref()?;
+    status.nodes.iter().find(|row| row.id == *leader)
+}
+
 fn mode(info: &ClusterInfoBrief) -> Option<Mode> {
     info.mode.as_ref().map(ModeInfo::mode)
 }
@@ -170,8 +167,7 @@ pub fn needs_majority_to_lead(status: &ClusterStatus) -> bool {
 /// nodes answer, because one of them may have data. Its followers wait with it.
 pub fn is_any_catching_up(status: &ClusterStatus) -> bool {
     let is_recovering = |row: &NodeRow| row.detail().is_some_and(|detail| detail.recovering);
-    let is_leader = |row: &&NodeRow| Some(&row.id) == status.leader.as_ref();
-    let leader = status.nodes.iter().find(is_leader);
+    let leader = leader_row(status);
     let answers = |row: &NodeRow| row.state == NodeState::Up && !row.has_failed_disk();
     let is_blocked = leader.is_some_and(is_recovering) && !status.members().all(answers);
     !is_blocked && status.nodes.iter().any(is_recovering)
@@ -205,8 +201,7 @@ fn majority_warning(mode: Mode, up: usize, total: usize) -> Option<String> {
 
 /// Returns a warning if the leader's entries have not arrived for long, although enough nodes answer.
 fn blocked_leader(mode: Mode, status: &ClusterStatus, cluster: Option<&str>) -> Option<String> {
-    let (rows, leader) = (&status.nodes, &status.leader);
-    let row = rows.iter().find(|row| Some(&row.id) == leader.as_ref())?;
+    let row = leader_row(status)?;
     let seconds = row.detail()?.blocked_ms? / 1000;
     let (problem, whom) = match mode.replication {
         Replication::Async => ("replicated", "any other node"),
@@ -345,8 +340,7 @@ fn warnings(status: &ClusterStatus, cluster: Option<&str>) -> Vec<String> {
         }
         _ => {}
     }
-    let leader_detail = rows.iter().find(|row| Some(&row.id) == leader.as_ref());
-    let members = leader_detail.and_then(NodeRow::detail).into_iter();
+    let members = leader_row(status).and_then(NodeRow::detail).into_iter();
     let members = members.flat_map(|detail| &detail.members);
     for member in members.filter(|member| member.falls_behind) {
         warnings.push(format!(

@@ -161,16 +161,18 @@ fn is_electing(board: &Board) -> bool {
 /// Says how many nodes are up, which are not, and what is lost.
 fn summary(board: &Board, mut canvas: Canvas) {
     let cluster = &board.state.cluster;
-    let up = cluster
-        .nodes
-        .iter()
-        .filter(|node| board.node_state(node) == NodeState::Up);
+    let nodes_in = |state| -> Vec<NodeId> {
+        let nodes = cluster.nodes.iter();
+        let nodes = nodes.filter(|node| board.node_state(node) == state);
+        nodes.map(|node| node.id.clone()).collect()
+    };
+    let up = nodes_in(NodeState::Up).len();
     let when = if board.disconnected.is_some() {
         "last seen: "
     } else {
         ""
     };
-    let count = format!(" {when}{} of {} up", up.count(), cluster.nodes.len());
+    let count = format!(" {when}{up} of {} up", cluster.nodes.len());
     let mut spans = vec![Span::styled(count, BOLD)];
     let mut add = |text: String, style| {
         spans.extend([Span::raw("   "), Span::styled(text, style)]);
@@ -185,11 +187,7 @@ fn summary(board: &Board, mut canvas: Canvas) {
         (NodeState::Silent, "✗ silent"),
         (NodeState::Paused, "‖ paused"),
     ] {
-        let nodes = cluster
-            .nodes
-            .iter()
-            .filter(|node| board.node_state(node) == state);
-        let nodes: Vec<NodeId> = nodes.map(|node| node.id.clone()).collect();
+        let nodes = nodes_in(state);
         if !nodes.is_empty() {
             add(format!("{symbol}: {}", names(&nodes, usize::MAX)), BAD);
         }
@@ -223,6 +221,15 @@ impl Column {
         let least = if self.is_number { 5 } else { 6 };
         cells.max().unwrap_or(0).max(self.header.len()).max(least)
     }
+
+    /// Aligns a text in this column, and adds the gap to the next one.
+    fn pad(&self, text: &str) -> String {
+        let width = self.width();
+        match self.is_number {
+            true => format!("{text:>width$}  "),
+            false => format!("{text:width$}  "),
+        }
+    }
 }
 
 /// Draws the nodes in rows of `height` cells. Scrolls so that the selected node is visible.
@@ -235,11 +242,7 @@ fn nodes(board: &Board, mut canvas: Canvas, height: usize) {
     let columns = columns(board, shown, canvas.width());
     let mut header = "   ".to_owned();
     for column in &columns {
-        let width = column.width();
-        header += &match column.is_number {
-            true => format!("{:>width$}  ", column.header),
-            false => format!("{:width$}  ", column.header),
-        };
+        header += &column.pad(column.header);
     }
     let bar = header.chars().count();
     let mut top = canvas.take_top(1);
@@ -261,11 +264,7 @@ fn nodes(board: &Board, mut canvas: Canvas, height: usize) {
         };
         let mut text = format!("{}{symbol} ", if is_selected { "▶" } else { " " });
         for column in &columns {
-            let (cell, width) = (&column.cells[index], column.width());
-            text += &match column.is_number {
-                true => format!("{cell:>width$}  "),
-                false => format!("{cell:width$}  "),
-            };
+            text += &column.pad(&column.cells[index]);
         }
         let mut cells = row.take_left(bar);
         cells.fill(style);

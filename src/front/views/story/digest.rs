@@ -139,15 +139,8 @@ fn without_the_middle(mut sentences: Vec<Sentence>) -> Vec<Sentence> {
     }
     let rest = sentences.split_off(sentences.len() - last);
     let middle = sentences.split_off(first);
-    let leaders = middle
-        .iter()
-        .filter(|s| s.tone == SentenceKind::Lead)
-        .count();
-    let losses = middle
-        .iter()
-        .filter(|s| s.tone == SentenceKind::Loss)
-        .count();
-    let losses = match losses {
+    let count = |tone| middle.iter().filter(|s| s.tone == tone).count();
+    let losses = match count(SentenceKind::Loss) {
         0 => String::new(),
         n => format!(", and what was acknowledged is given up {}", times(n)),
     };
@@ -155,7 +148,7 @@ fn without_the_middle(mut sentences: Vec<Sentence>) -> Vec<Sentence> {
         text: format!(
             "… {} sentences are left out here: leaders come and go {}{losses}.",
             middle.len(),
-            times(leaders)
+            times(count(SentenceKind::Lead))
         ),
         tone: SentenceKind::Setting,
         ..middle[0]

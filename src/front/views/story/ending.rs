@@ -1,7 +1,6 @@
 //! Describes which invariant is violated, and why that matters.
 
-use clap::ValueEnum;
-
+use crate::base::text::name_of;
 use crate::base::types::{EntryId, Replication};
 use crate::check::Property;
 use crate::front::views::story::digest::About;
@@ -126,8 +125,7 @@ impl Narrator<'_> {
     /// Says whether the mode promised the violated invariant.
     fn promise(&self, invariant: &str) -> String {
         let mode = self.plan.mode;
-        let expected = self.plan.expect.to_possible_value();
-        let expected = expected.map_or(String::new(), |value| value.get_name().to_owned());
+        let expected = name_of(self.plan.expect);
         let is_missing = invariant == "no acknowledged write may be lost";
         let is_order = is_missing || invariant == "linearizability";
         let is_extra = matches!(

@@ -77,6 +77,13 @@ impl ControlClient {
         })
     }
 
+    fn with_timeout(&self, timeout: Duration) -> ControlClient {
+        ControlClient {
+            timeout,
+            ..self.clone()
+        }
+    }
+
     /// Returns the fixed properties of the cluster, and its present nodes.
     pub async fn info(&self) -> Result<ClusterInfo, ControlError> {
         self.call(Method::GET, "/api/info").await
@@ -212,10 +219,7 @@ impl ControlClient {
         &self,
         request: RequestBuilder,
     ) -> Result<T, ControlError> {
-        let client = ControlClient {
-            timeout: LONG_REQUEST_TIMEOUT,
-            ..self.clone()
-        };
+        let client = self.with_timeout(LONG_REQUEST_TIMEOUT);
         self.ping().await?;
         let answer = async {
             let response = client.execute(request).await?;
@@ -290,10 +294,7 @@ impl ControlClient {
 
     /// Returns the `last` part of the cluster's recording, as `manual/recordings.md` describes.
     pub async fn recorded_text(&self, last: Duration) -> Result<String, ControlError> {
-        let client = ControlClient {
-            timeout: LONG_REQUEST_TIMEOUT,
-            ..self.clone()
-        };
+        let client = self.with_timeout(LONG_REQUEST_TIMEOUT);
         self.ping().await?;
         let path = format!("/api/recording?follow=no&last={}", last.as_secs());
         let response = client.send(Method::GET, &path).await?;

@@ -29,10 +29,7 @@ impl ControlClient {
         conditions: &str,
         limit: Duration,
     ) -> Result<ClusterStatus, ControlError> {
-        let client = ControlClient {
-            timeout: limit + REQUEST_TIMEOUT,
-            ..self.clone()
-        };
+        let client = self.with_timeout(limit + REQUEST_TIMEOUT);
         let conditions = encode_key(&Key::new(conditions));
         let path = format!("/api/wait?for={conditions}&timeoutMs={}", limit.as_millis());
         client.call(Method::GET, &path).await

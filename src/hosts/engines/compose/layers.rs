@@ -236,9 +236,8 @@ impl Layers {
     }
 
     fn is_needless(&self, directory: &Path) -> bool {
-        let is_one_of = |names: &[&str]| names.iter().any(|name| directory.ends_with(name));
-        is_one_of(&[".git", "__pycache__"])
-            || is_one_of(&CARGO_DIRECTORIES)
+        has_name(directory, &[".git", "__pycache__"])
+            || has_name(directory, &CARGO_DIRECTORIES)
                 && !self.runs_cargo
                 && directory.with_file_name(".cargo-lock").exists()
             || directory.join("pyvenv.cfg").exists() && !self.is_mentioned(directory)
@@ -251,9 +250,7 @@ impl Layers {
         }
         let is_named = self.is_mentioned(path) && !paths::looks_like_data(path);
         match fs::metadata(path) {
-            Ok(found) if found.is_dir() => {
-                is_named || BUILT_DIRECTORIES.iter().any(|name| path.ends_with(name))
-            }
+            Ok(found) if found.is_dir() => is_named || has_name(path, &BUILT_DIRECTORIES),
             Ok(found) => {
                 is_named || is_executable(&found) || paths::has_ending(path, &BUILT_ENDINGS)
             }
@@ -269,11 +266,12 @@ impl Layers {
     }
 }
 
+fn has_name(path: &Path, names: &[&str]) -> bool {
+    names.iter().any(|name| path.ends_with(name))
+}
+
 fn holds_dependencies(directory: &Path) -> bool {
-    BUILT_DIRECTORIES
-        .iter()
-        .any(|name| directory.ends_with(name))
-        || directory.join("pyvenv.cfg").exists()
+    has_name(directory, &BUILT_DIRECTORIES) || directory.join("pyvenv.cfg").exists()
 }
 
 fn is_executable(file: &Metadata) -> bool {

@@ -44,17 +44,15 @@ impl Project {
         service::share_builds(&mut services, &builders);
         if self.chosen.is_empty() {
             services.retain(|service| {
-                let why = service
-                    .build
-                    .is_none()
-                    .then(|| Container::new(service, &mut self.scratch()).err());
-                let why = why.flatten().filter(|why| matches!(why, Unfit::InImage(_)));
-                let why = why.map(|why| why.to_string());
-                images.extend(
-                    why.clone()
-                        .map(|why| (in_service(&service.name)(why), service.hosts.clone())),
-                );
-                why.is_none()
+                if service.build.is_none()
+                    && let Err(why @ Unfit::InImage(_)) =
+                        Container::new(service, &mut self.scratch())
+                {
+                    let why = in_service(&service.name)(why.to_string());
+                    images.push((why, service.hosts.clone()));
+                    return false;
+                }
+                true
             });
         }
         match images.first() {
