@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::base::task;
 use crate::base::value::{Key, Value};
+use crate::hosts::client::cluster_status::leader_row;
 use crate::hosts::client::control::ControlClient;
 use crate::hosts::client::data::{DataClient, WriteOutcome};
 use crate::model::plan::Micros;
@@ -19,31 +20,16 @@ const KEYS_PER_CLIENT: usize = 50;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy)]
-enum Load {
+pub(super) enum Load {
     Get,
-    Put { sends_context: bool },
+    /// With `sends_context`, each write names the one before, and so leaves no sibling.
+    Put {
+        sends_context: bool,
+    },
 }
 
-/// Measures writes at the leader. With `sends_context`, each write names the one before, and so leaves no sibling.
-pub(super) async fn put(
-    control: &ControlClient,
-    time: Duration,
-    speed: &mut Speed,
-    sends_context: bool,
-) -> Result<(), String> {
-    measure(control, time, speed, Load::Put { sends_context }).await
-}
-
-/// Measures reads at the leader.
-pub(super) async fn get(
-    control: &ControlClient,
-    time: Duration,
-    speed: &mut Speed,
-) -> Result<(), String> {
-    measure(control, time, speed, Load::Get).await
-}
-
-async fn measure(
+/// Measures reads or writes at the leader.
+pub(super) async fn measure(
     control: &ControlClient,
     time: Duration,
     speed: &mut Speed,
@@ -69,10 +55,7 @@ async fn measure(
 async fn leader(control: &ControlClient) -> Result<String, String> {
     let status = control.status().await;
     let status = status.map_err(|_| "the cluster does not answer".to_owned())?;
-    let leads =
-        |row: &&crate::model::wire::control::NodeRow| Some(&row.id) == status.leader.as_ref();
-    let leader = status.nodes.iter().find(leads);
-    leader
+    leader_row(&status)
         .map(|row| row.url.clone())
         .ok_or_else(|| "there is no leader".to_owned())
 }

@@ -28,6 +28,7 @@ use crate::base::types::{Config, Mode, RaftOptions};
 use crate::hosts::client::control::ControlClient;
 use crate::model::plan::Expect;
 use crate::trials::compare::findings::Findings;
+use crate::trials::compare::load::Load;
 use crate::trials::compare::trial::Trial;
 use crate::trials::harness::simulated::SimulatedDriver;
 use crate::trials::scenario::{self, Setup};
@@ -63,8 +64,11 @@ pub async fn live(
     time: Duration,
 ) -> Result<Findings, String> {
     let mut findings = Findings::of(setup.mode, setup.nodes);
-    load::put(&control, time, &mut findings.put, false).await?;
-    load::get(&control, time, &mut findings.get).await?;
+    let writes = Load::Put {
+        sends_context: false,
+    };
+    load::measure(&control, time, &mut findings.put, writes).await?;
+    load::measure(&control, time, &mut findings.get, Load::Get).await?;
     let driver = scenario::connect(control, setup).await?;
     Trial::new(driver, setup)
         .play(DEATHS, &mut findings)

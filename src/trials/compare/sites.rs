@@ -7,11 +7,11 @@ use serde::Serialize;
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::hosts::client::control::ControlClient;
-use crate::model::faults::target::Target;
+use crate::model::faults::target::targets;
 use crate::model::faults::{Fault, LinkFault};
 use crate::model::wire::siblings::split;
 use crate::trials::compare::findings::Speed;
-use crate::trials::compare::load;
+use crate::trials::compare::load::{self, Load};
 use crate::trials::harness::cluster_driver::{ClusterDriver, OperationKind, OperationResult};
 use crate::trials::harness::live::LiveDriver;
 use crate::trials::harness::settle::{SETTLE_TIMEOUT, compare, settle};
@@ -63,8 +63,9 @@ pub(crate) async fn measure(
         ..SiteFindings::default()
     };
     let driver = scenario::connect(control.clone(), setup).await?;
-    let has_siblings = driver.store().is_some_and(|store| store.promise.siblings);
-    load::put(&control, time, &mut findings.put, has_siblings).await?;
+    let sends_context = driver.store().is_some_and(|store| store.promise.siblings);
+    let writes = Load::Put { sends_context };
+    load::measure(&control, time, &mut findings.put, writes).await?;
     let observed = settle(&driver).await.map_err(|error| error.to_string())?;
     let mut sites = [[1, 2], [3, 4]].map(|site| site.map(NodeId::nth).to_vec());
     sites.sort_by_key(|site| {
@@ -76,10 +77,6 @@ pub(crate) async fn measure(
     trial.time_writes(&mut findings).await?;
     trial.write_during_partition(setup, &mut findings).await?;
     Ok(findings)
-}
-
-fn targets(nodes: &[NodeId]) -> Vec<Target> {
-    nodes.iter().cloned().map(Target::Node).collect()
 }
 
 impl Trial {
@@ -106,28 +103,17 @@ impl Trial {
             delay: DISTANCE,
             ..LinkFault::default()
         };
-        driver
-            .inject(
-                &Fault::links(targets(near), targets(far), fault, false),
-                1,
-                None,
-            )
-            .await?;
+        let distance = Fault::links(targets(near), targets(far), fault, false);
+        driver.inject(&distance, 1, None).await?;
         let leader = self
             .leader_of(near)
             .await?
             .ok_or("the first site has lost its leader")?;
         self.time_at(&leader, &mut findings.near).await?;
         // A client without a leader in its own site crosses the distance.
+        let nodes = targets(near);
         driver
-            .inject(
-                &Fault::Client {
-                    nodes: targets(near),
-                    fault,
-                },
-                1,
-                None,
-            )
+            .inject(&Fault::Client { nodes, fault }, 1, None)
             .await?;
         self.time_at(
             &self.leader_of(far).await?.unwrap_or(leader),

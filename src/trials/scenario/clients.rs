@@ -117,7 +117,9 @@ impl Client {
             };
             let value =
                 Value::stored(&format!("\"client-{process}-{count}\"")).filter(|_| !is_read);
-            let outcome = self.execute(process, &node, &key, value, &stop).await;
+            let call = value.map_or(Call::Read(self.reads), Call::Put);
+            let through = (&self.driver, &self.recorder);
+            let outcome = execute_until(&stop, through, process, &node, &key, call).await;
             served.reads |= is_read && outcome == Outcome::Done;
             served.writes |= !is_read && outcome == Outcome::Done;
             own_keys += usize::from(is_own && outcome != Outcome::NotDone);
@@ -133,27 +135,6 @@ impl Client {
             }
         }
         served
-    }
-
-    /// Writes `value`, or reads if there is none.
-    async fn execute(
-        &self,
-        process: usize,
-        node: &NodeId,
-        key: &str,
-        value: Option<Value>,
-        stop: &CancellationToken,
-    ) -> Outcome {
-        let call = value.map_or(Call::Read(self.reads), Call::Put);
-        execute_until(
-            stop,
-            (&self.driver, &self.recorder),
-            process,
-            node,
-            key,
-            call,
-        )
-        .await
     }
 
     fn any_node(&mut self) -> NodeId {

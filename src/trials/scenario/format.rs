@@ -290,29 +290,38 @@ impl Span {
     }
 }
 
+/// Reads a value that is written as a string.
+struct TextVisitor<T> {
+    /// What error messages name as the expected value.
+    expected: &'static str,
+    parse: fn(&str) -> Result<T, String>,
+}
+
+impl<T> Visitor<'_> for TextVisitor<T> {
+    type Value = T;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.expected)
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<T, E> {
+        (self.parse)(text).map_err(E::custom)
+    }
+}
+
 const MAX_SPAN: Duration = Duration::from_secs(3600);
 
 impl<'de> Deserialize<'de> for Span {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Span, D::Error> {
-        struct SpanVisitor;
-        impl Visitor<'_> for SpanVisitor {
-            type Value = Span;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a time, as in \"2s\" or \"150ms\"")
-            }
-
-            fn visit_str<E: Error>(self, text: &str) -> Result<Span, E> {
-                let time = humantime::parse_duration(text);
-                let time = time.map_err(|_| E::custom("write a time as in \"2s\" or \"150ms\""))?;
-                match time {
-                    Duration::ZERO => Err(E::custom("expected more than 0s")),
-                    time if time > MAX_SPAN => Err(E::custom("expected at most 1h")),
-                    time => Ok(Span(time)),
-                }
-            }
-        }
-        deserializer.deserialize_str(SpanVisitor)
+        deserializer.deserialize_str(TextVisitor {
+            expected: "a time, as in \"2s\" or \"150ms\"",
+            parse: |text| match humantime::parse_duration(text) {
+                Err(_) => Err("write a time as in \"2s\" or \"150ms\"".to_owned()),
+                Ok(Duration::ZERO) => Err("expected more than 0s".to_owned()),
+                Ok(time) if time > MAX_SPAN => Err("expected at most 1h".to_owned()),
+                Ok(time) => Ok(Span(time)),
+            },
+        })
     }
 }
 
@@ -322,27 +331,13 @@ pub struct Chance(pub u16);
 
 impl<'de> Deserialize<'de> for Chance {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Chance, D::Error> {
-        struct ChanceVisitor;
-        impl Visitor<'_> for ChanceVisitor {
-            type Value = Chance;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a chance, as in \"10%\"")
-            }
-
-            fn visit_str<E: Error>(self, text: &str) -> Result<Chance, E> {
-                let number = text
-                    .strip_suffix('%')
-                    .and_then(|n| n.trim().parse::<f64>().ok());
-                match number {
-                    Some(percent) if (0.1..=100.0).contains(&percent) => {
-                        Ok(Chance((percent * 10.0).round() as u16))
-                    }
-                    _ => Err(E::custom("write a chance as in \"10%\", from 0.1% to 100%")),
-                }
-            }
-        }
-        deserializer.deserialize_str(ChanceVisitor)
+        deserializer.deserialize_str(TextVisitor {
+            expected: "a chance, as in \"10%\"",
+            parse: |text| match text.strip_suffix('%').map(|n| n.trim().parse::<f64>()) {
+                Some(Ok(percent @ 0.1..=100.0)) => Ok(Chance((percent * 10.0).round() as u16)),
+                _ => Err("write a chance as in \"10%\", from 0.1% to 100%".to_owned()),
+            },
+        })
     }
 }
 
@@ -352,19 +347,10 @@ pub struct Rate(pub u64);
 
 impl<'de> Deserialize<'de> for Rate {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Rate, D::Error> {
-        struct RateVisitor;
-        impl Visitor<'_> for RateVisitor {
-            type Value = Rate;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a rate, as in \"1MiB/s\"")
-            }
-
-            fn visit_str<E: Error>(self, text: &str) -> Result<Rate, E> {
-                parse_bandwidth(text).map(Rate).map_err(E::custom)
-            }
-        }
-        deserializer.deserialize_str(RateVisitor)
+        deserializer.deserialize_str(TextVisitor {
+            expected: "a rate, as in \"1MiB/s\"",
+            parse: |text| parse_bandwidth(text).map(Rate),
+        })
     }
 }
 

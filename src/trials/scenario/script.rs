@@ -13,9 +13,9 @@ use crate::trials::scenario::check::CheckTable;
 use crate::trials::scenario::engine::ScenarioSource;
 use crate::trials::scenario::extras::{Script, StepExtras};
 use crate::trials::scenario::format::{
-    ClientTable, ConditionTable, DiskTable, ExpectedReplies, ExpectedReply, ExpectedVerdict,
-    IsolateTable, KilledDisk, LinkTable, NodeNames, PartitionTable, ReadLevel, ScenarioFile,
-    SkewTable, Span, StepTable,
+    ClientTable, ConditionTable, CutTable, DiskTable, ExpectedReplies, ExpectedReply,
+    ExpectedVerdict, IsolateTable, KilledDisk, LinkTable, NodeNames, PartitionTable, ReadLevel,
+    ScenarioFile, SkewTable, Span, StepTable,
 };
 use crate::trials::scenario::validate;
 
@@ -207,16 +207,12 @@ fn read_step(
     extras: &StepExtras,
     within: Micros,
 ) -> Result<Step, ParseError> {
-    let narration = match (&table.say, &table.say_fr) {
-        (None, Some(_)) => return Err(source.key_error("say-fr", "expected say, too")),
-        (say, french) => say.as_ref().map(|english| Narration {
-            english: english.clone(),
-            french: french.clone(),
-        }),
-    };
+    if table.say.is_none() && table.say_fr.is_some() {
+        return Err(source.key_error("say-fr", "expected say, too"));
+    }
     Ok(Step {
-        line: source.line(None),
-        narration,
+        line: source.first_line,
+        narration: Narration::of(&table.say, &table.say_fr),
         at: table.at.as_ref().map(|at| at.get_ref().micros()),
         after: table.after.clone(),
         timeout: table.within.map_or(within, |within| within.micros()),
@@ -308,9 +304,8 @@ pub(super) struct StepSource<'a> {
 
 impl StepSource<'_> {
     /// Returns the line of a key of this step, or the first line of the step.
-    fn line(&self, key: Option<&str>) -> usize {
+    fn line(&self, key: &str) -> usize {
         let first = self.first_line;
-        let Some(key) = key else { return first };
         let step_lines = self.text.lines().skip(first - 1).enumerate();
         let step_lines = step_lines.take_while(|(at, line)| *at == 0 || !line.starts_with('['));
         let has_key = |line: &str| {
@@ -326,7 +321,7 @@ impl StepSource<'_> {
 
     pub(super) fn key_error(&self, key: &str, what: impl Into<String>) -> ParseError {
         ParseError {
-            line: self.line(Some(key)),
+            line: self.line(key),
             key: Some(key.to_owned()),
             message: what.into(),
         }
@@ -334,7 +329,7 @@ impl StepSource<'_> {
 
     pub(super) fn step_error(&self, what: impl Into<String>) -> ParseError {
         ParseError {
-            line: self.line(None),
+            line: self.first_line,
             key: None,
             message: what.into(),
         }
@@ -394,41 +389,25 @@ fn parse_action(
 type ActionsResult = Result<Vec<(&'static str, StepAction)>, KeyError>;
 
 fn fault_actions(table: &StepTable) -> ActionsResult {
-    let mut actions = Vec::new();
-    let mut add = |key, fault| actions.push((key, StepAction::Fault(fault)));
-    if let Some(partition) = &table.partition {
-        add(
-            "partition",
-            partition_fault(partition).map_err(|what| ("partition", what))?,
-        );
-    }
-    if let Some(isolate) = &table.isolate {
-        add(
-            "isolate",
-            isolate_fault(isolate).map_err(|what| ("isolate", what))?,
-        );
-    }
-    if let Some(cut) = &table.cut {
+    let cut = |cut: &CutTable| {
         let (from, to) = (cut.from.0.clone(), cut.to.0.clone());
-        add("cut", Fault::links(from, to, LinkFault::CUT, cut.one_way));
-    }
-    if let Some(link) = &table.link {
-        add("link", link_fault(link).map_err(|what| ("link", what))?);
-    }
-    if let Some(client) = &table.client {
-        add(
-            "client",
-            client_fault(client).map_err(|what| ("client", what))?,
-        );
-    }
-    if let Some(NodeNames(nodes)) = table.pause.clone() {
-        add("pause", Fault::Pause { nodes });
-    }
-    if let Some(skew) = &table.skew {
-        add("skew", clock_fault(skew).map_err(|what| ("skew", what))?);
-    }
-    if let Some(disk) = &table.disk {
-        add("disk", disk_fault(disk).map_err(|what| ("disk", what))?);
+        Ok(Fault::links(from, to, LinkFault::CUT, cut.one_way))
+    };
+    let pause = |NodeNames(nodes)| Ok(Fault::Pause { nodes });
+    let mut actions = Vec::new();
+    for (key, fault) in [
+        ("partition", table.partition.as_ref().map(partition_fault)),
+        ("isolate", table.isolate.as_ref().map(isolate_fault)),
+        ("cut", table.cut.as_ref().map(cut)),
+        ("link", table.link.as_ref().map(link_fault)),
+        ("client", table.client.as_ref().map(client_fault)),
+        ("pause", table.pause.clone().map(pause)),
+        ("skew", table.skew.as_ref().map(clock_fault)),
+        ("disk", table.disk.as_ref().map(disk_fault)),
+    ] {
+        if let Some(fault) = fault {
+            actions.push((key, StepAction::Fault(fault.map_err(|what| (key, what))?)));
+        }
     }
     Ok(actions)
 }
@@ -620,7 +599,7 @@ fn client_operations(table: &StepTable) -> ActionsResult {
     };
     let mut actions = Vec::new();
     if let Some(put) = &table.put {
-        let call = Call::Put(value(&put.value).ok_or_else(|| unwritable("put"))?);
+        let call = Call::Put(value("put", &put.value)?);
         actions.push(("put", ask(&put.key, &put.node, call, &put.expect)));
     }
     if let Some(get) = &table.get {
@@ -635,21 +614,15 @@ fn client_operations(table: &StepTable) -> ActionsResult {
         ));
     }
     if let Some(cas) = &table.cas {
-        let from = cas
-            .from
-            .as_ref()
-            .map(|from| value(from).ok_or_else(|| unwritable("cas")));
-        let to = value(&cas.value).ok_or_else(|| unwritable("cas"))?;
+        let from = cas.from.as_ref().map(|from| value("cas", from));
+        let to = value("cas", &cas.value)?;
         let call = Call::Cas(from.transpose()?, to);
         actions.push(("cas", ask(&cas.key, &cas.node, call, &cas.expect)));
     }
     Ok(actions)
 }
 
-fn value(json: &serde_json::Value) -> Option<Value> {
-    Value::stored(&json.to_string())
-}
-
-fn unwritable(key: &'static str) -> KeyError {
-    (key, "expected a value that JSON can hold".to_owned())
+fn value(key: &'static str, json: &serde_json::Value) -> Result<Value, KeyError> {
+    let value = Value::stored(&json.to_string());
+    value.ok_or_else(|| (key, "expected a value that JSON can hold".to_owned()))
 }

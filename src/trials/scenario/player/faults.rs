@@ -201,8 +201,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         nodes: &[Target],
         damage: DiskDamage,
     ) -> Result<String, StepError> {
-        let observed = self.observe_for(nodes).await?;
-        let nodes = self.selectors.resolve_all(nodes, &observed)?;
+        let nodes = self.resolve(nodes).await?;
         let effect = match damage {
             DiskDamage::None => "is killed",
             DiskDamage::LoseUnsynced => "loses power",

@@ -21,6 +21,7 @@ use crate::model::wire::outcome::Outcome;
 use crate::model::wire::visible::Visible;
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::{ClusterObservation, Liveness, NodeObservation};
+use crate::trials::harness::live::LiveDriver;
 use crate::trials::harness::recorded_run::RecordedRun;
 use crate::trials::harness::recorder::{OperationRecorder, SharedRecorder};
 use crate::trials::harness::settle::{FinalReader, record_final_state};
@@ -121,6 +122,13 @@ struct StepError {
     is_final: bool,
     /// The step failed while it waited to begin, so what it says has not happened.
     is_before_action: bool,
+}
+
+impl StepError {
+    /// Returns the error of a step that could not see what it needs.
+    fn unobserved(why: String) -> StepError {
+        Mismatch::from(why).unobserved().into()
+    }
 }
 
 impl From<Mismatch> for StepError {
@@ -290,7 +298,7 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
         self.stop_clients().await;
         if let Some(kind) = self.unserved() {
             let why = format!("no node served any {kind} of the concurrent clients");
-            return Err(Mismatch::from(why).unobserved().into());
+            return Err(StepError::unobserved(why));
         }
         self.check_triggers().await
     }
@@ -687,63 +695,58 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
         if let Some(label) = &extras.release {
             return self.release(label, step.timeout).await.map(Some);
         }
-        Ok(match &step.action {
+        let description = match &step.action {
             StepAction::Nothing => match (&extras.elects, &extras.http, &extras.clients) {
-                (Some(nodes), ..) => Some(
-                    self.wait_for_election(&nodes.0, extras.max_terms, step.timeout)
-                        .await?
-                        .describe(),
-                ),
-                (_, Some(http), _) => Some(self.run_http(http, step.timeout).await?),
-                (.., Some(clients)) => Some(
+                (Some(nodes), ..) => self
+                    .wait_for_election(&nodes.0, extras.max_terms, step.timeout)
+                    .await?
+                    .describe(),
+                (_, Some(http), _) => self.run_http(http, step.timeout).await?,
+                (.., Some(clients)) => {
                     self.start_clients(clients, extras.scaled, step.timeout)
-                        .await?,
-                ),
-                _ => None,
+                        .await?
+                }
+                _ => return Ok(None),
             },
-            StepAction::Fault(Fault::Kill { nodes, disk }) => Some(self.kill(nodes, *disk).await?),
-            StepAction::Fault(fault) => {
-                Some(self.inject_fault(fault, step, &extras.of_links()).await?)
-            }
-            StepAction::Resume(nodes) => Some(self.resume(nodes).await?),
-            StepAction::Heal(name) => Some(self.heal(name.as_deref()).await?),
-            StepAction::Revive(nodes, force_voter) => Some(self.revive(nodes, *force_voter).await?),
+            StepAction::Fault(Fault::Kill { nodes, disk }) => self.kill(nodes, *disk).await?,
+            StepAction::Fault(fault) => self.inject_fault(fault, step, &extras.of_links()).await?,
+            StepAction::Resume(nodes) => self.resume(nodes).await?,
+            StepAction::Heal(name) => self.heal(name.as_deref()).await?,
+            StepAction::Revive(nodes, force_voter) => self.revive(nodes, *force_voter).await?,
             StepAction::Add => {
                 self.driver.operate(AdminOperation::Add, None).await?;
-                Some("a node is added".to_owned())
+                "a node is added".to_owned()
             }
             StepAction::Remove(node) => {
                 let node = self.resolve_one(node).await?;
                 self.driver
                     .operate(AdminOperation::Remove, Some(&node))
                     .await?;
-                Some(format!("{node} is removed"))
+                format!("{node} is removed")
             }
             StepAction::Transfer(node) => {
                 let node = self.resolve_one(node).await?;
                 self.driver
                     .operate(AdminOperation::Transfer, Some(&node))
                     .await?;
-                Some(format!("leadership is handed over to {node}"))
+                format!("leadership is handed over to {node}")
             }
             StepAction::Operation(operation) if extras.background => {
-                Some(self.start_operation(operation).await?)
+                self.start_operation(operation).await?
             }
-            StepAction::Operation(operation) => {
-                Some(self.run_operation(operation, step.timeout).await?)
-            }
+            StepAction::Operation(operation) => self.run_operation(operation, step.timeout).await?,
             StepAction::Eventually(condition) => {
                 let observed = self.wait_for(condition, step.timeout).await?;
-                Some(format!("the condition holds: {}", observed.describe()))
+                format!("the condition holds: {}", observed.describe())
             }
-            StepAction::Always(condition) => self.always(condition, step).await?,
-        })
+            StepAction::Always(condition) => return self.always(condition, step).await,
+        };
+        Ok(Some(description))
     }
 
     async fn observe(&mut self) -> Result<ClusterObservation, StepError> {
         let began = self.driver.now();
-        let observed = self.driver.observe().await;
-        let observed = observed.map_err(|why| Mismatch::from(why).unobserved())?;
+        let observed = self.driver.observe().await.map_err(StepError::unobserved)?;
         self.pace.observation = self.driver.now() - began;
         self.led_term = observed
             .leader()
@@ -801,6 +804,16 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
             }
             _ => self.observe().await,
         }
+    }
+
+    fn live(&self) -> Result<&LiveDriver, StepError> {
+        let live = self.driver.live();
+        live.ok_or_else(|| "this step needs a live cluster".to_owned().into())
+    }
+
+    async fn resolve(&mut self, names: &[Target]) -> Result<Vec<NodeId>, StepError> {
+        let observed = self.observe_for(names).await?;
+        Ok(self.selectors.resolve_all(names, &observed)?)
     }
 
     async fn resolve_one(&mut self, target: &Target) -> Result<NodeId, StepError> {

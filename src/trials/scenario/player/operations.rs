@@ -29,8 +29,6 @@ use crate::trials::scenario::script::{Call, ExpectedOperation, Narration};
 /// How often a request without a definite answer is repeated.
 const MAX_REPEATS: usize = 4;
 
-const NEEDS_PORTS: &str = "this step needs a live cluster";
-
 impl<D: ClusterDriver> Player<'_, D> {
     /// Performs an operation and compares the result with the expected ones. An operation for the
     /// leader is retried while the leader changes, as long as it certainly had no effect.
@@ -121,7 +119,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         operation: &ExpectedOperation,
     ) -> Result<String, StepError> {
         let node = self.resolve_one(&operation.node).await?;
-        let driver = self.driver.live().ok_or(NEEDS_PORTS.to_owned())?.clone();
+        let driver = self.live()?.clone();
         let call = match operation.call {
             Call::Read(_) if has_linearizable_reads_only(&driver) => {
                 Call::Read(Consistency::Linearizable)
@@ -181,12 +179,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         http: &HttpTable,
         within: Micros,
     ) -> Result<(), StepError> {
-        let nodes = self
-            .driver
-            .live()
-            .ok_or(NEEDS_PORTS.to_owned())?
-            .observer
-            .nodes();
+        let nodes = self.live()?.observer.nodes();
         let address = nodes.into_iter().find(|it| it.id == *node);
         let url = address.ok_or_else(|| format!("{node} has no address"))?.url;
         let (end, mut repeats) = (self.driver.now() + within, 0);
@@ -229,7 +222,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         if nodes.is_empty() {
             return Err("the clients have no node".to_owned().into());
         }
-        let driver = self.driver.live().ok_or(NEEDS_PORTS.to_owned())?;
+        let driver = self.live()?.clone();
         if table.node.is_none() && table.count > 0 {
             self.asked.add(Kinds::of(table));
         }

@@ -1,15 +1,13 @@
 //! The steps that arm a trigger, wait for a trigger or a hold, and end a hold.
 
-use crate::base::types::NodeId;
 use crate::hosts::client::control::ControlClient;
-use crate::model::faults::target::{Target, targets};
+use crate::model::faults::target::targets;
 use crate::model::plan::Micros;
 use crate::model::wire::faults::HoldState;
 use crate::model::wire::triggers::TriggerState;
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::observer::describe_error;
 use crate::trials::scenario::extras::{AwaitTable, TriggerTable};
-use crate::trials::scenario::failure::Mismatch;
 use crate::trials::scenario::player::schedules::CLOSED;
 use crate::trials::scenario::player::{Player, StepError};
 use crate::trials::scenario::script::Step;
@@ -29,11 +27,7 @@ pub(super) struct ArmedTrigger {
 
 impl<D: ClusterDriver> Player<'_, D> {
     fn control(&self) -> Result<ControlClient, StepError> {
-        let live = self
-            .driver
-            .live()
-            .ok_or_else(|| "this step needs a live cluster".to_owned())?;
-        Ok(live.observer.control.clone())
+        Ok(self.live()?.observer.control.clone())
     }
 
     pub(super) async fn arm(
@@ -58,11 +52,6 @@ impl<D: ClusterDriver> Player<'_, D> {
             name: armed.name,
         });
         Ok(armed.what)
-    }
-
-    async fn resolve(&mut self, names: &[Target]) -> Result<Vec<NodeId>, StepError> {
-        let observed = self.observe_for(names).await?;
-        Ok(self.selectors.resolve_all(names, &observed)?)
     }
 
     /// Calls `look` until it finds something.
@@ -90,11 +79,8 @@ impl<D: ClusterDriver> Player<'_, D> {
                 self.observe().await?;
             }
         }
-        Err(
-            Mismatch::from(format!("not within {} s: {what}", within as f64 / 1e6))
-                .unobserved()
-                .into(),
-        )
+        let why = format!("not within {} s: {what}", within as f64 / 1e6);
+        Err(StepError::unobserved(why))
     }
 
     /// Waits until a trigger has fired, or a hold has caught a message.
@@ -110,8 +96,9 @@ impl<D: ClusterDriver> Player<'_, D> {
             .rfind(|it| it.label.as_ref() == Some(label))
         else {
             let what = format!("expected {label} to catch a message");
+            let name = self.fault_name(label)?;
             return self
-                .await_hold(label, &what, within, |hold| hold.waiting > 0)
+                .await_hold(&name, &what, within, |hold| hold.waiting > 0)
                 .await
                 .map(drop);
         };
@@ -157,14 +144,14 @@ impl<D: ClusterDriver> Player<'_, D> {
 
     async fn await_hold(
         &mut self,
-        label: &str,
+        name: &str,
         what: &str,
         within: Micros,
         is_ready: fn(&HoldState) -> bool,
     ) -> Result<HoldState, StepError> {
-        let name = self.fault_name(label)?;
         self.await_event(what, within, async |control| {
-            find_hold(control, &name, is_ready).await
+            let mut holds = control.holds().await.map_err(describe_error)?.into_iter();
+            Ok(holds.find(|hold| hold.name == name && is_ready(hold)))
         })
         .await
     }
@@ -185,15 +172,9 @@ impl<D: ClusterDriver> Player<'_, D> {
     ) -> Result<String, StepError> {
         let name = self.fault_name(label)?;
         self.heal(Some(label)).await?;
-        let look = async |control: &ControlClient| {
-            find_hold(control, &name, |hold| hold.waiting == 0).await
-        };
+        let what = format!("expected the messages of {label} to arrive");
         let hold = self
-            .await_event(
-                &format!("expected the messages of {label} to arrive"),
-                within,
-                look,
-            )
+            .await_hold(&name, &what, within, |hold| hold.waiting == 0)
             .await?;
         let is_abandoned = hold.delivered == 0 && hold.abandoned > 0;
         match &mut self.attempt {
@@ -205,7 +186,7 @@ impl<D: ClusterDriver> Player<'_, D> {
             _ if hold.delivered > 0 => Ok(format!("{label} delivers {}", hold.delivered)),
             _ => {
                 let why = format!("no message of {label} reached a node");
-                Err(Mismatch::from(why).unobserved().into())
+                Err(StepError::unobserved(why))
             }
         }
     }
@@ -229,13 +210,4 @@ impl<D: ClusterDriver> Player<'_, D> {
         }
         Ok(())
     }
-}
-
-async fn find_hold(
-    control: &ControlClient,
-    name: &str,
-    is_ready: fn(&HoldState) -> bool,
-) -> Result<Option<HoldState>, String> {
-    let mut holds = control.holds().await.map_err(describe_error)?.into_iter();
-    Ok(holds.find(|hold| hold.name == name && is_ready(hold)))
 }
