@@ -2,6 +2,7 @@
 //! good. Then all nodes are healed and must converge.
 
 use crate::base::rng::Rng;
+use crate::base::text::join;
 use crate::base::types::{Election, NodeId, Replication};
 use crate::check::history::JsonText;
 use crate::model::faults::{Direction, Fault};
@@ -23,11 +24,8 @@ impl World {
                 quorum: quorum.clone(),
             });
             if let Err(why) = self.quorum_serves_clients(&quorum, finale.tries_all) {
-                let names: Vec<String> = quorum
-                    .iter()
-                    .map(|p| self.ids[*p as usize].to_string())
-                    .collect();
-                let what = format!("{} can reach each other, and {why}", names.join(", "));
+                let names = join(quorum.iter().map(|p| &self.ids[*p as usize]), ", ");
+                let what = format!("{names} can reach each other, and {why}");
                 return self.fail("availability", what);
             }
         }

@@ -2,7 +2,7 @@
 
 use crate::base::event::Event;
 use crate::base::event::event_text::{Lang, lost_keys_of};
-use crate::base::text::format_count;
+use crate::base::text::{format_count, join};
 use crate::base::types::NodeId;
 use crate::model::plan::Plan;
 use crate::model::wire::messages::{describe_entry, describe_message, describe_position};
@@ -60,11 +60,7 @@ pub fn persisted(records: &[WalOp]) -> String {
             term,
             vote: Some(candidate),
         }) => format!("term {term} with its vote for {candidate}"),
-        WalOp::Append(entries) => entries
-            .iter()
-            .map(describe_entry)
-            .collect::<Vec<String>>()
-            .join(" "),
+        WalOp::Append(entries) => join(entries.iter().map(describe_entry), " "),
         WalOp::Commit { index, .. } => format!("that {index} is committed"),
         WalOp::Compact { compacted, .. } => format!("a snapshot for all up to {compacted:?}"),
         WalOp::InstallSnapshot(snapshot) => format!(
@@ -77,11 +73,7 @@ pub fn persisted(records: &[WalOp]) -> String {
     };
     match records.is_empty() {
         true => "nothing".to_owned(),
-        false => records
-            .iter()
-            .map(record)
-            .collect::<Vec<String>>()
-            .join(", "),
+        false => join(records.iter().map(record), ", "),
     }
 }
 

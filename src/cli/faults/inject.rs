@@ -594,7 +594,6 @@ impl Heal {
             names: names_faults.then(|| self.names.clone()),
             between,
             by: "cluster heal".to_owned(),
-            ..HealRequest::default()
         }
     }
 }

@@ -74,11 +74,8 @@ pub(crate) fn run(args: &Manual, global: &GlobalArgs) -> Result<(), CliError> {
         });
     }
     // The comments are orders to the test of the examples.
-    let lines: Vec<&str> = text
-        .lines()
-        .filter(|line| !line.starts_with("<!-- "))
-        .collect();
-    out::print_exactly(&lines.join("\n"), clean_lines)
+    let lines = text.lines().filter(|line| !line.starts_with("<!-- "));
+    out::print_exactly(&join(lines, "\n"), clean_lines)
 }
 
 fn list(global: &GlobalArgs) -> Result<(), CliError> {

@@ -22,7 +22,7 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     up.warn(global);
     let launch = up.recorded_launch(global)?;
     announce_servers(&launch, CLIENTS_REACH);
-    let command = command.on(&launch);
+
     // A name in the environment belongs to another cluster, such as that of an outer command.
     let inherited = std::env::var("CLUSTER_NAME").ok();
     let name_lock = match &global.cluster {
@@ -36,7 +36,8 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
         cluster = TemporaryCluster::boot_named(launch.clone(), name_lock, down.clone()) => cluster?,
         code = signals.exit_code() => return Err(CliError::silent(code)),
     };
-    let command = command.direct(&cluster.state, cluster.host().store().as_ref());
+    let store = cluster.host().store();
+    let command = command.direct(Some(&launch), &cluster.state, store.as_ref());
     let status = signals.run(command, Some(&down)).await;
     let recording = cluster.recording(up.html.is_some()).await;
     cluster.stop_gently().await;

@@ -6,6 +6,7 @@ use anstream::ColorChoice;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum};
 
+use crate::base::event::event_text::Lang;
 use crate::cli::shared::CliError;
 use crate::hosts::cluster::boot::{BootError, random_seed};
 use crate::hosts::registry::ClusterName;
@@ -135,7 +136,7 @@ pub(crate) struct Timing {
     pub(crate) course: bool,
     /// Language of the log lines
     #[arg(long, value_enum, default_value_t)]
-    pub(crate) lang: crate::base::event::event_text::Lang,
+    pub(crate) lang: Lang,
 }
 
 impl Timing {
@@ -164,13 +165,6 @@ impl Timing {
             .hint("make --election-timeout a few times --heartbeat"));
         }
         Ok((heartbeat, timeout))
-    }
-
-    pub(crate) fn lang_name(&self) -> String {
-        match self.lang {
-            crate::base::event::event_text::Lang::En => "en".to_owned(),
-            crate::base::event::event_text::Lang::Fr => "fr".to_owned(),
-        }
     }
 }
 

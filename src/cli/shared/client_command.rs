@@ -37,7 +37,6 @@ const FROM_TERMINAL: i32 = 0x80;
 #[derive(Clone, Copy)]
 pub(crate) struct ClientCommand<'a> {
     words: &'a [OsString],
-    launch: Option<&'a Launch>,
 }
 
 impl<'a> ClientCommand<'a> {
@@ -58,34 +57,8 @@ impl<'a> ClientCommand<'a> {
                 ))
                 .hint(hint))
             }
-            _ => Ok(Some(ClientCommand {
-                words,
-                launch: None,
-            })),
+            _ => Ok(Some(ClientCommand { words })),
         }
-    }
-
-    /// Gives the command the variables that `launch` asks for.
-    pub(crate) fn on(self, launch: &'a Launch) -> ClientCommand<'a> {
-        ClientCommand {
-            launch: Some(launch),
-            ..self
-        }
-    }
-
-    fn set_variables(self, command: &mut Command, state: &StateFile, store: Option<&StoreInfo>) {
-        command.envs(environment(state, store));
-        let engine = self.launch.and_then(Launch::engine);
-        if engine.is_some_and(|engine| engine.recipe.reads_postgres()) {
-            for name in OTHER_WAYS_OF_LIBPQ {
-                command.env_remove(name);
-            }
-        }
-        command.envs(
-            self.launch
-                .iter()
-                .flat_map(|launch| launch.variables(&state.nodes)),
-        );
     }
 
     /// Returns the exit code of a shell for `words` that did not start.
@@ -96,9 +69,15 @@ impl<'a> ClientCommand<'a> {
         if exists { CANNOT_START } else { NOT_FOUND }
     }
 
-    pub(crate) fn direct(self, state: &StateFile, store: Option<&StoreInfo>) -> ForegroundCommand {
+    /// `launch` is `None` if the cluster ran before.
+    pub(crate) fn direct(
+        self,
+        launch: Option<&Launch>,
+        state: &StateFile,
+        store: Option<&StoreInfo>,
+    ) -> ForegroundCommand {
         let mut command = Command::new(&self.words[0]);
-        self.set_variables(command.args(&self.words[1..]), state, store);
+        set_variables(command.args(&self.words[1..]), launch, state, store);
         ForegroundCommand {
             command,
             prints_to_stderr: false,
@@ -112,8 +91,7 @@ impl<'a> ClientCommand<'a> {
             let script = "exec </dev/null 2>/dev/null; \"$@\" 2>&1; exit $?";
             command.args(["-c", script, "sh"]).args(self.words);
             let store = cluster.host().store();
-            self.on(launch)
-                .set_variables(&mut command, &cluster.state, store.as_ref());
+            set_variables(&mut command, Some(launch), &cluster.state, store.as_ref());
             command
         })
     }
@@ -124,6 +102,22 @@ pub(crate) struct ForegroundCommand {
     command: Command,
     /// Sends its standard output to our standard error, which keeps a report in JSON apart from it.
     pub(crate) prints_to_stderr: bool,
+}
+
+fn set_variables(
+    command: &mut Command,
+    launch: Option<&Launch>,
+    state: &StateFile,
+    store: Option<&StoreInfo>,
+) {
+    command.envs(environment(state, store));
+    let Some(launch) = launch else { return };
+    if launch.engine().is_some_and(|it| it.recipe.reads_postgres()) {
+        for name in OTHER_WAYS_OF_LIBPQ {
+            command.env_remove(name);
+        }
+    }
+    command.envs(launch.variables(&state.nodes));
 }
 
 fn environment(state: &StateFile, store: Option<&StoreInfo>) -> Vec<(String, OsString)> {

@@ -64,15 +64,18 @@ pub(crate) fn claim_unique_name() -> Result<Arc<StateFileLock>, StartError> {
     Ok(registry::claim_name(&name)?.into())
 }
 
-/// Boots a cluster that the user's command finds under a name of its own.
-pub(crate) async fn boot_unique(launch: Launch) -> Result<TemporaryCluster, StartError> {
-    TemporaryCluster::boot_named(launch, claim_unique_name()?, CancellationToken::new()).await
-}
-
 impl TemporaryCluster {
     /// Boots a cluster, and waits until all nodes follow one leader.
-    pub(crate) async fn boot(launch: Launch) -> Result<TemporaryCluster, StartError> {
+    pub(crate) async fn boot(launch: Launch) -> Result<Self, StartError> {
         TemporaryCluster::start(launch).await?.with_leader().await
+    }
+
+    /// Boots a cluster that the user's command finds under a name of its own.
+    pub(crate) async fn boot_unique(
+        launch: Launch,
+        down: CancellationToken,
+    ) -> Result<Self, StartError> {
+        TemporaryCluster::boot_named(launch, claim_unique_name()?, down).await
     }
 
     /// Boots a cluster that other commands find under the reserved name. `down` is cancelled when `cluster down` stops it.
@@ -80,7 +83,7 @@ impl TemporaryCluster {
         mut launch: Launch,
         name_lock: Arc<StateFileLock>,
         down: CancellationToken,
-    ) -> Result<TemporaryCluster, StartError> {
+    ) -> Result<Self, StartError> {
         name_lock.name().clone_into(&mut launch.options.name);
         let booted = TemporaryCluster::start_as(launch, Some(name_lock.clone()), down).await?;
         let booted = booted.with_leader().await?;
@@ -91,29 +94,24 @@ impl TemporaryCluster {
         Ok(booted)
     }
 
-    async fn with_leader(self) -> Result<TemporaryCluster, StartError> {
+    async fn with_leader(self) -> Result<Self, StartError> {
         let store = self.cluster.store();
         for warning in store.iter().flat_map(|store| store.program_warnings()) {
             out::warn(&format!("warning: {warning}"));
         }
         let failover = own_failover(store.as_ref());
-        let limit = failover.map_or(BOOT_TIMEOUT, |failover| {
-            (4 * failover).max(BOOT_TIMEOUT / 4)
-        });
+        let limit = failover.map_or(BOOT_TIMEOUT, |it| (4 * it).max(BOOT_TIMEOUT / 4));
         if self.await_leader(limit).await {
             return Ok(self);
         }
         self.stop().await;
         let message = format!("the cluster elected no leader within {limit:?}");
-        Err(StartError::new(
-            "boot-failed",
-            message,
-            failover.and(Some(ELECTION_HINT)),
-        ))
+        let hint = failover.and(Some(ELECTION_HINT));
+        Err(StartError::new("boot-failed", message, hint))
     }
 
     /// Boots a cluster, and returns once its nodes answer. They may never elect a leader.
-    pub(crate) async fn start(launch: Launch) -> Result<TemporaryCluster, StartError> {
+    pub(crate) async fn start(launch: Launch) -> Result<Self, StartError> {
         TemporaryCluster::start_as(launch, None, CancellationToken::new()).await
     }
 
@@ -121,7 +119,7 @@ impl TemporaryCluster {
         launch: Launch,
         name_lock: Option<Arc<StateFileLock>>,
         down: CancellationToken,
-    ) -> Result<TemporaryCluster, StartError> {
+    ) -> Result<Self, StartError> {
         let address = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), 0);
         let port = boot::reserve_port(address, CONTROL_SERVER)?;
         TemporaryCluster::serve(launch.boot(notify).await?, port, name_lock, None, down)

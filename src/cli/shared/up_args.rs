@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use crate::base::event::Event;
+use crate::base::text::name_of;
 use crate::base::types::Mode;
 use crate::cli::shared::args::{Timing, bytes, recording_size};
 use crate::cli::shared::mode_args::ProtocolArgs;
@@ -248,7 +249,7 @@ impl Up {
             election_timeout,
             max_value: self.max_value,
             log_requests: self.timing.course,
-            lang: self.timing.lang_name(),
+            lang: name_of(self.timing.lang),
             observer: None,
             recorder: None,
         })

@@ -23,9 +23,7 @@ struct Flags {
 /// Returns the cluster that `--up` and the flags `beside` it describe; `None` if there are no such flags. It uses free
 /// ports unless the flags contain `--port`.
 pub(crate) fn parse(flags: Option<&str>, beside: &SubjectArgs) -> Result<Option<Up>, CliError> {
-    let mut names = Vec::from_iter(beside.given().into_iter().map(|(name, _)| name));
-    names.extend(beside.remote.then_some("remote"));
-    if flags.is_none() && names.is_empty() {
+    if flags.is_none() && beside.is_empty() {
         return Ok(None);
     }
     let place = flags.map_or(String::new(), |flags| format!("--up '{flags}': "));
@@ -46,19 +44,15 @@ pub(crate) fn parse(flags: Option<&str>, beside: &SubjectArgs) -> Result<Option<
     let parsed = parsed.and_then(|matches| Ok((Flags::from_arg_matches(&matches)?.up, matches)));
     let (mut up, matches) = parsed.map_err(|error| refused(error.kind(), clap_message(&error)))?;
     let is_inside = |id: &str| matches.value_source(id) == Some(ValueSource::CommandLine);
-    let inside = command
-        .get_arguments()
-        .filter(|arg| is_inside(arg.get_id().as_str()));
-    let outside = command
-        .get_arguments()
-        .filter(|arg| names.contains(&arg.get_long().unwrap_or_default()));
-    check_relations(&command, &Vec::from_iter(inside.chain(outside)))
-        .map_err(|(kind, why)| refused(kind, why))?;
+    let mut names = Vec::from_iter(beside.given().into_iter().map(|(name, _)| name));
+    names.extend(beside.remote.then_some("remote"));
+    let all = || command.get_arguments();
+    let mut given = Vec::from_iter(all().filter(|arg| is_inside(arg.get_id().as_str())));
+    given.extend(all().filter(|arg| names.iter().any(|name| arg.get_long() == Some(name))));
+    check_relations(&command, &given).map_err(|(kind, why)| refused(kind, why))?;
     // These would have no effect on a temporary cluster.
-    if let Some(flag) = ["control_port", "detach", "html"]
-        .into_iter()
-        .find(|id| is_inside(id))
-    {
+    let mut useless = ["control_port", "detach", "html"].into_iter();
+    if let Some(flag) = useless.find(|id| is_inside(id)) {
         let flag = flag.replace('_', "-");
         return Err(invalid(&format!("--{flag} has no effect here")).hint("leave it out"));
     }
@@ -72,12 +66,15 @@ pub(crate) fn parse(flags: Option<&str>, beside: &SubjectArgs) -> Result<Option<
 
 /// Does for the `given` flags of both parts what clap does for one command line, in its words.
 fn check_relations(command: &Command, given: &[&Arg]) -> Result<(), (ErrorKind, String)> {
-    let excludes = |one: &Arg, other: &Arg| command.get_arg_conflicts_with(one).contains(&other);
+    let excludes = |one: &Arg, other: &Arg| {
+        command.get_arg_conflicts_with(one).contains(&other)
+            || command.get_arg_conflicts_with(other).contains(&one)
+    };
     for (position, one) in given.iter().enumerate() {
         for other in &given[position + 1..] {
             let why = if one == other && !matches!(one.get_action(), ArgAction::Append) {
                 format!("the argument '{one}' cannot be used multiple times")
-            } else if excludes(one, other) || excludes(other, one) {
+            } else if excludes(one, other) {
                 format!("the argument '{one}' cannot be used with '{other}'")
             } else {
                 continue;
@@ -87,7 +84,14 @@ fn check_relations(command: &Command, given: &[&Arg]) -> Result<(), (ErrorKind, 
     }
     let find = |id: &str| given.iter().find(|arg| arg.get_id() == id);
     for (id, needed) in NEEDS {
-        if let Some(arg) = find(id).filter(|_| needed.iter().all(|id| find(id).is_none())) {
+        // Clap does not demand a flag that another one excludes.
+        let mut needs = command
+            .get_arguments()
+            .filter(|arg| needed == [arg.get_id().as_str()]);
+        let is_excluded = needs.any(|need| given.iter().any(|other| excludes(need, other)));
+        if let Some(arg) =
+            find(id).filter(|_| !is_excluded && needed.iter().all(|id| find(id).is_none()))
+        {
             let why = format!("the argument '{arg}' needs --{}", needed.join(" or --"));
             return Err((ErrorKind::MissingRequiredArgument, why));
         }

@@ -1,5 +1,6 @@
 //! The status of nodes that run by themselves (`--peers`). No control API describes them, so their answers must.
 
+use crate::base::text::join;
 use crate::base::types::Mode;
 use crate::hosts::client::cluster_status;
 use crate::model::wire::control::{
@@ -44,12 +45,8 @@ fn unreached(rows: &[NodeRow]) -> Option<String> {
             && others.peek().is_some()
             && others.all(|other| other.leader_id.as_ref() != Some(&row.id))
     };
-    let ids: Vec<&str> = rows
-        .iter()
-        .filter(is_unreached)
-        .map(|row| row.id.as_str())
-        .collect();
-    (!ids.is_empty()).then(|| format!("no peer has reached {} yet: {HOST_ADVICE}", ids.join(", ")))
+    let ids = join(rows.iter().filter(is_unreached).map(|row| &row.id), ", ");
+    (!ids.is_empty()).then(|| format!("no peer has reached {ids} yet: {HOST_ADVICE}"))
 }
 
 /// Returns a warning if a port refuses at an address on which a node does not listen by default.

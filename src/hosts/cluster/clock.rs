@@ -1,7 +1,7 @@
 //! The clocks of the nodes. They all count from the same start and are accurate until a fault makes one run wrong.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, MutexGuard};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::sync::Notify;
@@ -48,7 +48,7 @@ impl Clock {
         if self.is_accurate() {
             Time::after(elapsed)
         } else {
-            self.skewed().time(nanos(elapsed))
+            self.0.skewed.lock().time(nanos(elapsed))
         }
     }
 
@@ -59,7 +59,7 @@ impl Clock {
         let ahead = if self.is_accurate() {
             time.elapsed()
         } else {
-            Duration::from_nanos(self.skewed().when_shows(time))
+            Duration::from_nanos(self.0.skewed.lock().when_shows(time))
         };
         self.0.start + ahead.min(never)
     }
@@ -75,7 +75,7 @@ impl Clock {
     }
 
     fn change(&self, change: impl FnOnce(&mut clock::Clock)) {
-        change(&mut self.skewed());
+        change(&mut self.0.skewed.lock());
         self.0.is_accurate.store(false, Ordering::Relaxed);
         // Wakes the node's task, which computes its next deadline again.
         self.0.changed.notify_one();
@@ -92,10 +92,6 @@ impl Clock {
 
     fn is_accurate(&self) -> bool {
         UNBREAKABLE || self.0.is_accurate.load(Ordering::Relaxed)
-    }
-
-    fn skewed(&self) -> MutexGuard<'_, clock::Clock> {
-        self.0.skewed.lock()
     }
 
     /// Returns the wall-clock time in Unix milliseconds, which some messages show.

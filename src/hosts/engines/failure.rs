@@ -11,6 +11,7 @@ use std::{fmt, io};
 use rustix::io::Errno;
 
 use crate::base::event::event_text::{Lang, say};
+use crate::base::text::join;
 use crate::base::types::NodeId;
 use crate::hosts::client::store::ProbeFailure;
 use crate::hosts::process::describe_exit_in;
@@ -84,14 +85,11 @@ impl NodeFailure {
     }
 
     pub(super) fn without_node(&self, lang: Lang) -> String {
-        let output = match self
-            .output
-            .as_deref()
-            .map(|lines| (lines.len(), lines.join("\n    ")))
-        {
+        let lines = join(self.output.iter().flatten(), "\n    ");
+        let output = match self.output.as_deref() {
             None => String::new(),
-            Some((0, _)) => say!(lang, ", and printed nothing", ", sans rien afficher"),
-            Some((_, lines)) => say!(
+            Some([]) => say!(lang, ", and printed nothing", ", sans rien afficher"),
+            Some(_) => say!(
                 lang,
                 "; its last lines:\n    {lines}",
                 " ; ses dernières lignes :\n    {lines}"
@@ -156,8 +154,7 @@ impl Cause {
                 address,
                 others,
             } => {
-                let others = Vec::from_iter(others.iter().map(ToString::to_string));
-                let others = others.join(&say!(lang, " and ", " et "));
+                let others = join(others, &say!(lang, " and ", " et "));
                 say!(
                     lang,
                     "got {address} in place of the port {port}, to which its peers connect, but listens only on {others}; it must take that port from a variable or an argument",

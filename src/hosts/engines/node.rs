@@ -24,7 +24,7 @@ use crate::hosts::engines::recipe::{CLIENT_PORT, ProcessRecipe, SETTINGS};
 use crate::hosts::engines::startup::{Boot, Progress, Step, listens};
 use crate::hosts::engines::student::is_further_port;
 use crate::hosts::process::{Guardian, OutputLog, Process, User, reaches_descendants};
-use crate::hosts::proxy::{Front, Postgres, Proxy};
+use crate::hosts::proxy::{Front, Postgres, Proxy, Senders};
 
 /// How much of the output of a process an error quotes: lines, and characters of each.
 const QUOTED: (usize, usize) = (5, 300);
@@ -74,7 +74,7 @@ impl Environment {
                 true => Postgres::Read,
                 false => Postgres::Unread,
             };
-            return self.proxy.front(&to, port, backend, postgres);
+            return self.proxy.front(Senders::All, &to, port, backend, postgres);
         }
         let from = (0..self.layout.nodes.len()).find(|from| name.ends_with(&link_port(*from)));
         self.proxy.link(

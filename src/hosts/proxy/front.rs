@@ -53,7 +53,7 @@ enum State {
 
 /// Who connects to a front.
 #[derive(PartialEq)]
-pub(super) enum Senders {
+pub(crate) enum Senders {
     /// Nodes and clients, which the proxy must tell apart.
     All,
     Clients,

@@ -31,7 +31,7 @@ use crate::hosts::cluster::sockets::ReservedPort;
 use crate::model::recording::Recorder;
 
 pub(crate) use front::Front;
-use front::Senders;
+pub(crate) use front::Senders;
 pub(crate) use requests::Postgres;
 use sender::Sender;
 
@@ -78,37 +78,13 @@ impl Proxy {
     /// Puts `port` in front of `backend`, a private port of `node`. The front refuses connections until it is opened.
     pub(crate) fn front(
         self: &Arc<Self>,
+        senders: Senders,
         node: &NodeId,
         port: ReservedPort,
         backend: SocketAddr,
         postgres: Postgres,
     ) -> io::Result<Front> {
-        Front::new(
-            self.clone(),
-            Senders::All,
-            node.clone(),
-            port,
-            backend,
-            postgres,
-        )
-    }
-
-    /// Like [`front`](Proxy::front), for a server to which only clients connect.
-    pub(crate) fn front_for_clients(
-        self: &Arc<Self>,
-        node: &NodeId,
-        port: ReservedPort,
-        backend: SocketAddr,
-        postgres: Postgres,
-    ) -> io::Result<Front> {
-        Front::new(
-            self.clone(),
-            Senders::Clients,
-            node.clone(),
-            port,
-            backend,
-            postgres,
-        )
+        Front::new(self.clone(), senders, node.clone(), port, backend, postgres)
     }
 
     /// Like [`front`](Proxy::front), for a port that only `from` uses, or only clients if that is `None`. Such a front

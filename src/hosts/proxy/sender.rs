@@ -11,7 +11,7 @@ use crate::base::types::NodeId;
 const CLOSE_TIME: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Sender {
+pub(crate) enum Sender {
     Node(NodeId),
     Client,
     /// May be any node or a client. Usually it has closed its socket before the lookup.

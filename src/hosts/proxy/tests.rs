@@ -65,6 +65,7 @@ impl Setup {
         );
         let front = proxy
             .front(
+                Senders::All,
                 &id("a"),
                 ReservedPort::new(any).unwrap(),
                 backend.local_addr().unwrap(),

@@ -27,7 +27,7 @@ mod writes;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use http::StatusCode;
@@ -509,7 +509,7 @@ impl Recorder {
 
     /// Records steps of `node` after they happened, and a copy of it if that is due.
     fn add_steps(&self, node: &Node, steps: Vec<Step>, deadline: Option<Time>) {
-        let mut recording = self.lock();
+        let mut recording = self.0.recording.lock();
         let id = &node.config().id;
         let dropped = recording.add_steps(self.now(), id, steps, deadline);
         let needs_copy = recording.needs_copy(node);
@@ -523,19 +523,25 @@ impl Recorder {
 
     fn add_node(&self, node: &Node, deadline: Option<Time>, is_start: bool) {
         let copy = node.clone();
-        self.lock().add_node(self.now(), copy, deadline, is_start);
+        self.0
+            .recording
+            .lock()
+            .add_node(self.now(), copy, deadline, is_start);
     }
 
     pub fn add_view(&self, node: &NodeId, view: NodeView) {
-        self.lock().add_view(self.now(), node, view);
+        self.0.recording.lock().add_view(self.now(), node, view);
     }
 
     pub(crate) fn add_probed_view(&self, node: &NodeId, view: ProbedView) {
-        self.lock().add_probed_view(self.now(), node, view);
+        self.0
+            .recording
+            .lock()
+            .add_probed_view(self.now(), node, view);
     }
 
     pub fn add_writes(&self, node: &NodeId, counts: WriteCounts) {
-        self.lock().add_writes(self.now(), node, counts);
+        self.0.recording.lock().add_writes(self.now(), node, counts);
     }
 
     /// Takes a message that a node sends now, unless there are too many. `is_lost`: it will not arrive.
@@ -572,11 +578,14 @@ impl Recorder {
     /// Adds the messages and operations to the recording that ended since the last call.
     pub fn collect(&self) {
         let (messages, operations) = (self.0.messages.take(), self.0.operations.take());
-        self.lock().add_traffic(self.now(), messages, operations);
+        self.0
+            .recording
+            .lock()
+            .add_traffic(self.now(), messages, operations);
     }
 
     pub fn set_cluster(&self, cluster: ClusterView) {
-        self.lock().set_cluster(self.now(), cluster);
+        self.0.recording.lock().set_cluster(self.now(), cluster);
     }
 
     pub fn add_event(&self, record: &EventRecord) {
@@ -586,7 +595,9 @@ impl Recorder {
     /// Adds an event with the stories of the lost writes that it names.
     pub(crate) fn add_explained_event(&self, record: &EventRecord, explained: &[ExplainedLoss]) {
         let text = (self.0.words)(&record.event);
-        self.lock()
+        self.0
+            .recording
+            .lock()
             .add_explained_event(self.now(), record, text, explained);
     }
 
@@ -604,7 +615,7 @@ impl Recorder {
 
     /// Calls `read` with the recording, which is locked meanwhile.
     pub fn read<T>(&self, read: impl FnOnce(&Recording) -> T) -> T {
-        read(&self.lock())
+        read(&self.0.recording.lock())
     }
 
     /// Returns the first line of the recording.
@@ -615,10 +626,6 @@ impl Recorder {
     pub(crate) fn header_with(&self, cluster: &ClusterInfo, store: Option<&StoreInfo>) -> Vec<u8> {
         let now = self.now();
         self.read(|recording| recording.header(cluster, store, self.0.started_at, now))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Recording> {
-        self.0.recording.lock()
     }
 }
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::text::cut;
+use crate::base::text::{cut, join};
 use crate::base::types::{EntryId, NodeId};
 use crate::replica::kv::Command;
 use crate::replica::protocol::message::{AppendOutcome, Data, SnapshotProgress};
@@ -86,12 +86,8 @@ pub enum DeliveryStatus {
 pub fn label(message: &Message) -> Option<String> {
     let label = match &message.body {
         Body::Append { entries, .. } if !entries.is_empty() => {
-            let labels: Vec<String> = entries
-                .iter()
-                .take(MAX_LABELLED_ENTRIES)
-                .map(entry_label)
-                .collect();
-            labels.join(" ")
+            let labelled = entries.iter().take(MAX_LABELLED_ENTRIES);
+            join(labelled.map(entry_label), " ")
         }
         Body::PreVote { .. } => format!("pre-vote request ({})", message.header.term),
         Body::RequestVote { .. } => format!("vote request ({})", message.header.term),

@@ -4,7 +4,6 @@ use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-use futures_util::future::LocalBoxFuture;
 use tokio::sync::{RwLock, Semaphore};
 use tokio_util::sync::CancellationToken;
 
@@ -17,16 +16,12 @@ use crate::trials::grade::finding::Finding;
 use crate::trials::grade::overload::{self, Overload, measure_stalls};
 use crate::trials::grade::suite::under_contract;
 use crate::trials::grade::{Check, Graded, Verdict};
-use crate::trials::harness::temporary_cluster::TemporaryCluster;
+use crate::trials::harness::temporary_cluster::{Booting, TemporaryCluster};
 use crate::trials::scenario::Setup;
 use crate::trials::scenario::check::{CheckVerdict, Level, PlayedCheck, play_check};
 use crate::trials::scenario::findings::describe_missed;
 
 const RECORDING_BYTES: usize = 16 << 20;
-
-/// Starts a cluster of the program, which need not have a leader yet.
-type StartCluster<'a> = dyn Fn(&Setup, EngineSpec, Recorder) -> LocalBoxFuture<'a, Result<TemporaryCluster, StartError>>
-    + 'a;
 
 /// What is graded, and how.
 pub(crate) struct GradeSetup<'a> {
@@ -36,7 +31,8 @@ pub(crate) struct GradeSetup<'a> {
     pub(crate) lang: Lang,
     /// How many checks run side by side.
     pub(crate) jobs: usize,
-    pub(crate) start: &'a StartCluster<'a>,
+    /// Starts a cluster of the program, which need not have a leader yet.
+    pub(crate) start: &'a dyn Fn(&Setup, EngineSpec, Recorder) -> Booting<'a>,
     /// Gets the steps of the checks as they happen.
     pub(crate) log: &'a (dyn Fn(&str) + Sync),
     /// Makes the page of a run from its recording.

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::time::SystemTime;
 
 use crate::base::event::event_text::{Lang, say};
-use crate::base::text::cut;
+use crate::base::text::{cut, join};
 use crate::base::types::NodeId;
 use crate::hosts::cluster::clock::rfc3339;
 use crate::model::wire::store::HttpMessage;
@@ -179,11 +179,8 @@ fn about_key(
             "aucune requête n'a atteint {node}"
         )];
     }
-    let counts: Vec<String> = received
-        .iter()
-        .map(|(route, group)| format!("{route} ×{}", group.len()))
-        .collect();
-    let counts = counts.join(", ");
+    let count = |(route, group): &(_, Vec<_>)| format!("{route} ×{}", group.len());
+    let counts = join(received.iter().map(count), ", ");
     let mut lines = vec![if absent {
         say!(
             lang,

@@ -5,11 +5,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::hosts::client::control::ControlClient;
 use crate::hosts::cluster::host::NodeHost;
+use crate::hosts::engines::StartError;
 use crate::hosts::registry::{StateFile, StateFileLock};
 use crate::model::wire::control::ClusterStatus;
 use crate::model::wire::store::StoreInfo;
@@ -18,6 +20,9 @@ use crate::trials::harness::cluster_observation::ClusterObservation;
 
 /// How long a new cluster may take to elect a leader.
 pub(crate) const BOOT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The start of a cluster.
+pub(crate) type Booting<'a> = LocalBoxFuture<'a, Result<TemporaryCluster, StartError>>;
 
 /// Each poll asks all nodes, so a long wait polls less often.
 pub(crate) fn poll_interval(began: tokio::time::Instant) -> Duration {

@@ -10,31 +10,25 @@ pub(crate) mod shrink;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use futures_util::future::LocalBoxFuture;
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::event::Event;
 use crate::base::event::event_text::Lang;
 use crate::base::rng::Rng;
-use crate::hosts::engines::StartError;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::visible::Visible;
 use crate::trials::chaos::not_checked::{Check, NotChecked};
 use crate::trials::chaos::reach::{describe_bypasses, store_after};
 use crate::trials::chaos::verdict::Verdict;
 use crate::trials::harness::observer::describe_error;
-use crate::trials::harness::temporary_cluster::TemporaryCluster;
+use crate::trials::harness::temporary_cluster::{Booting, TemporaryCluster};
 use crate::trials::hunt::shapes::{SHAPES, Schedule, Shape, UNGUIDED};
 use crate::trials::scenario::engine::{ScenarioSource, Unplayable};
 use crate::trials::scenario::extras::Script;
 use crate::trials::scenario::findings::{Findings, ScheduleOutcome};
 use crate::trials::scenario::verdict::{ScenarioOutcome, judge, judge_on_store};
 use crate::trials::scenario::{PlayedScenario, Setup, plan, play_script};
-
-/// Boots a recorded cluster that has a leader. An error says why it did not start.
-type BootCluster<'a> =
-    dyn Fn(&Setup) -> LocalBoxFuture<'a, Result<TemporaryCluster, StartError>> + 'a;
 
 pub(crate) struct Hunt<'a> {
     /// The keys of a scenario that describe the promise and the cluster.
@@ -44,7 +38,8 @@ pub(crate) struct Hunt<'a> {
     pub(crate) nodes: usize,
     pub(crate) failover: Duration,
     pub(crate) seed: u64,
-    pub(crate) boot: &'a BootCluster<'a>,
+    /// Boots a recorded cluster that has a leader.
+    pub(crate) boot: &'a dyn Fn(&Setup) -> Booting<'a>,
     /// Gets a line after each run.
     pub(crate) progress: &'a dyn Fn(&str),
     /// Gets the steps as they happen.
@@ -201,10 +196,8 @@ impl Hunt<'_> {
         let plan = plan(script, seed);
         let store = store_after(&cluster.control, &played.run, Lang::En).await;
         let store = store.map_err(describe_error)?;
-        if let Some(why) = store
-            .as_ref()
-            .and_then(|it| describe_bypasses(&it.bypasses, Lang::En))
-        {
+        let bypasses = store.as_ref().map_or(&[][..], |store| &store.bypasses);
+        if let Some(why) = describe_bypasses(bypasses, Lang::En) {
             return Err(why);
         }
         let (outcome, not_checked) = match store {

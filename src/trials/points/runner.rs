@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use futures_util::future::LocalBoxFuture;
 use tokio::process::Command;
 use tokio::sync::RwLock;
 use tokio::time::{Instant, sleep, timeout};
@@ -18,7 +17,9 @@ use crate::model::engine::{Caller, EngineError};
 use crate::model::recording::Recorder;
 use crate::model::wire::triggers::Trigger;
 use crate::trials::harness::cluster_observation::ClusterObservation;
-use crate::trials::harness::temporary_cluster::{BOOT_TIMEOUT, TemporaryCluster, poll_interval};
+use crate::trials::harness::temporary_cluster::{
+    BOOT_TIMEOUT, Booting, TemporaryCluster, poll_interval,
+};
 use crate::trials::points::attempt::ATTEMPTS_WITH_TURNS;
 use crate::trials::points::data::RunData;
 use crate::trials::points::run::{Ending, Run, RunError, StoreFacts, indented};
@@ -33,16 +34,14 @@ const RECORDING_BYTES: usize = 8 << 20;
 /// How many of the command's last lines a report has: for a sweep, and for one point.
 const OUTPUT_LINES: (usize, usize) = (12, 200);
 
-/// Starts a cluster that has a leader.
-pub(crate) type Boot = fn(Launch) -> LocalBoxFuture<'static, Result<TemporaryCluster, StartError>>;
-
 /// Returns a command of the user as a client of a cluster.
 pub(crate) type ClientOf<'a> = Box<dyn Fn(&TemporaryCluster) -> Command + 'a>;
 
 /// What runs, and for how long.
 pub(crate) struct RunSetup<'a> {
     pub(crate) launch: &'a Launch,
-    pub(crate) boot: Boot,
+    /// Starts a cluster that has a leader.
+    pub(crate) boot: fn(Launch) -> Booting<'static>,
     pub(crate) command: ClientOf<'a>,
     /// The command that precedes each run.
     pub(crate) before: Option<ClientOf<'a>>,
@@ -78,7 +77,7 @@ impl<'a> Runner<'a> {
         interrupted: CancellationToken,
     ) -> Result<Runner<'a>, StartError> {
         let guardian = Guardian::start()
-            .map_err(|error| StartError::system("cannot start a process", &error))?;
+            .map_err(|error| RunError::system("cannot start a process", &error))?;
         Ok(Runner {
             setup,
             guardian,
@@ -191,7 +190,7 @@ impl<'a> Runner<'a> {
         let Some(command) = self.setup.before.as_ref().map(|before| before(cluster)) else {
             return Ok(());
         };
-        let cannot_start = |error| StartError::system("cannot run --before", &error);
+        let cannot_start = |error| RunError::system("cannot run --before", &error);
         let mut process = self.guardian.spawn(command).map_err(cannot_start)?;
         let (output, source) = (OutputLog::default(), NodeId::nth(1));
         output.capture(&source, "", &mut process);
@@ -217,25 +216,23 @@ impl<'a> Runner<'a> {
         trigger: Option<&Trigger>,
         limit: Duration,
     ) -> Result<Run, RunError> {
-        if timeout(BOOT_TIMEOUT, let_first_node_lead(cluster))
-            .await
-            .is_err()
-        {
+        let settled = timeout(BOOT_TIMEOUT, let_first_node_lead(cluster)).await;
+        if settled.is_err() {
             let message = "the cluster did not settle on its first leader".to_owned();
             return Err(RunError::new("boot-failed", message, None));
         }
         let (core, subject) = (cluster.host().core(), cluster.host().subject());
         self.run_before(cluster).await?;
-        let armed = trigger
-            .map(|trigger| core.arm_for_seen_request(trigger.clone()))
-            .transpose();
-        let armed = armed.map_err(|error| RunError::new("unsupported", error.to_string(), None))?;
+        let unsupported =
+            |error: EngineError| RunError::new("unsupported", error.to_string(), None);
+        let armed = trigger.map(|trigger| core.arm_for_seen_request(trigger.clone()));
+        let armed = armed.transpose().map_err(unsupported)?;
         core.net.requests().begin_log();
         let command = (self.setup.command)(cluster);
         let began = Instant::now();
         let process = self.guardian.spawn(command);
         let mut process =
-            process.map_err(|error| StartError::system("cannot run the command", &error))?;
+            process.map_err(|error| RunError::system("cannot run the command", &error))?;
         let (output, source) = (OutputLog::default(), NodeId::nth(1));
         output.capture(&source, "", &mut process);
         let ending = timeout(limit, process.program_exited())
@@ -265,11 +262,7 @@ impl<'a> Runner<'a> {
         }
         if core.net.requests().unwatched().not_accepted > 0 {
             let message = "your server stopped accepting connections".to_owned();
-            return Err(RunError::new(
-                "server-down",
-                message,
-                Some("start it again"),
-            ));
+            return Err(RunError::failed("server-down", message, "start it again"));
         }
         let store = store_facts(cluster);
         if let Some(bypass) = store.bypasses.first()

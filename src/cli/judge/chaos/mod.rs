@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::Lang;
 use crate::base::task;
-use crate::trials::chaos::trial::{PlannedRun, PlayError};
+use crate::trials::chaos::trial::{ChaosResult, PlannedRun, PlayError};
 
 use crate::cli::judge::chaos::planning::ClusterConfig;
 use crate::cli::judge::chaos::report::ChaosReport;
@@ -25,7 +25,6 @@ use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::notices::announce_servers;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::subject_args::SubjectArgs;
-use crate::cli::shared::temporary_cluster::claim_unique_name;
 use crate::cli::shared::{CliError, GlobalArgs, out, target, temporary_cluster, up_option};
 use crate::hosts::client::control::ControlClient;
 use crate::hosts::cluster::boot::random_seed;
@@ -232,10 +231,23 @@ async fn run_chaos(args: &Chaos, global: &GlobalArgs) -> Result<(), CliError> {
     }
     let args = &args;
     let planned = config.map(|config| PlannedRun::announce(args, global, config));
-    match planned.transpose()? {
-        Some(planned) if args.sim => simulate(args, global, &planned),
-        planned => live(args, global, launch, subject, planned, command).await,
-    }
+    let (planned, result, recorded) = match planned.transpose()? {
+        Some(planned) if args.sim => {
+            let record =
+                |_| sim::recording::record(&planned.plan, |it| Lang::En.sentence(it), true);
+            let (result, recorded) = (planned.simulate(), args.html.as_ref().map(record));
+            (planned, result, recorded)
+        }
+        planned => live(args, global, launch, subject, planned, command).await?,
+    };
+    let report = ChaosReport {
+        args,
+        global,
+        planned: &planned,
+        result: &result,
+        recorded,
+    };
+    report.write()
 }
 
 fn why_not_simulated(subject: Subject) -> Option<&'static str> {
@@ -254,18 +266,7 @@ fn why_not_simulated(subject: Subject) -> Option<&'static str> {
 /// How much of the time before the run its page shows.
 const LEAD_TIME: Duration = Duration::from_secs(1);
 
-fn simulate(args: &Chaos, global: &GlobalArgs, planned: &PlannedRun) -> Result<(), CliError> {
-    let record = |_| sim::recording::record(&planned.plan, |event| Lang::En.sentence(event), true);
-    let report = ChaosReport {
-        args,
-        global,
-        planned,
-        result: &planned.simulate(),
-        recorded: args.html.as_ref().map(record),
-    };
-    report.write()
-}
-
+/// Returns the plan, the result, and the text of the cluster's recording.
 async fn live(
     args: &Chaos,
     global: &GlobalArgs,
@@ -273,21 +274,17 @@ async fn live(
     subject: Subject,
     planned: Option<PlannedRun>,
     command: Option<ClientCommand<'_>>,
-) -> Result<(), CliError> {
+) -> Result<(PlannedRun, ChaosResult, Option<String>), CliError> {
     // A command may use any key.
     let prefix = prefix(launch.as_ref().filter(|_| command.is_none()))?;
     let last_message = interrupt_message(launch.is_some(), subject.has_operator(), &prefix, global);
     let interrupted = listen_for_interrupt(global, last_message)?;
-    let command =
-        command.map(|command| launch.as_ref().map_or(command, |launch| command.on(launch)));
+
     let booted = match launch.clone() {
         Some(mut launch) => {
             launch.options.recorder = temporary_cluster::recorder(args.html.is_some());
             Some(match command {
-                Some(_) => {
-                    TemporaryCluster::boot_named(launch, claim_unique_name()?, interrupted.clone())
-                        .await?
-                }
+                Some(_) => TemporaryCluster::boot_unique(launch, interrupted.clone()).await?,
                 None => TemporaryCluster::boot(launch).await?,
             })
         }
@@ -307,7 +304,7 @@ async fn live(
             }
         };
         let live = live_run(global, &planned, control.clone(), prefix, interrupted);
-        let command = command.map(|command| command.direct(&state, planned.store.as_ref()));
+        let command = command.map(|it| it.direct(launch.as_ref(), &state, planned.store.as_ref()));
         let running = command.map(async |mut command| {
             command.prints_to_stderr = global.json;
             Signals::listen()?.run(command, None).await
@@ -332,14 +329,8 @@ async fn live(
         (None, Err(_)) => {}
     }
     let (planned, played, recorded) = played?;
-    let report = ChaosReport {
-        args,
-        global,
-        planned: &planned,
-        result: &planned.conclude(played),
-        recorded,
-    };
-    report.write()
+    let result = planned.conclude(played);
+    Ok((planned, result, recorded))
 }
 
 impl From<PlayError> for CliError {
@@ -371,14 +362,10 @@ fn listen_for_interrupt(
 /// run touches no existing keys, and repeats no idempotency key of an earlier run. On a new temporary cluster it is
 /// empty.
 fn prefix(launch: Option<&Launch>) -> Result<String, CliError> {
-    let is_new = launch.is_some_and(|launch| launch.options.data_dir.is_none());
-    match is_new {
-        true => Ok(String::new()),
-        false => {
-            let drawn = random_seed()? & 0xff_ffff;
-            Ok(format!("chaos-{drawn:06x}-"))
-        }
+    if launch.is_some_and(|launch| launch.options.data_dir.is_none()) {
+        return Ok(String::new());
     }
+    Ok(format!("chaos-{:06x}-", random_seed()? & 0xff_ffff))
 }
 
 /// Says, after a second Ctrl-C, what the run leaves behind. A temporary cluster disappears, but the running cluster

@@ -11,6 +11,7 @@ use futures_util::{FutureExt, StreamExt};
 
 use crate::base::text::format_count;
 use crate::cli::judge::sweep::report::Report;
+use crate::trials::harness::temporary_cluster::TemporaryCluster;
 use crate::trials::points::data::RunData;
 use crate::trials::points::schedule::{Schedule, default_jobs};
 use crate::trials::points::selection::{Selection, Wanted};
@@ -24,7 +25,7 @@ use crate::cli::shared::progress::ProgressLine;
 use crate::cli::shared::report::INTERRUPTED;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::subject_args::SubjectArgs;
-use crate::cli::shared::{CliError, GlobalArgs, out, temporary_cluster, up_option};
+use crate::cli::shared::{CliError, GlobalArgs, out, up_option};
 use crate::hosts::launch::Launch;
 use crate::model::wire::triggers::{Moment, RequestFault};
 use crate::trials::points::point::Point;
@@ -118,7 +119,7 @@ async fn sweep(args: &Sweep, global: &GlobalArgs) -> Result<(), CliError> {
     );
     let setup = RunSetup {
         launch,
-        boot: |launch| temporary_cluster::boot_unique(launch).boxed_local(),
+        boot: |launch| TemporaryCluster::boot_unique(launch, Default::default()).boxed_local(),
         command: command.client_of(launch),
         before: before.map(|before| before.client_of(launch)),
         absence: args.absence,

@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use serde::Serialize;
 
-use crate::base::text::{clean, format_count};
+use crate::base::text::{clean, format_count, join};
 use crate::cli::judge::sweep::Sweep;
 use crate::cli::shared::report::{self, BROKEN, INTERRUPTED, UNKNOWN, repeat_line};
 use crate::cli::shared::{CliError, GlobalArgs, out};
@@ -221,11 +221,7 @@ impl Report<'_> {
                 format!("  {why}"),
             ]);
         }
-        lines
-            .iter()
-            .map(|line| clean(line))
-            .collect::<Vec<_>>()
-            .join("\n")
+        join(lines.iter().map(|line| clean(line)), "\n")
     }
 
     fn failure_lines(&self, failures: &[Failure]) -> Vec<String> {

@@ -1,7 +1,7 @@
 //! Finds what happens on single nodes: deaths, faults, elections, and writes that reach a disk.
 
 use crate::base::event::Event;
-use crate::base::text::cut;
+use crate::base::text::{cut, join};
 use crate::base::types::NodeId;
 use crate::model::faults::{Direction, Fault, fault_text};
 use crate::model::plan::node_id;
@@ -96,16 +96,12 @@ fn lost(loss: &crate::base::event::Loss) -> String {
     cut(&format!("lost {}", keys.join(" ")), 16)
 }
 
-/// Lists the client writes among the persisted records.
+/// Lists the entries among the persisted records.
 fn stored(records: &[WalOp]) -> Option<String> {
     let entries = records.iter().filter_map(|record| match record {
         WalOp::Append(entries) => Some(entries.iter()),
         _ => None,
     });
-    let labels: Vec<String> = entries
-        .flatten()
-        .map(entry_label)
-        .filter(|label| !label.starts_with("begin"))
-        .collect();
-    (!labels.is_empty()).then(|| cut(&labels.join(" "), 14))
+    let labels = join(entries.flatten().map(entry_label), " ");
+    (!labels.is_empty()).then(|| cut(&labels, 14))
 }

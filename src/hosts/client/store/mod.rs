@@ -95,6 +95,30 @@ pub(crate) trait StoreClient: Send + Sync {
     }
 }
 
+/// Imports `entries` with one write each, through an `api` that takes only text.
+async fn put_each(
+    client: &dyn StoreClient,
+    node: &NodeId,
+    entries: &[RawEntry],
+    api: &str,
+) -> Result<(), RequestError> {
+    for RawEntry { key, value } in entries {
+        let failed = |why: &str| {
+            RequestError::OutcomeUnknown(format!("cannot write \"{}\": {why}", key.escape_ascii()))
+        };
+        let (Ok(key), Some(value)) = (str::from_utf8(key), bytes::from_stored(value)) else {
+            return Err(failed(&format!("{api} takes only UTF-8")));
+        };
+        let (key, options) = (Key::new(key), WriteOptions::default());
+        match client.put(node, &key, &value, &options).await? {
+            WriteOutcome::Applied { .. } => {}
+            WriteOutcome::Rejected(_, why) => return Err(failed(&why)),
+            _ => return Err(failed("the node does not lead")),
+        }
+    }
+    Ok(())
+}
+
 fn unsupported(what: &str) -> RequestError {
     RequestError::Unavailable(format!("the client of this store cannot {what}"))
 }

@@ -13,7 +13,7 @@ use crate::base::value::{Key, Value};
 use crate::hosts::client::data::{
     DataClient, RequestError, WriteOptions, WriteOutcome, encode_key, send, text, unavailable,
 };
-use crate::hosts::client::store::bytes::{from_stored, to_stored};
+use crate::hosts::client::store::bytes::to_stored;
 use crate::hosts::client::store::{
     Page, RawEntry, ReadResult, Scan, StoreClient, StoreClients, WriteResult,
 };
@@ -167,23 +167,6 @@ impl StoreClient for SitesClient {
     }
 
     async fn put_all(&self, node: &NodeId, entries: &[RawEntry]) -> Result<(), RequestError> {
-        for entry in entries {
-            let failed = |why: &str| {
-                RequestError::OutcomeUnknown(format!(
-                    "cannot write \"{}\": {why}",
-                    entry.key.escape_ascii()
-                ))
-            };
-            let (Ok(key), Some(value)) = (str::from_utf8(&entry.key), from_stored(&entry.value))
-            else {
-                return Err(failed("the chapter's API takes only UTF-8"));
-            };
-            match self.write(node, &Key::new(key), Some(&value)).await? {
-                WriteOutcome::Applied { .. } => {}
-                WriteOutcome::Rejected(_, why) => return Err(failed(&why)),
-                _ => return Err(failed("the node does not lead")),
-            }
-        }
-        Ok(())
+        super::put_each(self, node, entries, "the chapter's API").await
     }
 }

@@ -18,7 +18,7 @@ use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::net::Network;
 use crate::hosts::engines::StartError;
 use crate::hosts::engines::layout::{claim_port, loopback};
-use crate::hosts::proxy::{Front, Postgres, Proxy};
+use crate::hosts::proxy::{Front, Postgres, Proxy, Senders};
 use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::model::faults::{DiskDamage, Fault};
 use crate::model::wire::control::{ClusterInfo, NodeAddress};
@@ -105,7 +105,7 @@ impl Servers {
                 )
             };
             let front = proxy
-                .front_for_clients(&id, port, backend, postgres)
+                .front(Senders::Clients, &id, port, backend, postgres)
                 .map_err(cannot_listen)?;
             front.open().await.map_err(cannot_listen)?;
             let url = server.url.public("127.0.0.1", front.address().port());

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::base::text::{clean, cut};
+use crate::base::text::{clean, cut, join};
 use crate::base::types::NodeId;
 use crate::hosts::cluster::warnings::Warning;
 use crate::hosts::engines::node::Environment;
@@ -73,10 +73,7 @@ impl Environment {
             .latest(node, &self.spec.recipe.processes[0].name, QUOTED_LINES);
         lines.dedup();
 
-        let lines: Vec<_> = lines
-            .iter()
-            .map(|line| cut(line.trim(), QUOTED_CHARACTERS))
-            .collect();
-        clean(&lines.join(" | "))
+        let lines = lines.iter().map(|line| cut(line.trim(), QUOTED_CHARACTERS));
+        clean(&join(lines, " | "))
     }
 }

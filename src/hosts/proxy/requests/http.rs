@@ -37,7 +37,7 @@ impl Side<'_> {
     pub(super) async fn http_answer(&mut self) -> Result<Message, Stop> {
         let connection = self.connection;
         let parse = |bytes: &[u8]| {
-            let state = connection.state();
+            let state = connection.state.lock();
             let oldest = state.unanswered.front();
             ResponseHead::parse(bytes, oldest.map_or("", |request| &request.method))
         };
@@ -46,9 +46,9 @@ impl Side<'_> {
         match head.framing {
             Some(_) if head.status < 200 => return Ok(Message::Bytes(frame)),
             Some(framing) => self.body = framing.rest(),
-            None => connection.state().is_opaque = true,
+            None => connection.state.lock().is_opaque = true,
         }
-        connection.state().answered_at = Some(Instant::now());
+        connection.state.lock().answered_at = Some(Instant::now());
         let mut message = connection.answer(frame, |_, request, _| {
             Some(request.http_answer(head.status))
         });
@@ -78,7 +78,7 @@ impl Side<'_> {
 
     pub(super) async fn http_piece(&mut self, rest: Rest) -> Result<Message, Stop> {
         self.body = self.reader.piece(rest).await?;
-        let state = &mut *self.connection.state();
+        let state = &mut *self.connection.state.lock();
         if !self.is_client
             && state
                 .answered_at

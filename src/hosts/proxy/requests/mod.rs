@@ -19,7 +19,7 @@ mod turns;
 use std::collections::VecDeque;
 use std::io;
 use std::pin::pin;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -157,14 +157,6 @@ async fn detect(client: &TcpStream, node: &TcpStream, postgres: &Postgres) -> Pr
 }
 
 impl Connection<'_> {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock()
-    }
-
-    fn session(&self) -> MutexGuard<'_, postgres::WatchedSession> {
-        self.session.lock()
-    }
-
     fn watch(&self) -> &Arc<RequestWatch> {
         self.route.proxy.net.requests()
     }
@@ -176,7 +168,7 @@ impl Connection<'_> {
         request: impl FnOnce() -> ClientRequest,
     ) -> Option<Arc<WatchedRequest>> {
         let watched = self.watch().begin(self.number, request);
-        self.state().unanswered.push_back(Unanswered {
+        self.state.lock().unanswered.push_back(Unanswered {
             method,
             watched: watched.clone(),
         });
@@ -206,7 +198,7 @@ impl Connection<'_> {
         frame: Frame,
         read: impl FnOnce(&str, &ClientRequest, &[u8]) -> Option<Answer>,
     ) -> Message {
-        let oldest = self.state().unanswered.pop_front();
+        let oldest = self.state.lock().unanswered.pop_front();
         let Some(Unanswered {
             method,
             watched: Some(watched),
@@ -269,7 +261,7 @@ impl<'a> Side<'a> {
             Ok(Message::Answer(frame, watched, answer)) => {
                 let passed = watched.answer(answer).await;
                 if passed.is_ok() && watched.request.is_turn() {
-                    self.connection.state().turns.close();
+                    self.connection.state.lock().turns.close();
                 }
                 passed.map(|()| frame)
             }
@@ -320,11 +312,11 @@ impl<'a> Side<'a> {
             message => return message,
         }
         (self.is_opaque, self.body) = (true, None);
-        self.connection.state().is_opaque = true;
+        self.connection.state.lock().is_opaque = true;
         if self.is_client {
             return Ok(self.turn());
         }
-        if self.connection.state().unanswered.is_empty() {
+        if self.connection.state.lock().unanswered.is_empty() {
             return Ok(self.answer_to_turn().await);
         }
         let node = &self.connection.route.node;
@@ -332,7 +324,7 @@ impl<'a> Side<'a> {
             .connection
             .answer(self.reader.take_all(), |_, _, _| Some(Answer::unread(node)));
         // Nothing tells where the later answers begin.
-        self.connection.state().unanswered.clear();
+        self.connection.state.lock().unanswered.clear();
         Ok(message)
     }
 
@@ -342,7 +334,7 @@ impl<'a> Side<'a> {
         }
         // The requests from before the change still get their answers.
         let has_given_up = {
-            let state = self.connection.state();
+            let state = self.connection.state.lock();
             state.is_opaque && (self.is_client || state.unanswered.is_empty())
         };
         match (self.connection.protocol, self.is_client) {

@@ -65,7 +65,8 @@ impl Side<'_> {
         let is_push = frame.bytes.starts_with(b">");
         let oldest = self
             .connection
-            .state()
+            .state
+            .lock()
             .unanswered
             .front()
             .map(|oldest| oldest.method.clone());

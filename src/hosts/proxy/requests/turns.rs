@@ -103,7 +103,7 @@ impl Side<'_> {
     /// Takes the bytes of the client.
     pub(super) fn turn(&mut self) -> Message {
         let (frame, connection) = (self.reader.take_all(), self.connection);
-        let turns = &mut connection.state().turns;
+        let turns = &mut connection.state.lock().turns;
         let protocol = match turns.latest {
             None if frame.bytes.starts_with(&HTTP2_PREFACE[..14]) => {
                 (turns.client_frames.rest, turns.client_frames.is_content) =
@@ -159,7 +159,7 @@ impl Side<'_> {
     pub(super) async fn answer_to_turn(&mut self) -> Message {
         let (mut frame, connection) = (self.reader.take_all(), self.connection);
         let open = {
-            let turns = &mut connection.state().turns;
+            let turns = &mut connection.state.lock().turns;
             // What comes before the first turn is a greeting.
             if turns.hear_node(&frame.bytes) == 0 || turns.latest.is_none() {
                 return Message::Bytes(frame);
@@ -169,7 +169,7 @@ impl Side<'_> {
         let watched = match open {
             Some(Some(watched)) => watched,
             Some(None) => {
-                connection.state().turns.close();
+                connection.state.lock().turns.close();
                 return Message::Bytes(frame);
             }
             None => return self.after_answer(frame),
@@ -178,7 +178,13 @@ impl Side<'_> {
             self.hold(&mut frame, QUIET, MAX_WAIT).await;
         }
         let answer = Answer {
-            size: connection.state().turns.open.as_ref().map(|open| open.size),
+            size: connection
+                .state
+                .lock()
+                .turns
+                .open
+                .as_ref()
+                .map(|open| open.size),
             ..Answer::unread(&connection.route.node)
         };
         if watched.would_fire(Moment::Answered) {
@@ -189,7 +195,7 @@ impl Side<'_> {
     }
 
     fn after_answer(&self, frame: Frame) -> Message {
-        let state = &mut *self.connection.state();
+        let state = &mut *self.connection.state.lock();
         let turns = &mut state.turns;
         let is_late = turns
             .last_passed
@@ -216,7 +222,8 @@ impl Side<'_> {
         while self.end.is_none() && held.bytes.len() < MAX_HELD_BYTES {
             last_heard = last_heard.max(
                 self.connection
-                    .state()
+                    .state
+                    .lock()
                     .turns
                     .last_heard
                     .unwrap_or(last_heard),
@@ -228,7 +235,7 @@ impl Side<'_> {
             match timeout_at(deadline, self.reader.fill()).await {
                 Ok(Ok(())) => {
                     let bytes = self.reader.take_all().bytes;
-                    self.connection.state().turns.hear_node(&bytes);
+                    self.connection.state.lock().turns.hear_node(&bytes);
                     held.bytes.extend(bytes);
                     last_heard = Instant::now();
                 }

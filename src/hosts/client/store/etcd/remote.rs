@@ -16,7 +16,7 @@ use super::member::Member;
 use super::tls::{self, Tls};
 use super::{Etcd, id_as_name, names};
 use crate::base::sync::Mutex;
-use crate::base::text::join_names;
+use crate::base::text::{join, join_names};
 use crate::base::types::NodeId;
 use crate::hosts::client::store::StoreClient;
 
@@ -189,11 +189,7 @@ fn hint(url: &str, failure: &str) -> &'static str {
 
 /// Returns the id and the members of the cluster to which all answering endpoints belong.
 fn one_cluster(contacts: &[Contact]) -> Result<(u64, &[ListedMember]), String> {
-    let lines = contacts
-        .iter()
-        .map(Contact::describe)
-        .collect::<Vec<_>>()
-        .join("\n  ");
+    let lines = join(contacts.iter().map(Contact::describe), "\n  ");
     let answers = || {
         contacts
             .iter()

@@ -1,7 +1,6 @@
 //! Decides by a user's routes what the answer to a read or a write means. In doubt, it means nothing.
 
 use std::collections::BTreeSet;
-use std::sync::MutexGuard;
 use std::sync::atomic::Ordering;
 
 use super::answer::Answer;
@@ -64,13 +63,9 @@ impl Routes {
         matches(&self.absent, answer, key).unwrap_or(answer.status == 404)
     }
 
-    fn absences(&self) -> MutexGuard<'_, BTreeSet<BTreeSet<String>>> {
-        self.absences.lock()
-    }
-
     /// Notes how the store speaks of a key that is known to be absent.
     pub(super) fn learn_absence(&self, answer: &Answer) {
-        self.absences().insert(complaint(answer));
+        self.absences.lock().insert(complaint(answer));
     }
 
     /// Under faults, a failure such as "leader not found" may look like an absent key, but it has other words.
@@ -82,7 +77,7 @@ impl Routes {
                     .symmetric_difference(&said)
                     .all(|it| of_key.contains(it))
             };
-            said.is_empty() || self.absences().iter().any(is_same)
+            said.is_empty() || self.absences.lock().iter().any(is_same)
         };
         self.looks_absent(answer, key) && (!self.is_tried.load(Ordering::Relaxed) || is_known())
     }
@@ -110,7 +105,7 @@ impl Routes {
 
     pub(super) fn value(&self, answer: &Answer, key: &Key) -> Result<Option<Value>, RequestError> {
         let refused =
-            |defect: &str| RequestError::Unavailable(answer.answered(&answer.quoted()) + &defect);
+            |defect: &str| RequestError::Unavailable(answer.answered(&answer.quoted()) + defect);
         // A bare 404 in `not-done` means a follower that has no route for writes.
         let refusals = self.not_done.iter().flat_map(|list| &list.it);
         let mut refusals = refusals.filter(|pattern| !pattern.is_only(404));

@@ -23,7 +23,7 @@ use crate::base::event::event_text::Lang;
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::hosts::client::data::{RequestError, WriteOptions, WriteOutcome};
-use crate::hosts::client::store::bytes::{compact, from_stored};
+use crate::hosts::client::store::bytes::compact;
 use crate::hosts::client::store::{
     Page, ProbeFailure, RawEntry, ReadResult, Scan, StoreClient, WriteResult, unsupported,
 };
@@ -179,26 +179,6 @@ impl StoreClient for RoutesClient {
     }
 
     async fn put_all(&self, node: &NodeId, entries: &[RawEntry]) -> Result<(), RequestError> {
-        for entry in entries {
-            let failed = |why: &str| {
-                RequestError::OutcomeUnknown(format!(
-                    "cannot write \"{}\": {why}",
-                    entry.key.escape_ascii()
-                ))
-            };
-            let (Ok(key), Some(value)) = (str::from_utf8(&entry.key), from_stored(&entry.value))
-            else {
-                return Err(failed("the API takes only UTF-8"));
-            };
-            match self
-                .put(node, &Key::new(key), &value, &WriteOptions::default())
-                .await?
-            {
-                WriteOutcome::Applied { .. } => {}
-                WriteOutcome::Rejected(_, why) => return Err(failed(&why)),
-                _ => return Err(failed("the node does not lead")),
-            }
-        }
-        Ok(())
+        super::put_each(self, node, entries, "the API").await
     }
 }

@@ -79,7 +79,7 @@ impl Postgres {
 impl Side<'_> {
     pub(super) fn postgres_request(&mut self) -> Result<Message, Stop> {
         let (connection, bytes) = (self.connection, self.reader.buffered());
-        let (mut session, mut length, mut watched) = (connection.session(), 0, None);
+        let (mut session, mut length, mut watched) = (connection.session.lock(), 0, None);
         while length < bytes.len() && watched.is_none() {
             let begin = |request: &Request| {
                 let describe = || describe(&connection.route.node, request);
@@ -96,7 +96,7 @@ impl Side<'_> {
         let (connection, mut length, mut ended) = (self.connection, 0, Vec::new());
         loop {
             let awaits_status = {
-                let (mut session, bytes) = (connection.session(), self.reader.buffered());
+                let (mut session, bytes) = (connection.session.lock(), self.reader.buffered());
                 while length < bytes.len()
                     && !ended
                         .iter()
