@@ -86,14 +86,15 @@
 //
 // `manual/modes.md` ends with a table from questions, such as why a leader steps down, to functions.
 //
-// **One point of a sweep**, as in `cluster sweep --env DATABASE_URL --point 3:applied:reset -- pytest`.
+// **One point of a sweep**, as in `cluster sweep --engine postgres --point 3:applied:reset -- pytest`.
 //
 // 1. `cli/judge/sweep/mod.rs` reads the flags into a `Launch` (`hosts/launch.rs`), which says what is under test.
 // 2. `trials/points/runner.rs` runs the command without faults. The proxy finds its requests
 //    (`hosts/proxy/requests/mod.rs`), and `hosts/cluster/requests.rs` logs them.
 // 3. `trials/points/selection.rs` chooses the points. `trials/sweep/mod.rs` tries each within the budget.
 // 4. `trials/points/attempt.rs` makes a trigger for the point, and the runner arms it on a new cluster. When the proxy
-//    sees the answer to that request, the trigger fires (`hosts/cluster/requests.rs`). If it does not, the run is repeated.
+//    sees the answer to that request, the trigger fires (`hosts/cluster/requests.rs`). If the trigger does not fire,
+//    the runner tries again, a few times.
 // 5. `trials/sweep/faulted.rs` reads from the later requests what the client did. `trials/sweep/result.rs` gives the
 //    verdict, and `cli/judge/sweep/report.rs` prints it.
 //
@@ -112,8 +113,8 @@
 // # Where to add things
 //
 // - **A fault**: see `Fault` in `model/faults/fault.rs`.
-// - **Something new to test**: a variant of `Subject` (`model/wire/subject.rs`), and of `Nodes` (`hosts/launch.rs`) if
-//   it needs a new host. The compiler then lists what it must answer.
+// - **Something new to test**: a variant of `Subject`, which `StoreInfo::subject` returns (`model/wire/subject.rs`). A new
+//   host also needs a variant of `Nodes` (`hosts/launch.rs`). The compiler then lists the questions that it must answer.
 // - **A column of `cluster status`**: the protocol reports it in `Status`, or the host in the
 //   node's view (`hosts/tasks/view.rs`). `hosts/tasks/http/reads.rs` copies it to `NodeDetail`, the
 //   JSON of `GET /status`; its field needs `#[serde(default)]`, because older nodes do not send it.

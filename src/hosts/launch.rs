@@ -1,6 +1,7 @@
 //! Says what a new cluster runs, and boots it on the right host.
 //!
-//! A command reads its flags, or a scenario, into one [`Launch`]. From there on, it asks the [`Subject`] of its nodes.
+//! A command reads its flags, or a scenario, into one [`Launch`]. Later code asks its [`Subject`], or matches on
+//! all [`Nodes`] if it needs their recipe or their servers.
 
 use std::ffi::OsString;
 use std::sync::Arc;

@@ -668,3 +668,51 @@ fn taking_the_cluster_down_ends_the_run() {
         "{stderr}"
     );
 }
+
+#[test]
+fn flags_beside_up_are_checked_together_with_those_inside_it() {
+    let home = TempDir::new().expect("a directory");
+    for (arguments, why) in [
+        (
+            &["--up", "--raft", "--engine", "etcd"][..],
+            "'--raft' cannot be used with '--engine <NAME|FILE>'",
+        ),
+        (
+            &["--up", "--exec a", "--compose", "b.yml"],
+            "'--exec <COMMAND>' cannot be used with '--compose <FILE>'",
+        ),
+        (
+            &["--up", "--exec a", "--exec", "b"],
+            "cannot be used multiple times",
+        ),
+        (
+            &["--up", "--nodes 3", "--routes", "r.toml"],
+            "needs --exec or --compose",
+        ),
+        (
+            &["--server", "redis://:secret@localhost:1", "--exec", "a"],
+            "either of your servers, or of nodes that it starts",
+        ),
+        (&["--services", ""], "needs --compose"),
+        (
+            &["--env", "DB", "--up", "--set password=secret --bogus"],
+            "password=***",
+        ),
+        // In these, each part alone lacks a flag. Only the two together get as far as the missing file.
+        (
+            &["--up", "--routes missing.toml", "--exec", "a"],
+            "cannot read missing.toml",
+        ),
+        (
+            &["--up", "--exec a", "--routes", "missing.toml"],
+            "cannot read missing.toml",
+        ),
+        (
+            &["--up", "--engine missing.toml", "--set", "a=b"],
+            "cannot read missing.toml",
+        ),
+    ] {
+        let refused = chaos(&home, arguments).assert().code(2);
+        refused.stderr(predicate::str::contains(why).and(predicate::str::contains("secret").not()));
+    }
+}

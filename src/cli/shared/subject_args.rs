@@ -1,8 +1,8 @@
 //! The flags that say what is under test. Each is declared here once.
 //!
 //! `grade` takes [`ProgramArgs`], and `run` takes [`StoreArgs`], which include those. `up`, `chaos` and `sweep` take all
-//! [`SubjectArgs`]. The last two also accept them inside `--up`, so they check the relations between flags only after
-//! they have merged both parts (`cli/shared/up_option.rs`).
+//! [`SubjectArgs`]. The last two also accept them inside `--up`, so `cli/shared/up_option.rs` checks the two parts
+//! against each other.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -130,7 +130,7 @@ impl ProgramArgs {
 
     pub(crate) fn given(&self) -> Given {
         let path = |file: &Option<PathBuf>| file.as_ref().map(|it| it.display().to_string());
-        let services = Some(self.services.join(",")).filter(|it| !it.is_empty());
+        let services = (!self.services.is_empty()).then(|| self.services.join(","));
         given([
             ("exec", self.exec.clone()),
             ("compose", path(&self.compose)),
@@ -212,7 +212,7 @@ impl SubjectArgs {
     /// Adds these options, and the flags of `--up`, to a command that repeats a run.
     pub(crate) fn repeat(&self, up: Option<&str>, command: CommandLine) -> CommandLine {
         let command = up.into_iter().fold(command, |command, flags| {
-            command.option_with_flags("up", &mask_servers(flags))
+            command.option_with_flags("up", &mask_flags(flags, false))
         });
         command.options(self.given()).flag("remote", self.remote)
     }
@@ -243,9 +243,9 @@ impl SubjectArgs {
     }
 }
 
-/// Returns flags of `up` that may be printed.
-pub(super) fn mask_servers(flags: &str) -> String {
-    match flags.contains("--server") || flags.contains("--env") {
+/// Returns flags of `up` that may be printed. With `has_servers`, further flags name the user's servers.
+pub(super) fn mask_flags(flags: &str, has_servers: bool) -> String {
+    match has_servers || flags.contains("--server") || flags.contains("--env") {
         true => mask_urls(flags),
         false => mask_passwords(flags),
     }

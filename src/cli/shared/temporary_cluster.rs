@@ -6,7 +6,6 @@ use std::os::unix::fs::PermissionsExt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clap::Parser;
 use tempfile::{Builder, TempDir};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;

@@ -10,7 +10,7 @@ use clap::{Arg, ArgAction, Command, CommandFactory, FromArgMatches, Parser};
 
 use crate::cli::shared::CliError;
 use crate::cli::shared::error::clap_message;
-use crate::cli::shared::subject_args::{NEEDS, SubjectArgs, mask_servers};
+use crate::cli::shared::subject_args::{NEEDS, SubjectArgs, mask_flags};
 use crate::cli::shared::up_args::Up;
 
 #[derive(Parser)]
@@ -27,7 +27,8 @@ pub(crate) fn parse(flags: Option<&str>, beside: &SubjectArgs) -> Result<Option<
         return Ok(None);
     }
     let place = flags.map_or(String::new(), |flags| format!("--up '{flags}': "));
-    let invalid = |why: &str| CliError::usage(mask_servers(&format!("{place}{why}")));
+    let has_secrets = !(beside.urls.is_empty() && beside.variables.is_empty());
+    let invalid = |why: &str| CliError::usage(mask_flags(&format!("{place}{why}"), has_secrets));
     let words = shlex::split(flags.unwrap_or_default());
     let words = words.ok_or_else(|| invalid("a closing quote is missing"))?;
     let has_servers = !beside.urls.is_empty() || words.iter().any(|it| it.starts_with("--server"));

@@ -1,6 +1,5 @@
 //! What is wrong with a user's own programs, although they run.
 
-use std::mem::{Discriminant, discriminant};
 use std::net::IpAddr;
 
 use crate::base::event::event_text::{Lang, say};
@@ -18,7 +17,7 @@ pub(crate) enum Warning {
         node: NodeId,
         seconds: u64,
     },
-    /// The programs run without a store client, because this one has given this answer.
+    /// The programs run without a store client, because `node` gave this `answer` to GET /status.
     OtherRoutes {
         node: NodeId,
         answer: String,
@@ -38,13 +37,16 @@ pub(crate) enum Warning {
 }
 
 impl Warning {
-    /// Two warnings with one topic differ only in their details.
-    pub(crate) fn topic(&self) -> (Discriminant<Warning>, Option<NodeId>) {
+    /// Two warnings with one topic differ only in their details. The topics give the order of warnings.
+    pub(crate) fn topic(&self) -> (u8, Option<NodeId>) {
         match self {
-            Warning::NoStatus { node, .. } | Warning::Flood { node, .. } => {
-                (discriminant(self), Some(node.clone()))
-            }
-            _ => (discriminant(self), None),
+            Warning::AllAddresses(_) => (0, None),
+            Warning::SlowStart { .. } => (1, None),
+            Warning::OtherRoutes { .. } => (2, None),
+            Warning::UnknownHost(_) => (3, None),
+            Warning::NoStatus { node, .. } => (4, Some(node.clone())),
+            Warning::Flood { node, .. } => (5, Some(node.clone())),
+            Warning::NoLeader => (6, None),
         }
     }
 
@@ -97,7 +99,7 @@ impl Warning {
                     "{node} inonde sa sortie, ce qui ralentit tous les nœuds ; seules les dernières lignes sont gardées"
                 ) + &quote(output)
             }
-            // Only `grade` speaks French, and it shows neither of these.
+            // Only `grade` shows warnings in French, and it shows neither of these.
             Warning::OtherRoutes { node, answer } => format!(
                 "{node} fails at GET /status: {answer}; faults, logs and the page work, but roles, put, get and verdicts need --routes FILE; for a file to fill in, type: cluster init routes"
             ),

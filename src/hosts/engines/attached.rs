@@ -141,11 +141,8 @@ impl NodeHost for AttachedHost {
     }
 
     async fn transfer(&self, _: &Caller, to: Option<NodeId>) -> Result<NodeId, EngineError> {
-        self.monitor
-            .get()
-            .ok_or(EngineError::Stopping)?
-            .transfer(to)
-            .await
+        let monitor = self.monitor.get().ok_or(EngineError::Stopping)?;
+        monitor.transfer(to).await
     }
 
     fn unchecked_writes(&self) -> Option<UncheckedWrites> {

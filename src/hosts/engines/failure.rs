@@ -1,7 +1,7 @@
 //! Why a node did not start, or ended.
 //!
 //! The grader reads the [`Cause`] to tell a mistake of the program from a problem of the machine. The sentences come
-//! last, and nothing reads them.
+//! last, and no verdict depends on them.
 
 use std::net::SocketAddr;
 use std::process::ExitStatus;
@@ -38,7 +38,7 @@ pub(super) enum Cause {
     SpeaksMaelstrom,
     NotListening(u16, Duration),
     ListensElsewhere(u16, SocketAddr),
-    /// It has got `address` for the second `port` of its container, and listens only on `others`.
+    /// The program should listen on `address` in place of `port`, but listens only on `others`.
     IgnoresFurtherPort {
         port: u16,
         address: SocketAddr,

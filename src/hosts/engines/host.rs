@@ -399,17 +399,15 @@ impl NodeHost for ProcessHost {
     }
 
     async fn check_links(&self) -> Result<(), EngineError> {
-        match self.find_bypasses().await {
-            Some(bypass) if self.environment.spec.students.is_some() => {
-                Err(EngineError::Refused(format!(
-                    "the fault would miss a connection: {bypass}; a node must use only the addresses in PEERS"
-                )))
-            }
-            Some(bypass) => Err(EngineError::Refused(format!(
-                "the fault would miss a connection: {bypass}; the recipe must advertise only {{{{front.NAME}}}} ports"
-            ))),
-            None => Ok(()),
-        }
+        let Some(bypass) = self.find_bypasses().await else {
+            return Ok(());
+        };
+        let advice = match self.subject().is_users_program() {
+            true => "a node must use only the addresses in PEERS",
+            false => "the recipe must advertise only {{front.NAME}} ports",
+        };
+        let why = format!("the fault would miss a connection: {bypass}; {advice}");
+        Err(EngineError::Refused(why))
     }
 
     async fn transfer(&self, _caller: &Caller, to: Option<NodeId>) -> Result<NodeId, EngineError> {

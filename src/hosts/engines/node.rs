@@ -55,8 +55,8 @@ impl Environment {
     /// Keeps only the first warning of each topic.
     pub(super) fn warn(&self, warning: Warning) {
         self.warnings.send_modify(|all| {
-            if all.iter().all(|other| other.topic() != warning.topic()) {
-                all.push(warning);
+            if let Err(place) = all.binary_search_by_key(&warning.topic(), Warning::topic) {
+                all.insert(place, warning);
             }
         });
     }

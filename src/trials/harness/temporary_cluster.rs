@@ -31,10 +31,9 @@ pub(crate) fn poll_interval(began: tokio::time::Instant) -> Duration {
 
 /// Whether all nodes that answer follow one leader, as far as the store shows that.
 pub(crate) fn is_ready(status: &ClusterStatus, store: Option<&StoreInfo>) -> bool {
+    let observed = ClusterObservation::of(status, store);
     match Visible::of(store).roles {
-        true => ClusterObservation::of(status, store)
-            .settled_leader()
-            .is_some(),
+        true => observed.settled_leader().is_some(),
         false => status.up == status.total,
     }
 }

@@ -35,7 +35,7 @@ pub(crate) enum Miss {
     OtherRequest,
     /// The command succeeded, but the trigger did not fire.
     NoRequest,
-    /// The command failed before the trigger fired. This has its last line.
+    /// The command failed before the trigger fired. The text is the last line of its output.
     EarlyFailure(Ending, Option<String>),
 }
 

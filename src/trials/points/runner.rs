@@ -112,10 +112,8 @@ impl<'a> Runner<'a> {
             earlier.push(run);
         }
         let run = earlier.pop().expect("the loop has run once");
-        let absence = self
-            .setup
-            .absence
-            .unwrap_or(MIN_ABSENCE.max(2 * self.setup.launch.failover()));
+        let two_failovers = 2 * self.setup.launch.failover();
+        let absence = self.setup.absence.unwrap_or(MIN_ABSENCE.max(two_failovers));
         let limit = Duration::from_secs((MIN_LIMIT + absence + 10 * run.took).as_secs());
         Ok(Some(Baseline {
             absence,
@@ -152,10 +150,8 @@ impl<'a> Runner<'a> {
         let mut why = None;
         for _ in 0..2 {
             why = Some(match self.run(None, baseline.limit).await {
-                Ok(run) => run
-                    .filter(|run| !run.ending.is_success())?
-                    .ending
-                    .to_string(),
+                Ok(Some(run)) if !run.ending.is_success() => run.ending.to_string(),
+                Ok(_) => return None,
                 Err(error) => error.to_string(),
             });
         }

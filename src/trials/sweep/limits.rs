@@ -34,13 +34,8 @@ impl Limits {
             .doubts
             .extend(bypasses.filter_map(|one| describe_bypasses(one, Lang::En)));
         let requests = &baseline.run.requests;
-        for (node, name) in baseline
-            .run
-            .store
-            .nodes
-            .iter()
-            .zip(launch.servers().into_iter().flat_map(Servers::names))
-        {
+        let names = launch.servers().map(Servers::names).unwrap_or_default();
+        for (node, name) in baseline.run.store.nodes.iter().zip(names) {
             if requests.iter().all(|logged| logged.request.node != node.id) {
                 limits.doubts.push(format!("the command sent no request to {name} through the proxy; check where it takes that address from, or leave the server out"));
             }

@@ -467,3 +467,48 @@ fn node_that_closes_its_connections_early_passes_with_a_note() {
         &["always closed the connection"],
     );
 }
+
+#[test]
+fn cause_of_a_failed_boot_gives_one_verdict_in_both_languages() {
+    let student = Student::new();
+    let service = |name| format!("  {name}: {{build: ., environment: [PORT=4000]}}\n");
+    let services = ["a", "b", "c"].map(service).concat();
+    student.write("compose.yml", &format!("services:\n{services}"));
+    student.write("Dockerfile", "FROM scratch\nCMD [\"no-such-program\"]\n");
+    for (arguments, english, french) in [
+        (
+            ["--exec", "kill -9 $$"],
+            "the program was killed by SIGKILL, and printed nothing",
+            "le programme a été tué par SIGKILL, sans rien afficher",
+        ),
+        (
+            ["--exec", "echo the program: address already in use; exit 1"],
+            "the program seems to ignore PORT=",
+            "ses dernières lignes :\n    the program: address already in use",
+        ),
+        (
+            ["--exec", "exec python3 -m http.server -b 127.0.0.1 $PORT"],
+            "fails at GET /status: it answered 404 Not Found with HTML",
+            "échoue sur GET /status : il a répondu 404 Not Found avec du HTML",
+        ),
+        (
+            ["--compose", "compose.yml"],
+            "cannot start no-such-program",
+            "impossible de lancer no-such-program",
+        ),
+    ] {
+        for (lang, cause) in [("--lang=en", english), ("--lang=fr", french)] {
+            let report = student.grade(&[&arguments[..], &["--check=starts", lang]].concat(), 1);
+            assert_has(report["checks"][0]["seen"].as_str().unwrap(), &[cause]);
+        }
+    }
+}
+
+#[test]
+fn boot_that_fails_because_of_the_machine_is_unknown() {
+    let student = Student::new();
+    let mut command = student.command(&["--exec", CHAPTER_NODE, "--check=starts", "--json"]);
+    command.env("TMPDIR", student.work.path().join("missing"));
+    let report = serde_json::from_str(&printed(command.output().unwrap(), 4).0).unwrap();
+    assert_eq!(ids(&report, "unknown"), ["starts"]);
+}

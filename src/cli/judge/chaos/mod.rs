@@ -350,10 +350,8 @@ fn listen_for_interrupt(
     let (cancelled, note_args) = (interrupted.clone(), global.clone());
     task::spawn(async move {
         cancelled.cancelled().await;
-        out::note(
-            &note_args,
-            "interrupted: healing faults, then checking the operations so far; press Ctrl-C again to stop at once",
-        );
+        let note = "interrupted: healing faults, then checking the operations so far; press Ctrl-C again to stop at once";
+        out::note(&note_args, note);
     });
     Ok(interrupted)
 }

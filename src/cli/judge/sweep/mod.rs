@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use clap::{Args, ValueHint};
-use futures_util::{FutureExt, StreamExt};
+use futures_util::FutureExt;
 
 use crate::base::text::format_count;
 use crate::cli::judge::sweep::report::Report;
@@ -209,18 +209,11 @@ impl Sweep {
             return Err(error.hint("leave --data-dir and --port out of --up"));
         }
 
-        for fault in self
-            .faults
-            .iter()
-            .copied()
-            .chain(self.point.map(|point| point.fault))
-        {
+        let of_point = self.point.map(|point| point.fault);
+        for fault in self.faults.iter().copied().chain(of_point) {
             if let Some(why) = launch.subject().request_refusal(fault) {
-                return Err(CliError::usage(format!(
-                    "the fault {} is not possible here",
-                    name_of(fault)
-                ))
-                .hint(why));
+                let message = format!("the fault {} is not possible here", name_of(fault));
+                return Err(CliError::usage(message).hint(why));
             }
         }
         if let (Some(2..), RunData::Shared) = (self.jobs, RunData::of(&launch)) {

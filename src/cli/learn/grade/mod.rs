@@ -38,6 +38,7 @@ const MIN_NODES: usize = 3;
 /// Exit code 0: all checks passed; 1: one failed; 2: the command line or a file is wrong; 4: unknown; 130: interrupted.
 #[derive(Args)]
 #[command(group = ArgGroup::new("subject").args(["exec", "compose"]).required(true))]
+#[command(mut_arg("exec", |arg| arg.value_parser(clap::value_parser!(String))))]
 #[command(mut_arg("services", with_needs))]
 #[command(mut_arg("routes", |arg| arg.help("Talk to the nodes as this file says, and skip the checks that need more (see: cluster init routes)")))]
 #[command(after_help = "Examples:

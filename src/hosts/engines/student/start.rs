@@ -11,8 +11,8 @@ use tokio::process::{ChildStdin, Command};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::base::{own_connections, task};
+use crate::hosts::client::store::ProbeFailure;
 use crate::hosts::client::store::routes::RoutesClient;
-use crate::hosts::client::store::{ProbeFailure, StoreClient};
 use crate::hosts::cluster::warnings::Warning;
 use crate::hosts::engines::boot::{Side, routes_client};
 use crate::hosts::engines::failure::{Cause, NodeFailure};
