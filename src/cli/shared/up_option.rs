@@ -26,7 +26,11 @@ pub(crate) fn parse(flags: Option<&str>, beside: &SubjectArgs) -> Result<Option<
     if flags.is_none() && beside.is_empty() {
         return Ok(None);
     }
-    let place = flags.map_or(String::new(), |flags| format!("--up '{flags}': "));
+    let place = match flags {
+        Some(flags) if beside.is_empty() => format!("--up '{flags}': "),
+        Some(flags) => format!("--up '{flags}', with the flags beside it: "),
+        None => String::new(),
+    };
     let has_secrets = !(beside.urls.is_empty() && beside.variables.is_empty());
     let invalid = |why: &str| CliError::usage(mask_flags(&format!("{place}{why}"), has_secrets));
     let words = shlex::split(flags.unwrap_or_default());

@@ -37,7 +37,7 @@ pub(crate) struct PlannedRun {
     /// Whether chaos has clients of its own, whose history can carry a verdict.
     pub(crate) has_clients: bool,
     pub(crate) consistency: Option<Consistency>,
-    /// In percent.
+    /// The run is broken if fewer than this percentage of its operations get an answer.
     pub(crate) min_availability: Option<f64>,
 }
 
