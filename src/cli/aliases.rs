@@ -9,7 +9,7 @@ use clap::{Arg, ArgMatches, Command, FromArgMatches};
 use clap_complete::engine::ArgValueCandidates;
 
 use crate::base::types::NodeId;
-use crate::cli::block_on;
+use crate::cli::shared::runtime::block_on;
 use crate::cli::shared::{GlobalArgs, target};
 use crate::model::faults::target::Target;
 use crate::trials::harness::condition::Condition;

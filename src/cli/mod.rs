@@ -23,10 +23,7 @@ mod run;
 mod shared;
 
 use std::ffi::OsStr;
-use std::future::Future;
-use std::pin::Pin;
 use std::process::ExitCode;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use clap::builder::Resettable;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
@@ -40,6 +37,7 @@ use crate::cli::run::{
     attach, detach, down, engines, ls, members, node, open, save, status, up, up_command, wait,
     watch,
 };
+use crate::cli::shared::runtime::{block_on, serve};
 use crate::cli::shared::{CliError, GlobalArgs, error, notices, up_args};
 use crate::hosts::process;
 
@@ -233,38 +231,4 @@ fn run(cli: &Cli) -> Result<(), CliError> {
         Command::Manual(args) => manual::run(args, global),
         Command::Completions(completions) => completions::run(completions),
     }
-}
-
-/// The work of a command. All commands share this type, so the compiler builds the runtime's code once and not for
-/// each command.
-type CommandFuture<'a> = Pin<Box<dyn Future<Output = Result<(), CliError>> + 'a>>;
-
-/// Runs a command that only sends requests: one thread is enough.
-fn block_on(work: CommandFuture) -> Result<(), CliError> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build();
-    runtime
-        .map_err(|error| CliError::system("cannot start", &error))?
-        .block_on(work)
-}
-
-/// Runs a command that may host nodes, with one thread for each core.
-fn serve(work: CommandFuture) -> Result<(), CliError> {
-    if SystemTime::now() < UNIX_EPOCH {
-        // The HTTP library panics when it writes such a date.
-        let error = CliError::new(
-            "clock",
-            "the clock of this machine shows a time before 1970",
-        );
-        return Err(error.hint("set the clock, then try again"));
-    }
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build();
-    let runtime = runtime.map_err(|error| CliError::system("cannot start", &error))?;
-    let result = runtime.block_on(work);
-    // The tasks that still run have received the order to stop, and no result depends on them.
-    runtime.shutdown_background();
-    result
 }

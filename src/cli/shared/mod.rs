@@ -10,6 +10,7 @@ pub(super) mod notices;
 pub(super) mod out;
 pub(super) mod progress;
 pub(super) mod report;
+pub(super) mod runtime;
 pub(super) mod serving;
 pub(super) mod shutdown_signal;
 mod site_args;
