@@ -222,7 +222,7 @@ mod tests {
         let terminal = native_pty_system().openpty(PtySize::default());
         let terminal = terminal.expect("a terminal");
         let mut command = CommandBuilder::new(std::env::current_exe().expect("this program"));
-        let test = "cli::watch::screen::tests::panics_while_it_fills_the_terminal";
+        let test = "cli::run::watch::screen::tests::panics_while_it_fills_the_terminal";
         command.args(["--ignored", "--exact", "--nocapture", test]);
         let mut child = terminal.slave.spawn_command(command).expect("a child");
         drop(terminal.slave);
