@@ -15,9 +15,10 @@ use crate::base::sync::Mutex;
 use crate::base::task;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::host::NodeHost;
+use crate::model::wire::effect::{Access, Effect, Shown};
 use crate::model::wire::key;
 use crate::model::wire::triggers::{
-    ClientRequest, Moment, PassedRequest, Protocol, RequestFault, Shown, Trigger, TriggerState,
+    ClientRequest, Moment, PassedRequest, Protocol, RequestFault, Trigger, TriggerState,
 };
 
 pub(super) const MAX_TRIGGERS: usize = 100;
@@ -76,7 +77,9 @@ pub(crate) struct SqlEffect {
     /// Tells the transactions of one connection apart.
     pub(crate) transaction: Option<u64>,
     /// Whether the request changed rows, for good or not.
-    pub(crate) changed_rows: bool,
+    pub(crate) on_rows: Effect,
+    /// A rollback to a savepoint undoes so many of the earlier requests of its connection.
+    pub(crate) undone: u64,
 }
 
 #[derive(Debug)]
@@ -101,6 +104,14 @@ pub(crate) struct LoggedRequest {
     pub(crate) fired: Vec<(String, SystemTime)>,
 }
 
+impl LoggedRequest {
+    /// Returns what tells the transaction of a statement from all others.
+    pub(crate) fn transaction(&self) -> Option<(&str, u64, u64)> {
+        let number = self.effect.transaction?;
+        Some((self.request.node.as_str(), self.connection, number))
+    }
+}
+
 /// What the client gets in place of an answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Interruption {
@@ -122,10 +133,30 @@ impl ClientRequest {
     pub(crate) fn http(node: &NodeId, method: &str, path: &str) -> ClientRequest {
         let key = path.starts_with("/key/").then(|| key::decode(path).ok());
         let key = key.flatten().map(|key| key.as_str().to_owned());
-        ClientRequest {
+        let mut request = ClientRequest {
             path: key.is_none().then(|| path.to_owned()),
             key,
             ..ClientRequest::new(node, Protocol::Http1, method)
+        };
+        // Gateways of gRPC services, such as etcd's, also take reads as POST.
+        if path.ends_with("/kv/range") || path.ends_with("/v3/watch") {
+            request.access = Access::Reads;
+        }
+        request
+    }
+
+    /// Whether its answer reports the success of a write. A script, a function and etcd's transaction often only read.
+    fn is_acknowledged(&self) -> bool {
+        let may_only_read = |path: &String| {
+            let mut ends = ["/range", "/txn", "/watch"].iter();
+            ends.any(|end| path.ends_with(end))
+        };
+        match (self.effect(), &self.sql) {
+            (Effect::Possible, Some(sql)) => sql.is_write,
+            (Effect::Possible, None) => {
+                self.protocol == Protocol::Http1 && !self.path.as_ref().is_some_and(may_only_read)
+            }
+            (effect, _) => effect == Effect::Certain,
         }
     }
 
@@ -139,18 +170,16 @@ impl ClientRequest {
     }
 
     pub(crate) fn http_answer(&self, status: u16) -> Answer {
-        if !((200..300).contains(&status) || (status == 404 && self.is_read())) {
+        if !((200..300).contains(&status)
+            || (status == 404 && self.is_read() && self.method != "POST"))
+        {
             return Answer::new(Moment::Answered, Shown::Status(status));
         }
-        // Gateways of gRPC services, such as etcd's, also take reads and comparisons as POST.
-        let path = self.path.as_deref().unwrap_or_default();
-        let may_only_read = ["/range", "/txn", "/watch"]
-            .iter()
-            .any(|end| path.ends_with(end));
-        Answer::applied(if self.is_read() || may_only_read {
-            Shown::Executed
-        } else {
-            Shown::TookEffect
+        // A POST may be a search, or an error inside a 200. Only 201 says that it has created something.
+        Answer::applied(match (&*self.method, status) {
+            _ if self.is_read() => Shown::Executed,
+            (_, 201) | ("PUT" | "PATCH" | "DELETE", 200 | 204) => Shown::TookEffect,
+            _ => Shown::MayHaveTakenEffect,
         })
     }
 }
@@ -490,7 +519,7 @@ impl WatchedRequest {
         };
         self.pass(answer.moment, &request, (answer.size, answer.effect))
             .await?;
-        if request.took_effect() {
+        if request.is_acknowledged() {
             self.watch.after_answer(Moment::Acknowledged, || request);
         }
         Ok(())
@@ -498,10 +527,21 @@ impl WatchedRequest {
 
     /// Logs what `answer` shows, without reaching its moment.
     pub(crate) fn note_outcome(&self, answer: &Answer) {
+        self.change_log(|logged| {
+            (logged.request.outcome, logged.effect) = (Some(answer.outcome.clone()), answer.effect);
+        });
+    }
+
+    /// Logs the hash of a body that arrives after the request has begun.
+    pub(crate) fn note_values(&self, values: u64) {
+        self.change_log(|logged| logged.request.likeness.values = values);
+    }
+
+    fn change_log(&self, change: impl FnOnce(&mut LoggedRequest)) {
         let mut state = self.watch.state.lock();
         let logged = state.log.as_mut().zip(self.log_position);
         if let Some(logged) = logged.and_then(|(log, position)| log.get_mut(position)) {
-            (logged.request.outcome, logged.effect) = (Some(answer.outcome.clone()), answer.effect);
+            change(logged);
         }
     }
 

@@ -4,6 +4,7 @@
 pub mod control;
 pub mod data;
 pub(crate) mod dump;
+pub(crate) mod effect;
 pub mod faults;
 pub mod key;
 pub mod lost;

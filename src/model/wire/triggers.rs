@@ -11,13 +11,14 @@ use crate::model::faults::target::{Target, join};
 use crate::model::faults::{
     Direction, DiskDamage, Fault, LinkFault, MessageClass, MessageSelector, Topic,
 };
+use crate::model::wire::effect::{Access, Effect, Shown};
 
 /// The most characters of a key or a path that a description quotes.
 const QUOTED_CHARACTERS: usize = 80;
 
 pub(crate) const NO_DURATION: &str = "only kill, pause, isolate and hold have a duration, and so do delay, outage, and a drop at PostgreSQL or your own server";
 
-/// The methods of a turn, and of what a node sends unasked: to a subscriber of Redis, or long after the answer to a turn.
+/// The methods of a turn, and of what a node sends unasked: to a subscriber or a listener, or long after the answer to a turn.
 pub(crate) const TURN: &str = "TURN";
 pub(crate) const MESSAGE: &str = "MESSAGE";
 
@@ -30,52 +31,6 @@ pub(crate) const SUBSCRIPTIONS: [&str; 6] = [
     "PUNSUBSCRIBE",
     "SUNSUBSCRIBE",
 ];
-
-/// What the answer to a request shows. The JSON has it in fixed words. A reader of the JSON gets a `Status` as `Other`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(into = "String", from = "String")]
-pub(crate) enum Shown {
-    TookEffect,
-    ChangedNothing,
-    /// This claims nothing about the effect.
-    Executed,
-    Autocommitted,
-    InTransaction,
-    /// An HTTP status that shows no success.
-    Status(u16),
-    /// Any other answer that shows no success, in words.
-    Other(String),
-}
-
-impl From<Shown> for String {
-    fn from(shown: Shown) -> String {
-        match shown {
-            Shown::TookEffect => "took effect".to_owned(),
-            Shown::ChangedNothing => "changed nothing".to_owned(),
-            Shown::Executed => "was executed".to_owned(),
-            Shown::Autocommitted => "took effect in autocommit".to_owned(),
-            Shown::InTransaction => "ran inside a transaction".to_owned(),
-            Shown::Status(status) => format!("was answered with {status}"),
-            Shown::Other(words) => words,
-        }
-    }
-}
-
-impl From<String> for Shown {
-    fn from(words: String) -> Shown {
-        use Shown::{Autocommitted, ChangedNothing, Executed, InTransaction, TookEffect};
-        let mut fixed = [
-            TookEffect,
-            ChangedNothing,
-            Executed,
-            Autocommitted,
-            InTransaction,
-        ]
-        .into_iter();
-        let found = fixed.find(|it| String::from(it.clone()) == words);
-        found.unwrap_or(Shown::Other(words))
-    }
-}
 
 /// A moment in the life of a request, or an event between nodes.
 #[derive(
@@ -230,6 +185,9 @@ pub(crate) struct ClientRequest {
     /// Names a script of Redis by its first key, or else by its code. `key` has its text or its hash.
     #[serde(default)]
     pub(crate) script: Option<String>,
+    /// The name of the operation in the body or a header of an HTTP request, as in JSON-RPC or GraphQL.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) operation: Option<String>,
     #[serde(default)]
     pub(crate) protocol: Protocol,
     /// Null if the proxy reads the request.
@@ -250,6 +208,8 @@ pub(crate) struct ClientRequest {
     pub(crate) sql: Option<Box<Sql>>,
     #[serde(skip)]
     pub(crate) likeness: Likeness,
+    #[serde(skip)]
+    pub(crate) access: Access,
 }
 
 /// A statement without its values.
@@ -265,6 +225,8 @@ pub(crate) struct Sql {
     pub(crate) after: Option<String>,
     /// Whether it is a write, or the commit of one.
     pub(crate) is_write: bool,
+    #[serde(skip)]
+    pub(crate) changes_schema: bool,
 }
 
 /// Hashes by which a sweep compares requests. They never leave the process.
@@ -425,7 +387,7 @@ impl Trigger {
         let has_method = |method: &String| method.eq_ignore_ascii_case(&request.method);
         match &self.key {
             Some(key) => {
-                let names = [request.key.as_ref(), request.script.as_ref()];
+                let names = [&request.key, &request.script, &request.operation].map(Option::as_ref);
                 // A path is known without its query.
                 let is_path =
                     request.key.is_none() && request.path.as_deref() == key.split('?').next();
@@ -571,6 +533,7 @@ impl ClientRequest {
             path: None,
             key: None,
             script: None,
+            operation: None,
             protocol,
             turn: None,
             outcome: None,
@@ -578,6 +541,11 @@ impl ClientRequest {
             term: None,
             sql: None,
             likeness: Likeness::default(),
+            access: match method {
+                "GET" | "HEAD" | "OPTIONS" | MESSAGE => Access::Reads,
+                "PUT" | "DELETE" => Access::Overwrites,
+                _ => Access::Any,
+            },
         }
     }
 
@@ -613,10 +581,7 @@ impl ClientRequest {
     }
 
     pub(crate) fn is_read(&self) -> bool {
-        match &self.sql {
-            Some(sql) => !sql.is_write,
-            None => matches!(&*self.method, "GET" | "HEAD" | "OPTIONS"),
-        }
+        self.access == Access::Reads
     }
 
     /// Whether it is SQL, and not the start of a session.
@@ -624,9 +589,13 @@ impl ClientRequest {
         self.sql.is_some() && self.method != "CONNECT"
     }
 
-    /// Whether its answer shows a change that lasts.
-    pub(crate) fn took_effect(&self) -> bool {
-        matches!(self.outcome, Some(Shown::TookEffect | Shown::Autocommitted))
+    /// Returns what its answer shows about a change that lasts.
+    pub(crate) fn effect(&self) -> Effect {
+        match self.outcome {
+            Some(Shown::TookEffect | Shown::Autocommitted) => Effect::Certain,
+            Some(Shown::MayHaveTakenEffect) => Effect::Possible,
+            _ => Effect::None,
+        }
     }
 
     pub(crate) fn is_turn(&self) -> bool {
@@ -640,6 +609,7 @@ impl ClientRequest {
         }
         (&self.method, &self.path, &self.key, self.turn)
             == (&other.method, &other.path, &other.key, other.turn)
+            && self.operation == other.operation
     }
 
     /// Tells, without a subject, what `fault` did to this request: "took effect and its answer was lost".
@@ -729,7 +699,9 @@ impl fmt::Display for ClientRequest {
             .path
             .iter()
             .chain(self.script.as_ref().or(self.key.as_ref()));
-        words.try_for_each(|word| write!(f, " {}", cut(word, QUOTED_CHARACTERS)))
+        words.try_for_each(|word| write!(f, " {}", cut(word, QUOTED_CHARACTERS)))?;
+        let mut operation = self.operation.iter();
+        operation.try_for_each(|name| write!(f, " ({name})"))
     }
 }
 

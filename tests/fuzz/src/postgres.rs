@@ -10,6 +10,8 @@ mod session;
 #[path = "../../../src/hosts/proxy/requests/postgres/statement.rs"]
 #[allow(dead_code, reason = "the proxy uses the rest of it")]
 mod statement;
+#[path = "../../../src/hosts/proxy/requests/postgres/transaction.rs"]
+mod transaction;
 
 use std::collections::BTreeSet;
 

@@ -8,9 +8,11 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
+use super::operation::{self, Operation};
+use crate::base::types::NodeId;
 use crate::model::recording::http_messages::BodyExcerpt;
 use crate::model::wire::data::OBSERVER_HEADER;
-use crate::model::wire::triggers::Likeness;
+use crate::model::wire::triggers::{ClientRequest, Likeness};
 
 pub(in crate::hosts::proxy) const MAX_MESSAGE_BYTES: usize = 16 << 20;
 const MAX_HEAD_BYTES: usize = 64 << 10;
@@ -69,6 +71,7 @@ pub(in crate::hosts::proxy) struct RequestHead {
     pub(in crate::hosts::proxy) expects_continue: bool,
     pub(in crate::hosts::proxy) is_observer: bool,
     idempotency_key: Option<u64>,
+    operation: Option<Operation>,
 }
 
 pub(in crate::hosts::proxy) struct ResponseHead {
@@ -87,13 +90,22 @@ impl RequestHead {
     }
 
     /// `message` has this head, and as much of the body as was read.
-    pub(in crate::hosts::proxy) fn likeness(&self, message: &[u8]) -> Likeness {
-        let body = message.windows(4).position(|bytes| bytes == b"\r\n\r\n");
-        Likeness {
+    pub(in crate::hosts::proxy) fn describe(&self, node: &NodeId, message: &[u8]) -> ClientRequest {
+        let head = message.windows(4).position(|bytes| bytes == b"\r\n\r\n");
+        let body = head.map_or(&[][..], |end| &message[end + 4..]);
+        let mut request = ClientRequest::http(node, &self.method, self.path());
+        request.likeness = Likeness {
             shape: 0,
-            values: Likeness::hash((&self.target, body.map(|start| &message[start..]))),
+            values: Likeness::hash((&self.target, body)),
             idempotency_key: self.idempotency_key,
+        };
+        let in_body = || (self.method == "POST").then(|| Operation::in_body(body))?;
+        let found = self.operation.clone().or_else(in_body);
+        if let Some(operation) = found.or_else(|| Operation::in_query(&self.target)) {
+            request.access = operation.access.unwrap_or(request.access);
+            request.operation = Some(operation.name);
         }
+        request
     }
 
     fn parse(bytes: &[u8]) -> Parsed<RequestHead> {
@@ -117,6 +129,9 @@ impl RequestHead {
             idempotency_key: values(headers, "idempotency-key")
                 .next()
                 .map(Likeness::hash),
+            operation: operation::HEADERS
+                .iter()
+                .find_map(|name| Operation::in_header(name, values(headers, name).next()?)),
         };
         Ok(Some((length, head)))
     }

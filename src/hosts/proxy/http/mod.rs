@@ -7,6 +7,7 @@
 
 mod exchange;
 pub(super) mod framing;
+mod operation;
 #[cfg(test)]
 mod tests;
 
@@ -19,7 +20,6 @@ use tokio::net::TcpStream;
 use super::front::{Route, close_gracefully};
 use super::sender::Sender;
 use crate::hosts::cluster::requests::{Answer, Interruption};
-use crate::model::wire::triggers::ClientRequest;
 use exchange::{Ending, Exchange, Lost, Response};
 use framing::{Reader, RequestHead, Stop};
 
@@ -54,10 +54,7 @@ pub(super) async fn serve(
             }
         };
         let is_counted = sender == Sender::Client && !head.is_observer && head.method != "OPTIONS";
-        let describe = || ClientRequest {
-            likeness: head.likeness(outer.buffered()),
-            ..ClientRequest::http(&route.node, &head.method, head.path())
-        };
+        let describe = || head.describe(&route.node, outer.buffered());
         let watched = is_counted.then(|| route.proxy.net.requests().begin(connection, describe));
         let exchange = Exchange::new(route.clone(), &sender, front, head);
         let running = exchange.run(outer.take(), &mut outer, &is_held);

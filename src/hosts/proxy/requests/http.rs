@@ -23,11 +23,9 @@ impl Side<'_> {
         }
         let frame = self.reader.take();
         let watched = self.connection.begin(head.method.clone(), || {
-            let request =
-                ClientRequest::http(&self.connection.route.node, &head.method, head.path());
+            let request = head.describe(&self.connection.route.node, &frame.bytes);
             ClientRequest {
                 key: request.key.clone().or_else(|| key_in_body(&frame.bytes)),
-                likeness: head.likeness(&frame.bytes),
                 ..request
             }
         });

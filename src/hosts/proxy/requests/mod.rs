@@ -36,6 +36,7 @@ use super::http::framing::{Frame, Reader, Rest, Stop};
 use super::link::Link;
 use crate::base::sync::Mutex;
 use crate::hosts::cluster::requests::{Answer, Interruption, RequestWatch, WatchedRequest};
+use crate::model::wire::effect::Access;
 use crate::model::wire::triggers::{ClientRequest, Moment, Protocol};
 pub(crate) use postgres::Postgres;
 use turns::Turns;
@@ -86,7 +87,8 @@ struct Side<'a> {
     body: Option<Rest>,
     /// Whether messages to a subscriber come as plain arrays, as in version 2 of Redis's protocol.
     is_subscribed: bool,
-    is_in_transaction: bool,
+    /// After Redis's `MULTI`: what the commands so far can do, and the hash of their values.
+    queued: Option<(Access, u64)>,
     is_opaque: bool,
     /// Why no bytes follow those that were read.
     end: Option<Stop>,
@@ -177,11 +179,21 @@ impl Connection<'_> {
 
     /// Takes `frame` as a message that the node sends unasked.
     fn message(&self, frame: Frame, request: impl FnOnce() -> ClientRequest) -> Message {
-        let answer = || Answer::answered(format!("left {}", self.route.node));
-        match self.watch().begin(self.number, request) {
-            Some(watched) => Message::Answer(frame, watched, answer()),
+        match self.begin_message(request) {
+            Some((watched, answer)) => Message::Answer(frame, watched, answer),
             None => Message::Bytes(frame),
         }
+    }
+
+    fn begin_message(
+        &self,
+        request: impl FnOnce() -> ClientRequest,
+    ) -> Option<(Arc<WatchedRequest>, Answer)> {
+        let watched = self.watch().begin(self.number, request)?;
+        Some((
+            watched,
+            Answer::answered(format!("left {}", self.route.node)),
+        ))
     }
 
     /// Notes bytes of the node at which no trigger can fire.
@@ -234,7 +246,7 @@ impl<'a> Side<'a> {
             is_client,
             body: None,
             is_subscribed: false,
-            is_in_transaction: false,
+            queued: None,
             is_opaque: connection.protocol == Protocol::Tcp,
             end: None,
         }

@@ -5,9 +5,8 @@
 use super::{Message, Side, resp};
 use crate::hosts::cluster::requests::Answer;
 use crate::hosts::proxy::http::framing::{Frame, Stop};
-use crate::model::wire::triggers::{
-    ClientRequest, Likeness, MESSAGE, Protocol, SUBSCRIPTIONS, Shown,
-};
+use crate::model::wire::effect::{Access, Shown};
+use crate::model::wire::triggers::{ClientRequest, Likeness, MESSAGE, Protocol, SUBSCRIPTIONS};
 
 /// These change data unless their reply is an error.
 const WRITES: &str = "APPEND DECR DECRBY GETSET HINCRBY HINCRBYFLOAT HMSET HSET INCR INCRBY INCRBYFLOAT LPUSH LSET MSET \
@@ -15,6 +14,16 @@ const WRITES: &str = "APPEND DECR DECRBY GETSET HINCRBY HINCRBYFLOAT HMSET HSET 
 /// These change data unless their reply is an error, nil, 0 or empty.
 const CONDITIONAL_WRITES: &str = "BLMOVE BLPOP BRPOP BRPOPLPUSH BZPOPMAX BZPOPMIN DEL EXPIRE GETDEL HDEL HSETNX LMOVE LPOP \
     LREM MSETNX PEXPIRE RENAMENX RPOP RPOPLPUSH SADD SET SETNX SMOVE SPOP SREM UNLINK XACK XADD ZPOPMAX ZPOPMIN ZREM";
+/// The same command again leaves the same data.
+const OVERWRITES: &str = "DEL EXPIRE EXPIREAT GETSET HDEL HMSET HSET LSET MSET PERSIST PEXPIRE PEXPIREAT PFADD PSETEX \
+    SADD SET SETBIT SETEX SETRANGE SREM UNLINK ZADD ZREM ZREMRANGEBYSCORE";
+/// These change no data. Any command that no list has may do so.
+const READS: &str = "AUTH BITCOUNT CLIENT CLUSTER COMMAND CONFIG DBSIZE DISCARD DUMP ECHO EVAL_RO EVALSHA_RO EXISTS \
+    FCALL_RO GET GETBIT GETRANGE HELLO HEXISTS HGET HGETALL HKEYS HLEN HMGET HRANDFIELD HSCAN HSTRLEN HVALS INFO KEYS \
+    LINDEX LLEN LPOS LRANGE MGET MULTI OBJECT PFCOUNT PING PTTL PUBSUB QUIT RANDOMKEY READONLY RESET ROLE SCAN SCARD \
+    SCRIPT SDIFF SELECT SENTINEL SINTER SISMEMBER SMEMBERS SMISMEMBER SRANDMEMBER SSCAN STRLEN SUNION TIME TTL TYPE \
+    UNWATCH WAIT WAITAOF WATCH XINFO XLEN XPENDING XRANGE XREAD XREVRANGE ZCARD ZCOUNT ZMSCORE ZRANGE ZRANGEBYLEX \
+    ZRANGEBYSCORE ZRANK ZREVRANGE ZREVRANGEBYSCORE ZREVRANK ZSCAN ZSCORE";
 const SCRIPTS: &str = "EVAL EVAL_RO EVALSHA EVALSHA_RO";
 /// Stands for any command between `MULTI` and its end.
 const IN_TRANSACTION: &str = "IN MULTI";
@@ -36,13 +45,18 @@ impl Side<'_> {
         }
         resp::read_value(&mut self.reader).await?;
         let (name, mut kind) = name_and_kind(self.reader.buffered()).ok_or(Stop::Opaque)?;
-        match &*name {
-            "MULTI" => self.is_in_transaction = true,
-            "EXEC" | "DISCARD" | "RESET" => self.is_in_transaction = false,
-            _ if self.is_in_transaction => IN_TRANSACTION.clone_into(&mut kind),
-            _ => {}
-        }
         let frame = self.reader.take();
+        let mut carried = (access(&name, &frame.bytes), Likeness::hash(&frame.bytes));
+        match (&*name, &mut self.queued) {
+            ("MULTI", queued) => *queued = Some((Access::Reads, 0)),
+            ("EXEC", queued) => carried = queued.take().unwrap_or(carried),
+            ("DISCARD" | "RESET", queued) => *queued = None,
+            (_, Some((access, values))) => {
+                (*access, *values) = (carried.0.max(*access), Likeness::hash((*values, carried.1)));
+                IN_TRANSACTION.clone_into(&mut kind);
+            }
+            (_, None) => {}
+        }
         let watched = self.connection.begin(kind, || ClientRequest {
             // A password must stay out of reports.
             key: resp::words(&frame.bytes)
@@ -51,9 +65,10 @@ impl Side<'_> {
                 .map(text),
             script: is_among(&name, SCRIPTS).then(|| script_name(&frame.bytes)),
             likeness: Likeness {
-                values: Likeness::hash(&frame.bytes),
+                values: carried.1,
                 ..Likeness::default()
             },
+            access: carried.0,
             ..ClientRequest::new(&self.connection.route.node, Protocol::Redis, &name)
         });
         Ok(Message::Request(frame, watched))
@@ -90,9 +105,9 @@ impl Side<'_> {
         if (is_push || is_confirmation) && kind != oldest || oldest.is_empty() {
             return Ok(Message::Bytes(frame));
         }
-        Ok(self
-            .connection
-            .answer(frame, |kind, _, reply| answer(kind, reply)))
+        Ok(self.connection.answer(frame, |kind, request, reply| {
+            answer(kind, request.access, reply)
+        }))
     }
 
     fn message(&self, frame: Frame, kind: &str) -> Message {
@@ -121,6 +136,17 @@ fn name_and_kind(command: &[u8]) -> Option<(String, String)> {
         name => name,
     };
     Some((name.clone(), kind.to_owned()))
+}
+
+fn access(name: &str, command: &[u8]) -> Access {
+    let adds = || resp::words(command).any(|word| word.eq_ignore_ascii_case(b"INCR"));
+    if is_among(name, READS) || SUBSCRIPTIONS.contains(&name) {
+        Access::Reads
+    } else if is_among(name, OVERWRITES) && !(name == "ZADD" && adds()) {
+        Access::Overwrites
+    } else {
+        Access::Any
+    }
 }
 
 /// Returns the first key of a script, or without keys its code.
@@ -152,7 +178,7 @@ fn without_comments(script: &str) -> String {
 }
 
 /// Returns `None` for a reply that is known to follow no effect.
-fn answer(kind: &str, reply: &[u8]) -> Option<Answer> {
+fn answer(kind: &str, access: Access, reply: &[u8]) -> Option<Answer> {
     let begins = |starts: &[&str]| {
         starts
             .iter()
@@ -171,8 +197,10 @@ fn answer(kind: &str, reply: &[u8]) -> Option<Answer> {
         Answer::applied(Shown::ChangedNothing)
     } else if is_among(kind, CONDITIONAL_WRITES) || is_among(kind, WRITES) {
         Answer::applied(Shown::TookEffect)
-    } else {
+    } else if access == Access::Reads {
         Answer::applied(Shown::Executed)
+    } else {
+        Answer::applied(Shown::MayHaveTakenEffect)
     })
 }
 
@@ -180,7 +208,7 @@ fn answer(kind: &str, reply: &[u8]) -> Option<Answer> {
 mod tests {
     use super::*;
     use crate::model::wire::triggers::Moment::{Answered, Applied};
-    use crate::model::wire::triggers::Shown::{ChangedNothing, Executed, Other, TookEffect};
+    use Shown::{ChangedNothing, Executed, MayHaveTakenEffect, Other, TookEffect};
 
     fn command(words: &[&str]) -> Vec<u8> {
         let parts = words
@@ -205,7 +233,7 @@ mod tests {
             (
                 &["set", "k", "v", "NX", "GET"],
                 "$-1\r\n",
-                Some((Applied, Executed)),
+                Some((Applied, MayHaveTakenEffect)),
             ),
             (
                 &["set", "get", "get"],
@@ -229,11 +257,11 @@ mod tests {
             (
                 &["eval", "x", "0"],
                 "+QUEUED\r\n",
-                Some((Applied, Executed)),
+                Some((Applied, MayHaveTakenEffect)),
             ),
         ] {
-            let (_, kind) = name_and_kind(&command(words)).unwrap();
-            let read = answer(&kind, reply.as_bytes());
+            let (name, kind) = name_and_kind(&command(words)).unwrap();
+            let read = answer(&kind, access(&name, &command(words)), reply.as_bytes());
             let read = read.map(|answer| (answer.moment, answer.outcome));
             assert_eq!(read, expected, "{words:?}");
         }

@@ -1,11 +1,14 @@
 //! Passes the request of a client through the moments at which a trigger can fire.
 
 use std::future::pending;
+use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;
 
+use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
 use http::{Method, StatusCode};
+use http_body_util::BodyExt;
 
 use crate::base::server::ClientConnection;
 use crate::base::types::NodeId;
@@ -26,7 +29,7 @@ pub(crate) async fn around<F: Future<Output = Response>>(
     };
     // A write takes it along to the node's task, which knows when the write is logged.
     request.extensions_mut().insert(watched.clone());
-    let answering = answer(request);
+    let answering = answer(request.map(|body| noting_values(body, watched.clone())));
     // Our 503 follows no effect, so its loss is the same as that of the request.
     let read = |response: &Response| {
         let status = response.status();
@@ -39,6 +42,15 @@ pub(crate) async fn around<F: Future<Output = Response>>(
         Err(Interruption::Silence) => {}
     }
     pending().await
+}
+
+/// Lets a sweep tell a repeat of the same value from a write of another one.
+fn noting_values(body: Body, watched: Arc<WatchedRequest>) -> Body {
+    let mut hasher = DefaultHasher::new();
+    Body::new(body.inspect_frame(move |frame| {
+        hasher.write(frame.data_ref().map_or(&[], |data| data));
+        watched.note_values(hasher.finish());
+    }))
 }
 
 fn watch(

@@ -9,6 +9,7 @@ pub(crate) mod session;
 pub(crate) mod statement;
 #[cfg(test)]
 mod tests;
+mod transaction;
 
 use std::sync::Arc;
 
@@ -21,8 +22,10 @@ use super::{MAX_HELD_TIME, Message, Side};
 use crate::base::types::NodeId;
 use crate::hosts::cluster::requests::{Answer, SqlEffect, WatchedRequest};
 use crate::hosts::proxy::http::framing::Stop;
-use crate::model::wire::triggers::{ClientRequest, Likeness, Protocol, Shown, Sql};
+use crate::model::wire::effect::{Access, Effect, Shown};
+use crate::model::wire::triggers::{ClientRequest, Likeness, MESSAGE, Protocol, Sql};
 use session::{Ended, GSS_REQUEST, Outcome, Request, SSL_REQUEST, Session, first_code};
+use transaction::Change;
 
 /// The SQLSTATE with which `pg_hba.conf` refuses a connection, among others one without encryption.
 const NOT_AUTHORIZED: &str = "28000";
@@ -94,6 +97,7 @@ impl Side<'_> {
 
     pub(super) async fn postgres_answer(&mut self) -> Result<Message, Stop> {
         let (connection, mut length, mut ended) = (self.connection, 0, Vec::new());
+        let mut notifications = Vec::new();
         loop {
             let awaits_status = {
                 let (mut session, bytes) = (connection.session.lock(), self.reader.buffered());
@@ -107,6 +111,12 @@ impl Side<'_> {
                         .for_each(|ended| self.note_refusal(&ended.outcome));
                     let read = session.read_server(&bytes[length..], &mut ended);
                     length += read.or(Err(Stop::Opaque))?;
+                    let channel = session.notified.take();
+                    notifications.extend(channel.and_then(|it| self.notification(it)));
+                    // One that comes inside an answer stays with it.
+                    if !notifications.is_empty() && !session.owes_answer() {
+                        break;
+                    }
                 }
                 session.awaits_status() && ended.is_empty() && bytes.len() < super::MAX_HELD_BYTES
             };
@@ -129,8 +139,15 @@ impl Side<'_> {
             .filter_map(|mut it| Some((it.handle.take()?, answer(it))));
         Ok(Message::Answers(
             self.reader.take_first(length),
-            answers.collect(),
+            answers.chain(notifications).collect(),
         ))
+    }
+
+    fn notification(&self, channel: String) -> Option<(Arc<WatchedRequest>, Answer)> {
+        self.connection.begin_message(|| ClientRequest {
+            key: Some(channel),
+            ..ClientRequest::new(&self.connection.route.node, Protocol::Postgres, MESSAGE)
+        })
     }
 
     fn note_refusal(&self, outcome: &Outcome) {
@@ -157,7 +174,14 @@ fn describe(
             text: statement.text.clone(),
             after: after.as_ref().map(|after| after.name.clone()),
             is_write: statement.is_write || after.as_ref().is_some_and(|after| after.is_write),
+            changes_schema: statement.changes_schema,
         })),
+        access: match statement.may_write() || after.as_ref().is_some_and(|it| it.may_write()) {
+            true if statement.overwrites => Access::Overwrites,
+            true => Access::Any,
+            false if statement.verb == "NOTIFY" => Access::Any,
+            false => Access::Reads,
+        },
         likeness: Likeness {
             shape: statement.shape ^ after.as_ref().map_or(0, |after| after.shape.rotate_left(1)),
             values: *values,
@@ -171,6 +195,7 @@ fn answer<T>(ended: Ended<T>) -> Answer {
     let answer = match ended.outcome {
         Outcome::Committed => Answer::applied(Shown::TookEffect),
         Outcome::Autocommitted => Answer::applied(Shown::Autocommitted),
+        Outcome::MayHaveCommitted => Answer::applied(Shown::MayHaveTakenEffect),
         Outcome::InTransaction => Answer::applied(Shown::InTransaction),
         Outcome::ChangedNothing => Answer::applied(Shown::ChangedNothing),
         Outcome::Executed => Answer::applied(Shown::Executed),
@@ -180,7 +205,12 @@ fn answer<T>(ended: Ended<T>) -> Answer {
     };
     let effect = SqlEffect {
         transaction: Some(ended.transaction),
-        changed_rows: ended.changed_rows,
+        on_rows: match ended.on_rows {
+            Change::None => Effect::None,
+            Change::Possible => Effect::Possible,
+            Change::Certain => Effect::Certain,
+        },
+        undone: ended.undone,
     };
     Answer { effect, ..answer }
 }

@@ -10,13 +10,21 @@
 //!
 //! A CommandComplete proves no effect, because the Sync behind it may commit, or fail to. So a request gets its outcome
 //! from the transaction status in the next ReadyForQuery. Only if the client has not asked for one yet, as with a
-//! cursor, does the request end earlier. After an error the server skips all up to the next Sync.
+//! cursor, does the request end earlier. The Sync that then commits its write is a request of its own:
+//!
+//! ```text
+//! client:  Execute Flush            Sync
+//! server:                 Complete        ReadyForQuery
+//! ```
+//!
+//! After an error the server skips all up to the next Sync.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
 use super::framing::{FIRST, Framer, Unreadable, field, strings};
 use super::statement::Statement;
+use super::transaction::{Change, Transaction};
 
 /// The codes of the first message that ask for encryption.
 pub(crate) const SSL_REQUEST: u32 = 80_877_103;
@@ -25,6 +33,9 @@ const CANCEL_REQUEST: u32 = 80_877_102;
 
 /// The method of the request that starts a session, with its authentication.
 pub(crate) const CONNECT: &str = "CONNECT";
+
+/// The method of a Sync that is a request.
+const SYNC: &str = "SYNC";
 
 /// The most prepared statements and portals that are remembered. Further ones have no name in reports.
 const MAX_NAMES: usize = 4096;
@@ -35,7 +46,7 @@ const MAX_WAITING: usize = 65_536;
 
 /// These commands return their tag without a change of data.
 const READS: &str = "BEGIN CLOSE DEALLOCATE DECLARE DISCARD EXPLAIN FETCH LISTEN LOCK MOVE PREPARE RELEASE RESET \
-    SAVEPOINT SELECT SET SHOW START UNLISTEN";
+    SAVEPOINT SET SHOW START TABLE UNLISTEN";
 
 /// What the client sends.
 pub(crate) struct Request {
@@ -52,6 +63,8 @@ pub(crate) enum Outcome {
     Committed,
     /// It is a write that committed outside a transaction block.
     Autocommitted,
+    /// It committed a statement whose answer does not show whether it wrote.
+    MayHaveCommitted,
     /// It has run in a transaction that is still open, and of which the client has sent no more.
     InTransaction,
     /// It is a write that found no row.
@@ -66,6 +79,16 @@ pub(crate) enum Outcome {
     Failed(String),
 }
 
+impl Outcome {
+    fn of_commit(change: Change) -> Option<Outcome> {
+        match change {
+            Change::None => None,
+            Change::Possible => Some(Outcome::MayHaveCommitted),
+            Change::Certain => Some(Outcome::Committed),
+        }
+    }
+}
+
 /// A request that has ended. `T` is the caller's handle for it.
 pub(crate) struct Ended<T> {
     pub(crate) handle: T,
@@ -73,7 +96,9 @@ pub(crate) struct Ended<T> {
     /// Numbers the transactions of the connection.
     pub(crate) transaction: u64,
     /// Whether the request changed rows, for good or not.
-    pub(crate) changed_rows: bool,
+    pub(crate) on_rows: Change,
+    /// How many of the requests before it a rollback to a savepoint has undone.
+    pub(crate) undone: u64,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -95,13 +120,46 @@ struct Waiting<T> {
 /// What the answers to one request have shown so far.
 #[derive(Default)]
 struct Seen {
+    /// Counts the requests of the connection.
+    number: u64,
     transaction: u64,
     /// Whether it changed data or the schema.
-    changed: bool,
-    /// How many rows it wrote, if a tag says so.
-    rows: Option<u64>,
+    change: Change,
+    on_rows: Change,
+    /// Whether a tag has counted the rows that it wrote.
+    is_counted: bool,
+    /// How many of the savepoints in its text the server has passed.
+    savepoints: usize,
+    undone: u64,
     /// Set by an error, or by the end of its transaction.
     outcome: Option<Outcome>,
+}
+
+impl Seen {
+    /// The later statements of a Query cannot undo that.
+    fn has_committed(&self) -> bool {
+        matches!(
+            self.outcome,
+            Some(Outcome::Committed | Outcome::MayHaveCommitted)
+        )
+    }
+
+    fn undo(&mut self) {
+        if !self.has_committed() {
+            (self.change, self.on_rows, self.is_counted) = (Change::None, Change::None, false);
+        }
+    }
+}
+
+/// What the next Sync would commit, as the messages of the client tell it.
+#[derive(Clone, Copy, PartialEq)]
+enum Unsynced {
+    Nothing,
+    Write,
+    /// The client has asked for the answer to a write before its commit.
+    FlushedWrite,
+    /// In a transaction block, a Sync commits nothing.
+    Block,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -129,10 +187,11 @@ pub(crate) struct Session<T> {
     /// During a copy from the client, the server ignores Sync.
     is_copying: bool,
     has_failed: bool,
-    transaction: u64,
-    has_changes: bool,
-    /// `has_changes` at the first savepoint of the transaction. No rollback to a savepoint undoes those.
-    had_changes_at_savepoint: Option<bool>,
+    unsynced: Unsynced,
+    last_number: u64,
+    transaction: Transaction,
+    /// The channel of a notification that the caller has yet to take.
+    pub(crate) notified: Option<String>,
 }
 
 /// Returns the code of a message that begins a connection of this protocol.
@@ -156,7 +215,7 @@ impl<T> Default for Session<T> {
         Session {
             phase: Phase::First,
             client: Framer::new(&[FIRST, b'Q', b'P', b'B', b'E', b'C', b'F']),
-            server: Framer::new(b"CEZ"),
+            server: Framer::new(b"ACEZ"),
             statements: HashMap::new(),
             portals: HashMap::new(),
             latest: None,
@@ -165,9 +224,10 @@ impl<T> Default for Session<T> {
             finished: Vec::new(),
             is_copying: false,
             has_failed: false,
-            transaction: 0,
-            has_changes: false,
-            had_changes_at_savepoint: None,
+            unsynced: Unsynced::Nothing,
+            last_number: 0,
+            transaction: Transaction::default(),
+            notified: None,
         }
     }
 }
@@ -187,6 +247,8 @@ impl<T> Session<T> {
         if let Some((kind, sent)) = letter.and_then(|letter| self.client_message(letter)) {
             let request = sent.map(|(statement, values)| {
                 let after = self.name_commit(&statement);
+                self.note_unsynced(kind, &statement);
+                self.last_number += 1;
                 let request = Request {
                     statement,
                     after,
@@ -195,7 +257,10 @@ impl<T> Session<T> {
                 (begin(&request), request.statement)
             });
             self.readies += usize::from(matches!(kind, Kind::Query | Kind::Sync));
-            let seen = Seen::default();
+            let seen = Seen {
+                number: self.last_number,
+                ..Seen::default()
+            };
             self.waiting.push_back(Waiting {
                 kind,
                 request,
@@ -248,7 +313,16 @@ impl<T> Session<T> {
                 (b'S', name) => drop(self.statements.remove(name)),
                 (_, name) => drop(self.portals.remove(name)),
             },
-            b'S' if !self.is_copying => return Some((Kind::Sync, None)),
+            b'H' if self.unsynced == Unsynced::Write => self.unsynced = Unsynced::FlushedWrite,
+            b'S' if !self.is_copying => {
+                let is_answered = self.waiting.is_empty() && self.finished.is_empty();
+                let is_request = self.unsynced == Unsynced::FlushedWrite
+                    || (self.unsynced == Unsynced::Write && is_answered);
+                if self.unsynced != Unsynced::Block {
+                    self.unsynced = Unsynced::Nothing;
+                }
+                return Some((Kind::Sync, is_request.then(|| (named(SYNC), 0))));
+            }
             b'c' | b'f' if !std::mem::take(&mut self.is_copying) => {
                 return Some((Kind::CopyEnd, None));
             }
@@ -257,11 +331,24 @@ impl<T> Session<T> {
         None
     }
 
+    fn note_unsynced(&mut self, kind: Kind, statement: &Statement) {
+        self.unsynced = match (&*statement.verb, self.unsynced) {
+            ("BEGIN", _) => Unsynced::Block,
+            ("COMMIT" | "ROLLBACK", _) if !statement.keeps_transaction => Unsynced::Nothing,
+            (_, Unsynced::Block) => Unsynced::Block,
+            // A Query commits by itself.
+            _ if kind != Kind::Execute => Unsynced::Nothing,
+            (_, Unsynced::Nothing) if statement.may_write() => Unsynced::Write,
+            (_, unsynced) => unsynced,
+        };
+    }
+
     fn name_commit(&mut self, statement: &Arc<Statement>) -> Option<Arc<Statement>> {
+        let rank = |it: &Statement| (it.is_write, it.may_write());
         match &*statement.verb {
-            "COMMIT" => return self.latest.take().filter(|_| !statement.is_write),
+            "COMMIT" | SYNC => return self.latest.take().filter(|_| !statement.may_write()),
             "BEGIN" | "ROLLBACK" | CONNECT if !statement.keeps_transaction => self.latest = None,
-            _ if statement.is_write || self.latest.as_ref().is_none_or(|it| !it.is_write) => {
+            _ if (self.latest.as_deref()).is_none_or(|latest| rank(latest) <= rank(statement)) => {
                 self.latest = Some(statement.clone());
             }
             _ => {}
@@ -284,8 +371,13 @@ impl<T> Session<T> {
         }
         let (length, letter) = self.server.feed(bytes, true)?;
         match letter {
-            // CommandComplete, EmptyQueryResponse and PortalSuspended
-            Some(b'C' | b'I' | b's') => self.complete(ended),
+            // CommandComplete, EmptyQueryResponse, PortalSuspended and FunctionCallResponse
+            Some(letter @ (b'C' | b'I' | b's' | b'V')) => self.complete(letter, ended),
+            // The id of the sending process precedes the channel.
+            Some(b'A') => {
+                let channel = strings(self.server.body().get(4..).unwrap_or_default()).next();
+                self.notified = channel.map(|it| String::from_utf8_lossy(it).into_owned());
+            }
             Some(b'E') => self.fail(ended),
             Some(b'G' | b'W') => self.begin_copy(),
             Some(b'Z') => self.ready(ended),
@@ -300,14 +392,27 @@ impl<T> Session<T> {
         !self.finished.is_empty() && self.waiting.front().is_some_and(is_last)
     }
 
-    fn complete(&mut self, ended: &mut Vec<Ended<T>>) {
+    pub(crate) fn owes_answer(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    fn complete(&mut self, letter: u8, ended: &mut Vec<Ended<T>>) {
         self.drop_copy_ends();
         let Some(mut current) = self.waiting.pop_front() else {
             return;
         };
         let tag = String::from_utf8_lossy(strings(self.server.body()).next().unwrap_or_default())
             .into_owned();
-        self.read_tag(&tag, &mut current);
+        if let Some((_, statement)) = &current.request {
+            let tag = match letter {
+                // A write runs to its end before the server returns a row of it, and then stops at the limit of rows.
+                b's' if statement.has_uncounted_writes => "SELECT".to_owned(),
+                b's' => format!("{} 1", statement.verb),
+                b'V' => "CALL".to_owned(),
+                _ => tag,
+            };
+            self.read_tag(&tag, statement, &mut current.seen);
+        }
         if current.kind != Kind::Execute {
             return self.waiting.push_front(current);
         }
@@ -317,66 +422,109 @@ impl<T> Session<T> {
         }
     }
 
-    fn read_tag(&mut self, tag: &str, current: &mut Waiting<T>) {
-        let Some((_, statement)) = &current.request else {
-            return;
-        };
-        let (verb, seen) = (tag.split(' ').next().unwrap_or_default(), &mut current.seen);
-        let count = tag.rsplit(' ').next().and_then(|it| it.parse::<u64>().ok());
-        seen.transaction = self.transaction;
-        match verb {
-            "PREPARE" if tag != "PREPARE" => {
-                (seen.changed, seen.rows) = (false, None);
-                self.end_transaction(Outcome::Executed);
+    fn read_tag(&mut self, tag: &str, statement: &Statement, seen: &mut Seen) {
+        if !seen.has_committed() {
+            seen.transaction = self.transaction.number;
+        }
+        match tag.split(' ').next().unwrap_or_default() {
+            "PREPARE" if tag.starts_with("PREPARE TRANSACTION") => {
+                seen.undo();
+                self.end_transaction(|_| Some(Outcome::Executed));
             }
             "COMMIT" => {
-                if self.has_changes || tag == "COMMIT PREPARED" {
-                    seen.outcome = Some(Outcome::Committed);
+                let change = match tag {
+                    "COMMIT PREPARED" => Change::Certain,
+                    _ => self.transaction.change,
+                };
+                if seen.outcome != Some(Outcome::Committed) {
+                    seen.outcome = Outcome::of_commit(change).or(seen.outcome.take());
                 }
-                self.end_transaction(Outcome::Committed);
+                self.end_transaction(Outcome::of_commit);
             }
-            "SAVEPOINT" => {
-                _ = self
-                    .had_changes_at_savepoint
-                    .get_or_insert(self.has_changes)
-            }
-            "ROLLBACK" if statement.keeps_transaction => {
-                self.has_changes &= self.had_changes_at_savepoint != Some(false);
-                seen.changed &= self.has_changes;
-            }
-            "ROLLBACK" => {
-                (seen.changed, seen.rows) = (false, None);
-                if statement.verb == "COMMIT" {
+            "ROLLBACK" if !statement.keeps_transaction => {
+                seen.undo();
+                if statement.verb == "COMMIT" && !seen.has_committed() {
                     seen.outcome = Some(Outcome::RolledBack);
                 }
-                self.end_transaction(Outcome::RolledBack);
+                self.end_transaction(|_| Some(Outcome::RolledBack));
             }
-            "COPY" if !statement.is_write => {}
-            _ if statement.has_uncounted_writes && count == Some(0) => {}
-            "INSERT" | "UPDATE" | "DELETE" | "MERGE" | "COPY" => {
-                seen.rows = Some(seen.rows.unwrap_or(0).saturating_add(count.unwrap_or(0)));
-                seen.changed |= count != Some(0);
+            verb @ ("SAVEPOINT" | "RELEASE" | "ROLLBACK") => {
+                self.read_savepoint(verb, statement, seen)
             }
-            // A write in a `WITH` query, or `CREATE TABLE AS`.
-            "SELECT" => {
-                seen.changed |= statement.has_uncounted_writes || statement.verb == "CREATE"
-            }
-            _ => seen.changed |= !verb.is_empty() && !READS.split(' ').any(|read| read == verb),
+            verb => self.read_write(verb, tag.ends_with(" 0"), statement, seen),
         }
-        self.has_changes |= seen.changed && seen.transaction == self.transaction;
     }
 
-    /// Gives `outcome` to the finished writes of the present transaction.
-    fn end_transaction(&mut self, outcome: Outcome) {
-        let number = self.transaction;
-        let members = self.finished.iter_mut().rev();
-        for member in members.take_while(|member| member.seen.transaction == number) {
-            if member.seen.changed {
-                member.seen.outcome.get_or_insert(outcome.clone());
+    fn read_savepoint(&mut self, verb: &str, statement: &Statement, seen: &mut Seen) {
+        let name = statement.savepoints.get(seen.savepoints).copied();
+        seen.savepoints += 1;
+        match verb {
+            "SAVEPOINT" => self.transaction.save(name, seen.number),
+            "RELEASE" => self.transaction.release(name),
+            _ => {
+                let saved_by = self.transaction.roll_back_to(name).unwrap_or(seen.number);
+                let finished = self.finished.iter_mut().rev().map(|it| &mut it.seen);
+                finished
+                    .take_while(|it| it.number > saved_by)
+                    .for_each(Seen::undo);
+                seen.undone = seen.undone.max((seen.number - saved_by).saturating_sub(1));
+                seen.change = seen.change.min(self.transaction.change);
+                seen.on_rows = seen.on_rows.min(seen.change);
             }
         }
-        (self.transaction, self.has_changes) = (number + 1, false);
-        self.had_changes_at_savepoint = None;
+    }
+
+    fn read_write(
+        &mut self,
+        verb: &str,
+        has_no_rows: bool,
+        statement: &Statement,
+        seen: &mut Seen,
+    ) {
+        let is_counted = matches!(verb, "INSERT" | "UPDATE" | "DELETE" | "MERGE")
+            || (verb == "COPY" && statement.is_write);
+        let runs_code = is_counted
+            || matches!(
+                verb,
+                "CALL" | "COPY" | "DO" | "EXECUTE" | "EXPLAIN" | "SELECT" | "VALUES" | "WITH"
+            );
+        let on_rows = match () {
+            () if is_counted && !has_no_rows => Change::Certain,
+            () if runs_code && statement.hides_writes => Change::Possible,
+            () => Change::None,
+        };
+        // `CREATE TABLE AS` has the tag of a `SELECT`.
+        let is_other_write = match verb {
+            "SELECT" => statement.verb == "CREATE",
+            _ => !runs_code && !verb.is_empty() && !READS.split(' ').any(|read| read == verb),
+        };
+        let change = match is_other_write {
+            true if statement.is_conditional => Change::Possible,
+            true => Change::Certain,
+            false => on_rows,
+        };
+        self.transaction.change = self.transaction.change.max(change);
+        // After a commit in the same Query, the write belongs to a transaction that may never commit.
+        let most = if seen.has_committed() {
+            Change::Possible
+        } else {
+            Change::Certain
+        };
+        seen.on_rows = seen.on_rows.max(on_rows.min(most));
+        seen.change = seen.change.max(change);
+        seen.is_counted |= is_counted;
+    }
+
+    /// Gives each finished write of the present transaction the `outcome` for its change.
+    fn end_transaction(&mut self, outcome: fn(Change) -> Option<Outcome>) {
+        let number = self.transaction.number;
+        let members = self.finished.iter_mut().rev().map(|it| &mut it.seen);
+        for member in members.take_while(|member| member.transaction == number) {
+            if member.change > Change::None && member.outcome.is_none() {
+                member.outcome = outcome(member.change);
+            }
+        }
+        self.transaction.end();
     }
 
     fn fail(&mut self, ended: &mut Vec<Ended<T>>) {
@@ -389,12 +537,18 @@ impl<T> Session<T> {
             .front()
             .is_none_or(|next| next.kind == Kind::Sync);
         let failed = match is_at_sync {
-            true => self.finished.last_mut(),
+            true => {
+                if let Some(sync) = self.waiting.front_mut() {
+                    sync.seen.outcome = Some(failure.clone());
+                }
+                self.finished.last_mut()
+            }
             false => self.waiting.front_mut(),
         };
         // The first statements of a Query may have committed.
-        if let Some(failed) = failed.filter(|it| it.seen.outcome != Some(Outcome::Committed)) {
-            (failed.seen.outcome, failed.seen.transaction) = (Some(failure), self.transaction);
+        if let Some(failed) = failed.filter(|it| !it.seen.has_committed()) {
+            (failed.seen.outcome, failed.seen.transaction) =
+                (Some(failure), self.transaction.number);
         }
         // The server sends an error at once, and may never send a ReadyForQuery after it.
         self.end_finished(None, ended);
@@ -443,16 +597,33 @@ impl<T> Session<T> {
             if skips {
                 next.seen.outcome.get_or_insert(Outcome::Skipped);
             }
+            if next.kind == Kind::Sync {
+                next.seen.transaction = self.transaction.number;
+            }
             self.finished.push(next);
             if is_last {
                 break;
             }
         }
         let is_idle = self.server.body() == b"I";
+        // A Sync or a Query also commits the writes that have ended before it.
+        if let Some(Waiting { seen, .. }) = self.finished.last_mut()
+            && (is_idle && !self.has_failed)
+            && (seen.outcome.is_none() && seen.change < self.transaction.change)
+        {
+            seen.outcome = Outcome::of_commit(self.transaction.change);
+        }
         self.end_finished(Some(is_idle), ended);
         self.has_failed = false;
+        if self.waiting.is_empty() && (!is_idle || self.unsynced == Unsynced::Block) {
+            self.unsynced = if is_idle {
+                Unsynced::Nothing
+            } else {
+                Unsynced::Block
+            };
+        }
         if is_idle {
-            self.end_transaction(Outcome::Executed);
+            self.transaction.end();
             self.latest.take_if(|_| self.waiting.is_empty());
         }
     }
@@ -461,26 +632,32 @@ impl<T> Session<T> {
     fn end_finished(&mut self, is_idle: Option<bool>, ended: &mut Vec<Ended<T>>) {
         for Waiting { request, seen, .. } in self.finished.drain(..) {
             let Some((handle, _)) = request else { continue };
-            let is_open = seen.transaction == self.transaction && is_idle != Some(true);
+            let is_present = seen.transaction == self.transaction.number;
+            let (is_open, has_changed) = (
+                is_present && is_idle != Some(true),
+                seen.change > Change::None,
+            );
             let outcome = match seen.outcome {
                 Some(outcome) => outcome,
-                None if seen.transaction != self.transaction => Outcome::Executed,
-                None if self.has_failed && self.had_changes_at_savepoint.is_some() => {
-                    Outcome::Executed
-                }
-                None if self.has_failed && seen.changed => Outcome::RolledBack,
-                None if !seen.changed && seen.rows == Some(0) => Outcome::ChangedNothing,
+                None if !is_present => Outcome::Executed,
+                None if self.has_failed && self.transaction.has_savepoint() => Outcome::Executed,
+                None if self.has_failed && has_changed => Outcome::RolledBack,
+                None if !has_changed && seen.is_counted => Outcome::ChangedNothing,
                 // What the client has already sent may still commit the transaction.
                 None if is_open && !self.waiting.is_empty() => Outcome::Executed,
-                None if is_open && (seen.changed || is_idle.is_some()) => Outcome::InTransaction,
-                None if seen.changed => Outcome::Autocommitted,
-                None => Outcome::Executed,
+                None if is_open && (has_changed || is_idle.is_some()) => Outcome::InTransaction,
+                None => match seen.change {
+                    Change::Certain => Outcome::Autocommitted,
+                    Change::Possible => Outcome::MayHaveCommitted,
+                    Change::None => Outcome::Executed,
+                },
             };
             ended.push(Ended {
                 handle,
                 outcome,
                 transaction: seen.transaction,
-                changed_rows: seen.changed && seen.rows.is_some(),
+                on_rows: seen.on_rows,
+                undone: seen.undone,
             });
         }
     }

@@ -11,10 +11,13 @@ const MAX_TEXT: usize = 200;
 const MAX_NAME: usize = 63;
 
 const ROW_WRITES: [&str; 4] = ["INSERT", "UPDATE", "DELETE", "MERGE"];
-/// These change the schema, or run code that usually writes.
-const OTHER_WRITES: [&str; 9] = [
-    "ALTER", "CALL", "COMMENT", "CREATE", "DO", "DROP", "GRANT", "REVOKE", "TRUNCATE",
+const SCHEMA_WRITES: [&str; 7] = [
+    "ALTER", "COMMENT", "CREATE", "DROP", "GRANT", "REVOKE", "TRUNCATE",
 ];
+/// Words that may stand before a bracket, and call nothing that writes. A `*` stands for any end.
+const HARMLESS_CALLS: &str = include_str!("harmless_calls.txt");
+/// The server gets more of a text of this length than the proxy has kept.
+const MAY_BE_CUT: usize = 16_000;
 /// The words between `CREATE`, `ALTER`, `DROP` or `TRUNCATE` and the name of the object.
 const BEFORE_NAME: &str = "CONCURRENTLY DATABASE EXISTS EXTENSION FUNCTION IF INDEX MATERIALIZED NOT ONLY OR PROCEDURE \
     REPLACE ROLE SCHEMA SEQUENCE TABLE TEMP TEMPORARY TRIGGER TYPE UNIQUE UNLOGGED USER VIEW";
@@ -37,6 +40,15 @@ pub(crate) struct Statement {
     pub(crate) keeps_transaction: bool,
     /// Whether it writes inside a `WITH` clause, whose rows the server does not count.
     pub(crate) has_uncounted_writes: bool,
+    /// Whether it can write although its answer shows nothing of that, as in a `WITH` clause or a function.
+    pub(crate) hides_writes: bool,
+    /// Whether it only sets columns to the values that it carries.
+    pub(crate) overwrites: bool,
+    pub(crate) changes_schema: bool,
+    /// Whether it changes the schema only `IF EXISTS` or `IF NOT EXISTS`.
+    pub(crate) is_conditional: bool,
+    /// The hashes of the names that it sets, releases or rolls back to, in their order.
+    pub(crate) savepoints: Vec<u64>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -69,12 +81,17 @@ impl Statement {
         Statement::parse(verb.as_bytes())
     }
 
+    pub(crate) fn may_write(&self) -> bool {
+        self.is_write || self.hides_writes
+    }
+
     /// Of several statements in one text, a commit gives the name, or else the first write, or else the first.
     pub(crate) fn parse(sql: &[u8]) -> Statement {
         let tokens = tokens(sql);
         let parts = tokens.split(|token| *token == Token::Sign(b';'));
         let parts: Vec<Statement> = parts.filter_map(name_part).collect();
         let write = parts.iter().find(|part| part.is_write);
+        let write = write.or(parts.iter().find(|part| part.hides_writes));
         let commit = parts.iter().find(|part| part.verb == "COMMIT");
         let mut main = match (commit, write) {
             (Some(commit), Some(write)) => Statement {
@@ -93,6 +110,11 @@ impl Statement {
                 }),
         };
         main.keeps_transaction = parts.iter().any(|part| part.keeps_transaction);
+        main.hides_writes = parts.iter().any(|part| part.hides_writes)
+            || (sql.len() >= MAY_BE_CUT && tokens.iter().any(|token| token.is("WITH")));
+        main.overwrites &= parts.iter().all(|it| it.overwrites || !it.may_write());
+        main.changes_schema = parts.iter().any(|part| part.changes_schema);
+        main.savepoints = parts.into_iter().flat_map(|it| it.savepoints).collect();
         (main.text, main.shape) = (text_of(&tokens), shape_of(&tokens));
         let mut hasher = DefaultHasher::new();
         hasher.write(sql);
@@ -104,6 +126,7 @@ impl Statement {
 fn name_part(tokens: &[Token]) -> Option<Statement> {
     let start = tokens.iter().position(|it| matches!(it, Token::Word(_)))?;
     let (mut tokens, mut has_uncounted_writes) = (&tokens[start..], false);
+    let calls_function = (1..tokens.len()).any(|at| is_unknown_call(tokens, at));
     if tokens[0].is("WITH") {
         let main = main_clause(tokens);
         has_uncounted_writes = tokens[..main].last() == Some(&Token::Sign(b'('));
@@ -138,6 +161,22 @@ fn name_part(tokens: &[Token]) -> Option<Statement> {
         verb => verb,
     };
     let copies_in = verb == "COPY" && tokens.get(1) != Some(&Token::Sign(b'(')) && has("FROM");
+    let has_write = || ROW_WRITES.iter().any(|verb| has(verb));
+    let hides_writes = match verb {
+        "CALL" | "DO" | "EXECUTE" | "FUNCTION" => true,
+        "SELECT" | "VALUES" | "WITH" => calls_function || has("INTO"),
+        "COPY" => calls_function || has_write(),
+        "EXPLAIN" => has("ANALYZE") && (calls_function || has_write()),
+        verb => ROW_WRITES.contains(&verb) && (calls_function || has_uncounted_writes),
+    };
+    let is_schema_write = SCHEMA_WRITES.contains(&verb);
+    let keeps_transaction = verb == "ROLLBACK" && has("TO");
+    let savepoint = (keeps_transaction || matches!(verb, "SAVEPOINT" | "RELEASE")).then(|| {
+        let mut hasher = DefaultHasher::new();
+        let name = object(&tokens[tokens.len() - 1..]);
+        name.map(|it| it.to_lowercase()).hash(&mut hasher);
+        hasher.finish()
+    });
     Some(Statement {
         name: match &table {
             Some(table) => format!("{words} {table}"),
@@ -145,11 +184,63 @@ fn name_part(tokens: &[Token]) -> Option<Statement> {
             None => verb.to_owned(),
         },
         table,
-        is_write: ROW_WRITES.contains(&verb) || OTHER_WRITES.contains(&verb) || copies_in,
-        keeps_transaction: verb == "ROLLBACK" && has("TO"),
+        is_write: ROW_WRITES.contains(&verb)
+            || matches!(verb, "CALL" | "DO")
+            || is_schema_write
+            || copies_in,
+        overwrites: matches!(verb, "INSERT" | "UPDATE")
+            && !(hides_writes || has("SELECT") || has("FROM"))
+            && sets_only_values(tokens),
+        // A temporary table belongs to the work of an application.
+        changes_schema: is_schema_write && !has("TEMP") && !has("TEMPORARY"),
+        is_conditional: is_schema_write && has("EXISTS"),
+        savepoints: Vec::from_iter(savepoint),
+        keeps_transaction,
+        hides_writes,
         has_uncounted_writes,
         verb: verb.to_owned(),
         ..Statement::default()
+    })
+}
+
+/// Whether the token at `at` is the name of a function that may write. `at` is not 0.
+fn is_unknown_call(tokens: &[Token], at: usize) -> bool {
+    let [name @ Token::Word(_), Token::Sign(b'('), ..] = tokens[at..] else {
+        return false;
+    };
+    let (previous, is_ours) = match tokens[..at] {
+        [.., previous, schema, Token::Sign(b'.')] => (previous, !schema.is("pg_catalog")),
+        _ => (tokens[at - 1], false),
+    };
+    // After these, the bracket holds the columns of a table or the size of a type.
+    let is_no_call = matches!(previous, Token::Sign(b':' | b')'))
+        || ["INTO", "COPY", "AS", "WITH", "RECURSIVE"]
+            .iter()
+            .any(|word| previous.is(word));
+    let name = name.text().to_lowercase();
+    let is_harmless = |word: &str| match word.strip_suffix('*') {
+        Some(start) => name.starts_with(start) && name != "pg_notify",
+        None => name == word,
+    };
+    !is_no_call && (is_ours || !HARMLESS_CALLS.split_ascii_whitespace().any(is_harmless))
+}
+
+/// Whether there is a `SET`, and each of its columns gets a value of the request.
+fn sets_only_values(tokens: &[Token]) -> bool {
+    use Token::{Sign, Value, Word};
+    let mut clauses = tokens.split(|it| it.is("SET")).skip(1);
+    let list = clauses.next().unwrap_or_default();
+    let mut list = list.split(|it| it.is("WHERE") || it.is("RETURNING"));
+    let mut assignments = list
+        .next()
+        .unwrap_or_default()
+        .split(|it| *it == Sign(b','));
+    assignments.all(|assignment| match assignment {
+        [Word(_), Sign(b'='), Value, cast @ ..] => {
+            cast.iter().all(|it| matches!(it, Sign(b':') | Word(_)))
+        }
+        [Word(_), Sign(b'='), row, Sign(b'.'), Word(_)] => row.is("EXCLUDED"),
+        _ => false,
     })
 }
 
@@ -374,6 +465,50 @@ mod tests {
                 (&*found.verb, &*found.name, found.is_write),
                 (verb, name, is_write)
             );
+        }
+    }
+
+    #[test]
+    fn only_a_clause_or_a_function_that_can_write_hides_writes() {
+        for sql in [
+            "with p as (insert into t values (1) returning n) select count(*) from p",
+            "call pay(5)",
+            "select * from shop.pay($1)",
+            "select 1; select pg_notify('a', 'b')",
+            "explain analyze delete from t",
+            "copy (delete from t returning n) to stdout",
+            "insert into t select pay(5) where false",
+        ] {
+            assert!(parse(sql).hides_writes, "{sql}");
+        }
+        for sql in [
+            "select count(*), pg_catalog.version() from t where a in (1) and (b or not (c))",
+            "select n::numeric(3) from unnest($1) as u(n) for update",
+            "insert into s.t (a) values (now()) on conflict (a) do nothing",
+            "explain delete from t",
+        ] {
+            assert!(!parse(sql).hides_writes, "{sql}");
+        }
+    }
+
+    #[test]
+    fn statement_overwrites_only_if_it_sets_its_own_values() {
+        for (sql, overwrites) in [
+            ("update t set a = $1::int, b = 'x' where id = 3", true),
+            (
+                "insert into t values (1) on conflict (a) do update set b = excluded.b",
+                true,
+            ),
+            ("update t set a = a + 1", false),
+            ("update t set a = 1 + a", false),
+            (
+                "update t set a = 1 where id = (select min(id) from t where a = 0)",
+                false,
+            ),
+            ("update t set a = 1; insert into t values (1)", false),
+            ("insert into t values (1)", false),
+        ] {
+            assert_eq!(parse(sql).overwrites, overwrites, "{sql}");
         }
     }
 

@@ -134,12 +134,11 @@ fn sync_during_a_copy_gets_no_answer() {
 }
 
 #[test]
-fn undone_and_uncounted_writes_get_no_claim() {
+fn undone_writes_get_no_claim() {
     for script in [
         ">Q begin; savepoint s; delete from t|\nC BEGIN|\nC SAVEPOINT|\nC DELETE 1|\nZ T
         >Q rollback to s|\nC ROLLBACK|\nZ T\n>Q commit|\nC COMMIT|\nZ I",
         ">Q begin; delete from t; rollback; select 1|\nC BEGIN|\nC DELETE 1|\nC ROLLBACK|\nC SELECT 1|\nZ I",
-        ">Q with d as (delete from t returning n) insert into u table d on conflict do nothing|\nC INSERT 0 0|\nZ I",
         ">Q begin; delete from t; prepare transaction 'x'|\nC BEGIN|\nC DELETE 1|\nC PREPARE TRANSACTION|\nZ I",
     ] {
         assert_eq!(outcomes(script).last(), Some(&Executed), "{script}");
@@ -153,4 +152,97 @@ fn error_behind_a_savepoint_may_spare_the_write_before_it() {
         ">Q begin|\nC BEGIN|\nZ T\n{INSERT}\n{rest}\nC INSERT 0 1|\nC SAVEPOINT|\nE C22012||\nZ E"
     );
     assert_eq!(outcomes(&script)[1], Executed);
+}
+
+#[test]
+fn write_that_no_tag_counts_may_have_committed() {
+    for (sql, tag) in [
+        (
+            "with d as (delete from t returning n) insert into u table d",
+            "INSERT 0 0",
+        ),
+        (
+            "with p as (insert into t select 1 where false returning n) select count(*) from p",
+            "SELECT 1",
+        ),
+        ("call pay(5)", "CALL"),
+        ("select pay(5)", "SELECT 1"),
+        ("create table if not exists t ()", "CREATE TABLE"),
+    ] {
+        assert_eq!(
+            outcomes(&format!(">Q {sql}|\nC {tag}|\nZ I")),
+            [MayHaveCommitted],
+            "{sql}"
+        );
+        let script =
+            format!(">Q begin; {sql}|\nC BEGIN|\nC {tag}|\nZ T\n>Q commit|\nC COMMIT|\nZ I");
+        assert_eq!(
+            outcomes(&script),
+            [InTransaction, MayHaveCommitted],
+            "{sql}"
+        );
+    }
+}
+
+#[test]
+fn sync_is_a_request_only_if_it_commits_a_write_that_has_its_answer() {
+    let flushed = format!("{INSERT}\n>H\nC INSERT 0 1|\n>S");
+    assert_eq!(
+        play(&format!("{flushed}\nZ I"))[1],
+        ("SYNC after INSERT INTO t".to_owned(), Committed)
+    );
+    assert_eq!(
+        outcomes(&format!("{flushed}\nE C23503||\nZ I")),
+        [InTransaction, Failed("23503".into())]
+    );
+    assert_eq!(
+        outcomes(&format!(
+            "{INSERT}\n>H\nC INSERT 0 1|\n>Q select 1|\nC SELECT 1|\nZ I"
+        )),
+        [InTransaction, Committed]
+    );
+    assert_eq!(
+        outcomes(&format!(">Q begin|\nC BEGIN|\nZ T\n{flushed}\nZ T")).len(),
+        2
+    );
+    assert_eq!(
+        outcomes(">P |select 1|\n>B ||\n>E |\n>H\nC SELECT 1|\n>S\nZ I"),
+        [Executed]
+    );
+}
+
+#[test]
+fn write_behind_a_limit_of_rows_takes_effect() {
+    assert_eq!(outcomes(&format!("{INSERT}\n>S\ns\nZ I")), [Autocommitted]);
+    assert_eq!(
+        outcomes(">P |select 1|\n>B ||\n>E |\n>S\ns\nZ I"),
+        [Executed]
+    );
+}
+
+#[test]
+fn rollback_undoes_only_what_follows_its_own_savepoint() {
+    for (steps, outcome) in [
+        (
+            "savepoint a,insert,release a,savepoint b,rollback to b",
+            Committed,
+        ),
+        (
+            "savepoint a,insert,savepoint b,release b,rollback to savepoint A",
+            Executed,
+        ),
+        ("savepoint a,insert,savepoint a,rollback to a", Committed),
+    ] {
+        let step = |sql: &str| {
+            let verb = sql.split(' ').next().unwrap().to_uppercase();
+            format!(">Q {sql}|\nC {verb}|\nZ T\n")
+        };
+        let steps: String = ["begin"]
+            .into_iter()
+            .chain(steps.split(','))
+            .map(step)
+            .collect();
+        let script = format!("{steps}>Q commit; begin|\nC COMMIT|\nC BEGIN|\nZ T");
+        assert_eq!(outcomes(&script).last(), Some(&outcome), "{steps}");
+    }
 }
