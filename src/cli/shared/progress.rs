@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
 
-use crate::base::text::cut;
+use crate::base::text::{clean_lines, cut};
 use crate::cli::shared::{GlobalArgs, out};
 use crate::trials::points::schedule::Progress;
 
@@ -31,13 +31,14 @@ impl Progress for ProgressLine<'_> {
         self.running.borrow_mut().retain(|other| other != name);
     }
 
-    /// Shows `summary` before the running work. Without a terminal, prints it as a note now and then.
+    /// Shows `summary` before the running work.
     fn summarize(&self, summary: String) {
-        if !self.is_shown && self.noted.get().elapsed() >= NOTE_INTERVAL {
-            self.noted.set(Instant::now());
-            out::note(self.global, &summary);
-        }
         self.summary.replace(summary + "  ");
+    }
+
+    fn tell(&self, text: &str) {
+        self.clear();
+        out::note(self.global, &clean_lines(text.trim_end()));
     }
 }
 
@@ -55,7 +56,8 @@ impl ProgressLine<'_> {
         }
     }
 
-    /// Draws the line again and again while `work` runs.
+    /// Draws the line again and again while `work` runs. Without a terminal, prints it as a note now and then, if it
+    /// has a summary.
     pub(crate) async fn show_during<T>(&self, work: impl Future<Output = T>) -> T {
         let mut work = std::pin::pin!(work);
         loop {
@@ -67,10 +69,14 @@ impl ProgressLine<'_> {
                 self.began.elapsed().as_secs(),
                 self.running.borrow().join(", "),
             );
-            self.draw(&format!(
-                "… {seconds} s  {}{running}",
-                self.summary.borrow()
-            ));
+            let summary = self.summary.borrow();
+            let line = format!("… {seconds} s  {summary}{running}");
+            self.draw(&line);
+            if !self.is_shown && !summary.is_empty() && self.noted.get().elapsed() >= NOTE_INTERVAL
+            {
+                self.noted.set(Instant::now());
+                out::note(self.global, line.trim_end());
+            }
         }
     }
 

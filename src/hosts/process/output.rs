@@ -26,6 +26,9 @@ pub(crate) struct OutputLog(Arc<Mutex<Stored>>);
 #[derive(Default)]
 struct Stored {
     last_seq: u64,
+    /// Replaces [`MAX_NODE_BYTES`].
+    limit: Option<usize>,
+    has_dropped: bool,
     nodes: BTreeMap<NodeId, BTreeMap<String, ProcessOutput>>,
 }
 
@@ -57,6 +60,17 @@ struct Source {
 }
 
 impl OutputLog {
+    pub(crate) fn with_limit(bytes: usize) -> OutputLog {
+        let log = OutputLog::default();
+        log.0.lock().limit = Some(bytes);
+        log
+    }
+
+    /// Whether old lines have made room for new ones.
+    pub(crate) fn has_dropped(&self) -> bool {
+        self.0.lock().has_dropped
+    }
+
     /// Takes and reads whichever of stdout and stderr `process` still has.
     pub(crate) fn capture(&self, node: &NodeId, name: &str, process: &mut Process) {
         let mut stored = self.0.lock();
@@ -149,7 +163,9 @@ impl Stored {
     /// Drops old lines of the process that holds most, so that its flood leaves the last words of the others.
     fn trim(&mut self, node: &NodeId) {
         let processes = self.nodes.entry(node.clone()).or_default();
-        while processes.values().map(|output| output.bytes).sum::<usize>() > MAX_NODE_BYTES {
+        let limit = self.limit.unwrap_or(MAX_NODE_BYTES);
+        while processes.values().map(|output| output.bytes).sum::<usize>() > limit {
+            self.has_dropped = true;
             let largest = processes.values_mut().max_by_key(|output| output.bytes);
             let largest = largest.expect("a process holds the bytes");
             largest.bytes -= largest

@@ -35,8 +35,8 @@ pub(crate) enum Miss {
     OtherRequest,
     /// The command succeeded, but the trigger did not fire.
     NoRequest,
-    /// The command failed before the trigger fired. The text is the last line of its output.
-    EarlyFailure(Ending, Option<String>),
+    /// The command failed before the trigger fired. The text tells how.
+    EarlyFailure(String),
 }
 
 impl Miss {
@@ -46,10 +46,7 @@ impl Miss {
             Miss::Busy(ending) => format!("{ending}, but the machine was too busy for the nodes; try again when it is idle"),
             Miss::OtherRequest => "the sequence of turns before the fault differed from the run without faults; give the command one connection at a time, or try --jobs 1".to_owned(),
             Miss::NoRequest => "the command sent other requests than without faults, or removed the trigger with heal".to_owned(),
-            Miss::EarlyFailure(ending, line) => {
-                let after = line.as_ref().map_or(String::new(), |it| format!(" after {it:?}"));
-                format!("before the fault, {ending}{after}; {}", data.leftovers())
-            }
+            Miss::EarlyFailure(how) => format!("before the fault, {how}; {}", data.leftovers()),
         }
     }
 }
@@ -76,7 +73,8 @@ fn next_matching(request: &ClientRequest, misses: &[Miss]) -> Option<Matching> {
 }
 
 impl Runner<'_> {
-    /// Returns the run that reached `point`, or else the last miss; `None` after an interruption.
+    /// Returns the run that reached `point`, or else the last miss; `None` after an interruption, or if the budget
+    /// ends between two attempts.
     pub(crate) async fn try_point(
         &self,
         point: Point,
@@ -84,6 +82,9 @@ impl Runner<'_> {
     ) -> Option<Result<Hit, Miss>> {
         let (requests, mut misses) = (&baseline.run.requests, Vec::new());
         while let Some(matching) = next_matching(point.planned(requests), &misses) {
+            if !misses.is_empty() && self.setup.budget.is_spent() {
+                return None;
+            }
             let trigger = point.trigger(baseline, matching);
             let _turn = match misses.iter().any(|miss| matches!(miss, Miss::Busy(_))) {
                 true => (None, Some(self.machine.write().await)),
@@ -126,7 +127,7 @@ impl Runner<'_> {
             });
         match fired {
             None if is_success => Err(Miss::NoRequest),
-            None => Err(Miss::EarlyFailure(run.ending, run.output.last().cloned())),
+            None => Err(Miss::EarlyFailure(run.failure())),
             // A failure after a fault is evidence wherever the fault struck. A success is not.
             Some((position, _))
                 if is_success && is_other(point, &run.requests[..=position], baseline) =>

@@ -45,7 +45,7 @@ impl RunData {
         let what = format!(
             "without any fault, {}{}",
             failed.ending,
-            indented(&failed.output)
+            indented(&failed.error.excerpt)
         );
         let hint = match (self, earlier) {
             (RunData::Shared, 1..) => {

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use clap::ValueEnum;
 
 use crate::hosts::cluster::requests::LoggedRequest;
-use crate::model::wire::triggers::{ClientRequest, Moment, RequestFault, Trigger};
+use crate::model::wire::triggers::{ClientRequest, Moment, Protocol, RequestFault, Trigger};
 use crate::trials::points::run::StoreFacts;
 use crate::trials::points::runner::Baseline;
 
@@ -64,7 +64,7 @@ impl Point {
         };
         self.fault == RequestFault::Drop
             && store.reads_postgres
-            && (request.sql.is_some() || is_encrypted())
+            && (request.protocol == Protocol::Postgres || is_encrypted())
     }
 
     pub(super) fn trigger(self, baseline: &Baseline, matching: Matching) -> Trigger {

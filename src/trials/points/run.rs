@@ -9,6 +9,7 @@ use crate::hosts::engines::StartError;
 use crate::hosts::process::describe_exit;
 use crate::model::engine::DesiredState;
 use crate::model::wire::subject::Subject;
+use crate::trials::points::errors::StatedError;
 
 pub(crate) struct Run {
     pub(crate) requests: Vec<LoggedRequest>,
@@ -16,8 +17,8 @@ pub(crate) struct Run {
     pub(crate) store: StoreFacts,
     pub(crate) ending: Ending,
     pub(crate) ended_at: SystemTime,
-    /// The last lines of standard output and standard error.
-    pub(crate) output: Vec<String>,
+    /// What the command has printed about its failure. Empty after a success.
+    pub(crate) error: StatedError,
     pub(crate) took: Duration,
     /// The name of our trigger. The command may arm others.
     pub(crate) trigger: Option<String>,
@@ -36,6 +37,16 @@ pub(crate) struct StoreFacts {
     pub(crate) bypasses: Vec<String>,
     /// How many acknowledged writes it has lost.
     pub(crate) lost_writes: u64,
+}
+
+impl Run {
+    /// Tells in one line how the command has failed.
+    pub(crate) fn failure(&self) -> String {
+        match &*self.error.line {
+            "" => self.ending.to_string(),
+            line => format!("{} after {line:?}", self.ending),
+        }
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

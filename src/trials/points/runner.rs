@@ -22,7 +22,9 @@ use crate::trials::harness::temporary_cluster::{
 };
 use crate::trials::points::attempt::ATTEMPTS_WITH_TURNS;
 use crate::trials::points::data::RunData;
+use crate::trials::points::errors::{Cause, StatedError};
 use crate::trials::points::run::{Ending, Run, RunError, StoreFacts, indented};
+use crate::trials::points::schedule::Budget;
 use crate::trials::points::traffic::{confirm_turns, has_turns};
 
 /// How long the proxy may need for the last bytes of a command that has ended.
@@ -31,8 +33,10 @@ const BASELINE_LIMIT: Duration = Duration::from_secs(600);
 const MIN_LIMIT: Duration = Duration::from_secs(30);
 const MIN_ABSENCE: Duration = Duration::from_secs(2);
 const RECORDING_BYTES: usize = 8 << 20;
-/// How many of the command's last lines a report has: for a sweep, and for one point.
+/// How many of the command's lines a report has: for a sweep, and for one point.
 const OUTPUT_LINES: (usize, usize) = (12, 200);
+/// So much of its last output is searched for its error.
+const OUTPUT_BYTES: usize = 2 << 20;
 
 /// Returns a command of the user as a client of a cluster.
 pub(crate) type ClientOf<'a> = Box<dyn Fn(&TemporaryCluster) -> Command + 'a>;
@@ -48,6 +52,7 @@ pub(crate) struct RunSetup<'a> {
     /// When a node returns, if the user has said so.
     pub(crate) absence: Option<Duration>,
     pub(crate) timeout: Option<Duration>,
+    pub(crate) budget: Budget,
     /// A trial of one point reports more of the command's output.
     pub(crate) is_one_point: bool,
 }
@@ -110,6 +115,11 @@ impl<'a> Runner<'a> {
                     .iter()
                     .any(|first| confirm_turns(&first.requests, &mut run.requests));
             earlier.push(run);
+            if self.setup.budget.is_spent() {
+                // No point follows, so the turns raise no doubt of their own.
+                is_repeatable = true;
+                break;
+            }
         }
         let run = earlier.pop().expect("the loop has run once");
         let two_failovers = 2 * self.setup.launch.failover();
@@ -124,9 +134,15 @@ impl<'a> Runner<'a> {
         }))
     }
 
+    /// Limits a command whose usual time is not yet known. One that outlasts the budget would leave no time for a point.
+    fn first_limit(&self) -> Duration {
+        let budget = self.setup.budget.limit.unwrap_or(BASELINE_LIMIT);
+        budget.clamp(MIN_LIMIT, BASELINE_LIMIT)
+    }
+
     /// Fails unless the command succeeds. `earlier` such runs have succeeded.
     async fn run_without_faults(&self, earlier: usize) -> Result<Option<Run>, RunError> {
-        let limit = self.setup.timeout.unwrap_or(BASELINE_LIMIT);
+        let limit = self.setup.timeout.unwrap_or(self.first_limit());
         let mut run = self.run(None, limit).await;
         while !matches!(&run, Ok(Some(run)) if run.ending.is_success())
             && self
@@ -149,8 +165,11 @@ impl<'a> Runner<'a> {
     pub(crate) async fn why_no_longer_passing(&self, baseline: &Baseline) -> Option<String> {
         let mut why = None;
         for _ in 0..2 {
+            if self.setup.budget.is_spent() {
+                return None;
+            }
             why = Some(match self.run(None, baseline.limit).await {
-                Ok(Some(run)) if !run.ending.is_success() => run.ending.to_string(),
+                Ok(Some(run)) if !run.ending.is_success() => run.failure(),
                 Ok(_) => return None,
                 Err(error) => error.to_string(),
             });
@@ -176,10 +195,21 @@ impl<'a> Runner<'a> {
         run.transpose()
     }
 
-    fn masked(&self, lines: Vec<String>) -> Vec<String> {
+    async fn error_in(&self, output: &OutputLog, source: &NodeId) -> StatedError {
         // A report would show a tab as an escape.
         let mask = |line: &String| self.setup.launch.mask(&line.replace('\t', " "));
-        lines.iter().map(mask).collect()
+        let lines = output.last_lines(source, "", usize::MAX).await;
+        let lines: Vec<String> = lines.iter().map(mask).collect();
+        let mut error = StatedError::find(&lines, OUTPUT_LINES.0);
+        if output.has_dropped() {
+            // The lost lines may have had a failed assertion.
+            error.cause = error.cause.min(Cause::Unrecognized);
+        }
+        let last = &lines[lines.len().saturating_sub(OUTPUT_LINES.1)..];
+        if self.setup.is_one_point && last.iter().any(|line| line.contains(&error.line)) {
+            error.excerpt = last.to_vec();
+        }
+        error
     }
 
     async fn run_before(&self, cluster: &TemporaryCluster) -> Result<(), RunError> {
@@ -188,19 +218,19 @@ impl<'a> Runner<'a> {
         };
         let cannot_start = |error| RunError::system("cannot run --before", &error);
         let mut process = self.guardian.spawn(command).map_err(cannot_start)?;
-        let (output, source) = (OutputLog::default(), NodeId::nth(1));
+        let (output, source) = (OutputLog::with_limit(OUTPUT_BYTES), NodeId::nth(1));
         output.capture(&source, "", &mut process);
-        let ended = timeout(BASELINE_LIMIT, process.program_exited()).await;
+        let ended = timeout(self.first_limit(), process.program_exited()).await;
         process.kill().await;
         let what = match ended {
             Ok(status) if status.success() => return Ok(()),
             Ok(status) => describe_exit(status),
             Err(_) => format!(
                 "did not end within {}",
-                humantime::format_duration(BASELINE_LIMIT)
+                humantime::format_duration(self.first_limit())
             ),
         };
-        let lines = self.masked(output.last_lines(&source, "", OUTPUT_LINES.0).await);
+        let lines = self.error_in(&output, &source).await.excerpt;
         let message = format!("the command of --before {what}{}", indented(&lines));
         let hint = "it must succeed whatever the run before it has left";
         Err(RunError::new("before-failed", message, Some(hint)))
@@ -229,7 +259,7 @@ impl<'a> Runner<'a> {
         let process = self.guardian.spawn(command);
         let mut process =
             process.map_err(|error| RunError::system("cannot run the command", &error))?;
-        let (output, source) = (OutputLog::default(), NodeId::nth(1));
+        let (output, source) = (OutputLog::with_limit(OUTPUT_BYTES), NodeId::nth(1));
         output.capture(&source, "", &mut process);
         let ending = timeout(limit, process.program_exited())
             .await
@@ -247,11 +277,6 @@ impl<'a> Runner<'a> {
             let message = format!("the fault could not be injected: {error}");
             return Err(RunError::new("refused", message, None));
         }
-        let lines = if self.setup.is_one_point {
-            OUTPUT_LINES.1
-        } else {
-            OUTPUT_LINES.0
-        };
         if trigger.is_none() {
             // This looks for bypasses now, and the store then lists them.
             let _ = cluster.host().check_links().await;
@@ -272,7 +297,10 @@ impl<'a> Runner<'a> {
             unwatched: core.net.requests().unwatched(),
             store,
             ended_at,
-            output: self.masked(output.last_lines(&source, "", lines).await),
+            error: match ending.is_success() {
+                true => StatedError::find(&[], 0),
+                false => self.error_in(&output, &source).await,
+            },
             recording: cluster
                 .recording(trigger.is_some() && !ending.is_success())
                 .await,

@@ -17,13 +17,32 @@ pub(crate) trait Progress {
     fn begin(&self, name: &str);
     fn end(&self, name: &str);
     fn summarize(&self, summary: String);
+    /// Prints a finding at once, since the report may be minutes away.
+    fn tell(&self, text: &str);
+}
+
+/// No run starts after this time, which includes the runs without faults.
+#[derive(Clone, Copy)]
+pub(crate) struct Budget {
+    pub(crate) limit: Option<Duration>,
+    began: Instant,
+}
+
+impl Budget {
+    pub(crate) fn begin(limit: Option<Duration>) -> Budget {
+        let began = Instant::now();
+        Budget { limit, began }
+    }
+
+    pub(crate) fn is_spent(self) -> bool {
+        self.limit
+            .is_some_and(|limit| self.began.elapsed() >= limit)
+    }
 }
 
 pub(crate) struct Schedule {
     pub(crate) jobs: usize,
-    /// No point starts after this time, which includes the runs without faults.
-    pub(crate) budget: Option<Duration>,
-    pub(crate) began: Instant,
+    pub(crate) budget: Budget,
 }
 
 pub(crate) fn default_jobs(launch: &Launch) -> usize {
@@ -44,8 +63,9 @@ impl Schedule {
         try_point: impl AsyncFn(Point) -> ControlFlow<(), String>,
     ) {
         let is_over = Cell::new(false);
-        let is_in_time = || self.budget.is_none_or(|it| self.began.elapsed() < it);
-        let points = points.iter().take_while(|_| !is_over.get() && is_in_time());
+        let points = points
+            .iter()
+            .take_while(|_| !is_over.get() && !self.budget.is_spent());
         let trying = stream::iter(points).for_each_concurrent(self.jobs, async |point| {
             progress.begin(&point.to_string());
             match try_point(*point).await {

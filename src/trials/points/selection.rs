@@ -1,13 +1,13 @@
 //! Decides which points a trial tries and in which order, and estimates their time.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::base::rng::Rng;
-use crate::base::text::format_count;
+use crate::base::text::{cut, format_count, join};
 use crate::hosts::cluster::requests::{LoggedRequest, MAX_LOGGED_REQUESTS};
 use crate::hosts::launch::{Launch, Nodes};
-use crate::model::wire::triggers::{Moment, RequestFault};
+use crate::model::wire::triggers::{Moment, RequestFault, Trigger};
 use crate::trials::points::point::{self, Point};
 use crate::trials::points::run::RunError;
 use crate::trials::points::runner::Baseline;
@@ -20,14 +20,17 @@ pub(crate) struct Wanted<'a> {
     pub(crate) point: Option<Point>,
     pub(crate) faults: &'a [RequestFault],
     pub(crate) at: &'a [Moment],
+    /// These select requests as they do for a trigger.
+    pub(crate) method: Option<&'a str>,
+    pub(crate) key: Option<&'a str>,
     /// The size of a random sample, and its seed.
     pub(crate) sample: Option<(u32, u64)>,
-    /// Whether every request gets points, and not only a few of each shape.
+    /// Whether a pass needs every point, and there is no budget by default.
     pub(crate) all: bool,
 }
 
 impl Wanted<'_> {
-    /// Real test suites run on servers, services and PostgreSQL. On the other stores, every request has its points.
+    /// Real test suites run on servers, services and PostgreSQL. On the other stores, a pass needs every point.
     fn groups_requests(&self, launch: &Launch) -> bool {
         let takes_suites = match &launch.nodes {
             Nodes::Servers(_) => true,
@@ -37,16 +40,36 @@ impl Wanted<'_> {
         takes_suites && self.sample.is_none() && self.point.is_none()
     }
 
+    fn allows(&self, point: Point, requests: &[LoggedRequest]) -> bool {
+        let trigger = || Trigger {
+            method: self.method.map(str::to_owned),
+            key: self.key.map(str::to_owned),
+            ..Trigger::new(point.fault, point.at)
+        };
+        self.point.is_none_or(|only| only == point)
+            && (self.faults.is_empty() || self.faults.contains(&point.fault))
+            && (self.at.is_empty() || self.at.contains(&point.at))
+            && (self.method.or(self.key).is_none() || trigger().matches(point.planned(requests)))
+    }
+
     pub(crate) fn default_budget(&self, launch: &Launch) -> Option<Duration> {
         (self.groups_requests(launch) && !self.all).then_some(DEFAULT_BUDGET)
     }
 }
 
+/// Whether a trial can pass without a point.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Need {
+    Required,
+    /// Other reads of its shape stand for it.
+    FurtherRead,
+    SetUp,
+}
+
 pub(crate) struct Selection {
+    /// In the order in which they are tried.
     pub(crate) points: Vec<Point>,
-    /// How many points the grouping has left out, and a sentence about them.
-    pub(crate) left_out: usize,
-    pub(crate) note: Option<String>,
+    pub(crate) needs: BTreeMap<Point, Need>,
 }
 
 impl Selection {
@@ -58,11 +81,7 @@ impl Selection {
         let requests = &baseline.run.requests;
         check_requests(launch, requests)?;
         let mut points = point::all(requests, &baseline.run.store);
-        points.retain(|point| {
-            wanted.point.is_none_or(|only| only == *point)
-                && (wanted.faults.is_empty() || wanted.faults.contains(&point.fault))
-                && (wanted.at.is_empty() || wanted.at.contains(&point.at))
-        });
+        points.retain(|point| wanted.allows(*point, requests));
         if points.is_empty() {
             return Err(no_point(wanted, requests));
         }
@@ -71,24 +90,17 @@ impl Selection {
             points.truncate(size as usize);
             points.sort();
         }
-        let (all, mut note) = (points.len(), None);
-        if wanted.groups_requests(launch) {
-            let shapes = shapes::choose(&mut points, requests, wanted.all);
-            let tried: BTreeSet<usize> = points.iter().map(|point| point.request).collect();
-            note = (points.len() < all).then(|| {
-                format!(
-                    "the requests have {}, and at most {} of each got faults; that leaves out {} ({}), which --all tries",
-                    format_count(shapes, "shape", "shapes"),
-                    shapes::TRIED,
-                    format_count(requests.len() - tried.len(), "request", "requests"),
-                    format_count(all - points.len(), "point", "points"),
-                )
-            });
-        }
+        let ordered = match wanted.groups_requests(launch) {
+            true => shapes::order(points, requests),
+            false => points.into_iter().map(|it| (it, Need::Required)).collect(),
+        };
+        let need = |need| if wanted.all { Need::Required } else { need };
         Ok(Selection {
-            left_out: all - points.len(),
-            points,
-            note,
+            points: ordered.iter().map(|(point, _)| *point).collect(),
+            needs: ordered
+                .into_iter()
+                .map(|(point, it)| (point, need(it)))
+                .collect(),
         })
     }
 
@@ -137,10 +149,35 @@ fn no_point(wanted: &Wanted, requests: &[LoggedRequest]) -> RunError {
     let has_answered = requests
         .iter()
         .any(|logged| logged.reached.contains(&Moment::Answered));
-    let hint = if has_answered && wanted.at == [Moment::Applied] {
+    let hint = if wanted.method.or(wanted.key).is_some() {
+        &format!("none matches the selection; {}", examples(requests))
+    } else if has_answered && wanted.at == [Moment::Applied] {
         "no answer shows an effect; use --at answered"
     } else {
         "requests count from 1; only a write to the built-in store has the moment logged, turns and errors have answered in place of applied, and isolate needs two nodes"
     };
     RunError::new("no-point", message, Some(hint))
+}
+
+/// Shows some methods and keys that would select a request.
+fn examples(requests: &[LoggedRequest]) -> String {
+    let mut found = Vec::new();
+    for LoggedRequest { request, .. } in requests.iter().filter(|it| !it.request.is_handshake()) {
+        let names = [
+            &request.operation,
+            &request.script,
+            &request.key,
+            &request.path,
+        ];
+        let key = names.into_iter().flatten().next();
+        let key = key.map_or(String::new(), |key| format!(" --key {}", cut(key, 40)));
+        found.push((
+            request.is_read(),
+            format!("--method {}{key}", request.method),
+        ));
+    }
+    found.sort();
+    found.dedup();
+    let found = found.into_iter().take(5).map(|(_, options)| options);
+    format!("these do: {}", join(found, "; "))
 }

@@ -1,16 +1,19 @@
-//! Chooses among the points of a real test suite, which sends thousands of requests.
+//! Puts the points of a real test suite in order. It sends thousands of requests, so the budget may end before the points.
 //!
-//! Requests have one *shape* if they differ only in their values. A client treats them alike, so a few of each are
-//! enough. The points at which a mistake can double or lose a write come first.
+//! Requests have one *shape* if they differ only in their values. A client mostly treats them alike, so a few of each
+//! come first. Among those, the points at which a mistake can double or lose a write lead. The set-up comes last.
 
 use std::collections::BTreeMap;
 
 use crate::hosts::cluster::requests::LoggedRequest;
+use crate::model::wire::effect::Effect;
 use crate::model::wire::triggers::{ClientRequest, Likeness, Moment, Protocol, RequestFault};
 use crate::trials::points::point::Point;
+use crate::trials::points::selection::Need;
+use crate::trials::points::set_up;
 
-/// How many requests of each shape get points: the first, the last, and one between them.
-pub(crate) const TRIED: usize = 3;
+/// How many requests stand for their shape: the first, the last, and one between them.
+const CHOSEN: usize = 3;
 
 /// A longer part of a path or a key counts as a value even without a digit.
 const MAX_NAME: usize = 24;
@@ -44,12 +47,18 @@ impl ClientRequest {
         let parts = texts.flat_map(|text| text.split(['/', ':']));
         let route: Vec<Option<&str>> = parts.map(|part| Some(part).filter(is_name)).collect();
         let turn = self.turn.map(|turn| (turn.connection, turn.number));
-        Likeness::hash((&self.method, route, turn, self.likeness.shape))
+        Likeness::hash((
+            &self.method,
+            &self.operation,
+            route,
+            turn,
+            self.likeness.shape,
+        ))
     }
 
     fn urgency(&self) -> u8 {
         match self {
-            _ if self.took_effect() => 0,
+            _ if self.effect() > Effect::None => 0,
             _ if self.is_handshake() => 2,
             _ if !self.is_read() => 1,
             _ => 3,
@@ -57,52 +66,139 @@ impl ClientRequest {
     }
 }
 
-/// Sorts `points` by their urgency. Unless `tries_all`, removes those of all but a few requests of each shape. Returns
-/// the number of shapes.
-pub(crate) fn choose(
-    points: &mut Vec<Point>,
+/// Returns `points` by their urgency, each with whether a pass needs it.
+pub(super) fn order(mut points: Vec<Point>, requests: &[LoggedRequest]) -> Vec<(Point, Need)> {
+    let is_set_up = set_up::find(requests);
+    let rounds = rounds(&points, requests, &is_set_up);
+    let round = |point: &Point| rounds.get(&point.request).copied().unwrap_or(CHOSEN);
+    let need = |point: &Point| match round(point) {
+        _ if is_set_up[point.request - 1] => Need::SetUp,
+        CHOSEN if point.planned(requests).is_read() => Need::FurtherRead,
+        _ => Need::Required,
+    };
+    points.sort_by_cached_key(|point| {
+        let (round, urgency) = (round(point), point.planned(requests).urgency());
+        // A reset takes no time.
+        let is_slow = point.fault != RequestFault::Reset;
+        let is_early = point.at == Moment::Before;
+        let loses_effect = urgency == 0 && !is_early;
+        let stage = match round < CHOSEN {
+            true if urgency <= 1 => 0,
+            false if loses_effect && !is_slow => 1,
+            true => 2,
+            false => 3,
+        };
+        (
+            (need(point), stage),
+            (round > 0 && is_slow, round),
+            (!loses_effect, is_slow),
+            (urgency, is_early, point.fault, point.request),
+        )
+    });
+    points.iter().map(|point| (*point, need(point))).collect()
+}
+
+/// Numbers the first, the last and the middle request of each shape from 0, among the requests that have `points`.
+fn rounds(
+    points: &[Point],
     requests: &[LoggedRequest],
-    tries_all: bool,
-) -> usize {
+    is_set_up: &[bool],
+) -> BTreeMap<usize, usize> {
     let mut shapes = BTreeMap::<_, Vec<usize>>::new();
-    for (logged, number) in requests.iter().zip(1..) {
-        let request = &logged.request;
+    for of_request in points.chunk_by(|one, other| one.request == other.request) {
+        let number = of_request[0].request;
+        let LoggedRequest {
+            request, reached, ..
+        } = &requests[number - 1];
         // A statement in autocommit is another case than the same one inside a transaction.
-        let shape = (
-            &request.node,
-            request.shape(),
-            request.took_effect(),
-            &logged.reached,
-        );
+        let case = (request.effect(), reached, is_set_up[number - 1]);
+        let shape = (&request.node, request.shape(), case);
         shapes.entry(shape).or_default().push(number);
     }
     let mut rounds = BTreeMap::new();
     for numbers in shapes.values() {
-        let chosen: [usize; TRIED] = [0, numbers.len() - 1, numbers.len() / 2];
+        let chosen: [usize; CHOSEN] = [0, numbers.len() - 1, numbers.len() / 2];
         for (round, position) in chosen.into_iter().enumerate() {
             rounds.entry(numbers[position]).or_insert(round);
         }
     }
-    points.retain(|point| tries_all || rounds.contains_key(&point.request));
-    points.sort_by_key(|point| {
-        let round = rounds.get(&point.request).copied().unwrap_or(TRIED);
-        let urgency = point.planned(requests).urgency();
-        // A reset takes no time.
-        let (is_slow, is_early) = (
-            point.fault != RequestFault::Reset,
-            point.at == Moment::Before,
+    rounds
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::types::NodeId;
+    use crate::hosts::cluster::requests::SqlEffect;
+    use crate::model::wire::effect::Access;
+    use crate::model::wire::triggers::Sql;
+
+    /// Takes the method, the table and the transaction of each statement.
+    fn needs(statements: &[(&str, &str, u64)]) -> Vec<(usize, Need)> {
+        let logged = |&(method, table, transaction): &(&str, &str, u64)| LoggedRequest {
+            request: ClientRequest {
+                key: Some(table.to_owned()),
+                access: if method == "SELECT" {
+                    Access::Reads
+                } else {
+                    Access::Any
+                },
+                sql: Some(Box::new(Sql {
+                    name: String::new(),
+                    text: String::new(),
+                    after: None,
+                    is_write: method != "SELECT",
+                    changes_schema: method == "ALTER",
+                })),
+                ..ClientRequest::new(&NodeId::nth(1), Protocol::Postgres, method)
+            },
+            connection: 1,
+            size: None,
+            answered_at: None,
+            effect: SqlEffect {
+                transaction: Some(transaction),
+                ..SqlEffect::default()
+            },
+            reached: vec![Moment::Applied],
+            fired: Vec::new(),
+        };
+        let points =
+            (1..=statements.len()).map(|it| format!("{it}:applied:reset").parse().unwrap());
+        let ordered = order(
+            points.collect(),
+            &Vec::from_iter(statements.iter().map(logged)),
         );
-        (
-            urgency > 1,
-            round > 0 && is_slow,
-            round,
-            urgency > 0 || is_early,
-            is_slow,
-            urgency,
-            is_early,
-            point.fault,
-            point.request,
+        Vec::from_iter(
+            ordered
+                .into_iter()
+                .map(|(point, need)| (point.request, need)),
         )
-    });
-    shapes.len()
+    }
+
+    #[test]
+    fn pass_needs_every_write_but_only_three_reads_of_a_shape() {
+        use Need::{FurtherRead, Required};
+        let chosen = [(1, Required), (4, Required), (3, Required)];
+        assert_eq!(
+            needs(&[("SELECT", "t", 0); 4]),
+            [&chosen[..], &[(2, FurtherRead)]].concat()
+        );
+        assert_eq!(
+            needs(&[("INSERT", "t", 0); 4]),
+            [&chosen[..], &[(2, Required)]].concat()
+        );
+    }
+
+    #[test]
+    fn set_up_goes_last() {
+        let statements = [
+            ("UPDATE", "t", 1),
+            ("ALTER", "t", 1),
+            ("INSERT", "public.SequelizeMeta", 2),
+            ("SELECT", "t", 3),
+        ];
+        let found = needs(&statements);
+        assert_eq!(found[0], (4, Need::Required));
+        assert!(found[1..].iter().all(|(_, need)| *need == Need::SetUp));
+    }
 }

@@ -2,12 +2,12 @@
 
 use std::time::{Duration, SystemTime};
 
-use serde::Serialize;
-
 use crate::base::text::{cut, format_count};
 use crate::hosts::cluster::requests::LoggedRequest;
-use crate::model::wire::triggers::{ClientRequest, Moment, RequestFault, Shown};
+use crate::model::wire::effect::Effect;
+use crate::model::wire::triggers::{ClientRequest, Protocol, RequestFault};
 use crate::trials::points::attempt::Hit;
+use crate::trials::points::errors::Cause;
 use crate::trials::points::point::Point;
 use crate::trials::points::run::{Ending, Run};
 use crate::trials::points::runner::Baseline;
@@ -15,28 +15,48 @@ use crate::trials::sweep::reaction::Reaction;
 use crate::trials::sweep::repeats::Repeat;
 
 /// How a command has failed, from the gravest to what any test without retries does.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum FailureKind {
     /// It repeated a request that had taken effect.
     Repeated,
+    /// It repeated a request that may have taken effect.
+    MayHaveRepeated,
     Hung,
+    Assertion,
+    OtherError,
+    /// It shows nothing but the fault: an error of the connection that it did not catch.
     GaveUp,
+}
+
+/// What a repeated request has done in a run that succeeded.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Doubling {
+    Certain,
+    Possible,
+    /// An HTTP service may have recognized the repeat, and its answer would be the same.
+    SentAgain,
 }
 
 /// Failures with equal signatures most likely have one cause.
 #[derive(PartialEq, Eq)]
-pub(crate) struct Signature {
-    kind: FailureKind,
-    /// The name of a statement that was repeated.
-    repeated: Option<String>,
-    method: String,
-    had_taken_effect: bool,
-    blames_store: bool,
-    reaction: Reaction,
-    ending: Ending,
-    /// Without digits, because counts, ports and times differ.
-    last_line: String,
+pub(crate) enum Signature {
+    /// All of these share one entry.
+    GaveUp,
+    Other {
+        kind: FailureKind,
+        /// The shape of a request that was repeated.
+        repeated: Option<u64>,
+        blames_store: bool,
+        error: String,
+        /// Stands in for the error of a command that has stated none.
+        behaviour: Option<(String, Reaction, Ending)>,
+    },
+}
+
+/// Why the command may have failed through no mistake of the client.
+enum Blame {
+    Seen(String),
+    Possible,
 }
 
 /// A [`Hit`], and what the sweep reads from it.
@@ -77,43 +97,61 @@ impl FaultedRun {
         &self.run.requests[self.position].request
     }
 
-    /// Returns the request that took effect, and again after the fault.
-    pub(crate) fn doubled(&self) -> Option<&ClientRequest> {
-        let repeat = self.repeat.filter(|repeat| repeat.took_effect_twice)?;
-        Some(&self.run.requests[repeat.of].request)
+    /// Returns the shape of a request whose repeat may have changed the data again.
+    pub(crate) fn doubled(&self) -> Option<(Doubling, u64)> {
+        let repeat = self.repeat.filter(|repeat| repeat.may_double)?;
+        let request = &self.run.requests[repeat.of].request;
+        let doubling = match repeat.effect {
+            _ if request.protocol == Protocol::Http1 => Doubling::SentAgain,
+            Effect::Certain => Doubling::Certain,
+            _ => Doubling::Possible,
+        };
+        Some((doubling, request.shape()))
     }
 
     pub(crate) fn kind(&self) -> FailureKind {
         let request = self.request();
-        // The reply to a script or a transaction of Redis shows no effect, but they rarely only read.
-        let is_script = (request.script.is_some() || request.method == "EXEC")
-            && request.outcome == Some(Shown::Executed);
-        let is_lasting =
-            is_script || (request.took_effect() && request.likeness.idempotency_key.is_none());
-        match self.run.ending {
-            _ if self.repeat.is_some() || (self.reaction == Reaction::Repeated && is_lasting) => {
-                FailureKind::Repeated
+        let is_repeated =
+            self.reaction == Reaction::Repeated && request.likeness.idempotency_key.is_none();
+        let repeated = match self.repeat {
+            Some(repeat) => repeat.effect,
+            None if is_repeated => request.effect(),
+            None => Effect::None,
+        };
+        match (repeated, self.run.ending, self.run.error.cause) {
+            (Effect::Certain, ..) => FailureKind::Repeated,
+            (Effect::Possible, ..) => FailureKind::MayHaveRepeated,
+            (_, Ending::TimedOut(_), _) => FailureKind::Hung,
+            (.., Cause::Assertion) => FailureKind::Assertion,
+            // The shell above the command reports a signal as 128 and its number.
+            (_, Ending::Exited(status), Cause::Connection)
+                if matches!(status.code(), Some(..=128 | 193..))
+                    && !matches!(self.blame_of_store(), Some(Blame::Seen(_))) =>
+            {
+                FailureKind::GaveUp
             }
-            Ending::TimedOut(_) => FailureKind::Hung,
-            Ending::Exited(_) => FailureKind::GaveUp,
+            _ => FailureKind::OtherError,
         }
     }
 
     pub(crate) fn signature(&self) -> Signature {
-        let last_line = self.run.output.iter().rfind(|line| !line.trim().is_empty());
-        let repeated = self
-            .repeat
-            .and_then(|repeat| self.run.requests[repeat.of].request.sql.as_ref());
-        Signature {
-            kind: self.kind(),
-            repeated: repeated.map(|sql| sql.name.clone()),
-            method: self.request().method.clone(),
-            had_taken_effect: self.point.at >= Moment::Applied && !self.request().is_read(),
+        let (kind, error) = (self.kind(), &self.run.error);
+        if kind == FailureKind::GaveUp {
+            return Signature::GaveUp;
+        }
+        let is_silent = error.line.is_empty() || kind == FailureKind::Hung;
+        let repeated = self.repeat.map(|repeat| &self.run.requests[repeat.of]);
+        Signature::Other {
+            kind,
+            repeated: repeated.map(|logged| logged.request.shape()),
             blames_store: self.blame_of_store().is_some(),
-            reaction: self.reaction,
-            ending: self.run.ending,
-            last_line: last_line.map_or(String::new(), |line| {
-                line.replace(|c: char| c.is_ascii_digit(), "")
+            error: error.key.clone(),
+            behaviour: is_silent.then(|| {
+                (
+                    self.request().method.clone(),
+                    self.reaction,
+                    self.run.ending,
+                )
             }),
         }
     }
@@ -142,9 +180,14 @@ impl FaultedRun {
                 Reaction::next(&self.run.requests[self.position + 1..])
             ),
         };
-        let store = self
-            .blame_of_store()
-            .map_or(String::new(), |blame| format!("{blame}: "));
+        let store = match self.blame_of_store() {
+            Some(Blame::Seen(what)) => format!("{what}: "),
+            Some(Blame::Possible) => {
+                "the store may have lost an acknowledged write through no mistake of the client: "
+                    .to_owned()
+            }
+            None => String::new(),
+        };
         format!(
             "{store}request {number}, {request}, {fate}; {reaction}; {}",
             self.ending()
@@ -183,8 +226,7 @@ impl FaultedRun {
         }
     }
 
-    /// Returns why the command may have failed through no mistake of the client.
-    fn blame_of_store(&self) -> Option<String> {
+    fn blame_of_store(&self) -> Option<Blame> {
         let Run {
             store,
             ending,
@@ -197,10 +239,8 @@ impl FaultedRun {
         for node in &store.nodes {
             if let Some(why) = node.crash.as_ref().or(node.cannot_start.as_ref()) {
                 let why = why.split([';', '\n']).next().unwrap_or_default();
-                return Some(format!(
-                    "the store failed, because {} crashed ({why})",
-                    node.id
-                ));
+                let what = format!("the store failed, because {} crashed ({why})", node.id);
+                return Some(Blame::Seen(what));
             }
         }
         if store.lost_writes > 0 {
@@ -209,7 +249,9 @@ impl FaultedRun {
                 "acknowledged write",
                 "acknowledged writes",
             );
-            return Some(format!("the store, not the client, lost {writes}"));
+            return Some(Blame::Seen(format!(
+                "the store, not the client, lost {writes}"
+            )));
         }
         let fault = self.point.fault;
         let can_lose =
@@ -228,9 +270,6 @@ impl FaultedRun {
             && !store.promises_no_lost_acks
             && matches!(ending, Ending::Exited(_))
             && requests.iter().enumerate().any(may_be_acknowledged);
-        is_possible.then(|| {
-            "the store may have lost an acknowledged write through no mistake of the client"
-                .to_owned()
-        })
+        is_possible.then_some(Blame::Possible)
     }
 }

@@ -73,7 +73,6 @@ impl Limits {
                 example.request
             )));
         }
-        limits.notes.extend(selection.note.clone());
         if selection.points.iter().any(|it| it.ends_in_reset(baseline)) {
             limits.notes.push(format!(
 "a drop at PostgreSQL ended with a reset after {}, as by a keepalive; to see whether the client has a timeout of its own, let --for exceed --timeout",

@@ -13,14 +13,15 @@ mod shared;
 use std::cell::RefCell;
 use std::ops::ControlFlow::{Break, Continue};
 
-use crate::base::text::format_duration;
+use crate::base::text::{cut, format_duration};
+use crate::trials::points::attempt::Miss;
 use crate::trials::points::data::RunData;
 use crate::trials::points::runner::{Baseline, Runner};
 use crate::trials::points::schedule::{Progress, Schedule};
-use crate::trials::points::selection::{Selection, Wanted};
-use crate::trials::sweep::faulted::FaultedRun;
+use crate::trials::points::selection::{Need, Selection, Wanted};
+use crate::trials::sweep::faulted::{FailureKind, FaultedRun};
 use crate::trials::sweep::limits::Limits;
-use crate::trials::sweep::result::SweepResult;
+use crate::trials::sweep::result::{SweepResult, Verdict};
 use crate::trials::sweep::shared::SharedRuns;
 
 /// Tries the points of `selection`, which comes from `wanted`.
@@ -30,16 +31,17 @@ pub(crate) async fn play(
     (wanted, selection): (&Wanted<'_>, &Selection),
     schedule: &Schedule,
     progress: &dyn Progress,
+    allows_giving_up: bool,
 ) -> SweepResult {
     let limits = Limits::of(wanted.at, runner.setup.launch, baseline, selection);
-    let result = RefCell::new(SweepResult::new(selection, limits));
+    let result = RefCell::new(SweepResult::new(selection, limits, allows_giving_up));
     let shared = (runner.data() == RunData::Shared).then(SharedRuns::default);
     let try_point = async |point| {
         if let Some(why) = shared
             .as_ref()
             .and_then(|it| it.why_left_out(point, baseline))
         {
-            result.borrow_mut().leave_out(1, why);
+            result.borrow_mut().leave_out(point, why);
             return Continue(result.borrow().summary_line());
         }
         let Some(outcome) = runner.try_point(point, baseline).await else {
@@ -47,15 +49,27 @@ pub(crate) async fn play(
         };
         let ending = outcome.as_ref().ok().map(|hit| hit.run.ending);
         match outcome {
-            Ok(hit) => result
-                .borrow_mut()
-                .add(FaultedRun::new(point, hit, baseline)),
-            Err(miss) => {
-                _ = result
+            Ok(hit) => {
+                if let Some(new) = result
                     .borrow_mut()
-                    .insert(point, miss.describe(runner.data()))
+                    .add(FaultedRun::new(point, hit, baseline))
+                    && selection.points.len() > 1
+                {
+                    progress.tell(&news(new));
+                }
             }
+            // A loop that polls has another length in each run.
+            Err(Miss::NoRequest | Miss::OtherRequest)
+                if selection.needs[&point] != Need::Required =>
+            {
+                let why = "some further reads, or requests of the set-up, did not come again in later runs";
+                result.borrow_mut().leave_out(point, why.to_owned());
+            }
+            Err(miss) => result
+                .borrow_mut()
+                .add_unreached(point, miss.describe(runner.data())),
         }
+        progress.summarize(result.borrow().summary_line());
         if let Some(shared) = shared
             .as_ref()
             .filter(|_| selection.points.last() != Some(&point))
@@ -66,16 +80,38 @@ pub(crate) async fn play(
         }
         Continue(result.borrow().summary_line())
     };
+    progress.summarize(result.borrow().summary_line());
     schedule.play(&selection.points, progress, try_point).await;
     let mut result = result.into_inner();
     if let Some(budget) = schedule
         .budget
+        .limit
         .filter(|_| !runner.interrupted.is_cancelled())
     {
         let budget = format_duration(budget);
         result.stop(format!(
-            "the time of {budget} ran out; raise --budget, or sweep a shorter test"
+            "the time of {budget} ran out; raise --budget, select points with --method or --key, or sweep a shorter test"
         ));
     }
+    if result.succeeded() == 0 && result.count(Verdict::Passed) > 0 {
+        let doubt = "the command gave up at every point, so none of its checks saw the result of a fault; let the client or the test retry";
+        result.limits.doubts.push(doubt.to_owned());
+    }
     result
+}
+
+fn news(faulted: &FaultedRun) -> String {
+    let (point, line) = (faulted.point, &faulted.run.error.line);
+    match faulted.kind() {
+        FailureKind::GaveUp => {
+            format!(
+                "at {point}, the command gave up with an error of the connection; such points share one entry"
+            )
+        }
+        _ => format!(
+            "found at {point}: {}\n    {}",
+            faulted.sentence(),
+            cut(line, 200)
+        ),
+    }
 }

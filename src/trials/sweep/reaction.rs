@@ -5,7 +5,7 @@ use crate::model::wire::triggers::{ClientRequest, MESSAGE, Moment, RequestFault,
 use crate::trials::points::point::Point;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Reaction {
+pub(crate) enum Reaction {
     Nothing,
     /// It asked only the same node, which served none of the requests.
     StayedWithNode,
@@ -26,6 +26,7 @@ impl ClientRequest {
         let key = |request: &ClientRequest| request.script.clone().or(request.key.clone());
         (self.kind(), &self.path, key(self), self.turn)
             == (other.kind(), &other.path, key(other), other.turn)
+            && self.operation == other.operation
     }
 }
 
@@ -102,7 +103,7 @@ fn is_repeated(
     }
     let is_alike = |other: &ClientRequest| match request.sql {
         Some(_) => other.repeats(request),
-        None => other.kind() == request.kind(),
+        None => other.kind() == request.kind() && other.operation == request.operation,
     };
     let count = |log: &[LoggedRequest]| {
         log.iter()

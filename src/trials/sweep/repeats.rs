@@ -1,4 +1,4 @@
-//! Finds a request that had taken effect, and that the client sent again after a fault.
+//! Finds a request that had taken effect or may have, and that the client sent again after a fault.
 //!
 //! The next round of a loop, or the next test of a suite, looks like a repeat. So a request counts as repeated only if
 //! the run has more of its kind than the run without faults. A command that ends early can therefore hide a repeat.
@@ -6,36 +6,61 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::hosts::cluster::requests::LoggedRequest;
+use crate::model::wire::effect::{Access, Effect};
 use crate::model::wire::triggers::Likeness;
 
 #[derive(Clone, Copy)]
 pub(super) struct Repeat {
     /// The position of the first request.
     pub(super) of: usize,
-    /// Otherwise the server refused the second one, or it changed nothing.
-    pub(super) took_effect_twice: bool,
-}
-
-/// Returns the transaction of a statement.
-fn transaction(logged: &LoggedRequest) -> Option<(&str, u64, u64)> {
-    let number = logged.effect.transaction?;
-    Some((logged.request.node.as_str(), logged.connection, number))
+    /// What is known of the change that the first one made.
+    pub(super) effect: Effect,
+    /// Whether the second one may have changed the data again. Otherwise the server refused it, it found nothing to
+    /// change, or it set the same values.
+    pub(super) may_double: bool,
 }
 
 /// Returns for each request whether it made a change that lasts. A commit lends that to the writes before it.
-fn lasting(log: &[LoggedRequest]) -> Vec<bool> {
-    let effective = log.iter().filter(|logged| logged.request.took_effect());
-    let committed: BTreeSet<_> = effective.filter_map(transaction).collect();
+fn lasting(log: &[LoggedRequest]) -> Vec<Effect> {
+    let effective = log.iter().filter(|it| it.request.effect() > Effect::None);
+    let committed: BTreeSet<_> = effective.filter_map(LoggedRequest::transaction).collect();
     let mut keys = BTreeSet::new();
-    let lasts = |logged: &LoggedRequest| match transaction(logged) {
-        Some(own) => logged.effect.changed_rows && committed.contains(&own),
+    let lasts = |logged: &LoggedRequest| match (logged.transaction(), logged.request.effect()) {
+        (Some(own), _) if committed.contains(&own) => logged.effect.on_rows,
+        (Some(_), _) | (None, Effect::None) => Effect::None,
         // A service answers a known idempotency key with its first answer.
-        None => {
-            logged.request.took_effect()
-                && (logged.request.likeness.idempotency_key).is_none_or(|key| keys.insert(key))
-        }
+        (None, effect) => match logged.request.likeness.idempotency_key {
+            Some(key) if !keys.insert(key) => Effect::None,
+            _ => effect,
+        },
     };
-    log.iter().map(lasts).collect()
+    let mut effects: Vec<Effect> = log.iter().map(lasts).collect();
+    for (position, rollback) in log
+        .iter()
+        .enumerate()
+        .filter(|(_, it)| it.effect.undone > 0)
+    {
+        let earlier = (0..position).rev();
+        let own = earlier.filter(|at| log[*at].transaction() == rollback.transaction());
+        own.take(rollback.effect.undone as usize)
+            .for_each(|at| effects[at] = Effect::None);
+    }
+    effects
+}
+
+/// Whether the request at `of` came again after the fault at `position` only to set what was already there.
+fn is_harmless(run: &[LoggedRequest], lasts: &[Effect], of: usize, position: usize) -> bool {
+    let place = |at: usize| (&run[at].request.key, &run[at].request.path);
+    let is_write = |at: &usize| lasts[*at] > Effect::None && place(*at) == place(of);
+    let content = |at: usize| (run[at].request.shape(), values(&run[at]));
+    if run[of].request.access != Access::Overwrites {
+        return false;
+    }
+    // A write between the two would be undone, unless that is itself a repeat.
+    let earlier: BTreeSet<_> = (0..=position).filter(is_write).map(content).collect();
+    let later = (position + 1..run.len()).filter(is_write).map(content);
+    let mut repeated = later.take_while(|it| earlier.contains(it));
+    repeated.any(|it| it == content(of))
 }
 
 fn values(logged: &LoggedRequest) -> u64 {
@@ -92,8 +117,8 @@ impl Repeat {
     ) -> Option<Repeat> {
         let (lasts, lasted) = (lasting(run), lasting(baseline));
         let effects = [
-            Counts::of(run, |at| lasts[at]),
-            Counts::of(baseline, |at| lasted[at]),
+            Counts::of(run, |at| lasts[at] > Effect::None),
+            Counts::of(baseline, |at| lasted[at] > Effect::None),
         ];
         let sent = [Counts::of(run, |_| true), Counts::of(baseline, |_| true)];
         let later = Counts::of(run, |at| at > position);
@@ -101,7 +126,7 @@ impl Repeat {
         let repeat = |of: usize| {
             let first = &run[of];
             let is_met = of == position
-                || (transaction(first).is_some() && transaction(first) == transaction(met));
+                || (first.transaction().is_some() && first.transaction() == met.transaction());
             let has_more = |[own, usual]: &[Counts; 2]| {
                 (later.of_equals(first).is_some() && own.has_more_equals(usual, first))
                     || (is_met
@@ -111,12 +136,15 @@ impl Repeat {
             let took_effect_twice = has_more(&effects);
             // Elsewhere a client sends a request to one node after the other, until one takes it.
             let was_sent_again = is_met && first.request.sql.is_some() && has_more(&sent);
-            (took_effect_twice || was_sent_again).then_some(Repeat {
+            (took_effect_twice || was_sent_again).then(|| Repeat {
                 of,
-                took_effect_twice,
+                effect: lasts[of],
+                may_double: took_effect_twice && !is_harmless(run, &lasts, of, position),
             })
         };
-        let repeats = (0..=position).filter(|at| lasts[*at]).filter_map(repeat);
-        repeats.max_by_key(|repeat| (repeat.took_effect_twice, repeat.of))
+        let repeats = (0..=position)
+            .filter(|at| lasts[*at] > Effect::None)
+            .filter_map(repeat);
+        repeats.max_by_key(|repeat| (repeat.may_double, repeat.effect, repeat.of))
     }
 }

@@ -1,32 +1,38 @@
 //! Collects the outcomes of a sweep, groups equal failures, and gives the verdict.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde::Serialize;
 
 use crate::base::text::format_count;
-use crate::model::wire::triggers::{Moment, RequestFault};
+use crate::trials::points::errors::StatedError;
 use crate::trials::points::point::Point;
-use crate::trials::points::selection::Selection;
-use crate::trials::sweep::faulted::{FailureKind, FaultedRun, Signature};
+use crate::trials::points::selection::{Need, Selection};
+use crate::trials::sweep::faulted::{Doubling, FailureKind, FaultedRun, Signature};
 use crate::trials::sweep::limits::Limits;
 
 #[derive(Default)]
 pub(crate) struct SweepResult {
     pub(crate) limits: Limits,
-    pub(crate) planned: usize,
+    /// Whether a command passes a point at which it gives up.
+    pub(crate) allows_giving_up: bool,
+    /// The points that have no result yet.
+    pending: BTreeMap<Point, Need>,
     /// How many points the sweep does not try.
     pub(crate) left_out: usize,
     pub(crate) points: BTreeMap<Point, PointResult>,
     /// The gravest kind of failure comes first.
     pub(crate) failures: Vec<Group>,
-    /// The points at which the command succeeded although a request took effect twice, by the shape of that request.
-    pub(crate) warnings: BTreeMap<u64, Vec<Point>>,
+    /// The points at which the command succeeded although it may have doubled a write, by the shape of that write.
+    pub(crate) warnings: BTreeMap<(Doubling, u64), Vec<Point>>,
 }
 
 /// Equal failures. Only the run at the first point is kept.
 pub(crate) struct Group {
     signature: Signature,
+    /// The application matters more than its set-up.
+    is_set_up: bool,
     pub(crate) first: FaultedRun,
     pub(crate) points: Vec<Point>,
 }
@@ -39,133 +45,215 @@ pub(crate) enum Verdict {
     Unknown,
 }
 
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
 pub(crate) struct PointResult {
-    pub(crate) id: String,
-    request: usize,
-    at: Moment,
-    fault: RequestFault,
     pub(crate) verdict: Verdict,
-    /// Null unless it failed.
-    pub(crate) kind: Option<FailureKind>,
+    /// How the command has failed, also if that is allowed.
+    pub(crate) failure: Option<(FailureKind, StatedError)>,
     /// What happened, or why the point was not reached.
     pub(crate) what: String,
-    pub(crate) duration_ms: u64,
-    #[serde(skip)]
-    pub(crate) output: Vec<String>,
+    pub(crate) took: Duration,
+}
+
+impl PointResult {
+    pub(crate) fn kind(&self) -> Option<FailureKind> {
+        Some(self.failure.as_ref()?.0)
+    }
 }
 
 impl SweepResult {
-    pub(super) fn new(selection: &Selection, limits: Limits) -> SweepResult {
+    pub(super) fn new(
+        selection: &Selection,
+        limits: Limits,
+        allows_giving_up: bool,
+    ) -> SweepResult {
         SweepResult {
             limits,
-            planned: selection.points.len(),
-            left_out: selection.left_out,
+            allows_giving_up,
+            pending: selection.needs.clone(),
             ..SweepResult::default()
         }
     }
 
-    /// Adds a point whose verdict is unknown, and returns its entry.
-    pub(super) fn insert(&mut self, point: Point, what: String) -> &mut PointResult {
-        self.points.entry(point).or_insert(PointResult {
-            id: point.to_string(),
-            request: point.request,
-            at: point.at,
-            fault: point.fault,
+    pub(super) fn add_unreached(&mut self, point: Point, what: String) {
+        self.pending.remove(&point);
+        let entry = PointResult {
             verdict: Verdict::Unknown,
-            kind: None,
+            failure: None,
             what,
-            duration_ms: 0,
-            output: Vec::new(),
-        })
+            took: Duration::ZERO,
+        };
+        self.points.insert(point, entry);
     }
 
-    pub(super) fn add(&mut self, faulted: FaultedRun) {
-        let entry = self.insert(faulted.point, faulted.sentence());
-        entry.duration_ms = faulted.run.took.as_millis() as u64;
-        if !faulted.run.ending.is_success() {
-            (entry.verdict, entry.kind) = (Verdict::Failed, Some(faulted.kind()));
-            entry.output.clone_from(&faulted.run.output);
-            return self.group(faulted);
+    /// Returns the run if it shows a new kind of failure.
+    pub(super) fn add(&mut self, faulted: FaultedRun) -> Option<&FaultedRun> {
+        let (point, run) = (faulted.point, &faulted.run);
+        let need = self.pending.remove(&point);
+        let kind = (!run.ending.is_success()).then(|| faulted.kind());
+        let entry = PointResult {
+            verdict: match kind {
+                None => Verdict::Passed,
+                Some(FailureKind::GaveUp) if self.allows_giving_up => Verdict::Passed,
+                Some(_) => Verdict::Failed,
+            },
+            failure: kind.map(|kind| (kind, run.error.clone())),
+            what: faulted.sentence(),
+            took: run.took,
+        };
+        self.points.insert(point, entry);
+        if kind.is_some() {
+            return self.group(faulted, need == Some(Need::SetUp));
         }
-        entry.verdict = Verdict::Passed;
-        if let Some(doubled) = faulted.doubled() {
-            self.warnings
-                .entry(doubled.shape())
-                .or_default()
-                .push(faulted.point);
-        }
+        let points = self.warnings.entry(faulted.doubled()?).or_default();
+        points.insert(points.partition_point(|it| *it < point), point);
+        None
     }
 
-    fn group(&mut self, faulted: FaultedRun) {
+    fn group(&mut self, faulted: FaultedRun, is_set_up: bool) -> Option<&FaultedRun> {
         let (signature, point) = (faulted.signature(), faulted.point);
-        match self
+        let known = self
             .failures
-            .iter_mut()
-            .find(|it| it.signature == signature)
-        {
+            .iter()
+            .position(|it| it.signature == signature);
+        match known.map(|position| &mut self.failures[position]) {
             Some(group) => {
-                group
-                    .points
-                    .insert(group.points.partition_point(|it| *it < point), point);
-                if point < group.first.point {
-                    group.first = faulted;
+                group.points.push(point);
+                if (is_set_up, point) < (group.is_set_up, group.first.point) {
+                    (group.is_set_up, group.first) = (is_set_up, faulted);
                 }
+                let first = group.first.point;
+                group.points.sort_by_key(|it| (*it != first, *it));
             }
             None => self.failures.push(Group {
                 signature,
+                is_set_up,
                 first: faulted,
                 points: vec![point],
             }),
         }
         self.failures
-            .sort_by_key(|it| (it.first.kind(), it.first.point));
+            .sort_by_key(|it| (it.first.kind(), it.is_set_up, it.first.point));
+        let mut runs = self.failures.iter().map(|group| &group.first);
+        runs.find(|run| known.is_none() && run.point == point)
     }
 
-    /// Takes `count` points out of the plan, for the reason in `doubt`.
-    pub(super) fn leave_out(&mut self, count: usize, doubt: String) {
-        (self.planned, self.left_out) = (self.planned - count, self.left_out + count);
-        if !self.limits.doubts.contains(&doubt) {
-            self.limits.doubts.push(doubt);
+    /// Takes `point` out of the plan, for the reason in `why`. That is a doubt if a pass needs the point.
+    pub(super) fn leave_out(&mut self, point: Point, why: String) {
+        self.left_out += 1;
+        let list = match self.pending.remove(&point) {
+            Some(Need::Required) => &mut self.limits.doubts,
+            _ => &mut self.limits.notes,
+        };
+        if !list.contains(&why) {
+            list.push(why);
         }
     }
 
     /// Takes the remaining points out of the plan, if there are any.
     pub(super) fn stop(&mut self, why: String) {
-        if let count @ 1.. = self.planned - self.points.len() {
-            self.leave_out(
-                count,
-                format!(
-                    "{} not tried: {why}",
-                    format_count(count, "point was", "points were")
-                ),
-            );
+        let pending = std::mem::take(&mut self.pending);
+        self.left_out += pending.len();
+        let kinds = [
+            (Need::Required, "that a pass needs"),
+            (Need::FurtherRead, "at further reads of a tried shape"),
+            (Need::SetUp, "in the set-up of the database"),
+        ];
+        let counted = kinds.into_iter().filter_map(|(kind, words)| {
+            let count = pending.values().filter(|need| **need == kind).count();
+            (count > 0).then(|| format!("{count} {words}"))
+        });
+        let counted = counted.collect::<Vec<_>>().join(", ");
+        let all = format_count(pending.len(), "point was", "points were");
+        let (least, most) = (pending.values().min(), pending.values().max());
+        let sentence = match most {
+            Some(Need::Required) => format!("{all} not tried: {why}"),
+            _ => format!("{all} not tried ({counted}): {why}"),
+        };
+        match least {
+            Some(Need::Required) => self.limits.doubts.push(sentence),
+            Some(_) => self.limits.notes.push(sentence),
+            None => {}
         }
     }
 
-    pub(crate) fn with(&self, verdict: Verdict) -> impl Iterator<Item = &PointResult> {
-        self.points.values().filter(move |it| it.verdict == verdict)
+    pub(crate) fn count(&self, verdict: Verdict) -> usize {
+        let points = self.points.values();
+        points.filter(|it| it.verdict == verdict).count()
+    }
+
+    pub(crate) fn count_kind(&self, kind: FailureKind) -> usize {
+        let points = self.points.values();
+        points.filter(|it| it.kind() == Some(kind)).count()
+    }
+
+    /// Counts the points at which the command has exited with 0.
+    pub(crate) fn succeeded(&self) -> usize {
+        let points = self.points.values().filter(|it| it.failure.is_none());
+        points.filter(|it| it.verdict == Verdict::Passed).count()
+    }
+
+    pub(crate) fn planned(&self) -> usize {
+        self.points.len() + self.pending.len()
     }
 
     pub(super) fn summary_line(&self) -> String {
-        let (done, failed) = (self.points.len(), self.with(Verdict::Failed).count());
-        format!("{done} of {} points, {failed} failed", self.planned)
+        let (done, planned) = (self.points.len(), self.planned());
+        let failed = self.count(Verdict::Failed);
+        let gave_up = match self.count_kind(FailureKind::GaveUp) {
+            0 => String::new(),
+            count if self.allows_giving_up => format!(", {count} gave up"),
+            count => format!(" ({count} only gave up)"),
+        };
+        format!("{done} of {planned} points, {failed} failed{gave_up}")
     }
 
     pub(crate) fn is_interrupted(&self) -> bool {
-        self.points.len() < self.planned
+        !self.pending.is_empty()
     }
 
     pub(crate) fn verdict(&self) -> Verdict {
-        if !self.failures.is_empty() {
+        if self.count(Verdict::Failed) > 0 {
             Verdict::Failed
-        } else if self.with(Verdict::Passed).count() < self.planned
+        } else if self.count(Verdict::Passed) < self.planned()
+            || self.succeeded() == 0
             || !self.limits.doubts.is_empty()
         {
             Verdict::Unknown
         } else {
             Verdict::Passed
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn verdict_without(untried: &[Need], has_succeeded: bool) -> Verdict {
+        let point = |number: usize| format!("{number}:applied:reset").parse::<Point>().unwrap();
+        let mut result = SweepResult {
+            pending: (2..).map(point).zip(untried.iter().copied()).collect(),
+            ..SweepResult::default()
+        };
+        let success = PointResult {
+            verdict: Verdict::Passed,
+            failure: None,
+            what: String::new(),
+            took: Duration::ZERO,
+        };
+        result
+            .points
+            .extend(has_succeeded.then_some((point(1), success)));
+        result.stop("the time ran out".to_owned());
+        assert_eq!(result.left_out, untried.len());
+        result.verdict()
+    }
+
+    #[test]
+    fn sample_passes_only_with_a_success_and_with_all_required_points() {
+        let optional = [Need::FurtherRead, Need::SetUp];
+        assert!(verdict_without(&optional, true) == Verdict::Passed);
+        assert!(verdict_without(&optional, false) == Verdict::Unknown);
+        assert!(verdict_without(&[Need::SetUp, Need::Required], true) == Verdict::Unknown);
     }
 }

@@ -1,6 +1,7 @@
 //! `sweep`: runs a command once for each fault at each moment of each of its requests.
 
 mod report;
+mod text;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -13,7 +14,7 @@ use crate::base::text::format_count;
 use crate::cli::judge::sweep::report::Report;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
 use crate::trials::points::data::RunData;
-use crate::trials::points::schedule::{Schedule, default_jobs};
+use crate::trials::points::schedule::{Budget, Progress, Schedule, default_jobs};
 use crate::trials::points::selection::{Selection, Wanted};
 use crate::trials::sweep;
 
@@ -46,6 +47,7 @@ const DEFAULT_UP: &str = "--raft";
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster sweep --env DATABASE_URL -- pytest tests/test_payments.py
+  cluster sweep --env DATABASE_URL --method COMMIT --allow-giving-up -- pytest
   cluster sweep --engine postgres --env DATABASE_URL -- npm test
   cluster sweep --exec 'python3 shop.py' --contract none -- pytest
   cluster sweep -- python3 client.py
@@ -61,10 +63,10 @@ pub(crate) struct Sweep {
     /// Run this shell command before each run, with the same variables, to reset the data
     #[arg(long, value_name = "COMMAND")]
     before: Option<String>,
-    /// Try every request, not only a few of each shape (your own server or service, and PostgreSQL)
+    /// Pass only after every point, and have no budget unless you give one
     #[arg(long, conflicts_with_all = ["point", "sample"])]
     all: bool,
-    /// Start no point once the sweep has run for this long [default: 8m where requests are grouped by their shape]
+    /// Start no run once the sweep has run for this long [default: 8m on your own server or service, and on PostgreSQL]
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     budget: Option<Duration>,
     /// Try only these faults [default: all]
@@ -73,8 +75,17 @@ pub(crate) struct Sweep {
     /// Try only these moments [default: all]
     #[arg(long, value_parser = one_of(&Moment::OF_REQUESTS), value_name = "MOMENTS", value_delimiter = ',')]
     at: Vec<Moment>,
+    /// Try only requests with this method or command, such as POST, INCR or COMMIT
+    #[arg(long)]
+    method: Option<String>,
+    /// Try only requests for this key, table, path or operation
+    #[arg(long)]
+    key: Option<String>,
+    /// Let a point pass if the command fails there only with an error of the connection, as a test without retries does
+    #[arg(long)]
+    allow_giving_up: bool,
     /// Try only this point, written as REQUEST:MOMENT:FAULT
-    #[arg(long, conflicts_with_all = ["faults", "at", "sample"])]
+    #[arg(long, conflicts_with_all = ["faults", "at", "sample", "method", "key"])]
     point: Option<Point>,
     /// Try only so many points, which the seed chooses
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
@@ -117,6 +128,16 @@ async fn sweep(args: &Sweep, global: &GlobalArgs) -> Result<(), CliError> {
         launch,
         "the sweep repeats the writes of the command there many times",
     );
+    let wanted = Wanted {
+        point: args.point,
+        faults: &args.faults,
+        at: &args.at,
+        method: args.method.as_deref(),
+        key: args.key.as_deref(),
+        sample: args.sample.map(|size| (size, args.seed)),
+        all: args.all,
+    };
+    let budget = Budget::begin(args.budget.or(wanted.default_budget(launch)));
     let setup = RunSetup {
         launch,
         boot: |launch| TemporaryCluster::boot_unique(launch, Default::default()).boxed_local(),
@@ -124,34 +145,28 @@ async fn sweep(args: &Sweep, global: &GlobalArgs) -> Result<(), CliError> {
         before: before.map(|before| before.client_of(launch)),
         absence: args.absence,
         timeout: args.timeout,
+        budget,
         is_one_point: args.point.is_some(),
-    };
-    let wanted = Wanted {
-        point: args.point,
-        faults: &args.faults,
-        at: &args.at,
-        sample: args.sample.map(|size| (size, args.seed)),
-        all: args.all,
     };
     let runner = Runner::new(setup, ShutdownSignal::new()?.into_token())?;
     let schedule = Schedule {
         jobs: args.jobs.map_or(default_jobs(launch), usize::from),
-        budget: args.budget.or(wanted.default_budget(launch)),
-        began: Instant::now(),
+        budget,
     };
-    let baseline = &runner
-        .baseline()
-        .await?
-        .ok_or(CliError::silent(INTERRUPTED))?;
+    let progress = ProgressLine::new(global);
+    progress.summarize("running the command without faults".to_owned());
+    let baseline = progress.show_during(runner.baseline()).await?;
+    let baseline = &baseline.ok_or(CliError::silent(INTERRUPTED))?;
     let selection = Selection::new(&wanted, launch, baseline)?;
     announce(baseline, &selection, &schedule, global);
-    let (progress, began) = (ProgressLine::new(global), Instant::now());
+    let began = Instant::now();
     let playing = sweep::play(
         &runner,
         baseline,
         (&wanted, &selection),
         &schedule,
         &progress,
+        args.allow_giving_up,
     );
     let result = progress.show_during(playing).await;
     runner.stop().await;
@@ -180,7 +195,10 @@ fn announce(baseline: &Baseline, selection: &Selection, schedule: &Schedule, glo
         format_duration(baseline.limit),
     );
     let expected = selection.expected_time(baseline, jobs);
-    let budget = schedule.budget.filter(|budget| *budget < 2 * expected);
+    let budget = schedule
+        .budget
+        .limit
+        .filter(|budget| *budget < 2 * expected);
     let limit = budget.map_or(String::new(), |budget| {
         format!(
             "; no point starts after {} (--budget)",

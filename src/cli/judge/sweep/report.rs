@@ -1,11 +1,9 @@
-//! Writes the result of a sweep as text, JSON and JUnit XML.
+//! Writes the result of a sweep as JSON, JUnit XML and pages. `text` has the form for people.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
 
 use serde::Serialize;
 
-use crate::base::text::{clean, format_count, join};
 use crate::cli::judge::sweep::Sweep;
 use crate::cli::shared::report::{self, BROKEN, INTERRUPTED, UNKNOWN, repeat_line};
 use crate::cli::shared::{CliError, GlobalArgs, out};
@@ -13,7 +11,7 @@ use crate::front::views::chaos::RunPage;
 use crate::front::views::junit::{self, TestCase};
 use crate::front::views::page::Tone;
 use crate::hosts::launch::Launch;
-use crate::model::wire::triggers::ClientRequest;
+use crate::model::wire::triggers::{ClientRequest, Moment, RequestFault};
 use crate::trials::harness::recorded_run::RecordedRun;
 use crate::trials::points::point::Point;
 use crate::trials::points::runner::Baseline;
@@ -23,7 +21,7 @@ use crate::trials::sweep::limits::Limits;
 use crate::trials::sweep::result::{Group, PointResult, SweepResult, Verdict};
 
 /// The text lists so many points of a group, and so many groups. JSON and JUnit have all points.
-const MAX_LISTED: usize = 10;
+pub(super) const MAX_LISTED: usize = 10;
 
 pub(super) struct Report<'a> {
     pub(super) args: &'a Sweep,
@@ -34,20 +32,63 @@ pub(super) struct Report<'a> {
 }
 
 #[derive(Serialize)]
-struct Warning {
-    what: String,
-    points: Vec<String>,
-    repeat: String,
+pub(super) struct Warning {
+    pub(super) what: String,
+    pub(super) points: Vec<String>,
+    pub(super) repeat: String,
 }
 
 #[derive(Serialize)]
-struct Failure {
-    kind: FailureKind,
-    what: String,
-    points: Vec<String>,
-    output: Vec<String>,
-    page: Option<String>,
-    repeat: String,
+pub(super) struct Failure {
+    #[serde(skip)]
+    pub(super) rank: FailureKind,
+    kind: &'static str,
+    folded: bool,
+    pub(super) what: String,
+    pub(super) error: String,
+    pub(super) points: Vec<String>,
+    pub(super) output: Vec<String>,
+    pub(super) page: Option<String>,
+    pub(super) repeat: String,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct PointSummary<'a> {
+    id: String,
+    request: usize,
+    at: Moment,
+    fault: RequestFault,
+    verdict: Verdict,
+    kind: Option<&'static str>,
+    folded: bool,
+    what: &'a str,
+    duration_ms: u64,
+}
+
+impl<'a> PointSummary<'a> {
+    fn new((point, result): (&Point, &'a PointResult)) -> PointSummary<'a> {
+        PointSummary {
+            id: point.to_string(),
+            request: point.request,
+            at: point.at,
+            fault: point.fault,
+            verdict: result.verdict,
+            kind: result.kind().map(released_kind),
+            folded: result.kind() == Some(FailureKind::GaveUp),
+            what: &result.what,
+            duration_ms: result.took.as_millis() as u64,
+        }
+    }
+}
+
+/// The JSON has three kinds, and `folded` tells the errors apart.
+fn released_kind(kind: FailureKind) -> &'static str {
+    match kind {
+        FailureKind::Repeated | FailureKind::MayHaveRepeated => "repeated",
+        FailureKind::Hung => "hung",
+        FailureKind::Assertion | FailureKind::OtherError | FailureKind::GaveUp => "gave-up",
+    }
 }
 
 #[derive(Serialize)]
@@ -64,20 +105,20 @@ struct Summary<'a> {
     traffic: Traffic,
     #[serde(flatten)]
     limits: &'a Limits,
-    points: Vec<&'a PointResult>,
+    points: Vec<PointSummary<'a>>,
     left_out: usize,
+    gave_up: usize,
     failures: &'a [Failure],
     warnings: Vec<Warning>,
 }
 
 impl Report<'_> {
-    fn warnings(&self) -> Vec<Warning> {
-        let warning = |points: &Vec<Point>| Warning {
+    pub(super) fn warning(&self, points: &[Point]) -> Warning {
+        Warning {
             what: self.result.points[&points[0]].what.clone(),
             points: points.iter().map(Point::to_string).collect(),
             repeat: self.args.repeat_command(self.launch, points[0]),
-        };
-        self.result.warnings.values().map(warning).collect()
+        }
     }
 
     pub(super) fn finish(self, global: &GlobalArgs) -> Result<(), CliError> {
@@ -86,16 +127,20 @@ impl Report<'_> {
         let mut failures = Vec::new();
         for Group { first, points, .. } in &self.result.failures {
             let name = format!("sweep-{}", first.point).replace(':', "-");
-            let page = (failures.len() < MAX_LISTED)
+            let is_allowed = self.result.points[&first.point].verdict == Verdict::Passed;
+            let page = (failures.len() < MAX_LISTED && !is_allowed)
                 .then(|| self.page(first))
                 .flatten();
             let page =
                 page.map(|page| out::write_new_page(self.args.pages.as_deref(), &name, &page));
             failures.push(Failure {
-                kind: first.kind(),
+                rank: first.kind(),
+                kind: released_kind(first.kind()),
+                folded: first.kind() == FailureKind::GaveUp,
                 what: first.sentence(),
+                error: first.run.error.line.clone(),
                 points: points.iter().map(Point::to_string).collect(),
-                output: first.run.output.clone(),
+                output: first.run.error.excerpt.clone(),
                 page: page.and_then(|page| page.map_err(|error| written.push(Err(error))).ok()),
                 repeat: self.args.repeat_command(self.launch, first.point),
             });
@@ -113,6 +158,9 @@ impl Report<'_> {
             Verdict::Unknown if self.result.is_interrupted() => INTERRUPTED,
             Verdict::Unknown => UNKNOWN,
         };
+        // Points that may give up are no failures. Their entry is the last one.
+        let gave_up = self.result.count_kind(FailureKind::GaveUp);
+        let failed = failures.len() - usize::from(self.result.allows_giving_up && gave_up > 0);
         let summary = Summary {
             verdict,
             interrupted: self.result.is_interrupted(),
@@ -123,10 +171,11 @@ impl Report<'_> {
             requests: requests.iter().map(|logged| &logged.request).collect(),
             traffic: Traffic::of(requests),
             limits: &self.result.limits,
-            points: self.result.points.values().collect(),
+            points: self.result.points.iter().map(PointSummary::new).collect(),
             left_out: self.result.left_out,
-            failures: &failures,
-            warnings: self.warnings(),
+            gave_up,
+            failures: &failures[..failed],
+            warnings: Vec::from_iter(self.result.warnings.values().map(|it| self.warning(it))),
         };
         report::finish(global, exit, written, (&summary, &self.text(&failures)))
     }
@@ -150,131 +199,18 @@ impl Report<'_> {
                 started_at: fired_at.as_micros() as u64,
                 ..RecordedRun::default()
             },
-            measured: faulted.run.output.join("\n"),
+            measured: faulted.run.error.excerpt.join("\n"),
             repeat_command: &self.args.repeat_command(self.launch, faulted.point),
         };
         Some(page.saved_at(faulted.run.recording.clone()?, Some(0)))
     }
 
-    fn headline(&self) -> String {
-        let count = |verdict| self.result.with(verdict).count();
-        let tried = format!(
-            "{} ({}{})",
-            format_count(self.result.planned, "point", "points"),
-            format_count(self.baseline.run.requests.len(), "request", "requests"),
-            self.args.sample.map_or(String::new(), |_| format!(
-                ", sampled with seed {}",
-                self.args.seed
-            )),
-        );
-        let interrupted = if self.result.is_interrupted() {
-            "; the sweep was interrupted"
-        } else {
-            ""
-        };
-        match self.result.verdict() {
-            Verdict::Passed => format!(
-                "PASSED: the command succeeded at {} of {tried}",
-                self.result.planned
-            ),
-            Verdict::Failed => format!(
-                "FAILED: the command failed at {} of {tried}{interrupted}",
-                count(Verdict::Failed)
-            ),
-            Verdict::Unknown => format!(
-                "UNKNOWN: the command succeeded at {} of {tried}{interrupted}",
-                count(Verdict::Passed)
-            ),
-        }
-    }
-
-    fn text(&self, failures: &[Failure]) -> String {
-        let traffic = Traffic::of(&self.baseline.run.requests);
-        let mut lines = vec![self.headline(), format!("  saw:   {traffic}")];
-        let Limits { notes, doubts } = &self.result.limits;
-        lines.extend(notes.iter().map(|note| format!("  note:  {note}")));
-        lines.extend(doubts.iter().map(|doubt| format!("  doubt: {doubt}")));
-        let (listed, more) = failures.split_at(failures.len().min(MAX_LISTED));
-        let (grave, plain) =
-            listed.split_at(listed.partition_point(|it| it.kind != FailureKind::GaveUp));
-        lines.extend(self.failure_lines(grave));
-        lines.extend(self.warning_lines());
-        lines.extend(self.failure_lines(plain));
-        if !more.is_empty() {
-            let more = format!(
-                "… and {} more kinds of failure, which --json lists",
-                more.len()
-            );
-            lines.extend([String::new(), more]);
-        }
-        let mut not_reached: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-        for point in self.result.with(Verdict::Unknown) {
-            not_reached
-                .entry(&point.what)
-                .or_default()
-                .push(point.id.clone());
-        }
-        for (why, points) in not_reached.iter().take(MAX_LISTED) {
-            lines.extend([
-                String::new(),
-                format!("? not reached: {}", shortened(points)),
-                format!("  {why}"),
-            ]);
-        }
-        join(lines.iter().map(|line| clean(line)), "\n")
-    }
-
-    fn failure_lines(&self, failures: &[Failure]) -> Vec<String> {
-        let mut lines = Vec::new();
-        for of_kind in failures.chunk_by(|one, other| one.kind == other.kind) {
-            let kind = of_kind[0].kind;
-            let failed = self.result.with(Verdict::Failed);
-            let count = failed.filter(|point| point.kind == Some(kind)).count();
-            let what = match kind {
-                FailureKind::Repeated => "repeated a request that had taken effect",
-                FailureKind::Hung => "hung",
-                FailureKind::GaveUp => {
-                    "gave up with an error; a test without retries does that, and so does a failed assertion"
-                }
-            };
-            lines.extend([
-                String::new(),
-                format!(
-                    "At {}, the command {what}:",
-                    format_count(count, "point", "points")
-                ),
-            ]);
-            for failure in of_kind {
-                lines.extend([String::new(), format!("✗ {}", failure.what)]);
-                lines.extend(failure.output.iter().map(|line| format!("    {line}")));
-                lines.extend(also(&failure.points));
-                lines.extend(failure.page.iter().map(|page| format!("  page:  {page}")));
-                lines.push(repeat_line(&failure.repeat));
-            }
-        }
-        lines
-    }
-
-    fn warning_lines(&self) -> Vec<String> {
-        let count: usize = self.result.warnings.values().map(Vec::len).sum();
-        let mut lines = Vec::new();
-        if count > 0 {
-            let points = format_count(count, "point", "points");
-            lines.extend([String::new(), format!("Warning: at {points}, the command succeeded, but a repeated request took effect twice:")]);
-        }
-        for warning in self.warnings().iter().take(MAX_LISTED) {
-            lines.extend([String::new(), format!("! {}", warning.what)]);
-            lines.extend(also(&warning.points));
-            lines.push(repeat_line(&warning.repeat));
-        }
-        lines
-    }
-
     fn junit(&self) -> String {
         let case = |(point, report): (&Point, &PointResult)| TestCase {
             name: format!("{point} {}", point.planned(&self.baseline.run.requests)),
-            took: Duration::from_millis(report.duration_ms),
+            took: report.took,
             outcome: match report.verdict {
+                Verdict::Passed if report.failure.is_some() => junit::Outcome::Skipped,
                 Verdict::Passed => junit::Outcome::Passed,
                 Verdict::Failed => junit::Outcome::Failure,
                 Verdict::Unknown => junit::Outcome::Error,
@@ -282,7 +218,10 @@ impl Report<'_> {
             message: report.what.clone(),
             details: format!(
                 "{}\n{}",
-                report.output.join("\n"),
+                report
+                    .failure
+                    .as_ref()
+                    .map_or(String::new(), |(_, error)| error.excerpt.join("\n")),
                 repeat_line(&self.args.repeat_command(self.launch, *point))
             ),
         };
@@ -303,17 +242,5 @@ impl Report<'_> {
             details: String::new(),
         }));
         junit::document("cluster sweep", &cases)
-    }
-}
-
-fn also(points: &[String]) -> Option<String> {
-    (points.len() > 1).then(|| format!("  also:  {}", shortened(&points[1..])))
-}
-
-fn shortened(points: &[String]) -> String {
-    let listed = points[..points.len().min(MAX_LISTED)].join(", ");
-    match points.len().saturating_sub(MAX_LISTED) {
-        0 => listed,
-        more => format!("{listed}, and {more} more"),
     }
 }
