@@ -20,6 +20,7 @@ mod shared_memory;
 mod supervised;
 mod supervisor;
 pub(crate) mod table;
+mod terminal;
 #[cfg(test)]
 mod tests;
 mod tree;
@@ -39,6 +40,7 @@ pub(crate) use output::OutputLog;
 pub(crate) use shared_memory::left_behind;
 pub(crate) use supervised::Process;
 pub(crate) use supervisor::supervise_if_asked;
+pub(crate) use terminal::WaitsForTerminal;
 pub(crate) use user::{User, as_owner_of};
 
 /// How long processes may take to stop after SIGTERM, when a person ends them.

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::{fs, io};
 
+use signal_hook::consts::{SIGTTIN, SIGTTOU};
+
 /// A process or a thread, as its `stat` file shows it.
 pub(crate) struct Entry {
     pub(crate) pid: u32,
@@ -14,6 +16,8 @@ pub(crate) struct Entry {
     /// Tells this process from a later one with the same id.
     pub(super) started: u64,
     state: char,
+    /// The signal that has stopped it, until its parent asks for that.
+    stopped_by: Option<i32>,
 }
 
 pub(crate) fn all() -> io::Result<Vec<Entry>> {
@@ -63,7 +67,13 @@ impl Entry {
             parent: fields.next()?.parse().ok()?,
             started: fields.nth(17)?.parse().ok()?,
             has_memory: fields.next()? != "0",
+            stopped_by: fields.nth(28).and_then(|code| code.parse().ok()),
         })
+    }
+
+    /// Whether it has tried to use the terminal from the background.
+    pub(super) fn waits_for_terminal(&self) -> bool {
+        self.state == 'T' && matches!(self.stopped_by, Some(SIGTTIN | SIGTTOU))
     }
 
     /// Whether each thread now has one of `states`, which are letters as `ps` prints them.

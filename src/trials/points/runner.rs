@@ -12,7 +12,7 @@ use crate::base::event::event_text::Lang;
 use crate::base::types::NodeId;
 use crate::hosts::engines::{Servers, StartError};
 use crate::hosts::launch::Launch;
-use crate::hosts::process::{Guardian, OutputLog, describe_exit};
+use crate::hosts::process::{Guardian, OutputLog, WaitsForTerminal, describe_exit};
 use crate::model::engine::{Caller, EngineError};
 use crate::model::recording::Recorder;
 use crate::model::wire::triggers::Trigger;
@@ -190,11 +190,12 @@ impl<'a> Runner<'a> {
         let mut process = self.guardian.spawn(command).map_err(cannot_start)?;
         let (output, source) = (OutputLog::default(), NodeId::nth(1));
         output.capture(&source, "", &mut process);
-        let ended = timeout(BASELINE_LIMIT, process.program_exited()).await;
+        let ended = timeout(BASELINE_LIMIT, process.program_exited_unattended()).await;
         process.kill().await;
         let what = match ended {
-            Ok(status) if status.success() => return Ok(()),
-            Ok(status) => describe_exit(status),
+            Ok(Ok(status)) if status.success() => return Ok(()),
+            Ok(Ok(status)) => describe_exit(status),
+            Ok(Err(waits)) => return Err(needs_terminal("the command of --before", &waits)),
             Err(_) => format!(
                 "did not end within {}",
                 humantime::format_duration(BASELINE_LIMIT)
@@ -231,11 +232,12 @@ impl<'a> Runner<'a> {
             process.map_err(|error| RunError::system("cannot run the command", &error))?;
         let (output, source) = (OutputLog::default(), NodeId::nth(1));
         output.capture(&source, "", &mut process);
-        let ending = timeout(limit, process.program_exited())
+        let ending = timeout(limit, process.program_exited_unattended())
             .await
-            .map_or(Ending::TimedOut(limit), Ending::Exited);
+            .map_or(Ok(Ending::TimedOut(limit)), |it| it.map(Ending::Exited));
         let (took, ended_at) = (began.elapsed(), SystemTime::now());
         process.kill().await;
+        let ending = ending.map_err(|waits| needs_terminal("the command", &waits))?;
         let ours = || {
             let mut triggers = core.net.requests().triggers().into_iter();
             triggers.find(|state| armed.as_ref().is_some_and(|armed| armed.name == state.name))
@@ -281,6 +283,14 @@ impl<'a> Runner<'a> {
             took,
         })
     }
+}
+
+fn needs_terminal(command: &str, waits: &WaitsForTerminal) -> RunError {
+    RunError::failed(
+        "needs-terminal",
+        format!("{command} {waits}"),
+        WaitsForTerminal::HINT,
+    )
 }
 
 fn store_facts(cluster: &TemporaryCluster) -> StoreFacts {
