@@ -1,47 +1,220 @@
 //! Keeps the passwords of a user's servers out of what this program prints.
 //!
 //! A text can hold a password in two ways. Inside a URL, its place shows it. Anywhere else, only a known password can
-//! be found.
+//! be found: whole, or as the piece that a test runner has left next to its `...`.
+//!
+//! To mask a password such as `test` everywhere would spoil the text, and give the password away. So the more a password
+//! looks like a word, the fewer places count: see [`Reach`].
 
 const MASK: &str = "***";
-/// A shorter password may be a part of an ordinary word, so it is masked only where it stands alone.
+/// A shorter password may be a part of an ordinary word.
 const DISTINCT_LENGTH: usize = 8;
+/// More letters in a row are hardly a word.
+const LONGEST_WORD: usize = 15;
+/// A shorter piece of a password is masked only in the place of a password.
+const DISTINCT_PIECE: usize = 4;
+/// Long words that people choose as the password of a test server, and that also occur in ordinary output.
+const COMMON_WORDS: [&str; 9] = [
+    "connection",
+    "database",
+    "development",
+    "integration",
+    "localhost",
+    "password",
+    "postgres",
+    "postgresql",
+    "unittest",
+];
+const PASSWORD_NAMES: [&str; 4] = ["password", "passwd", "pass", "pwd"];
+/// What test runners put in place of the text that they leave out. unittest writes `[12 chars]`, and Node.js `'...`.
+const CUT_AFTER: [&str; 5] = ["..", "…", "[", "'..", "\".."];
+const CUT_BEFORE: [&str; 3] = ["..", "…", "chars]"];
 
 #[derive(Clone, Default)]
-pub(crate) struct Secrets(Vec<String>);
+pub(crate) struct Secrets(Vec<Secret>);
 
-impl Secrets {
-    pub(crate) fn new(passwords: impl IntoIterator<Item = String>) -> Secrets {
-        let mut passwords = Vec::from_iter(passwords.into_iter().filter(|it| !it.is_empty()));
-        // One may contain another.
-        passwords.sort_by_key(|password| std::cmp::Reverse(password.len()));
-        Secrets(passwords)
-    }
+#[derive(Clone, PartialEq)]
+struct Secret {
+    text: String,
+    reach: Reach,
+}
 
-    pub(crate) fn mask(&self, text: &str) -> String {
-        let mask = |text: String, password: &String| mask_password(&text, password);
-        mask_urls(&self.0.iter().fold(text.to_owned(), mask))
+/// Where a secret is masked.
+#[derive(Clone, Copy, PartialEq)]
+enum Reach {
+    /// Only in the place of a password: in a URL, or after a name such as `password`.
+    Place,
+    /// Also where it stands alone.
+    Word,
+    Anywhere,
+}
+
+/// Leaves out `PWD` and `OLDPWD`, which are directories.
+pub(crate) fn is_password_name(name: &str) -> bool {
+    let lower = name.to_ascii_lowercase();
+    PASSWORD_NAMES.iter().any(|end| lower.ends_with(end))
+        && !["PWD", "OLDPWD"].contains(&name)
+        && !lower.ends_with("askpass")
+}
+
+pub(crate) fn is_secret_name(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    ["pass", "pwd", "secret", "token", "key"]
+        .iter()
+        .any(|word| name.contains(word))
+}
+
+/// Whether a segment of a path is anything but words, versions and dates, such as `v1`, `sendMessage` or `2010-04-01`.
+pub(crate) fn is_token(segment: &str) -> bool {
+    let is_ordinary = |part: &str| {
+        let word = part.trim_end_matches(|c: char| c.is_ascii_digit());
+        let is_version =
+            part.starts_with('v') && ["alpha", "beta"].iter().any(|it| word.ends_with(it));
+        let most_digits = if word.is_empty() { 4 } else { 2 };
+        let runs = word.split(char::is_uppercase);
+        is_version
+            || part.len() - word.len() <= most_digits
+                && word.chars().all(char::is_alphabetic)
+                && runs.clone().all(|run| run.len() <= LONGEST_WORD)
+                && runs.skip(1).all(|run| run.len() > 1)
+    };
+    let names_secret = segment.contains("secret") && !segment.starts_with("secrets");
+    segment.len() > "secret".len() && names_secret
+        || segment.len() > 5 && !segment.split(['-', '_', '.']).all(is_ordinary)
+}
+
+impl std::fmt::Debug for Secrets {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(MASK)
     }
 }
 
-fn mask_password(text: &str, password: &str) -> String {
-    let (mut masked, mut end) = (String::new(), 0);
-    for (start, _) in text.match_indices(password) {
-        let after = start + password.len();
-        let is_in_word = text[..start].ends_with(char::is_alphanumeric)
-            || text[after..].starts_with(char::is_alphanumeric);
-        if password.len() >= DISTINCT_LENGTH || !is_in_word {
-            masked.extend([&text[end..start], MASK]);
-            end = after;
+impl Secrets {
+    /// `public` has words that are printed anyway, such as the name of the user or the database.
+    pub(crate) fn add(&mut self, text: &str, public: &[&str]) {
+        let is_letters =
+            text.chars().all(char::is_alphabetic) && !text.chars().skip(1).any(char::is_uppercase);
+        let is_number = text.len() <= 5 && text.chars().all(|c| c.is_ascii_digit());
+        let is_short = text.len() < DISTINCT_LENGTH;
+        let reach = if is_letters && is_short
+            || is_number
+            || public.contains(&text)
+            || COMMON_WORDS.contains(&text)
+        {
+            Reach::Place
+        } else if is_short || is_letters && text.len() <= LONGEST_WORD {
+            Reach::Word
+        } else {
+            Reach::Anywhere
+        };
+        let secret = Secret {
+            text: text.to_owned(),
+            reach,
+        };
+        if !text.is_empty() && !self.0.contains(&secret) {
+            self.0.push(secret);
         }
     }
-    masked + &text[end..]
+
+    pub(crate) fn mask(&self, text: &str) -> String {
+        mask_urls(&self.mask_known("", text))
+    }
+
+    /// Masks only the known secrets in `text`, which follows `before`.
+    pub(crate) fn mask_known(&self, before: &str, text: &str) -> String {
+        let (whole, mut masked) = ([before, text].concat(), String::new());
+        let mut position = before.len();
+        while let Some(next) = whole[position..].chars().next() {
+            let (before, rest) = whole.split_at(position);
+            // One secret may contain another.
+            let longest = self
+                .0
+                .iter()
+                .filter_map(|it| it.length_at(before, rest))
+                .max();
+            masked += longest.map_or(&rest[..next.len_utf8()], |_| MASK);
+            position += longest.unwrap_or(next.len_utf8());
+        }
+        masked
+    }
+}
+
+impl Secret {
+    /// Returns how many bytes at the start of `rest` are this secret, or a piece of it.
+    fn length_at(&self, before: &str, rest: &str) -> Option<usize> {
+        let is_cut = CUT_BEFORE.iter().any(|mark| before.ends_with(mark));
+        let starts = self
+            .text
+            .char_indices()
+            .take(if is_cut { usize::MAX } else { 1 });
+        let lengths = starts.filter_map(|(start, _)| {
+            let same = self.text[start..]
+                .chars()
+                .zip(rest.chars())
+                .take_while(|(a, b)| a == b);
+            let length: usize = same.map(|(c, _)| c.len_utf8()).sum();
+            (length > 0 && self.is_shown(before, start..start + length, &rest[length..]))
+                .then_some(length)
+        });
+        lengths.max()
+    }
+
+    /// Whether this `piece` of the secret is meant where it stands between `before` and `after`.
+    fn is_shown(&self, before: &str, piece: std::ops::Range<usize>, after: &str) -> bool {
+        let is_cut = CUT_AFTER.iter().any(|mark| after.starts_with(mark));
+        let has_end = piece.end == self.text.len();
+        let ends_word = !continues_word(after.chars());
+        let is_in_place = if piece.start == 0 {
+            precedes_password(before) || before.ends_with(':') && after.starts_with('@')
+        } else {
+            after.starts_with('@')
+        };
+        if is_in_place && (is_cut || after.is_empty() || has_end && ends_word) {
+            return true;
+        }
+        let starts_word = piece.start > 0 || !continues_word(before.chars().rev());
+        match self.reach {
+            Reach::Place => false,
+            Reach::Anywhere if piece.len() == self.text.len() => true,
+            _ if piece.len() < DISTINCT_PIECE.min(self.text.len()) => false,
+            _ => starts_word && (is_cut || has_end && ends_word),
+        }
+    }
+}
+
+/// Whether the characters next to a word make it a longer one, as in `pytest`, `test_pay` and `test.py`.
+fn continues_word(mut chars: impl Iterator<Item = char>) -> bool {
+    let next = chars.next();
+    let next = if next.is_some_and(|c| "_-.".contains(c)) {
+        chars.next()
+    } else {
+        next
+    };
+    next.is_some_and(char::is_alphanumeric)
+}
+
+/// Whether `text` ends as `://user:`, `"password": "` or `--password ` do.
+fn precedes_password(text: &str) -> bool {
+    let label = text.trim_end_matches([' ', '\'', '"', '=', ':', '>', '\\']);
+    let signs = &text[label.len()..];
+    let name = label
+        .rsplit(|c: char| !c.is_ascii_alphanumeric() && !"-_.%".contains(c))
+        .next();
+    let name = name.unwrap_or_default();
+    let is_in_url = signs == ":" && label[..label.len() - name.len()].ends_with("://");
+    let is_assigned = !signs.trim().is_empty() || name.starts_with('-') && !signs.is_empty();
+    let is_secret = || {
+        ["secret", "token", "_key"]
+            .iter()
+            .any(|end| name.to_ascii_lowercase().ends_with(end))
+    };
+    is_in_url || is_assigned && (is_password_name(name) || is_secret())
 }
 
 /// Masks only the password of each well-formed URL, so it suits any text.
 pub(crate) fn mask_passwords(text: &str) -> String {
     let mask = |rest: &str| {
-        let end = rest.find(|c: char| c.is_whitespace() || "/?#".contains(c));
+        let end = rest.find(|c: char| c.is_whitespace() || c == '/');
         let at = rest[..end.unwrap_or(rest.len())].rfind('@')?;
         let (name, _) = rest[..at].split_once(':')?;
         Some(format!("{name}:{MASK}{}", &rest[at..]))
@@ -54,7 +227,7 @@ pub(crate) fn mask_passwords(text: &str) -> String {
 }
 
 /// Masks the password and the values of the parameters in each URL, and what follows `password=` anywhere.
-pub(crate) fn mask_urls(text: &str) -> String {
+fn mask_urls(text: &str) -> String {
     let words = text.split_inclusive(char::is_whitespace);
     words.map(mask_word).collect()
 }
@@ -65,7 +238,16 @@ fn mask_word(word: &str) -> String {
     let masked = match core.split_once("://") {
         Some((scheme, rest)) => format!("{scheme}://{}", mask_after_scheme(rest)),
         None => match core.to_ascii_lowercase().find("password=") {
-            Some(start) => format!("{}{MASK}", &core[..start + "password=".len()]),
+            Some(start) => {
+                let value = core[start + "password=".len()..].trim_start_matches(['\'', '"']);
+                // A command that takes the password from a variable must still run.
+                let is_in_name = |c: char| c.is_ascii_uppercase() || "_{}".contains(c);
+                let is_variable = value
+                    .strip_prefix('$')
+                    .is_some_and(|it| it.chars().all(is_in_name));
+                let shown = if is_variable { value } else { MASK };
+                format!("{}{shown}", &core[..core.len() - value.len()])
+            }
             None => core.to_owned(),
         },
     };
@@ -119,12 +301,67 @@ mod tests {
         );
     }
 
+    fn assert_masks(password: &str, cases: &[(&str, &str)]) {
+        let mut secrets = Secrets::default();
+        secrets.add(password, &["shop_app"]);
+        for (text, masked) in cases {
+            let expected = if masked.is_empty() { text } else { masked };
+            assert_eq!(secrets.mask(text), *expected);
+        }
+    }
+
     #[test]
-    fn short_password_is_masked_only_as_a_word() {
-        let secrets = Secrets::new(["test".to_owned(), "long-secret".to_owned()]);
-        assert_eq!(
-            secrets.mask("pytest 'test' xlong-secrety"),
-            "pytest '***' x***y"
+    fn ordinary_word_is_masked_only_in_the_place_of_a_password() {
+        assert_masks(
+            "test",
+            &[
+                (
+                    "pytest test_pay.py; manage.py test; 1 test failed; test...",
+                    "",
+                ),
+                ("pass test, bypass: tests", ""),
+                ("PGPASSWORD=\"$DB_PASSWORD\" psql", ""),
+                ("pg://app:test@h/test", "pg://app:***@h/test"),
+                ("PGPASSWORD=test psql test", "PGPASSWORD=*** psql test"),
+                ("password='test' Pwd=test;", "password='***' Pwd=***;"),
+                ("{'password': 'test'}", "{'password': '***'}"),
+                ("--password test test", "--password *** test"),
+                ("...p:test@h pg://app:te...", "...p:***@h pg://app:***..."),
+            ],
         );
+        assert_masks("password", &[("password authentication failed", "")]);
+        assert_masks("shop_app", &[("role shop_app", "")]);
+        assert_masks("1", &[("exit 1", "")]);
+    }
+
+    #[test]
+    fn other_password_is_masked_as_a_word_and_a_long_one_anywhere() {
+        assert_masks("hunter2", &[("hunter2. hunter2_a.py", "***. hunter2_a.py")]);
+        assert_masks("swordfish", &[("AUTH swordfish", "AUTH ***")]);
+        assert_masks("long-secret", &[("xlong-secrety", "x***y")]);
+    }
+
+    #[test]
+    fn password_that_is_cut_short_is_masked() {
+        assert_masks(
+            "long.Sécret-42",
+            &[
+                ("OSError: pg://app:long.Séc...", "OSError: pg://app:***..."),
+                ("pg://app:l... pg://app:lo", "pg://app:***... pg://app:***"),
+                ("'pg://a...2@h/d'", "'pg://a...***@h/d'"),
+                ("'long.S...et-42' …Sécr…", "'***...***' …***…"),
+                ("'long.[3 chars]ret-42'", "'***[3 chars]***'"),
+                ("a long wait, l... along... ...42 long", ""),
+            ],
+        );
+    }
+
+    #[test]
+    fn token_differs_from_the_words_of_a_path() {
+        let words = "api v1 v1beta1 oauth2 sendMessage 2010-04-01 payment_intents index.html webhooks secrets";
+        assert_eq!(words.split(' ').find(|it| is_token(it)), None);
+        let tokens = "bot123456:SECRET-TOKEN T0123ABCD XXXXXXXXXXXX 550e8400-e29b-41d4-a716-446655440000 abc123 s3cr3t \
+                      my-secret-token aBcDeFgH qwertyuiopasdfghjkl 123456789";
+        assert_eq!(tokens.split(' ').find(|it| !is_token(it)), None);
     }
 }

@@ -4,13 +4,14 @@
 //! all [`Nodes`] if it needs their recipe or their servers.
 
 use std::ffi::OsString;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::base::secrets::mask_passwords;
+use crate::base::secrets::{Secrets, mask_passwords};
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::host::NodeHost;
-use crate::hosts::engines::{self, EngineSpec, Servers, StartError};
+use crate::hosts::engines::{self, EngineSpec, Environment, Names, Servers, StartError};
 use crate::hosts::sites::{self, SitesError};
 use crate::hosts::tasks::Cluster;
 use crate::model::wire::control::NodeAddress;
@@ -25,6 +26,7 @@ pub(crate) struct Launch {
     pub(crate) options: ClusterOptions,
     /// The variables of `--env`.
     pub(crate) variables: Vec<String>,
+    pub(crate) environment: Environment,
 }
 
 /// Each host, with what it needs to start its nodes.
@@ -81,24 +83,39 @@ impl Launch {
 
     /// Returns the variables of a command besides those that every cluster sets.
     pub(crate) fn variables(&self, nodes: &[NodeAddress]) -> Vec<(String, String)> {
-        let with_first_url = |name: &String| (name.clone(), nodes[0].url.clone());
+        let to_first = |names: &Names| names.leading_to(&nodes[0].url);
         match self.servers() {
             Some(servers) => servers.variables(nodes),
-            None => self.variables.iter().map(with_first_url).collect(),
+            None => Names::group(&self.variables)
+                .iter()
+                .flat_map(to_first)
+                .collect(),
         }
     }
 
-    /// Returns `text` without the secrets of the user's servers.
+    fn secrets(&self) -> &Secrets {
+        self.servers()
+            .map_or(&self.environment.secrets, |servers| &servers.secrets)
+    }
+
+    /// Returns `text` without the secrets of the user's servers and variables.
     pub(crate) fn mask(&self, text: &str) -> String {
         match self.servers() {
-            Some(servers) => servers.secrets().mask(text),
-            None => mask_passwords(text),
+            Some(_) => self.secrets().mask(text),
+            None => mask_passwords(&self.secrets().mask_known("", text)),
         }
     }
 
+    /// Masks the words of a command. The name of a file stays, because the command could not run without it.
     pub(crate) fn mask_words(&self, words: &[OsString]) -> Vec<OsString> {
-        let mask = |word: &OsString| Some(self.mask(word.to_str()?).into());
-        Vec::from_iter(words.iter().map(|word| mask(word).unwrap_or(word.clone())))
+        let mask = |position: usize| {
+            let word = words[position].to_str()?;
+            let is_file = Path::new(word.split("::").next()?).exists();
+            let option = words[..position].last().and_then(|it| it.to_str());
+            let before = format!("{} ", option.unwrap_or_default());
+            (!is_file).then(|| self.mask(&self.secrets().mask_known(&before, word)).into())
+        };
+        Vec::from_iter((0..words.len()).map(|at| mask(at).unwrap_or(words[at].clone())))
     }
 
     /// `notify` gets what the user should know of a boot that has succeeded.

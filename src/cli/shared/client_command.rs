@@ -110,6 +110,7 @@ fn set_variables(
     state: &StateFile,
     store: Option<&StoreInfo>,
 ) {
+    command.envs(launch.iter().flat_map(|launch| &launch.environment.added));
     command.envs(environment(state, store));
     let Some(launch) = launch else { return };
     if launch.engine().is_some_and(|it| it.recipe.reads_postgres()) {

@@ -2,6 +2,7 @@
 
 use crate::base::sync::Mutex;
 use crate::cli::shared::out;
+use crate::hosts::engines::Names;
 use crate::hosts::launch::Launch;
 
 /// Begins the lines that `up --detach` and `down` pass on from the log of the background process.
@@ -25,15 +26,15 @@ pub(crate) fn repeat_notices(log: &str) {
 
 /// Names the user's servers before anything reaches them, because a local port may be a tunnel.
 pub(crate) fn announce_servers(launch: &Launch, effect: &str) {
-    match (launch.servers(), launch.variables.as_slice()) {
+    match (launch.servers(), Names::group(&launch.variables).as_slice()) {
         (Some(servers), _) => {
             for name in servers.names() {
                 out::warn(&format!("target: {name}; {effect}"));
             }
         }
-        (None, names @ [_, _, ..]) => out::warn(&format!(
-            "{} all get the URL of node-1; a command keeps its other variables without --env, and those servers get no faults",
-            names.join(" and ")
+        (None, [_, _, ..]) => out::warn(&format!(
+            "{} all lead to node-1; a command keeps its other variables without --env, and those servers get no faults",
+            launch.variables.join(" and ")
         )),
         (None, _) => {}
     }

@@ -4,18 +4,21 @@
 //! [`SubjectArgs`]. The last two also accept them inside `--up`, so `cli/shared/up_option.rs` checks the two parts
 //! against each other.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Arg, Args, ValueEnum, ValueHint};
 
-use crate::base::secrets::{mask_passwords, mask_urls};
+use crate::base::secrets::mask_passwords;
 use crate::base::text::clean_lines;
 use crate::cli::shared::args::duration;
 use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
 use crate::cli::shared::{CliError, GlobalArgs, out};
-use crate::hosts::engines::{EngineSpec, compose};
+use crate::hosts::engines::{EngineSpec, Environment, compose, mask_addresses};
+
+const USUAL_FILE: &str = ".env";
 
 /// Flags that need one of some other flags.
 pub(super) const NEEDS: [(&str, &[&str]); 5] = [
@@ -87,10 +90,13 @@ pub(crate) struct SubjectArgs {
     /// Put the proxy in front of this server, which already runs; repeat it for several
     #[arg(long = "server", value_name = "URL")]
     pub(super) urls: Vec<String>,
-    /// Like --server, with the URL in this variable; the command gets it with another host and port. With --engine or
-    /// --exec, it only sets the variable
+    /// Like --server, with the URL in this variable, or with two such as DB_HOST and DB_PORT; the command gets another host
+    /// and port there. With --engine or --exec, it only sets the variable
     #[arg(long = "env", value_name = "NAME")]
     pub(super) variables: Vec<String>,
+    /// Read variables for --env and for the command from this file, such as .env; those that are already set win
+    #[arg(long = "env-file", value_name = "FILE", value_hint = ValueHint::FilePath)]
+    pub(super) files: Vec<PathBuf>,
     /// Allow a server that is not at a loopback address
     #[arg(long)]
     pub(super) remote: bool,
@@ -196,15 +202,66 @@ impl SubjectArgs {
         }
     }
 
+    /// Reads the files of `--env-file`.
+    pub(super) fn environment(&self) -> Result<Environment, CliError> {
+        if self.urls.is_empty() && self.variables.is_empty() {
+            if self.files.is_empty() {
+                return Ok(Environment::default());
+            }
+            let error =
+                CliError::usage("--env-file does not say which variable leads to the server");
+            return Err(error.hint("name that too, such as: --env DATABASE_URL"));
+        }
+        Ok(Environment::read(&self.files)?)
+    }
+
+    /// Fails if a variable of `--env` is only in `./.env`. That file may name a real database, so the user must ask for it.
+    pub(super) fn check_set(&self, environment: &Environment) -> Result<(), CliError> {
+        let is_missing = |name: &&String| environment.get(name).is_none();
+        let only_in_file = self.variables.iter().filter(is_missing).find_map(|name| {
+            let files = [&*self.files, &[USUAL_FILE.into()]].concat();
+            let with_file = Environment::read(&files).ok()?;
+            with_file.get(name).map(|_| (name, with_file))
+        });
+        let Some((name, with_file)) = only_in_file else {
+            return Ok(());
+        };
+        let mask = |word: OsString| {
+            mask_flags(
+                &with_file.secrets.mask_known("", &word.to_string_lossy()),
+                true,
+            )
+        };
+        let mut words = Vec::from_iter(std::env::args_os().skip(1).map(mask));
+        let end = words
+            .iter()
+            .position(|it| it == "--")
+            .unwrap_or(words.len());
+        words.splice(end..end, ["--env-file", USUAL_FILE].map(str::to_owned));
+        let command = words[1..]
+            .iter()
+            .fold(CommandLine::new(&words[0]), CommandLine::arg);
+        let error = CliError::usage(format!(
+            "the variable {name} is not set, but {USUAL_FILE} has it"
+        ));
+        Err(error.hint(format!(
+            "if that file names a server with test data: {command}"
+        )))
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.given().is_empty() && !self.remote
     }
 
     /// Leaves out `--remote`, which has no value, and masks the secrets.
     pub(super) fn given(&self) -> Given {
-        let urls = self.urls.iter().map(|url| ("server", mask_urls(url)));
+        let urls = self.urls.iter().map(|url| ("server", mask_addresses(url)));
         let names = self.variables.iter().map(|name| ("env", name.clone()));
-        let others = names.chain(self.store.given());
+        let files = self
+            .files
+            .iter()
+            .map(|file| ("env-file", file.display().to_string()));
+        let others = files.chain(names).chain(self.store.given());
         urls.chain(others.map(|(name, value)| (name, mask_passwords(&value))))
             .collect()
     }
@@ -239,6 +296,7 @@ impl SubjectArgs {
             (store.contract.or(contract), store.failover.or(failover));
         self.urls.extend(other.urls);
         self.variables.extend(other.variables);
+        self.files.extend(other.files);
         self.remote |= other.remote;
     }
 }
@@ -246,7 +304,7 @@ impl SubjectArgs {
 /// Returns flags of `up` that may be printed. With `has_servers`, further flags name the user's servers.
 pub(super) fn mask_flags(flags: &str, has_servers: bool) -> String {
     match has_servers || flags.contains("--server") || flags.contains("--env") {
-        true => mask_urls(flags),
+        true => mask_addresses(flags),
         false => mask_passwords(flags),
     }
 }

@@ -43,11 +43,11 @@ pub(crate) fn launch(nodes: Nodes, setup: Option<&Setup>, global: &GlobalArgs) -
         options.election_timeout = setup.election_timeout;
         options.write_timeout = setup.write_timeout;
     }
-    let variables = Vec::new();
     Launch {
         nodes,
         options,
-        variables,
+        variables: Vec::new(),
+        environment: Default::default(),
     }
 }
 

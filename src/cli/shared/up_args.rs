@@ -17,7 +17,7 @@ use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::front::views::lines::event_line;
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::descriptors::{self, ClientLimit};
-use crate::hosts::engines::{EngineSpec, Servers};
+use crate::hosts::engines::{EngineSpec, Environment, Servers};
 use crate::hosts::launch::{Launch, Nodes};
 use crate::hosts::tasks::layout::ClusterLayout;
 use crate::model::recording::Recorder;
@@ -151,7 +151,8 @@ impl Up {
     }
 
     pub(crate) fn launch(&self, global: &GlobalArgs) -> Result<Launch, CliError> {
-        let nodes = self.read_nodes(global)?;
+        let environment = self.subject.environment()?;
+        let nodes = self.read_nodes(&environment, global)?;
         let site_nodes = match &nodes {
             Nodes::Sites(sites) => Some(sites.nodes),
             Nodes::BuiltIn | Nodes::Processes(_) | Nodes::Servers(_) => None,
@@ -164,16 +165,22 @@ impl Up {
             nodes,
             options: self.options(global, site_nodes)?,
             variables: self.subject.variables.clone(),
+            environment,
         })
     }
 
     /// Decides what is under test.
-    fn read_nodes(&self, global: &GlobalArgs) -> Result<Nodes, CliError> {
+    fn read_nodes(
+        &self,
+        environment: &Environment,
+        global: &GlobalArgs,
+    ) -> Result<Nodes, CliError> {
         let SubjectArgs {
             store,
             urls,
             variables,
             remote,
+            ..
         } = &self.subject;
         let spec = match &store.engine {
             Some(engine) => Some(EngineSpec::load(engine, &store.settings)?),
@@ -185,7 +192,9 @@ impl Up {
                 let message = "each server is one node, and keeps its own data";
                 return Err(CliError::usage(message).hint("leave out --nodes and --data-dir"));
             }
-            return Ok(Nodes::Servers(Servers::new(urls, variables, *remote)?));
+            self.subject.check_set(environment)?;
+            let servers = Servers::new(urls, variables, environment, *remote)?;
+            return Ok(Nodes::Servers(servers));
         }
         if *remote {
             return Err(

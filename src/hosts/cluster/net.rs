@@ -1,12 +1,13 @@
 //! The network between nodes, and between clients and nodes. It is reliable until faults are injected.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use crate::base::secrets::Secrets;
 use crate::base::types::{NodeId, Time};
 use crate::hosts::cluster::holds::Holds;
 use crate::hosts::cluster::requests::RequestWatch;
@@ -34,6 +35,7 @@ struct NetworkState {
     clients: NodeId,
     requests: Arc<RequestWatch>,
     holds: Holds,
+    secrets: OnceLock<Secrets>,
     /// How many messages the nodes sent: heartbeats with their responses, and others.
     heartbeats: AtomicU64,
     other_messages: AtomicU64,
@@ -67,6 +69,7 @@ impl Default for Network {
             clients: NodeId::new(CLIENTS).expect("a name without white space, commas or controls"),
             requests: Arc::default(),
             holds: Holds::default(),
+            secrets: OnceLock::new(),
             heartbeats: AtomicU64::new(0),
             other_messages: AtomicU64::new(0),
             streams: AtomicU64::new(0),
@@ -231,6 +234,17 @@ impl Network {
 
     pub(crate) fn requests(&self) -> &Arc<RequestWatch> {
         &self.0.requests
+    }
+
+    /// Keeps `secrets` out of the requests and the triggers, so that no report or recording can have them.
+    pub(crate) fn hide(&self, secrets: Secrets) {
+        let _ = self.0.secrets.set(secrets);
+    }
+
+    /// Returns a path or a key without the secrets.
+    pub(crate) fn mask(&self, path: &str) -> String {
+        let secrets = self.0.secrets.get();
+        secrets.map_or_else(|| path.to_owned(), |it| it.mask_known("", path))
     }
 
     pub(super) fn holds(&self) -> &Holds {

@@ -21,7 +21,7 @@ mod template;
 pub(crate) use boot::boot;
 pub(crate) use failure::NodeFailure;
 pub(crate) use layout::stored_engine;
-pub(crate) use servers::{OTHER_WAYS_OF_LIBPQ, Servers};
+pub(crate) use servers::{Environment, Names, OTHER_WAYS_OF_LIBPQ, Servers, mask_addresses};
 pub(crate) use spec::{BUILT_IN, EngineSpec};
 pub(crate) use student::{Entry, Files, Part, StudentNode, Text};
 

@@ -7,6 +7,7 @@ mod protocols;
 mod servers;
 mod sweep;
 mod triggers;
+mod variables;
 
 use std::path::Path;
 

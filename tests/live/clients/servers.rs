@@ -188,6 +188,23 @@ fn server_that_requires_tls_is_swept_by_turns() {
 }
 
 #[test]
+fn client_that_dials_again_without_tls_is_read_and_one_that_insists_is_not() {
+    let server = Server::start();
+    server.require_tls();
+    server.set_rules("host all app all scram-sha-256");
+    let with = |mode| format!("PGSSLMODE={mode} psql -X \"$DATABASE_URL\" -c 'select 1'");
+    let (insists, plain) = (with("require"), with("disable"));
+    let sweep = "sweep --env DATABASE_URL --point 2:before:reset -- sh -c";
+    let text = server.cluster(sweep, &[&format!("{insists} || {plain}")], 1);
+    assert_has(&text, "request 2, SELECT");
+    assert!(!text.contains("notice"), "{text}");
+    assert_has(&server.cluster(sweep, &[&insists], 1), "turns in TLS");
+    let twice = format!("{insists} || {insists}");
+    let text = server.cluster("up --env DATABASE_URL -- sh -c", &[&twice], 0);
+    assert_has(&text, "refused a connection without encryption");
+}
+
+#[test]
 fn proxy_takes_faults_of_connections_and_no_request_of_ours() {
     let server = Server::start();
     let nodes = server.cluster(

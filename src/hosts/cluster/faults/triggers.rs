@@ -43,6 +43,11 @@ const UNREAD_SCHEMES: [&str; 12] = [
 
 impl ClusterCore {
     pub(crate) async fn arm(&self, mut trigger: Trigger) -> Result<TriggerState, EngineError> {
+        // The paths that it must match are masked too.
+        let is_path = |key: &&mut String| key.starts_with('/');
+        if let Some(path) = trigger.key.as_mut().filter(is_path) {
+            *path = self.net.mask(path);
+        }
         trigger.check().map_err(invalid_request)?;
         self.check_moment(&trigger)?;
         if let Some(why) = self.why_never(&trigger)? {

@@ -12,18 +12,37 @@ pub(super) fn load(
     env: &mut Env,
     interpolator: &mut Interpolator,
 ) -> Result<(), String> {
-    let text = read(path)?;
+    let loaded = parse(&read(path)?, outer, env, interpolator);
+    loaded.map_err(|(line, why)| format!("{}, line {line}: {why}", path.display()))
+}
+
+/// Like [`load`], for a file with passwords: an error quotes nothing of it.
+pub(in crate::hosts::engines) fn load_private(
+    path: &Path,
+    shell: &Env,
+    env: &mut Env,
+) -> Result<(), String> {
+    let loaded = parse(&read(path)?, &[shell], env, &mut Interpolator::default());
+    loaded.map_err(|(line, _)| {
+        format!(
+            "{}, line {line}: cannot read the name, a quote or a ${{…}}",
+            path.display()
+        )
+    })
+}
+
+/// An error has the number of its line.
+fn parse(
+    text: &str,
+    outer: &[&Env],
+    env: &mut Env,
+    interpolator: &mut Interpolator,
+) -> Result<(), (usize, String)> {
     let mut rest = text.trim_start();
     while !rest.is_empty() {
         let before = &text[..text.len() - rest.len()];
         let entry = take_entry(&mut rest, &[outer, &[env]].concat(), interpolator);
-        env.extend(entry.map_err(|why| {
-            format!(
-                "{}, line {}: {why}",
-                path.display(),
-                before.split('\n').count()
-            )
-        })?);
+        env.extend(entry.map_err(|why| (before.split('\n').count(), why))?);
         rest = rest.trim_start();
     }
     Ok(())

@@ -28,6 +28,7 @@ use serde_json::Value;
 use crate::hosts::engines::layout::MAX_NODES;
 use crate::hosts::engines::{EngineSpec, StartError, StudentNode};
 use container::Container;
+pub(super) use env_file::load_private as load_private_variables;
 use service::Service;
 use variables::Interpolator;
 
@@ -60,11 +61,15 @@ impl Compose {
     }
 }
 
+pub(super) fn shell_variables() -> Env {
+    let all = std::env::vars_os();
+    all.filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+        .collect()
+}
+
 /// Reads a Compose file, or the one in a directory. Runs and writes nothing. Without `chosen` services, each one that
 /// can run becomes a node.
 pub(crate) fn load(path: &Path, chosen: &[String]) -> Result<Compose, StartError> {
-    let shell = std::env::vars_os()
-        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
     let inside = FILE_NAMES
         .iter()
         .map(|name| path.join(name))
@@ -80,7 +85,7 @@ pub(crate) fn load(path: &Path, chosen: &[String]) -> Result<Compose, StartError
             others.unwrap_or("name the file, or the directory that has it".to_owned()),
         ));
     }
-    let mut compose = load_with(file, shell.collect(), chosen).map_err(|why| {
+    let mut compose = load_with(file, shell_variables(), chosen).map_err(|why| {
         let hint = "correct that, choose the nodes with --services, or name the program instead of the file: --exec 'python3 node.py'";
         StartError::invalid(why, Vec::from_iter([hint].into_iter().chain(others.as_deref())).join("; "))
     })?;

@@ -5,6 +5,7 @@ use std::sync::{Arc, Weak};
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 
 use super::Servers;
 use crate::base::event::Event;
@@ -38,6 +39,8 @@ struct ServerHost {
     store: StoreInfo,
     fronts: Vec<Front>,
     stopping: CancellationToken,
+    /// The tasks that tell of a refusal. One may become known only as the cluster stops.
+    notices: TaskTracker,
 }
 
 impl Servers {
@@ -76,8 +79,10 @@ impl Servers {
         notify: fn(String),
     ) -> Result<Arc<dyn NodeHost>, StartError> {
         let (net, stopping) = (Network::default(), CancellationToken::new());
+        net.hide(self.secrets.clone());
+        let notices = TaskTracker::new();
         let (proxy, mut nodes, mut fronts) = (Proxy::new(net.clone()), Vec::new(), Vec::new());
-        for (position, server) in self.0.iter().enumerate() {
+        for (position, server) in self.all.iter().enumerate() {
             let (id, backend) = (NodeId::nth(position + 1), server.backend().await?);
             let port = match options.port {
                 // During an outage, an outgoing connection must not take the port.
@@ -87,14 +92,16 @@ impl Servers {
                 }
             };
             let postgres = server.postgres();
-            if let Postgres::Declining(refusal) = postgres.clone() {
+            if let Postgres::Declining(declining) = postgres.clone() {
                 let sentence = format!(
                     "{} or its client refused a connection without encryption, so later ones pass unread; to begin with that, add sslmode=require to the URL",
                     server.name()
                 );
-                task::spawn(stopping.clone().run_until_cancelled_owned(async move {
-                    refusal.cancelled().await;
-                    notify(sentence);
+                let stopping = stopping.clone();
+                task::spawn(notices.track_future(async move {
+                    if declining.is_refused_before(&stopping).await {
+                        notify(sentence);
+                    }
                 }));
             }
             let cannot_listen = |error| {
@@ -108,7 +115,7 @@ impl Servers {
                 .front(Senders::Clients, &id, port, backend, postgres)
                 .map_err(cannot_listen)?;
             front.open().await.map_err(cannot_listen)?;
-            let url = server.url.public("127.0.0.1", front.address().port());
+            let url = server.address.public("127.0.0.1", front.address().port());
             nodes.push(NodeAddress { id, url });
             fronts.push(front);
         }
@@ -132,6 +139,7 @@ impl Servers {
             store,
             fronts,
             stopping,
+            notices,
         });
         for NodeAddress { id, url } in host.info.nodes.iter().cloned() {
             host.core.report(Some(id), Event::Listening { url });
@@ -215,5 +223,7 @@ impl NodeHost for ServerHost {
         self.core.report(None, Event::Stopping);
         self.stopping.cancel();
         join_all(self.fronts.iter().map(Front::close)).await;
+        self.notices.close();
+        self.notices.wait().await;
     }
 }

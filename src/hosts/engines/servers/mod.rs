@@ -1,10 +1,18 @@
 //! Puts the proxy in front of servers that the user runs. Each server is one node.
 //!
-//! They hold the user's data. So the proxy passes on what clients send, and nothing else ever sends them a byte. `url`
-//! decides which servers it may stand in front of, and `host` runs their fronts.
+//! They hold the user's data. So the proxy passes on what clients send, and nothing else ever sends them a byte.
+//! `environment` has the user's variables, and `names` says which of them make one server. `address` decides which
+//! servers the proxy may stand in front of, and `host` runs their fronts.
 
+mod address;
+mod environment;
 mod host;
+mod keywords;
+mod names;
+#[cfg(test)]
+mod tests;
 mod url;
+mod variables;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -14,150 +22,168 @@ use std::time::Duration;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::sync::OnceCell;
 use tokio::time::timeout;
-use tokio_util::sync::CancellationToken;
 
 use crate::base::secrets::Secrets;
 use crate::base::sync::Mutex;
 use crate::hosts::engines::StartError;
 use crate::hosts::proxy::Postgres;
 use crate::model::wire::control::NodeAddress;
-pub(crate) use url::OTHER_WAYS_OF_LIBPQ;
-use url::{Refusal, ServerUrl};
+pub(crate) use address::OTHER_WAYS_OF_LIBPQ;
+use address::{Address, Parts};
+pub(crate) use environment::Environment;
+pub(crate) use names::Names;
+use variables::{read_address, refused, source};
 
 const MAX_SERVERS: usize = 25;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The servers of one command. Its clusters share them.
 #[derive(Clone)]
-pub(crate) struct Servers(Arc<[Server]>);
-
-struct Server {
-    url: ServerUrl,
-    /// The variable from which the URL came, and in which the command gets it back.
-    variable: Option<String>,
-    backend: OnceCell<SocketAddr>,
-    passes_encryption: AtomicBool,
-    /// Cancelled if, in the latest cluster, one side refused a connection that the proxy had kept unencrypted.
-    refusal: Mutex<CancellationToken>,
+pub(crate) struct Servers {
+    all: Arc<[Server]>,
+    pub(crate) secrets: Secrets,
 }
 
-/// An empty variable counts as one that is not set, as in libpq.
-fn variable(name: &str) -> Option<String> {
-    std::env::var(name).ok().filter(|value| !value.is_empty())
+struct Server {
+    address: Address,
+    /// The variables from which the address came, and in which the command gets it back.
+    names: Option<Names>,
+    backend: OnceCell<SocketAddr>,
+    passes_encryption: AtomicBool,
+    /// How the latest cluster has treated PostgreSQL's protocol.
+    postgres: Mutex<Postgres>,
+}
+
+/// Masks the secrets of each address in `text`, which is one address or the flags of a command.
+pub(crate) fn mask_addresses(text: &str) -> String {
+    let (mut secrets, words) = (Secrets::default(), shlex::split(text).unwrap_or_default());
+    for word in words.iter().map(String::as_str).chain([text]) {
+        if let Ok(parts) = Parts::read(word.trim_start_matches("--server="))
+            && !parts.host.is_empty()
+        {
+            parts.add_secrets(&mut secrets);
+        }
+    }
+    secrets.mask(text)
 }
 
 impl Servers {
-    /// Takes URLs, and then names of variables that hold URLs. Opens no connection.
+    /// Takes addresses, and then names of variables that hold addresses. Opens no connection.
     pub(crate) fn new(
         urls: &[String],
         names: &[String],
+        environment: &Environment,
         is_remote_allowed: bool,
     ) -> Result<Servers, StartError> {
-        if urls.len() + names.len() > MAX_SERVERS {
+        let groups = Names::group(names);
+        if urls.len() + groups.len() > MAX_SERVERS {
             return Err(StartError::invalid(
                 format!("the proxy takes at most {MAX_SERVERS} servers"),
                 "name fewer",
             ));
         }
-        let given = urls
-            .iter()
-            .map(|url| Server::new(url, None, is_remote_allowed));
-        let named = names.iter().map(|name| {
-            let url = variable(name).ok_or_else(|| {
-                let hint = format!("export {name} with the URL of your server; or start one: --engine postgres --env {name}");
-                StartError::invalid(format!("the variable {name} is not set"), hint)
-            })?;
-            Server::new(&url, Some(name), is_remote_allowed)
+        let variable = |name: &str| environment.get(name);
+        let given = urls.iter().map(|url| {
+            let address = Address::parse(url, &variable).map_err(|why| refused(None, why));
+            (None, address)
         });
-        given.chain(named).collect::<Result<_, _>>().map(Servers)
+        let named = groups
+            .iter()
+            .map(|names| (Some(names), read_address(names, environment)));
+        let (mut all, mut secrets) = (Vec::new(), environment.secrets.clone());
+        for (names, address) in given.chain(named) {
+            let server = Server::new(address?, names, environment, is_remote_allowed)?;
+            server.address.add_secrets(&mut secrets);
+            all.push(server);
+        }
+        Ok(Servers {
+            all: all.into(),
+            secrets,
+        })
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.0.len()
+        self.all.len()
     }
 
     /// Names each server without its secrets: `postgresql://localhost:5432/shop (DATABASE_URL)`.
     pub(crate) fn names(&self) -> Vec<String> {
-        self.0.iter().map(Server::name).collect()
-    }
-
-    pub(crate) fn secrets(&self) -> Secrets {
-        let passwords = self
-            .0
-            .iter()
-            .flat_map(|server| server.url.passwords(&variable));
-        Secrets::new(passwords)
+        self.all.iter().map(Server::name).collect()
     }
 
     /// Returns the variables that lead a command through the fronts of `nodes`. They hold the passwords.
     pub(crate) fn variables(&self, nodes: &[NodeAddress]) -> Vec<(String, String)> {
-        let through = |(server, node): (&Server, &NodeAddress)| {
-            let front = ServerUrl::parse(&node.url, &|_| None).expect("the host has made this URL");
-            server.url.through(front.port)
-        };
-        let urls: Vec<String> = self.0.iter().zip(nodes).map(through).collect();
-        let named = self.0.iter().zip(&urls);
-        let named = named.filter_map(|(server, url)| Some((server.variable.clone()?, url.clone())));
-        named
-            .chain([("CLUSTER_URLS".to_owned(), urls.join(","))])
-            .collect()
+        let (mut variables, mut urls) = (Vec::new(), Vec::new());
+        for (Server { address, names, .. }, node) in self.all.iter().zip(nodes) {
+            let front = Address::parse(&node.url, &|_| None).expect("the host has made this URL");
+            let url = address.through(front.port);
+            match names.clone() {
+                Some(Names::Whole(name)) => variables.push((name, url.clone())),
+                Some(Names::Pair { host, port }) => variables.extend([
+                    (host, address.front_host().to_owned()),
+                    (port, front.port.to_string()),
+                ]),
+                None => {}
+            }
+            urls.push(url);
+        }
+        variables.push(("CLUSTER_URLS".to_owned(), urls.join(",")));
+        variables
     }
 
     /// Lets later clusters pass encryption where the latest one has met a refusal. Returns whether that is anywhere.
     pub(crate) fn accept_refusals(&self) -> bool {
         let is_new = |server: &&Server| {
-            let refusal = server.refusal.lock();
-            refusal.is_cancelled() && !server.passes_encryption.swap(true, Ordering::Relaxed)
+            matches!(&*server.postgres.lock(), Postgres::Declining(it) if it.is_refused())
+                && !server.passes_encryption.swap(true, Ordering::Relaxed)
         };
-        self.0.iter().filter(is_new).count() > 0
+        self.all.iter().filter(is_new).count() > 0
     }
 }
 
 impl Server {
     fn new(
-        text: &str,
-        name: Option<&String>,
+        address: Address,
+        names: Option<&Names>,
+        environment: &Environment,
         is_remote_allowed: bool,
     ) -> Result<Server, StartError> {
-        let source = name.map_or("the URL of --server".to_owned(), |name| {
-            format!("the URL in {name}")
-        });
-        let url = ServerUrl::parse(text, &variable)
-            .map_err(|Refusal(what, hint)| StartError::invalid(format!("{source} {what}"), hint))?;
-        if !url.is_loopback() && !is_remote_allowed {
+        if !address.is_loopback() && !is_remote_allowed {
             let message = format!(
-                "{source} leads to {}, which is no loopback address",
-                url.host
+                "{} leads to {}, which is no loopback address",
+                source(names),
+                address.host
             );
             let hint = "faults make a command repeat its writes; if that server holds only test data, add --remote";
             return Err(StartError::invalid(message, hint));
         }
+        let is_required = address.requires_encryption(&|name| environment.get(name));
         Ok(Server {
             // With `--remote`, a local port may be a tunnel, whose traffic leaves this machine.
-            passes_encryption: (is_remote_allowed || url.requires_encryption(&variable)).into(),
-            url,
-            variable: name.cloned(),
+            passes_encryption: (is_remote_allowed || is_required).into(),
+            address,
+            names: names.cloned(),
             backend: OnceCell::new(),
-            refusal: Mutex::default(),
+            postgres: Mutex::default(),
         })
     }
 
     fn name(&self) -> String {
-        let url = self.url.public(&self.url.host, self.url.port);
-        match &self.variable {
-            Some(name) => format!("{url} ({name})"),
+        let url = self.address.public(&self.address.host, self.address.port);
+        match &self.names {
+            Some(names) => format!("{url} ({names})"),
             None => url,
         }
     }
 
     /// Returns how a new front treats PostgreSQL's protocol.
     fn postgres(&self) -> Postgres {
-        if self.passes_encryption.load(Ordering::Relaxed) {
-            return Postgres::Read;
-        }
-        let mut refusal = self.refusal.lock();
-        *refusal = CancellationToken::new();
-        Postgres::Declining(refusal.clone())
+        let mut postgres = self.postgres.lock();
+        *postgres = match self.passes_encryption.load(Ordering::Relaxed) {
+            true => Postgres::Read,
+            false => Postgres::Declining(Arc::default()),
+        };
+        postgres.clone()
     }
 
     /// Returns the address at which the server listens. The first call finds it by a connection without any bytes.
@@ -174,13 +200,13 @@ impl Server {
             StartError::failed(
                 "server-down",
                 message,
-                "start that server, or correct the host and the port in the URL",
+                "start that server, or correct its host and its port",
             )
         })
     }
 
     async fn connect(&self) -> std::io::Result<SocketAddr> {
-        let ServerUrl { host, port, .. } = &self.url;
+        let Address { host, port, .. } = &self.address;
         let addresses: Vec<SocketAddr> = match &**host {
             "localhost" => [
                 IpAddr::from(Ipv4Addr::LOCALHOST),

@@ -23,8 +23,8 @@ impl Side<'_> {
         }
         let frame = self.reader.take();
         let watched = self.connection.begin(head.method.clone(), || {
-            let request =
-                ClientRequest::http(&self.connection.route.node, &head.method, head.path());
+            let path = self.connection.route.proxy.net.mask(head.path());
+            let request = ClientRequest::http(&self.connection.route.node, &head.method, &path);
             ClientRequest {
                 key: request.key.clone().or_else(|| key_in_body(&frame.bytes)),
                 likeness: head.likeness(&frame.bytes),

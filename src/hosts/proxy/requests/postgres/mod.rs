@@ -4,6 +4,7 @@
 //! byte, which is therefore where a request is `before`. It sends a short answer in one piece, and a fault at the answer
 //! takes that whole piece.
 
+mod declining;
 pub(crate) mod framing;
 pub(crate) mod session;
 pub(crate) mod statement;
@@ -15,13 +16,13 @@ use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use tokio_util::sync::CancellationToken;
 
 use super::{MAX_HELD_TIME, Message, Side};
 use crate::base::types::NodeId;
 use crate::hosts::cluster::requests::{Answer, SqlEffect, WatchedRequest};
 use crate::hosts::proxy::http::framing::Stop;
 use crate::model::wire::triggers::{ClientRequest, Likeness, Protocol, Shown, Sql};
+use declining::Declining;
 use session::{Ended, GSS_REQUEST, Outcome, Request, SSL_REQUEST, Session, first_code};
 
 /// The SQLSTATE with which `pg_hba.conf` refuses a connection, among others one without encryption.
@@ -36,8 +37,8 @@ pub(crate) enum Postgres {
     Unread,
     /// The server answers requests for encryption. If it agrees, the connection goes by turns.
     Read,
-    /// The proxy answers that it has no encryption, until one side insists on it and so cancels the token.
-    Declining(CancellationToken),
+    /// The proxy answers that it has no encryption, until one side insists on it.
+    Declining(Arc<Declining>),
 }
 
 impl Postgres {
@@ -46,32 +47,42 @@ impl Postgres {
         !matches!(self, Postgres::Unread) && first_code(start).is_some()
     }
 
-    /// Answers the client's requests for encryption, if the proxy is to. Returns whether it did.
+    /// Answers the client's requests for encryption, if the proxy is to. Returns whether the proxy may be the reason why
+    /// this connection has none.
     pub(super) async fn decline_encryption(&self, client: &mut TcpStream) -> bool {
-        let Postgres::Declining(is_required) = self else {
+        let Postgres::Declining(declining) = self else {
             return false;
         };
-        let (mut start, mut has_declined) = ([0; 8], false);
+        let (mut start, mut declined) = ([0; 8], None);
         // A client may ask for GSSAPI, and then for TLS.
         for _ in 0..2 {
             let is_request = matches!(client.peek(&mut start).await, Ok(8))
                 && matches!(first_code(start), Some(SSL_REQUEST | GSS_REQUEST));
-            if !is_request || is_required.is_cancelled() {
+            if !is_request && declined.is_none() {
+                return declining.note_plain_connection();
+            }
+            if !is_request || declining.await_fallback().await {
                 break;
             }
-            has_declined =
-                client.read_exact(&mut start).await.is_ok() && client.write_all(b"N").await.is_ok();
+            declined = Some(declining.note_decline());
+            if client.read_exact(&mut start).await.is_err() || client.write_all(b"N").await.is_err()
+            {
+                return false;
+            }
         }
-        // A client that only prefers encryption goes on to start its session.
-        if has_declined && !matches!(client.peek(&mut start).await, Ok(1..) if start[0] == 0) {
-            self.require_encryption();
+        // A client that only prefers encryption goes on to start its session, here or on a new connection.
+        if let Some(declined) = declined
+            && !matches!(client.peek(&mut start).await, Ok(1..) if start[0] == 0)
+        {
+            declining.note_hang_up(declined);
+            declining.await_fallback().await;
         }
-        has_declined
+        declined.is_some()
     }
 
     fn require_encryption(&self) {
-        if let Postgres::Declining(is_required) = self {
-            is_required.cancel();
+        if let Postgres::Declining(declining) = self {
+            declining.refuse();
         }
     }
 }

@@ -1,0 +1,65 @@
+//! The variables that a user's command gets: ours, and those of `--env-file` that we lack. So the real environment wins,
+//! as in Compose.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use super::address::Parts;
+use crate::base::secrets::{Secrets, is_password_name, is_secret_name};
+use crate::hosts::engines::{StartError, compose};
+
+#[derive(Clone, Default)]
+pub(crate) struct Environment {
+    own: BTreeMap<String, String>,
+    /// What the files add.
+    pub(crate) added: BTreeMap<String, String>,
+    pub(crate) secrets: Secrets,
+}
+
+impl Environment {
+    /// A later file wins over an earlier one.
+    pub(crate) fn read(files: &[PathBuf]) -> Result<Environment, StartError> {
+        let (own, mut added) = (compose::shell_variables(), BTreeMap::new());
+        for file in files {
+            compose::load_private_variables(file, &own, &mut added).map_err(|why| {
+                let hint = "--env-file takes a file with lines such as NAME=VALUE; put a value with $ in single quotes";
+                StartError::invalid(why, hint)
+            })?;
+        }
+        Ok(Environment::new(own, added))
+    }
+
+    pub(super) fn new(
+        own: BTreeMap<String, String>,
+        mut added: BTreeMap<String, String>,
+    ) -> Environment {
+        let is_public = |name: &str| {
+            ["USER", "NAME", "DATABASE", "DB"]
+                .iter()
+                .any(|end| name.ends_with(end))
+        };
+        let all = own.iter().chain(&added);
+        let public =
+            Vec::from_iter(all.filter_map(|(name, value)| is_public(name).then_some(&**value)));
+        let mut secrets = Secrets::default();
+        let passwords = own.iter().filter(|(name, _)| is_password_name(name));
+        for (_, value) in passwords.chain(added.iter().filter(|(name, _)| is_secret_name(name))) {
+            secrets.add(value, &public);
+        }
+        for parts in added.values().filter_map(|value| Parts::read(value).ok()) {
+            parts.add_secrets(&mut secrets);
+        }
+        added.retain(|name, _| !own.contains_key(name));
+        Environment {
+            own,
+            added,
+            secrets,
+        }
+    }
+
+    /// An empty variable counts as one that is not set, as in libpq.
+    pub(crate) fn get(&self, name: &str) -> Option<String> {
+        let value = self.own.get(name).or(self.added.get(name));
+        value.filter(|value| !value.is_empty()).cloned()
+    }
+}
