@@ -8,6 +8,7 @@ mod protocols;
 mod servers;
 mod sweep;
 mod triggers;
+mod variables;
 
 use std::path::Path;
 

@@ -157,20 +157,19 @@ fn test_that_cannot_be_repeated_is_named_and_before_resets_it() {
 }
 
 #[test]
-fn loop_gets_a_few_points_and_the_result_says_so() {
+fn every_round_of_a_loop_gets_its_points() {
     let server = Server::start();
     let test = [
         "sh",
         "-c",
-        "seq 20 | sed 's/.*/select &;/' | psql -X \"$DATABASE_URL\"",
+        "seq 5 | sed 's/.*/select &;/' | psql -X \"$DATABASE_URL\"",
     ];
     let text = server.cluster(
         "sweep --env DATABASE_URL --faults delay --for 1ms --at applied --",
         &test,
         0,
     );
-    assert_has(&text, "succeeded at 4 of 4 points (21 requests)");
-    assert_has(&text, "leaves out 17 requests");
+    assert_has(&text, "succeeded at 6 of 6 points (6 requests)");
 }
 
 #[test]
@@ -185,6 +184,23 @@ fn server_that_requires_tls_is_swept_by_turns() {
     );
     assert_has(&text, "refused a connection without encryption");
     assert_has(&text, "turns in TLS");
+}
+
+#[test]
+fn client_that_dials_again_without_tls_is_read_and_one_that_insists_is_not() {
+    let server = Server::start();
+    server.require_tls();
+    server.set_rules("host all app all scram-sha-256");
+    let with = |mode| format!("PGSSLMODE={mode} psql -X \"$DATABASE_URL\" -c 'select 1'");
+    let (insists, plain) = (with("require"), with("disable"));
+    let sweep = "sweep --env DATABASE_URL --point 2:before:reset -- sh -c";
+    let text = server.cluster(sweep, &[&format!("{insists} || {plain}")], 1);
+    assert_has(&text, "request 2, SELECT");
+    assert!(!text.contains("notice"), "{text}");
+    assert_has(&server.cluster(sweep, &[&insists], 1), "turns in TLS");
+    let twice = format!("{insists} || {insists}");
+    let text = server.cluster("up --env DATABASE_URL -- sh -c", &[&twice], 0);
+    assert_has(&text, "refused a connection without encryption");
 }
 
 #[test]

@@ -128,12 +128,14 @@ async fn sweep(args: &Sweep, global: &GlobalArgs) -> Result<(), CliError> {
         launch,
         "the sweep repeats the writes of the command there many times",
     );
+    // The paths of the requests are masked too.
+    let key = args.key.as_ref().map(|key| launch.mask(key));
     let wanted = Wanted {
         point: args.point,
         faults: &args.faults,
         at: &args.at,
         method: args.method.as_deref(),
-        key: args.key.as_deref(),
+        key: key.as_deref(),
         sample: args.sample.map(|size| (size, args.seed)),
         all: args.all,
     };

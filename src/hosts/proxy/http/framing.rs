@@ -10,6 +10,7 @@ use tokio::time::timeout;
 
 use super::operation::{self, Operation};
 use crate::base::types::NodeId;
+use crate::hosts::cluster::net::Network;
 use crate::model::recording::http_messages::BodyExcerpt;
 use crate::model::wire::data::OBSERVER_HEADER;
 use crate::model::wire::triggers::{ClientRequest, Likeness};
@@ -90,10 +91,15 @@ impl RequestHead {
     }
 
     /// `message` has this head, and as much of the body as was read.
-    pub(in crate::hosts::proxy) fn describe(&self, node: &NodeId, message: &[u8]) -> ClientRequest {
+    pub(in crate::hosts::proxy) fn describe(
+        &self,
+        node: &NodeId,
+        net: &Network,
+        message: &[u8],
+    ) -> ClientRequest {
         let head = message.windows(4).position(|bytes| bytes == b"\r\n\r\n");
         let body = head.map_or(&[][..], |end| &message[end + 4..]);
-        let mut request = ClientRequest::http(node, &self.method, self.path());
+        let mut request = ClientRequest::http(node, &self.method, &net.mask(self.path()));
         request.likeness = Likeness {
             shape: 0,
             values: Likeness::hash((&self.target, body)),
@@ -103,7 +109,7 @@ impl RequestHead {
         let found = self.operation.clone().or_else(in_body);
         if let Some(operation) = found.or_else(|| Operation::in_query(&self.target)) {
             request.access = operation.access.unwrap_or(request.access);
-            request.operation = Some(operation.name);
+            request.operation = Some(net.mask(&operation.name));
         }
         request
     }

@@ -54,7 +54,7 @@ pub(super) async fn serve(
             }
         };
         let is_counted = sender == Sender::Client && !head.is_observer && head.method != "OPTIONS";
-        let describe = || head.describe(&route.node, outer.buffered());
+        let describe = || head.describe(&route.node, &route.proxy.net, outer.buffered());
         let watched = is_counted.then(|| route.proxy.net.requests().begin(connection, describe));
         let exchange = Exchange::new(route.clone(), &sender, front, head);
         let running = exchange.run(outer.take(), &mut outer, &is_held);

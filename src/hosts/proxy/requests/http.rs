@@ -23,7 +23,8 @@ impl Side<'_> {
         }
         let frame = self.reader.take();
         let watched = self.connection.begin(head.method.clone(), || {
-            let request = head.describe(&self.connection.route.node, &frame.bytes);
+            let route = self.connection.route;
+            let request = head.describe(&route.node, &route.proxy.net, &frame.bytes);
             ClientRequest {
                 key: request.key.clone().or_else(|| key_in_body(&frame.bytes)),
                 ..request
