@@ -73,7 +73,8 @@ def mistakes(options: Namespace) -> None:
             for other in (it for it in found if it["verdict"] != verdict):
                 print(case["name"], version, other["verdict"], other.get("doubts"), other["failures"], file=sys.stderr)
             hits = sum(it["verdict"] == verdict for it in found)
-            kinds = sorted({failure["kind"] for it in found for failure in it["failures"]})
+            failures = [failure for it in found for failure in it["failures"]]
+            kinds = sorted({"folded" if failure["folded"] else failure["kind"] for failure in failures})
             warned = sum(bool(it.get("warnings")) for it in found)
             value = f"{verdict} in {hits} of {runs}; {len(found[0]['points'])} points; {kinds}; {warned} warned"
             report("shops", f"sweep of {case['name']}, {version}", value, "all", hits == runs)

@@ -25,7 +25,7 @@ const COMMON_WORDS: [&str; 9] = [
     "postgresql",
     "unittest",
 ];
-const PASSWORD_NAMES: [&str; 4] = ["password", "passwd", "pass", "pwd"];
+const PASSWORD_NAMES: [&str; 5] = ["password", "passwd", "pass", "psw", "pwd"];
 /// What test runners put in place of the text that they leave out. unittest writes `[12 chars]`, and Node.js `'...`.
 const CUT_AFTER: [&str; 5] = ["..", "…", "[", "'..", "\".."];
 const CUT_BEFORE: [&str; 3] = ["..", "…", "chars]"];
@@ -59,7 +59,7 @@ pub(crate) fn is_password_name(name: &str) -> bool {
 
 pub(crate) fn is_secret_name(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
-    ["pass", "pwd", "secret", "token", "key"]
+    ["pass", "psw", "pwd", "secret", "token", "key"]
         .iter()
         .any(|word| name.contains(word))
 }

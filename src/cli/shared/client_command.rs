@@ -110,7 +110,12 @@ fn set_variables(
     state: &StateFile,
     store: Option<&StoreInfo>,
 ) {
-    command.envs(launch.iter().flat_map(|launch| &launch.environment.added));
+    let replaced = launch.map_or(Vec::new(), |launch| launch.variables(&state.nodes));
+    command.envs(
+        launch
+            .iter()
+            .flat_map(|launch| launch.environment.added_with(&replaced)),
+    );
     command.envs(environment(state, store));
     let Some(launch) = launch else { return };
     if launch.engine().is_some_and(|it| it.recipe.reads_postgres()) {
@@ -118,7 +123,7 @@ fn set_variables(
             command.env_remove(name);
         }
     }
-    command.envs(launch.variables(&state.nodes));
+    command.envs(replaced);
 }
 
 fn environment(state: &StateFile, store: Option<&StoreInfo>) -> Vec<(String, OsString)> {

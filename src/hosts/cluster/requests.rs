@@ -177,7 +177,7 @@ impl ClientRequest {
         }
         // A POST may be a search, or an error inside a 200. Only 201 says that it has created something.
         Answer::applied(match (&*self.method, status) {
-            _ if self.is_read() => Shown::Executed,
+            (method, _) if self.is_read() && (method, status) != ("POST", 201) => Shown::Executed,
             (_, 201) | ("PUT" | "PATCH" | "DELETE", 200 | 204) => Shown::TookEffect,
             _ => Shown::MayHaveTakenEffect,
         })

@@ -387,12 +387,13 @@ impl Trigger {
         let has_method = |method: &String| method.eq_ignore_ascii_case(&request.method);
         match &self.key {
             Some(key) => {
-                let names = [&request.key, &request.script, &request.operation].map(Option::as_ref);
+                let names = [request.key.as_ref(), request.script.as_ref()];
+                let mut operations = request.operation.iter().flat_map(|it| it.split('+'));
                 // A path is known without its query.
                 let is_path =
                     request.key.is_none() && request.path.as_deref() == key.split('?').next();
                 self.method.as_ref().is_none_or(has_method)
-                    && (is_path || names.contains(&Some(key)))
+                    && (is_path || names.contains(&Some(key)) || operations.any(|it| it == key))
             }
             // Clients ask for the status, or greet, before they get to their keys.
             None => {

@@ -58,7 +58,7 @@ impl Wanted<'_> {
 }
 
 /// Whether a trial can pass without a point.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Need {
     Required,
     /// Other reads of its shape stand for it.

@@ -71,9 +71,10 @@ pub(super) fn order(mut points: Vec<Point>, requests: &[LoggedRequest]) -> Vec<(
     let is_set_up = set_up::find(requests);
     let rounds = rounds(&points, requests, &is_set_up);
     let round = |point: &Point| rounds.get(&point.request).copied().unwrap_or(CHOSEN);
+    let is_read = |it: &ClientRequest| it.is_read() && it.effect() == Effect::None;
     let need = |point: &Point| match round(point) {
         _ if is_set_up[point.request - 1] => Need::SetUp,
-        CHOSEN if point.planned(requests).is_read() => Need::FurtherRead,
+        CHOSEN if is_read(point.planned(requests)) => Need::FurtherRead,
         _ => Need::Required,
     };
     points.sort_by_cached_key(|point| {

@@ -99,12 +99,13 @@ impl FaultedRun {
 
     /// Returns the shape of a request whose repeat may have changed the data again.
     pub(crate) fn doubled(&self) -> Option<(Doubling, u64)> {
-        let repeat = self.repeat.filter(|repeat| repeat.may_double)?;
+        let repeat = self.repeat?;
         let request = &self.run.requests[repeat.of].request;
-        let doubling = match repeat.effect {
+        let doubling = match repeat.doubling {
+            Effect::None => return None,
             _ if request.protocol == Protocol::Http1 => Doubling::SentAgain,
             Effect::Certain => Doubling::Certain,
-            _ => Doubling::Possible,
+            Effect::Possible => Doubling::Possible,
         };
         Some((doubling, request.shape()))
     }

@@ -15,9 +15,9 @@ pub(super) struct Repeat {
     pub(super) of: usize,
     /// What is known of the change that the first one made.
     pub(super) effect: Effect,
-    /// Whether the second one may have changed the data again. Otherwise the server refused it, it found nothing to
-    /// change, or it set the same values.
-    pub(super) may_double: bool,
+    /// Whether both have changed the data. `None` if the server refused the second one, it found nothing to change, or it
+    /// set the same values.
+    pub(super) doubling: Effect,
 }
 
 /// Returns for each request whether it made a change that lasts. A commit lends that to the writes before it.
@@ -116,10 +116,10 @@ impl Repeat {
         baseline: &[LoggedRequest],
     ) -> Option<Repeat> {
         let (lasts, lasted) = (lasting(run), lasting(baseline));
-        let effects = [
-            Counts::of(run, |at| lasts[at] > Effect::None),
-            Counts::of(baseline, |at| lasted[at] > Effect::None),
-        ];
+        let effects = [Effect::Certain, Effect::Possible].map(|least| {
+            let own = Counts::of(run, |at| lasts[at] >= least);
+            (least, [own, Counts::of(baseline, |at| lasted[at] >= least)])
+        });
         let sent = [Counts::of(run, |_| true), Counts::of(baseline, |_| true)];
         let later = Counts::of(run, |at| at > position);
         let met = &run[position];
@@ -133,18 +133,20 @@ impl Repeat {
                         && later.of_shape(first).next().is_some()
                         && own.has_more_alike(usual, first))
             };
-            let took_effect_twice = has_more(&effects);
+            let twice = effects.iter().find(|(_, counts)| has_more(counts));
             // Elsewhere a client sends a request to one node after the other, until one takes it.
             let was_sent_again = is_met && first.request.sql.is_some() && has_more(&sent);
-            (took_effect_twice || was_sent_again).then(|| Repeat {
+            (twice.is_some() || was_sent_again).then(|| Repeat {
                 of,
                 effect: lasts[of],
-                may_double: took_effect_twice && !is_harmless(run, &lasts, of, position),
+                doubling: twice
+                    .filter(|_| !is_harmless(run, &lasts, of, position))
+                    .map_or(Effect::None, |(least, _)| lasts[of].min(*least)),
             })
         };
         let repeats = (0..=position)
             .filter(|at| lasts[*at] > Effect::None)
             .filter_map(repeat);
-        repeats.max_by_key(|repeat| (repeat.may_double, repeat.effect, repeat.of))
+        repeats.max_by_key(|repeat| (repeat.doubling, repeat.effect, repeat.of))
     }
 }

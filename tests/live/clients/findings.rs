@@ -251,6 +251,6 @@ fn database_that_a_failed_run_leaves_shows_in_the_words_of_the_command() {
     let output = in_django(&Home::new(), line).output().unwrap();
     assert_has(
         &String::from_utf8_lossy(&output.stdout),
-        "Got an error creating the test database",
+        r#"test_postgres\" already exists"#,
     );
 }

@@ -122,7 +122,7 @@ fn sweep_finds_a_transaction_that_is_repeated_after_a_lost_commit() {
         );
     }
     let plain = server.sweep("--point 3:applied:reset", "gives-up", 1);
-    assert_has(&plain, "gave up with an error");
+    assert_has(&plain, "failed with another error");
     assert_has(
         &plain,
         "ran inside a transaction and its connection was reset, so it is rolled back",

@@ -30,9 +30,10 @@ fn cluster(home: &Home, words: &str, script: &str, exit: i32) -> String {
 
 #[test]
 fn file_is_used_only_when_asked_for_and_the_hint_asks_for_it() {
-    let home =
-        project("SHOP_HOST=localhost\nexport SHOP_PORT={port}\nGREETING='a $b'\nPATH=/nowhere");
-    let script = "echo $GREETING $SHOP_HOST; curl -sf --noproxy \\* $SHOP_HOST:$SHOP_PORT";
+    let home = project(
+        "SHOP_HOST=localhost\nexport SHOP_PORT={port}\nGREETING='a $b'\nSHOP=http://${SHOP_HOST}\nPATH=/nowhere",
+    );
+    let script = "echo $GREETING $SHOP_HOST $SHOP; curl -sf --noproxy \\* $SHOP_HOST:$SHOP_PORT";
     let up = "up --env SHOP_PORT --env SHOP_HOST";
     let asking = format!("{up} --env-file .env");
     assert_has(
@@ -40,7 +41,7 @@ fn file_is_used_only_when_asked_for_and_the_hint_asks_for_it() {
         &format!("cluster {asking} -- sh -c 'echo $GREETING"),
     );
     let text = cluster(&home, &asking, script, 0);
-    assert_has(&text, "a $b 127.0.0.1");
+    assert_has(&text, "a $b 127.0.0.1 http://127.0.0.1");
     assert_has(&text, "(SHOP_HOST and SHOP_PORT)");
     assert_has(
         &cluster(&home, "up --env-file .env", "", 2),

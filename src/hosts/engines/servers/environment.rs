@@ -13,6 +13,7 @@ pub(crate) struct Environment {
     own: BTreeMap<String, String>,
     /// What the files add.
     pub(crate) added: BTreeMap<String, String>,
+    files: Vec<PathBuf>,
     pub(crate) secrets: Secrets,
 }
 
@@ -26,7 +27,23 @@ impl Environment {
                 StartError::invalid(why, hint)
             })?;
         }
-        Ok(Environment::new(own, added))
+        Ok(Environment {
+            files: files.to_vec(),
+            ..Environment::new(own, added)
+        })
+    }
+
+    /// Returns what the files add once the variables of `--env` have these values. A URL that a file builds from
+    /// `${DB_PORT}` must lead to the proxy too.
+    pub(crate) fn added_with(&self, replaced: &[(String, String)]) -> BTreeMap<String, String> {
+        let (mut outer, mut added) = (self.own.clone(), self.added.clone());
+        outer.extend(replaced.iter().cloned());
+        // A pipe gives its text only once.
+        for file in self.files.iter().filter(|file| file.is_file()) {
+            let _ = compose::load_private_variables(file, &outer, &mut added);
+        }
+        added.retain(|name, _| !outer.contains_key(name));
+        added
     }
 
     pub(super) fn new(
@@ -53,6 +70,7 @@ impl Environment {
         Environment {
             own,
             added,
+            files: Vec::new(),
             secrets,
         }
     }

@@ -3,6 +3,8 @@
 //! AWS and SOAP put it into a header. JSON-RPC, GraphQL and XML-RPC put it into the body, and older services into a
 //! parameter. A name such as `get` proves nothing, so an operation counts as a read only where its protocol says so.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use crate::model::wire::effect::Access;
@@ -19,6 +21,7 @@ const FIELDS: [&str; 7] = [
     "command",
     "cmd",
 ];
+const GRAPHQL_FIELDS: [&str; 4] = ["query", "variables", "operationName", "extensions"];
 /// The names of AWS that begin with these only read.
 const AWS_READS: [&str; 7] = [
     "BatchGet",
@@ -79,19 +82,25 @@ impl Operation {
         }
     }
 
-    /// A batch has the name of its first call that may write.
+    /// A batch has the names of its calls, joined by `+`.
     fn in_batch(batch: &[Value]) -> Option<Operation> {
         let calls: Vec<_> = batch
             .iter()
             .map(Operation::in_json)
             .collect::<Option<_>>()?;
-        calls.into_iter().min_by_key(|call| call.access.is_some())
+        let names = BTreeSet::from_iter(calls.iter().map(|call| &*call.name));
+        Some(Operation {
+            name: Vec::from_iter(names).join("+"),
+            access: calls.iter().map(|call| call.access).min()?,
+        })
     }
 
     fn in_json(call: &Value) -> Option<Operation> {
         let text = |field: &str| call.get(field)?.as_str();
         let chosen = text("operationName").filter(|name| !name.is_empty());
-        match text("query").and_then(graphql) {
+        // Other services have a field `query` too, and may store it.
+        let is_graphql = (call.as_object()?.keys()).all(|key| GRAPHQL_FIELDS.contains(&&**key));
+        match text("query").filter(|_| is_graphql).and_then(graphql) {
             Some((name, is_read)) => Operation::named(chosen.unwrap_or(name), is_read),
             None => Operation::named(chosen.or_else(|| FIELDS.into_iter().find_map(text))?, false),
         }
@@ -104,13 +113,28 @@ fn graphql(document: &str) -> Option<(&str, bool)> {
         let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
         words.filter(|word| !word.is_empty())
     }
-    let (head, fields) = document.split_once('{')?;
+    let mut rest = document.trim_start();
+    while rest.starts_with("fragment ") {
+        let mut depth = 0;
+        let end = rest.find(|c| {
+            depth += i32::from(c == '{') - i32::from(c == '}');
+            c == '}' && depth == 0
+        });
+        rest = rest[end? + 1..].trim_start();
+    }
+    let (head, fields) = rest.split_once('{')?;
+    // An alias and its colon may precede the field.
+    let field = fields
+        .split(['(', '{', '}'])
+        .next()?
+        .splitn(2, ':')
+        .last()?;
     let head = head.lines().filter(|line| !line.trim().starts_with('#'));
     let mut head = head.flat_map(|line| line.split_inclusive('('));
     let mut head = words(head.find(|it| !it.trim().is_empty()).unwrap_or("query"));
-    let kinds = ["query", "mutation", "subscription", "fragment"];
+    let kinds = ["query", "mutation", "subscription"];
     head.next().filter(|kind| kinds.contains(kind))?;
-    let name = head.next().or_else(|| words(fields).next())?;
+    let name = head.next().or_else(|| words(field).next())?;
     Some((name, words(document).all(|word| word != "mutation")))
 }
 
@@ -131,7 +155,7 @@ mod tests {
             (r#"{"jsonrpc": "2.0", "method": "getAndAdd"}"#, "getAndAdd"),
             (
                 r#"[{"query": "{ a }"}, {"query": "mutation { pay }"}]"#,
-                "pay",
+                "a+pay",
             ),
             (r#"{"query": "query Cart($id: ID) { cart }"}"#, "Cart reads"),
             (
@@ -144,6 +168,11 @@ mod tests {
             ),
             (r#"{"query": "insert into t values ('{1}')"}"#, ""),
             (r#"{"method": "pm_1NvQ8x92", "action": "pay"}"#, ""),
+            (
+                r#"{"query": "fragment F on P { id } mutation { a: pay { ...F } }"}"#,
+                "pay",
+            ),
+            (r#"{"name": "alert", "query": "{job}"}"#, ""),
             ("Version=1&Action=SendMessage", "SendMessage"),
             ("<methodCall><methodName>shop.pay</methodName>", "shop.pay"),
         ] {

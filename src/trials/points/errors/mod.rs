@@ -185,16 +185,16 @@ fn errors<'a>(sets: &[String], header: Option<&'a str>, lines: &'a [Line<'a>]) -
             &lines[start..next.unwrap_or(lines.len())],
             at - start,
         );
-        // The last exception of a chain counts, but a clean-up that fails must not hide a failed check.
-        let is_handled = error
-            .below
-            .iter()
-            .any(|line| TABLE.chain.matches(line.text));
-        if is_handled && cause == Cause::Other {
-            continue;
-        }
         if uncaught && TABLE.is_connection_error(error.line.text, error.below) {
             error.cause = Cause::Connection;
+        }
+        // A later exception stands for one that it wraps. A clean-up that fails must not hide an earlier bug.
+        let link = match error.cause {
+            Cause::Connection => &TABLE.chain,
+            _ => &TABLE.wrapping,
+        };
+        if cause == Cause::Other && error.below.iter().any(|line| link.matches(line.text)) {
+            continue;
         }
         if header.is_some() {
             error.rest = &lines[at + 1..];

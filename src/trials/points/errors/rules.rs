@@ -26,6 +26,7 @@ pub(super) struct Table {
     plain: Pattern,
     masks: Pattern,
     pub(super) chain: Pattern,
+    pub(super) wrapping: Pattern,
     pub(super) trailer: Pattern,
     pub(super) trailing_blocks: Vec<(String, String)>,
     pub(super) margin: Pattern,

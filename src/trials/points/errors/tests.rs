@@ -210,3 +210,21 @@ fn cut_or_wide_output_causes_no_panic() {
         Cause::Other
     );
 }
+
+#[test]
+fn bug_behind_a_failed_clean_up_or_beside_a_quoted_error_is_no_connection_error() {
+    let traceback = |error| {
+        format!(
+            "Traceback (most recent call last):\n  File \"a.py\", line 1, in f\n    f()\n{error}\n"
+        )
+    };
+    let chain = [
+        traceback("TypeError: 'NoneType' object is not subscriptable"),
+        traceback("ConnectionResetError: [Errno 104] Connection reset by peer"),
+    ];
+    let error =
+        find(&chain.join("During handling of the above exception, another exception occurred:\n"));
+    assert!(error.line.starts_with("TypeError"), "{error:?}");
+    let quoted = traceback("RuntimeError: balance is 0 (last error: Connection reset by peer)");
+    assert_eq!(find(&quoted).cause, Cause::Other);
+}

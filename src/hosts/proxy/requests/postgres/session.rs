@@ -10,7 +10,7 @@
 //!
 //! A CommandComplete proves no effect, because the Sync behind it may commit, or fail to. So a request gets its outcome
 //! from the transaction status in the next ReadyForQuery. Only if the client has not asked for one yet, as with a
-//! cursor, does the request end earlier. The Sync that then commits its write is a request of its own:
+//! cursor, does the request end earlier. The Sync that then commits it is a request of its own:
 //!
 //! ```text
 //! client:  Execute Flush            Sync
@@ -155,9 +155,9 @@ impl Seen {
 #[derive(Clone, Copy, PartialEq)]
 enum Unsynced {
     Nothing,
-    Write,
-    /// The client has asked for the answer to a write before its commit.
-    FlushedWrite,
+    Statement,
+    /// The client has asked for the answer to a statement before its commit.
+    Flushed,
     /// In a transaction block, a Sync commits nothing.
     Block,
 }
@@ -313,11 +313,11 @@ impl<T> Session<T> {
                 (b'S', name) => drop(self.statements.remove(name)),
                 (_, name) => drop(self.portals.remove(name)),
             },
-            b'H' if self.unsynced == Unsynced::Write => self.unsynced = Unsynced::FlushedWrite,
+            b'H' if self.unsynced == Unsynced::Statement => self.unsynced = Unsynced::Flushed,
             b'S' if !self.is_copying => {
                 let is_answered = self.waiting.is_empty() && self.finished.is_empty();
-                let is_request = self.unsynced == Unsynced::FlushedWrite
-                    || (self.unsynced == Unsynced::Write && is_answered);
+                let is_request = self.unsynced == Unsynced::Flushed
+                    || (self.unsynced == Unsynced::Statement && is_answered);
                 if self.unsynced != Unsynced::Block {
                     self.unsynced = Unsynced::Nothing;
                 }
@@ -338,7 +338,8 @@ impl<T> Session<T> {
             (_, Unsynced::Block) => Unsynced::Block,
             // A Query commits by itself.
             _ if kind != Kind::Execute => Unsynced::Nothing,
-            (_, Unsynced::Nothing) if statement.may_write() => Unsynced::Write,
+            // Even a plain `SELECT` can write, behind a view.
+            (_, Unsynced::Nothing) => Unsynced::Statement,
             (_, unsynced) => unsynced,
         };
     }

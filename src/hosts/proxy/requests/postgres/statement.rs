@@ -129,7 +129,13 @@ fn name_part(tokens: &[Token]) -> Option<Statement> {
     let calls_function = (1..tokens.len()).any(|at| is_unknown_call(tokens, at));
     if tokens[0].is("WITH") {
         let main = main_clause(tokens);
-        has_uncounted_writes = tokens[..main].last() == Some(&Token::Sign(b'('));
+        let count = |sign| {
+            tokens[..main]
+                .iter()
+                .filter(|it| **it == Token::Sign(sign))
+                .count()
+        };
+        has_uncounted_writes = count(b'(') > count(b')');
         tokens = &tokens[main..];
     }
     let first = tokens[0].text().to_uppercase();
@@ -190,7 +196,8 @@ fn name_part(tokens: &[Token]) -> Option<Statement> {
             || copies_in,
         overwrites: matches!(verb, "INSERT" | "UPDATE")
             && !(hides_writes || has("SELECT") || has("FROM"))
-            && sets_only_values(tokens),
+            && sets_only_values(tokens)
+            && (verb == "UPDATE" || carries_its_key(tokens)),
         // A temporary table belongs to the work of an application.
         changes_schema: is_schema_write && !has("TEMP") && !has("TEMPORARY"),
         is_conditional: is_schema_write && has("EXISTS"),
@@ -223,6 +230,20 @@ fn is_unknown_call(tokens: &[Token], at: usize) -> bool {
         None => name == word,
     };
     !is_no_call && (is_ours || !HARMLESS_CALLS.split_ascii_whitespace().any(is_harmless))
+}
+
+/// Whether an `INSERT` gives a value of the request to each column of its `ON CONFLICT`. Otherwise the server makes a
+/// new key each time.
+fn carries_its_key(tokens: &[Token]) -> bool {
+    let is_end = |it: &Token| it.is("VALUES") || it.is("CONFLICT") || it.is("DO");
+    let [columns, values, key, ..] = tokens.split(is_end).collect::<Vec<_>>()[..] else {
+        return false;
+    };
+    let is_made = |pair: &[Token]| {
+        pair[0].is("DEFAULT") || matches!(pair, [Token::Word(_), Token::Sign(b'(')])
+    };
+    let mut key = key.iter().filter(|it| matches!(it, Token::Word(_)));
+    !values.windows(2).any(is_made) && key.all(|column| columns.contains(column))
 }
 
 /// Whether there is a `SET`, and each of its columns gets a value of the request.
@@ -472,6 +493,8 @@ mod tests {
     fn only_a_clause_or_a_function_that_can_write_hides_writes() {
         for sql in [
             "with p as (insert into t values (1) returning n) select count(*) from p",
+            "with p as (with v as (select 5) insert into t table v returning n) table p",
+            "select to_ledger(5)",
             "call pay(5)",
             "select * from shop.pay($1)",
             "select 1; select pg_notify('a', 'b')",
@@ -496,8 +519,16 @@ mod tests {
         for (sql, overwrites) in [
             ("update t set a = $1::int, b = 'x' where id = 3", true),
             (
-                "insert into t values (1) on conflict (a) do update set b = excluded.b",
+                "insert into t (a, b) values (1, 2) on conflict (a) do update set b = excluded.b",
                 true,
+            ),
+            (
+                "insert into t (b) values (1) on conflict (a) do update set b = 1",
+                false,
+            ),
+            (
+                "insert into t (a) values (nextval('s')) on conflict (a) do update set b = 1",
+                false,
             ),
             ("update t set a = a + 1", false),
             ("update t set a = 1 + a", false),

@@ -81,7 +81,7 @@ fn commit_of_a_failed_transaction_takes_no_effect() {
 
 #[test]
 fn rollback_to_a_savepoint_keeps_earlier_writes() {
-    let script = ">Q begin; delete from t|\nC BEGIN|\nC DELETE 1|\nZ T\n>Q rollback to s|\nC ROLLBACK|\nZ T\n>Q end|\nC COMMIT|\nZ I";
+    let script = ">Q begin; delete from t; savepoint s|\nC BEGIN|\nC DELETE 1|\nC SAVEPOINT|\nZ T\n>Q rollback to s|\nC ROLLBACK|\nZ T\n>Q end|\nC COMMIT|\nZ I";
     assert_eq!(outcomes(script), [InTransaction, InTransaction, Committed]);
 }
 
@@ -185,7 +185,7 @@ fn write_that_no_tag_counts_may_have_committed() {
 }
 
 #[test]
-fn sync_is_a_request_only_if_it_commits_a_write_that_has_its_answer() {
+fn sync_is_a_request_only_if_it_commits_a_statement_that_has_its_answer() {
     let flushed = format!("{INSERT}\n>H\nC INSERT 0 1|\n>S");
     assert_eq!(
         play(&format!("{flushed}\nZ I"))[1],
@@ -205,10 +205,8 @@ fn sync_is_a_request_only_if_it_commits_a_write_that_has_its_answer() {
         outcomes(&format!(">Q begin|\nC BEGIN|\nZ T\n{flushed}\nZ T")).len(),
         2
     );
-    assert_eq!(
-        outcomes(">P |select 1|\n>B ||\n>E |\n>H\nC SELECT 1|\n>S\nZ I"),
-        [Executed]
-    );
+    let read = ">P |select 1|\n>B ||\n>E |\n>H\nC SELECT 1|\n>S\nZ I";
+    assert_eq!(outcomes(read), [Executed, Executed]);
 }
 
 #[test]
@@ -229,7 +227,7 @@ fn rollback_undoes_only_what_follows_its_own_savepoint() {
         ),
         (
             "savepoint a,insert,savepoint b,release b,rollback to savepoint A",
-            Executed,
+            InTransaction,
         ),
         ("savepoint a,insert,savepoint a,rollback to a", Committed),
     ] {
