@@ -40,6 +40,12 @@ impl Limits {
                 limits.doubts.push(format!("the command sent no request to {name} through the proxy; check where it takes that address from, or leave the server out"));
             }
         }
+        let ways = launch
+            .servers()
+            .map(|it| it.unchanged_ways(&launch.variables, &launch.environment));
+        limits.notes.extend(ways.into_iter().flatten().map(|name| {
+            format!("{name} leads to the same server without the proxy; if the command uses it, add --env {name}")
+        }));
         if !baseline.is_repeatable {
             limits.doubts.push("no two runs without faults took the same turns, so some may have met no fault; stop the client's pings and polls, or give it one connection at a time".to_owned());
         }

@@ -94,7 +94,7 @@ pub(crate) async fn play(
         ));
     }
     if result.succeeded() == 0 && result.count(Verdict::Passed) > 0 {
-        let doubt = "the command gave up at every point, so none of its checks saw the result of a fault; let the client or the test retry";
+        let doubt = "the command gave up at every point that was tried, so none of its checks saw the result of a fault; let the client or the test retry";
         result.limits.doubts.push(doubt.to_owned());
     }
     result

@@ -160,7 +160,7 @@ impl SweepResult {
         ];
         let counted = kinds.into_iter().filter_map(|(kind, words)| {
             let count = pending.values().filter(|need| **need == kind).count();
-            (count > 0).then(|| format!("{count} {words}"))
+            (count > 0).then(|| format_count(count, words, words))
         });
         let counted = counted.collect::<Vec<_>>().join(", ");
         let all = format_count(pending.len(), "point was", "points were");

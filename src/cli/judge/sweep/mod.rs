@@ -257,6 +257,7 @@ impl Sweep {
             }
         }
         command
+            .flag("allow-giving-up", self.allow_giving_up)
             .option("point", point)
             .then_command(&launch.mask_words(&self.command))
             .to_string()

@@ -56,7 +56,7 @@ impl Report<'_> {
             ),
             Verdict::Unknown => format!(
                 "UNKNOWN: the command succeeded at {succeeded} of {}",
-                points(all)
+                points(result.planned())
             ),
             Verdict::Failed => format!(
                 "FAILED: the command failed at {} of {}",
@@ -79,7 +79,17 @@ impl Report<'_> {
             true => "; the sweep was interrupted",
             false => "",
         };
-        format!("{what}{gave_up} ({requests}{seed}){interrupted}")
+        let untried = match result.left_out {
+            count @ 1.. if result.verdict() != Verdict::Passed => {
+                format!("; {} not tried", points(count))
+            }
+            _ => String::new(),
+        };
+        let warnings = match result.warnings.len() {
+            0 => String::new(),
+            count => format!("; {}", format_count(count, "warning", "warnings")),
+        };
+        format!("{what}{gave_up} ({requests}{seed}){untried}{warnings}{interrupted}")
     }
 
     fn heading(&self, kind: FailureKind) -> [String; 2] {

@@ -10,7 +10,7 @@ use crate::hosts::engines::{StartError, compose};
 
 #[derive(Clone, Default)]
 pub(crate) struct Environment {
-    own: BTreeMap<String, String>,
+    pub(super) own: BTreeMap<String, String>,
     /// What the files add.
     pub(crate) added: BTreeMap<String, String>,
     files: Vec<PathBuf>,

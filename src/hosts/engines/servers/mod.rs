@@ -131,6 +131,28 @@ impl Servers {
         variables
     }
 
+    /// Returns the variables that hold the address of a server, and reach the command unchanged.
+    pub(crate) fn unchanged_ways(
+        &self,
+        named: &[String],
+        environment: &Environment,
+    ) -> Vec<String> {
+        let is_way = |value: &str| {
+            let other = Address::parse(value, &|_| None)
+                .ok()
+                .filter(|it| it.is_loopback());
+            let mut own = self.all.iter().map(|server| &server.address);
+            other.is_some_and(|other| own.any(|it| it.is_loopback() && it.port == other.port))
+        };
+        let replaced = Vec::from_iter(named.iter().map(|name| (name.clone(), "0".to_owned())));
+        let all = environment
+            .added_with(&replaced)
+            .into_iter()
+            .chain(environment.own.clone());
+        let ways = all.filter(|(name, value)| !named.contains(name) && is_way(value));
+        ways.map(|(name, _)| name).collect()
+    }
+
     /// Lets later clusters pass encryption where the latest one has met a refusal. Returns whether that is anywhere.
     pub(crate) fn accept_refusals(&self) -> bool {
         let is_new = |server: &&Server| {
