@@ -10,6 +10,7 @@
 //! | `event` | events that nodes and clusters report, and their description |
 //! | `shell` | builds the commands that hints suggest, and quotes them |
 //! | `secrets` | masks passwords |
+//! | `glob` | matches names against patterns with `*` |
 //! | `template` | fills in variables |
 //! | `text` | escapes text for terminals; formats numbers and lists |
 //! | `types` | node ids, terms, log positions, modes, configuration |
@@ -19,6 +20,7 @@
 //! | `mutants` | deliberate bugs for testing the tests |
 
 pub mod event;
+pub(crate) mod glob;
 pub mod mutants;
 pub(crate) mod own_connections;
 pub mod rng;

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
 
-use tokio::sync::watch;
+use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::base::sync::Mutex;
 use crate::base::task;
@@ -45,6 +45,7 @@ struct State {
     triggers: Vec<Armed>,
     last_number: u32,
     log: Option<Vec<LoggedRequest>>,
+    follower: Option<mpsc::UnboundedSender<Passage>>,
     last_connection_with_turns: u64,
     connections: BTreeMap<String, u64>,
     unwatched: Unwatched,
@@ -110,6 +111,16 @@ impl LoggedRequest {
         let number = self.effect.transaction?;
         Some((self.request.node.as_str(), self.connection, number))
     }
+}
+
+/// A request or its answer, which waits in the proxy until this value is dropped.
+#[derive(Debug)]
+pub(crate) struct Passage {
+    pub(crate) moment: Moment,
+    /// Its position in the log.
+    pub(crate) position: usize,
+    pub(crate) logged: LoggedRequest,
+    _go_on: oneshot::Sender<()>,
 }
 
 /// What the client gets in place of an answer.
@@ -260,6 +271,14 @@ impl RequestWatch {
             (state.log, state.unwatched) = (Some(Vec::new()), Unwatched::default());
             state.last_connection_with_turns = 0;
         });
+    }
+
+    /// Begins the log, and stops each request at each of its moments. Once the receiver is dropped, all pass freely.
+    pub(crate) fn follow(&self) -> mpsc::UnboundedReceiver<Passage> {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        self.state.lock().follower = Some(sender);
+        self.begin_log();
+        receiver
     }
 
     /// Whether the numbers of turns matter now, which is worth a delay of each answer.
@@ -565,10 +584,29 @@ impl WatchedRequest {
             .watch
             .inject(self.count(moment, request, details), request)
             .await;
+        if let Some(released) = self.show_to_follower(moment) {
+            let _ = released.await;
+        }
         interruption.map_or(Ok(()), |interruption| {
             self.interruption.send_replace(Some(interruption));
             Err(interruption)
         })
+    }
+
+    fn show_to_follower(&self, moment: Moment) -> Option<oneshot::Receiver<()>> {
+        let (state, position) = (self.watch.state.lock(), self.log_position?);
+        let follower = state.follower.as_ref().filter(|it| !it.is_closed())?;
+        let (_go_on, released) = oneshot::channel();
+        let logged = state.log.as_ref()?.get(position)?.clone();
+        follower
+            .send(Passage {
+                moment,
+                position,
+                logged,
+                _go_on,
+            })
+            .ok()?;
+        Some(released)
     }
 
     /// Returns the triggers that fire.

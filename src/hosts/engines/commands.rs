@@ -23,7 +23,20 @@ pub(super) struct Prepared(Arc<Mutex<BTreeMap<String, PreparedDirectory>>>);
 
 struct PreparedDirectory {
     path: PathBuf,
-    _guardian: Arc<Guardian>,
+    /// `None` if the directory belongs to a cluster.
+    _guardian: Option<Arc<Guardian>>,
+}
+
+impl Prepared {
+    pub(super) fn of(process: &str, path: PathBuf) -> Prepared {
+        let directory = PreparedDirectory {
+            path,
+            _guardian: None,
+        };
+        Prepared(Arc::new(Mutex::new(
+            [(process.to_owned(), directory)].into(),
+        )))
+    }
 }
 
 impl std::fmt::Debug for Prepared {
@@ -53,6 +66,10 @@ impl NodeProcesses {
             )
             .await?;
         }
+        // The copy of another node has brought that node's mark.
+        if directory.join(&mark).exists() {
+            return Ok(());
+        }
         self.mark(&directory.join(mark))
     }
 
@@ -70,7 +87,7 @@ impl NodeProcesses {
             create_directory(&path, user)?;
             Ok(PreparedDirectory {
                 path,
-                _guardian: guardian,
+                _guardian: Some(guardian),
             })
         };
         let prepared =

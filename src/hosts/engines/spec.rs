@@ -11,6 +11,7 @@ use std::time::Duration;
 use crate::base::event::event_text::Lang;
 use crate::base::template;
 use crate::base::text::cut;
+use crate::hosts::client::contents::DatabaseKind;
 use crate::hosts::client::store::routes::Routes;
 use crate::hosts::engines::commands::Prepared;
 use crate::hosts::engines::recipe::{Client, ProcessRecipe, Recipe, SETTINGS};
@@ -86,6 +87,30 @@ impl EngineSpec {
             })?;
         }
         Ok(spec)
+    }
+
+    /// If this is the built-in recipe of PostgreSQL or Redis, reduces it to one server that only its users write to.
+    pub(crate) fn make_plain_database(&mut self) -> Option<DatabaseKind> {
+        built_in(&self.recipe.name).filter(|text| *text == self.text)?;
+        let kind = match &*self.recipe.name {
+            "postgres" => DatabaseKind::Postgres,
+            "redis" | "valkey" => DatabaseKind::Redis,
+            _ => return None,
+        };
+        if kind == DatabaseKind::Postgres {
+            self.set("autovacuum=off")
+                .expect("the recipe takes any setting");
+        }
+        // Without a client there are no probes.
+        (self.recipe.client, self.recipe.nodes) = (None, Some(1));
+        self.recipe.processes.truncate(1);
+        self.recipe.show_ports.clear();
+        Some(kind)
+    }
+
+    /// Lets later nodes begin with a copy of `directory`, in place of the result of `prepare-once`.
+    pub(crate) fn prepare_from(&mut self, directory: PathBuf) {
+        self.prepared = Prepared::of(&self.recipe.processes[0].name, directory);
     }
 
     /// Returns the number of nodes without `--nodes`.

@@ -6,6 +6,7 @@
 
 mod bypass;
 mod front;
+mod gate;
 mod http;
 mod leaks;
 mod link;
@@ -32,6 +33,7 @@ use crate::model::recording::Recorder;
 
 pub(crate) use front::Front;
 pub(crate) use front::Senders;
+pub(crate) use gate::Gate;
 pub(crate) use requests::Postgres;
 use sender::Sender;
 

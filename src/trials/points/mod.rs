@@ -6,6 +6,7 @@
 //! [`errors`] finds in the output of a failed run the line that states its error.
 
 pub(crate) mod attempt;
+pub(crate) mod command;
 pub(crate) mod data;
 pub(crate) mod errors;
 pub(crate) mod point;

@@ -42,10 +42,7 @@ pub(crate) struct StoreFacts {
 impl Run {
     /// Tells in one line how the command has failed.
     pub(crate) fn failure(&self) -> String {
-        match &*self.error.line {
-            "" => self.ending.to_string(),
-            line => format!("{} after {line:?}", self.ending),
-        }
+        self.ending.with_line(&self.error.line)
     }
 }
 
@@ -56,6 +53,14 @@ pub(crate) enum Ending {
 }
 
 impl Ending {
+    /// Adds the line in which the command has stated its error.
+    pub(crate) fn with_line(self, line: &str) -> String {
+        match line {
+            "" => self.to_string(),
+            line => format!("{self} after {line:?}"),
+        }
+    }
+
     pub(crate) fn is_success(self) -> bool {
         matches!(self, Ending::Exited(status) if status.success())
     }
@@ -81,6 +86,6 @@ impl fmt::Display for Ending {
 pub(crate) type RunError = StartError;
 
 /// Formats the last lines of a command for the end of a message.
-pub(super) fn indented(lines: &[String]) -> String {
+pub(crate) fn indented(lines: &[String]) -> String {
     lines.iter().map(|line| format!("\n    {line}")).collect()
 }

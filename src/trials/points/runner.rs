@@ -9,10 +9,9 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::Lang;
-use crate::base::types::NodeId;
 use crate::hosts::engines::{Servers, StartError};
 use crate::hosts::launch::Launch;
-use crate::hosts::process::{Guardian, OutputLog, WaitsForTerminal, describe_exit};
+use crate::hosts::process::Guardian;
 use crate::model::engine::{Caller, EngineError};
 use crate::model::recording::Recorder;
 use crate::model::wire::triggers::Trigger;
@@ -21,22 +20,17 @@ use crate::trials::harness::temporary_cluster::{
     BOOT_TIMEOUT, Booting, TemporaryCluster, poll_interval,
 };
 use crate::trials::points::attempt::ATTEMPTS_WITH_TURNS;
+use crate::trials::points::command::Running;
 use crate::trials::points::data::RunData;
-use crate::trials::points::errors::{Cause, StatedError};
-use crate::trials::points::run::{Ending, Run, RunError, StoreFacts, indented};
-use crate::trials::points::schedule::Budget;
+use crate::trials::points::errors::StatedError;
+use crate::trials::points::run::{Run, RunError, StoreFacts};
+use crate::trials::points::schedule::{Budget, MIN_LIMIT};
 use crate::trials::points::traffic::{confirm_turns, has_turns};
 
 /// How long the proxy may need for the last bytes of a command that has ended.
 const DRAIN_TIME: Duration = Duration::from_millis(200);
-const BASELINE_LIMIT: Duration = Duration::from_secs(600);
-const MIN_LIMIT: Duration = Duration::from_secs(30);
 const MIN_ABSENCE: Duration = Duration::from_secs(2);
 const RECORDING_BYTES: usize = 8 << 20;
-/// How many of the command's lines a report has: for a sweep, and for one point.
-const OUTPUT_LINES: (usize, usize) = (12, 200);
-/// So much of its last output is searched for its error.
-const OUTPUT_BYTES: usize = 2 << 20;
 
 /// Returns a command of the user as a client of a cluster.
 pub(crate) type ClientOf<'a> = Box<dyn Fn(&TemporaryCluster) -> Command + 'a>;
@@ -134,15 +128,12 @@ impl<'a> Runner<'a> {
         }))
     }
 
-    /// Limits a command whose usual time is not yet known. One that outlasts the budget would leave no time for a point.
-    fn first_limit(&self) -> Duration {
-        let budget = self.setup.budget.limit.unwrap_or(BASELINE_LIMIT);
-        budget.clamp(MIN_LIMIT, BASELINE_LIMIT)
-    }
-
     /// Fails unless the command succeeds. `earlier` such runs have succeeded.
     async fn run_without_faults(&self, earlier: usize) -> Result<Option<Run>, RunError> {
-        let limit = self.setup.timeout.unwrap_or(self.first_limit());
+        let limit = self
+            .setup
+            .timeout
+            .unwrap_or(self.setup.budget.first_limit());
         let mut run = self.run(None, limit).await;
         while !matches!(&run, Ok(Some(run)) if run.ending.is_success())
             && self
@@ -195,46 +186,16 @@ impl<'a> Runner<'a> {
         run.transpose()
     }
 
-    async fn error_in(&self, output: &OutputLog, source: &NodeId) -> StatedError {
-        // A report would show a tab as an escape.
-        let mask = |line: &String| self.setup.launch.mask(&line.replace('\t', " "));
-        let lines = output.last_lines(source, "", usize::MAX).await;
-        let lines: Vec<String> = lines.iter().map(mask).collect();
-        let mut error = StatedError::find(&lines, OUTPUT_LINES.0);
-        if output.has_dropped() {
-            // The lost lines may have had a failed assertion.
-            error.cause = error.cause.min(Cause::Unrecognized);
-        }
-        let last = &lines[lines.len().saturating_sub(OUTPUT_LINES.1)..];
-        if self.setup.is_one_point && last.iter().any(|line| line.contains(&error.line)) {
-            error.excerpt = last.to_vec();
-        }
-        error
-    }
-
     async fn run_before(&self, cluster: &TemporaryCluster) -> Result<(), RunError> {
-        let Some(command) = self.setup.before.as_ref().map(|before| before(cluster)) else {
+        let Some(before) = &self.setup.before else {
             return Ok(());
         };
-        let cannot_start = |error| RunError::system("cannot run --before", &error);
-        let mut process = self.guardian.spawn(command).map_err(cannot_start)?;
-        let (output, source) = (OutputLog::with_limit(OUTPUT_BYTES), NodeId::nth(1));
-        output.capture(&source, "", &mut process);
-        let ended = timeout(self.first_limit(), process.program_exited_unattended()).await;
-        process.kill().await;
-        let what = match ended {
-            Ok(Ok(status)) if status.success() => return Ok(()),
-            Ok(Ok(status)) => describe_exit(status),
-            Ok(Err(waits)) => return Err(needs_terminal("the command of --before", &waits)),
-            Err(_) => format!(
-                "did not end within {}",
-                humantime::format_duration(self.first_limit())
-            ),
-        };
-        let lines = self.error_in(&output, &source).await.excerpt;
-        let message = format!("the command of --before {what}{}", indented(&lines));
+        let running = Running::start(&self.guardian, before(cluster), "the command of --before")?;
+        let (limit, mask) = (self.setup.budget.first_limit(), |line: &str| {
+            self.setup.launch.mask(line)
+        });
         let hint = "it must succeed whatever the run before it has left";
-        Err(RunError::new("before-failed", message, Some(hint)))
+        running.succeed(limit, &mask, "before-failed", hint).await
     }
 
     async fn run_on(
@@ -257,17 +218,10 @@ impl<'a> Runner<'a> {
         core.net.requests().begin_log();
         let command = (self.setup.command)(cluster);
         let began = Instant::now();
-        let process = self.guardian.spawn(command);
-        let mut process =
-            process.map_err(|error| RunError::system("cannot run the command", &error))?;
-        let (output, source) = (OutputLog::with_limit(OUTPUT_BYTES), NodeId::nth(1));
-        output.capture(&source, "", &mut process);
-        let ending = timeout(limit, process.program_exited_unattended())
-            .await
-            .map_or(Ok(Ending::TimedOut(limit)), |it| it.map(Ending::Exited));
+        let running = Running::start(&self.guardian, command, "the command")?;
+        let ending = running.ending(limit).await?;
         let (took, ended_at) = (began.elapsed(), SystemTime::now());
-        process.kill().await;
-        let ending = ending.map_err(|waits| needs_terminal("the command", &waits))?;
+        running.process.kill().await;
         let ours = || {
             let mut triggers = core.net.requests().triggers().into_iter();
             triggers.find(|state| armed.as_ref().is_some_and(|armed| armed.name == state.name))
@@ -301,7 +255,14 @@ impl<'a> Runner<'a> {
             ended_at,
             error: match ending.is_success() {
                 true => StatedError::find(&[], 0),
-                false => self.error_in(&output, &source).await,
+                false => {
+                    running
+                        .error(
+                            &|line| self.setup.launch.mask(line),
+                            self.setup.is_one_point,
+                        )
+                        .await
+                }
             },
             recording: cluster
                 .recording(trigger.is_some() && !ending.is_success())
@@ -311,14 +272,6 @@ impl<'a> Runner<'a> {
             took,
         })
     }
-}
-
-fn needs_terminal(command: &str, waits: &WaitsForTerminal) -> RunError {
-    RunError::failed(
-        "needs-terminal",
-        format!("{command} {waits}"),
-        WaitsForTerminal::HINT,
-    )
 }
 
 fn store_facts(cluster: &TemporaryCluster) -> StoreFacts {

@@ -7,10 +7,13 @@ use std::time::{Duration, Instant};
 use futures_util::{StreamExt, stream};
 
 use crate::hosts::launch::{Launch, Nodes};
-use crate::trials::points::point::Point;
 
 /// Runs on the built-in store, or on one node of PostgreSQL, mostly wait for timeouts.
-const JOBS_PER_CORE: usize = 4;
+pub(crate) const JOBS_PER_CORE: usize = 4;
+pub(crate) const DEFAULT_BUDGET: Duration = Duration::from_secs(8 * 60);
+/// The least time that a run may take, and the most for one whose usual time is not yet known.
+pub(crate) const MIN_LIMIT: Duration = Duration::from_secs(30);
+const MAX_FIRST_LIMIT: Duration = Duration::from_secs(600);
 
 /// Shows how far a trial has come.
 pub(crate) trait Progress {
@@ -32,6 +35,13 @@ impl Budget {
     pub(crate) fn begin(limit: Option<Duration>) -> Budget {
         let began = Instant::now();
         Budget { limit, began }
+    }
+
+    /// Limits a command whose usual time is not yet known. One that outlasts the budget would leave no time for a point.
+    pub(crate) fn first_limit(self) -> Duration {
+        self.limit
+            .unwrap_or(MAX_FIRST_LIMIT)
+            .clamp(MIN_LIMIT, MAX_FIRST_LIMIT)
     }
 
     pub(crate) fn is_spent(self) -> bool {
@@ -56,11 +66,11 @@ pub(crate) fn default_jobs(launch: &Launch) -> usize {
 
 impl Schedule {
     /// `try_point` returns a summary of all points so far. After a `Break`, only the points that already run go on.
-    pub(crate) async fn play(
+    pub(crate) async fn play<P: Copy + ToString>(
         &self,
-        points: &[Point],
+        points: &[P],
         progress: &dyn Progress,
-        try_point: impl AsyncFn(Point) -> ControlFlow<(), String>,
+        try_point: impl AsyncFn(P) -> ControlFlow<(), String>,
     ) {
         let is_over = Cell::new(false);
         let points = points

@@ -11,9 +11,8 @@ use crate::model::wire::triggers::{Moment, RequestFault, Trigger};
 use crate::trials::points::point::{self, Point};
 use crate::trials::points::run::RunError;
 use crate::trials::points::runner::Baseline;
+use crate::trials::points::schedule::DEFAULT_BUDGET;
 use crate::trials::points::shapes;
-
-const DEFAULT_BUDGET: Duration = Duration::from_secs(8 * 60);
 
 /// Which points the user asks for. An empty list allows all.
 pub(crate) struct Wanted<'a> {

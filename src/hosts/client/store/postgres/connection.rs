@@ -22,13 +22,18 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_MESSAGE_BYTES: usize = 32 << 20;
 /// Version 3.0, and the parameters of the session.
-const STARTUP: &[u8] =
-    b"\0\x03\0\0user\0postgres\0application_name\0cluster\0client_encoding\0UTF8\0\0";
+const STARTUP: &str =
+    "\0\x03\0\0user\0postgres\0application_name\0cluster\0client_encoding\0UTF8\0";
+/// With these, a value has the same text whatever a user has set for the database.
+const FIXED_FORMS: &str =
+    "search_path\0public\0TimeZone\0UTC\0DateStyle\0ISO\0jit\0off\0statement_timeout\x000\0";
 
 /// The columns of each row as text; `None` for null.
-pub(super) type Rows = Vec<Vec<Option<String>>>;
+pub(crate) type Rows = Vec<Vec<Option<String>>>;
 
-pub(super) enum Failure {
+type TakeRow<'a> = &'a mut (dyn FnMut(Vec<Option<String>>) + Send);
+
+pub(crate) enum Failure {
     /// The statement was rolled back. Holds the SQLSTATE and the message.
     Refused(String, String),
     Other(RequestError),
@@ -45,8 +50,9 @@ impl From<Failure> for RequestError {
     }
 }
 
-pub(super) struct Pool {
+pub(crate) struct Pool {
     address: String,
+    startup: String,
     idle: Mutex<Vec<Connection>>,
 }
 
@@ -65,15 +71,38 @@ fn field(body: &[u8], letter: u8) -> String {
 }
 
 impl Pool {
-    pub(super) fn new(address: String) -> Pool {
-        let idle = Mutex::default();
-        Pool { address, idle }
+    pub(crate) fn new(address: String) -> Pool {
+        let (idle, startup) = (Mutex::default(), format!("{STARTUP}\0"));
+        Pool {
+            address,
+            startup,
+            idle,
+        }
+    }
+
+    pub(crate) fn of_database(address: String, name: &str) -> Pool {
+        Pool {
+            startup: format!("{STARTUP}{FIXED_FORMS}database\0{name}\0\0"),
+            ..Pool::new(address)
+        }
     }
 
     /// Sends one statement once, in autocommit.
-    pub(super) async fn query(&self, sql: &str, parameters: &[&[u8]]) -> Result<Rows, Failure> {
+    pub(crate) async fn query(&self, sql: &str, parameters: &[&[u8]]) -> Result<Rows, Failure> {
+        let mut rows = Rows::new();
+        self.for_each_row(sql, parameters, &mut |row| rows.push(row))
+            .await?;
+        Ok(rows)
+    }
+
+    pub(crate) async fn for_each_row(
+        &self,
+        sql: &str,
+        parameters: &[&[u8]],
+        take: TakeRow<'_>,
+    ) -> Result<(), Failure> {
         let mut connection = self.take().await.map_err(Failure::Other)?;
-        let why = match timeout(ANSWER_TIMEOUT, connection.query(sql, parameters)).await {
+        let why = match timeout(ANSWER_TIMEOUT, connection.query(sql, parameters, take)).await {
             Ok(Ok(answer)) => {
                 let mut idle = self.idle.lock();
                 if idle.len() < MAX_IDLE {
@@ -92,7 +121,11 @@ impl Pool {
         {
             return Ok(open);
         }
-        let connected = timeout(CONNECT_TIMEOUT, Connection::open(&self.address)).await;
+        let connected = timeout(
+            CONNECT_TIMEOUT,
+            Connection::open(&self.address, &self.startup),
+        )
+        .await;
         connected
             .unwrap_or_else(|late| Err(late.into()))
             .map_err(|error| match error.kind() {
@@ -103,10 +136,10 @@ impl Pool {
 }
 
 impl Connection {
-    async fn open(address: &str) -> io::Result<Connection> {
+    async fn open(address: &str, startup: &str) -> io::Result<Connection> {
         let mut stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
-        stream.write_all(&message(b"", STARTUP)).await?;
+        stream.write_all(&message(b"", startup.as_bytes())).await?;
         let mut connection = Connection(BufReader::new(stream));
         loop {
             match connection.read().await? {
@@ -137,7 +170,8 @@ impl Connection {
         &mut self,
         sql: &str,
         parameters: &[&[u8]],
-    ) -> io::Result<Result<Rows, Failure>> {
+        take: TakeRow<'_>,
+    ) -> io::Result<Result<(), Failure>> {
         let mut bind = [&[0, 0, 0, 0][..], &(parameters.len() as u16).to_be_bytes()].concat();
         for parameter in parameters {
             bind.extend(
@@ -156,10 +190,10 @@ impl Connection {
             message(b"S", b""),
         ];
         self.0.write_all(&messages.concat()).await?;
-        let (mut rows, mut failure) = (Rows::new(), None);
+        let mut failure = None;
         loop {
             match self.read().await? {
-                (b'D', body) => rows.push(columns(&body).ok_or(io::ErrorKind::InvalidData)?),
+                (b'D', body) => take(columns(&body).ok_or(io::ErrorKind::InvalidData)?),
                 (b'E', body) => {
                     failure = Some(Failure::Refused(field(&body, b'C'), field(&body, b'M')))
                 }
@@ -169,7 +203,7 @@ impl Connection {
                         &body, b'M',
                     ))));
                 }
-                (b'Z', _) => return Ok(failure.map_or(Ok(rows), Err)),
+                (b'Z', _) => return Ok(failure.map_or(Ok(()), Err)),
                 _ => {}
             }
         }

@@ -3,7 +3,7 @@
 //! The keys are rows of `cluster.kv`. The first write creates that table, so a database that only the user's tests use
 //! stays empty. As in Redis, the version of a key is a hash of its value.
 
-mod connection;
+pub(in crate::hosts::client) mod connection;
 
 use std::sync::Arc;
 

@@ -20,36 +20,36 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Callers usually give up much earlier.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(super) struct Pool {
+pub(crate) struct Pool {
     address: String,
     idle: Mutex<Vec<Connection>>,
 }
 
 /// Serves one caller. A caller that gives up drops it, so a late reply reaches no other request.
-pub(super) struct Connection(TcpStream);
+pub(crate) struct Connection(TcpStream);
 
 impl Pool {
-    pub(super) fn new(address: String) -> Pool {
+    pub(crate) fn new(address: String) -> Pool {
         let idle = Mutex::default();
         Pool { address, idle }
     }
 
     /// Sends `commands` once, and returns a reply to each. A reply may be an error.
-    pub(super) async fn send_all(&self, commands: &[Cmd]) -> Result<Vec<Reply>, RequestError> {
+    pub(crate) async fn send_all(&self, commands: &[Cmd]) -> Result<Vec<Reply>, RequestError> {
         let mut connection = self.take().await?;
         let replies = connection.send_all(commands).await?;
         self.release(connection);
         Ok(replies)
     }
 
-    pub(super) async fn send<const N: usize>(
+    pub(crate) async fn send<const N: usize>(
         &self,
         commands: [Cmd; N],
     ) -> Result<[Reply; N], RequestError> {
         self.send_all(&commands).await.map(into_array)
     }
 
-    pub(super) async fn take(&self) -> Result<Connection, RequestError> {
+    pub(crate) async fn take(&self) -> Result<Connection, RequestError> {
         if let Some(open) = std::iter::from_fn(|| self.idle.lock().pop()).find(Connection::is_open)
         {
             return Ok(open);
@@ -61,7 +61,7 @@ impl Pool {
     }
 
     /// Takes back a connection on which every command has its reply.
-    pub(super) fn release(&self, connection: Connection) {
+    pub(crate) fn release(&self, connection: Connection) {
         let mut idle = self.idle.lock();
         if idle.len() < MAX_IDLE {
             idle.push(connection);
@@ -76,14 +76,14 @@ impl Pool {
 }
 
 impl Connection {
-    pub(super) async fn send<const N: usize>(
+    pub(crate) async fn send<const N: usize>(
         &mut self,
         commands: [Cmd; N],
     ) -> Result<[Reply; N], RequestError> {
         self.send_all(&commands).await.map(into_array)
     }
 
-    pub(super) async fn send_all(&mut self, commands: &[Cmd]) -> Result<Vec<Reply>, RequestError> {
+    pub(crate) async fn send_all(&mut self, commands: &[Cmd]) -> Result<Vec<Reply>, RequestError> {
         let why = match timeout(REPLY_TIMEOUT, self.exchange(commands)).await {
             Ok(Ok(replies)) => return Ok(replies),
             Ok(Err(error)) if error.is_io_error() => "the connection broke before an answer came",

@@ -2,7 +2,7 @@
 //!
 //! Redis keeps no versions, so the version of a key is a hash of its value.
 
-mod connection;
+pub(in crate::hosts::client) mod connection;
 mod digest;
 mod probe;
 mod scan;

@@ -1,0 +1,113 @@
+//! Runs a command of the user in the background, and keeps its output for the case that it fails.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::process::Command;
+use tokio::time::timeout;
+
+use crate::base::types::NodeId;
+use crate::hosts::process::{Guardian, OutputLog, Process, WaitsForTerminal, describe_exit};
+use crate::trials::points::errors::{Cause, StatedError};
+use crate::trials::points::run::{Ending, RunError, indented};
+
+/// How many of the command's lines a report has: for a whole trial, and for one point.
+const OUTPUT_LINES: (usize, usize) = (12, 200);
+/// So much of its last output is searched for its error.
+const OUTPUT_BYTES: usize = 2 << 20;
+
+/// Returns a line without the user's secrets.
+pub(crate) type Mask<'a> = &'a dyn Fn(&str) -> String;
+
+pub(crate) struct Running {
+    pub(crate) process: Process,
+    output: OutputLog,
+    /// Names the command in errors.
+    name: &'static str,
+}
+
+impl Running {
+    pub(crate) fn start(
+        guardian: &Arc<Guardian>,
+        command: Command,
+        name: &'static str,
+    ) -> Result<Running, RunError> {
+        let cannot_start = |error| RunError::system(&format!("cannot run {name}"), &error);
+        Ok(Running::of(
+            guardian.spawn(command).map_err(cannot_start)?,
+            name,
+        ))
+    }
+
+    /// Keeps the outputs that the caller has not taken.
+    pub(crate) fn of(mut process: Process, name: &'static str) -> Running {
+        let output = OutputLog::with_limit(OUTPUT_BYTES);
+        output.capture(&NodeId::nth(1), "", &mut process);
+        Running {
+            process,
+            output,
+            name,
+        }
+    }
+
+    /// Waits for the end of the command, or for `limit`. The caller then kills what remains.
+    pub(crate) async fn ending(&self, limit: Duration) -> Result<Ending, RunError> {
+        match timeout(limit, self.process.program_exited_unattended()).await {
+            Ok(Ok(status)) => Ok(Ending::Exited(status)),
+            Ok(Err(waits)) => {
+                self.process.kill().await;
+                let message = format!("{} {waits}", self.name);
+                Err(RunError::failed(
+                    "needs-terminal",
+                    message,
+                    WaitsForTerminal::HINT,
+                ))
+            }
+            Err(_) => Ok(Ending::TimedOut(limit)),
+        }
+    }
+
+    pub(crate) async fn error(&self, mask: Mask<'_>, is_one_point: bool) -> StatedError {
+        let lines = self
+            .output
+            .last_lines(&NodeId::nth(1), "", usize::MAX)
+            .await;
+        // A report would show a tab as an escape.
+        let lines = Vec::from_iter(lines.iter().map(|line| mask(&line.replace('\t', " "))));
+        let mut error = StatedError::find(&lines, OUTPUT_LINES.0);
+        if self.output.has_dropped() {
+            // The lost lines may have had a failed assertion.
+            error.cause = error.cause.min(Cause::Unrecognized);
+        }
+        let last = &lines[lines.len().saturating_sub(OUTPUT_LINES.1)..];
+        if is_one_point && last.iter().any(|line| line.contains(&error.line)) {
+            error.excerpt = last.to_vec();
+        }
+        error
+    }
+
+    /// Runs a helper such as `--before` to its end. A failure is an error with this `code` and this `hint`.
+    pub(crate) async fn succeed(
+        &self,
+        limit: Duration,
+        mask: Mask<'_>,
+        code: &'static str,
+        hint: &str,
+    ) -> Result<(), RunError> {
+        let ending = self.ending(limit).await?;
+        self.process.kill().await;
+        let what = match ending {
+            Ending::Exited(status) if status.success() => return Ok(()),
+            Ending::Exited(status) => describe_exit(status),
+            Ending::TimedOut(limit) => {
+                format!("did not end within {}", humantime::format_duration(limit))
+            }
+        };
+        let lines = indented(&self.error(mask, false).await.excerpt);
+        Err(RunError::new(
+            code,
+            format!("{} {what}{lines}", self.name),
+            Some(hint),
+        ))
+    }
+}
