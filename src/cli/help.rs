@@ -41,7 +41,16 @@ const GROUPS: [(&str, &[&str]); 5] = [
     ),
     (
         "Judge what happened",
-        &["lost", "chaos", "sweep", "run", "compare", "check", "sim"],
+        &[
+            "lost",
+            "chaos",
+            "crashtest",
+            "sweep",
+            "run",
+            "compare",
+            "check",
+            "sim",
+        ],
     ),
     (
         "Learn",

@@ -7,7 +7,7 @@
 //! | `help` | arranges `cluster --help` |
 //! | `aliases` | replaces the second names of nodes in a command line |
 //! | `learn` | `manual`, `exercise`, `init`, `grade`, `completions` |
-//! | `judge` | `lost`, `chaos`, `sweep`, `run`, `compare`, `check`, `sim` |
+//! | `judge` | `lost`, `chaos`, `crashtest`, `sweep`, `run`, `compare`, `check`, `sim` |
 //! | `faults` | `kill`, `partition`, `trigger`, `heal` and the other faults |
 //! | `data` | `put`, `get`, `delete`, `keys`, `export`, `import` |
 //! | `run` | `up`, `down`, `status`, `watch` and the other commands for a cluster as a whole |
@@ -31,7 +31,7 @@ use clap_complete::CompleteEnv;
 
 use crate::cli::data::{dump, kv};
 use crate::cli::faults::{inject, kill, trigger};
-use crate::cli::judge::{chaos, check, compare, lost, sim, sweep};
+use crate::cli::judge::{chaos, check, compare, crashtest, lost, sim, sweep};
 use crate::cli::learn::{completions, exercise, grade, init, manual};
 use crate::cli::run::{
     attach, detach, down, engines, ls, members, node, open, save, status, up, up_command, wait,
@@ -97,6 +97,7 @@ enum Command {
     Transfer(members::Transfer),
     Lost(lost::Lost),
     Chaos(chaos::Chaos),
+    Crashtest(crashtest::Crashtest),
     Sweep(sweep::Sweep),
     Run(judge::run::Run),
     Compare(compare::Compare),
@@ -213,6 +214,7 @@ fn run(cli: &Cli) -> Result<(), CliError> {
         Command::Transfer(transfer) => block_on(Box::pin(members::transfer(transfer, global))),
         Command::Lost(lost) => block_on(Box::pin(lost::run(lost, global))),
         Command::Chaos(chaos) => serve(Box::pin(chaos::run(chaos, global))),
+        Command::Crashtest(args) => serve(Box::pin(crashtest::run(args, global))),
         Command::Sweep(args) => serve(Box::pin(sweep::run(args, global))),
         Command::Run(args) => serve(Box::pin(judge::run::run(args, global))),
         Command::Compare(args) => serve(Box::pin(compare::run(args, global))),

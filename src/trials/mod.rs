@@ -4,6 +4,7 @@
 //!
 //! | module | contents |
 //! |---|---|
+//! | `crashtest` | kills or doubles a user's command at each write, and compares the data that it leaves |
 //! | `sweep` | judges how a user's client behaves after each fault at each moment of each request |
 //! | `points` | runs a command on a cluster with one fault in each run; chooses the points, and keeps the budget |
 //! | `grade` | plays checks on a student's node side by side, and explains their failures |
@@ -15,6 +16,7 @@
 
 pub mod chaos;
 pub mod compare;
+pub(crate) mod crashtest;
 pub(crate) mod grade;
 pub mod harness;
 pub(crate) mod hunt;

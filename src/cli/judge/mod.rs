@@ -3,6 +3,7 @@
 pub(super) mod chaos;
 pub(super) mod check;
 pub(super) mod compare;
+pub(super) mod crashtest;
 pub(super) mod lost;
 pub(super) mod run;
 pub(super) mod sim;

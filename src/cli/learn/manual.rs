@@ -28,8 +28,8 @@ macro_rules! pages {
 /// Each topic and its text, in the order of the list.
 const PAGES: &[(&str, &str)] = pages![
     "glossary" "commands" "exercises" "modes" "compare" "sites" "disk" "faults" "chaos" "hunt" "scenarios" "recordings"
-    "student" "compose" "routes" "grade" "sweep" "servers" "engines" "postgres" "recipes" "proxy" "attach" "export" "check"
-    "sim" "api" "control" "speed" "evidence"
+    "student" "compose" "routes" "grade" "crashtest" "sweep" "servers" "engines" "postgres" "recipes" "proxy" "attach" "export"
+    "check" "sim" "api" "control" "speed" "evidence"
 ];
 
 /// Runs the example in Rust as a test.

@@ -22,6 +22,8 @@ use crate::hosts::launch::Launch;
 use crate::hosts::process::{Process, STOP_GRACE, find_program};
 use crate::hosts::registry::StateFile;
 use crate::model::wire::store::StoreInfo;
+use crate::trials::crashtest::ClientOfAll;
+use crate::trials::crashtest::servers::Subject;
 use crate::trials::points::runner::ClientOf;
 
 /// The exit codes of shells for a program that cannot start, and for one that does not exist.
@@ -95,6 +97,37 @@ impl<'a> ClientCommand<'a> {
             command
         })
     }
+}
+
+/// Makes `words` a client of all `subjects`. It gets no input, and with `joins_outputs` its errors go to its output.
+pub(crate) fn client_of_all(
+    words: Vec<OsString>,
+    subjects: &[Subject],
+    joins_outputs: bool,
+) -> ClientOfAll<'_> {
+    Box::new(move |states| {
+        let mut command = Command::new("/bin/sh");
+        let script = format!(
+            "exec </dev/null; exec \"$@\"{}",
+            if joins_outputs { " 2>&1" } else { "" }
+        );
+        command.args(["-c", &script, "sh"]).args(&words);
+        let replaced = subjects
+            .iter()
+            .zip(states)
+            .flat_map(|(it, state)| it.launch.variables(&state.nodes));
+        let replaced = Vec::from_iter(replaced);
+        command.envs(subjects[0].launch.environment.added_with(&replaced));
+        command.envs(environment(&states[0], None));
+        for name in OTHER_WAYS_OF_LIBPQ
+            .iter()
+            .filter(|_| subjects.iter().any(|it| it.is_postgres))
+        {
+            command.env_remove(name);
+        }
+        command.envs(replaced);
+        command
+    })
 }
 
 /// A command that shares our terminal.

@@ -15,6 +15,7 @@ pub(super) mod serving;
 pub(super) mod shutdown_signal;
 mod site_args;
 pub(super) mod subject_args;
+pub(super) mod subject_list;
 pub(super) mod target;
 pub(super) mod temporary_cluster;
 pub(super) mod up_args;

@@ -25,6 +25,9 @@ pub(crate) const UNKNOWN: u8 = 4;
 /// Exit code: interrupted before there was a verdict.
 pub(crate) const INTERRUPTED: u8 = 130;
 
+/// The text lists so many points of a group, and so many groups. JSON and JUnit have all points.
+pub(crate) const MAX_LISTED: usize = 10;
+
 /// Prints a report, and ends the command with the exit code of its verdict. `files` says whether the files of the
 /// report were written. They come first, so that they exist even if the reader closes stdout.
 pub(crate) fn finish(
@@ -69,6 +72,19 @@ pub(crate) fn repeat_line(command: &str) -> String {
 pub(crate) fn repeat_line_with_version(command: &str) -> String {
     let version = env!("CARGO_PKG_VERSION");
     repeat_line(&format!("{command}   (version {version})"))
+}
+
+/// Returns the line that names the further points of a finding.
+pub(crate) fn also(points: &[String]) -> Option<String> {
+    (points.len() > 1).then(|| format!("  also:  {}", shortened(&points[1..])))
+}
+
+pub(crate) fn shortened(points: &[String]) -> String {
+    let listed = points[..points.len().min(MAX_LISTED)].join(", ");
+    match points.len().saturating_sub(MAX_LISTED) {
+        0 => listed,
+        more => format!("{listed}, and {more} more"),
+    }
 }
 
 /// Writes an HTML page, and notes the name of the file.

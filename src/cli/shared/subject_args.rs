@@ -268,10 +268,9 @@ impl SubjectArgs {
 
     /// Adds these options, and the flags of `--up`, to a command that repeats a run.
     pub(crate) fn repeat(&self, up: Option<&str>, command: CommandLine) -> CommandLine {
-        let command = up.into_iter().fold(command, |command, flags| {
-            command.option_with_flags("up", &mask_flags(flags, false))
-        });
-        command.options(self.given()).flag("remote", self.remote)
+        repeat_up(up, command)
+            .options(self.given())
+            .flag("remote", self.remote)
     }
 
     /// Adds the flags of `other`. The caller has checked that no flag with one value is in both.
@@ -299,6 +298,12 @@ impl SubjectArgs {
         self.files.extend(other.files);
         self.remote |= other.remote;
     }
+}
+
+pub(super) fn repeat_up(up: Option<&str>, command: CommandLine) -> CommandLine {
+    up.into_iter().fold(command, |command, flags| {
+        command.option_with_flags("up", &mask_flags(flags, false))
+    })
 }
 
 /// Returns flags of `up` that may be printed. With `has_servers`, further flags name the user's servers.

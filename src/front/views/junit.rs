@@ -23,6 +23,19 @@ pub(crate) enum Outcome {
     Skipped,
 }
 
+impl TestCase {
+    /// Returns a case for a doubt that belongs to no single point.
+    pub(crate) fn of_all_points(message: String) -> TestCase {
+        TestCase {
+            name: "all points".to_owned(),
+            took: Duration::ZERO,
+            outcome: Outcome::Error,
+            message,
+            details: String::new(),
+        }
+    }
+}
+
 /// Returns a document with one suite. It is well-formed whatever the texts contain.
 pub(crate) fn document(suite: &str, cases: &[TestCase]) -> String {
     let count = |outcome| cases.iter().filter(|case| case.outcome == outcome).count();

@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use serde::Serialize;
 
 use crate::cli::judge::sweep::Sweep;
-use crate::cli::shared::report::{self, BROKEN, INTERRUPTED, UNKNOWN, repeat_line};
+use crate::cli::shared::report::{self, BROKEN, INTERRUPTED, MAX_LISTED, UNKNOWN, repeat_line};
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::front::views::chaos::RunPage;
 use crate::front::views::junit::{self, TestCase};
@@ -19,9 +19,6 @@ use crate::trials::points::traffic::Traffic;
 use crate::trials::sweep::faulted::{FailureKind, FaultedRun};
 use crate::trials::sweep::limits::Limits;
 use crate::trials::sweep::result::{Group, PointResult, SweepResult, Verdict};
-
-/// The text lists so many points of a group, and so many groups. JSON and JUnit have all points.
-pub(super) const MAX_LISTED: usize = 10;
 
 pub(super) struct Report<'a> {
     pub(super) args: &'a Sweep,
@@ -234,13 +231,7 @@ impl Report<'_> {
         let doubts = interrupted
             .into_iter()
             .chain(self.result.limits.doubts.iter().cloned());
-        cases.extend(doubts.map(|message| TestCase {
-            name: "all points".to_owned(),
-            took: Duration::ZERO,
-            outcome: junit::Outcome::Error,
-            message,
-            details: String::new(),
-        }));
+        cases.extend(doubts.map(TestCase::of_all_points));
         junit::document("cluster sweep", &cases)
     }
 }

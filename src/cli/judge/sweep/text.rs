@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::base::text::{clean, cut, format_count, join};
-use crate::cli::judge::sweep::report::{Failure, MAX_LISTED, Report};
-use crate::cli::shared::report::repeat_line;
+use crate::cli::judge::sweep::report::{Failure, Report};
+use crate::cli::shared::report::{MAX_LISTED, also, repeat_line, shortened};
 use crate::trials::points::traffic::Traffic;
 use crate::trials::sweep::faulted::{Doubling, FailureKind};
 use crate::trials::sweep::limits::Limits;
@@ -196,17 +196,5 @@ impl Report<'_> {
             .take(MAX_LISTED)
             .flat_map(lines)
             .collect()
-    }
-}
-
-fn also(points: &[String]) -> Option<String> {
-    (points.len() > 1).then(|| format!("  also:  {}", shortened(&points[1..])))
-}
-
-fn shortened(points: &[String]) -> String {
-    let listed = points[..points.len().min(MAX_LISTED)].join(", ");
-    match points.len().saturating_sub(MAX_LISTED) {
-        0 => listed,
-        more => format!("{listed}, and {more} more"),
     }
 }

@@ -1,0 +1,255 @@
+//! `crashtest`: kills a command at each write, or runs a second copy beside it, and compares the data.
+
+mod report;
+mod text;
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use clap::builder::NonEmptyStringValueParser;
+use clap::{Args, ValueEnum, ValueHint};
+use futures_util::FutureExt;
+
+use crate::base::text::format_count;
+use crate::cli::judge::crashtest::report::Report;
+use crate::cli::shared::args::duration;
+use crate::cli::shared::client_command::{ClientCommand, client_of_all};
+use crate::cli::shared::command_line::{CommandLine, format_duration};
+use crate::cli::shared::progress::ProgressLine;
+use crate::cli::shared::report::INTERRUPTED;
+use crate::cli::shared::shutdown_signal::ShutdownSignal;
+use crate::cli::shared::subject_list::SubjectList;
+use crate::cli::shared::{CliError, GlobalArgs, out, up_option};
+use crate::trials::crashtest::baseline::Baseline;
+use crate::trials::crashtest::comparison::filter::Filter;
+use crate::trials::crashtest::point::{Fault, Point};
+use crate::trials::crashtest::servers::{ServerPool, Subject};
+use crate::trials::crashtest::{self, Setup};
+use crate::trials::harness::temporary_cluster::TemporaryCluster;
+use crate::trials::points::schedule::{Budget, DEFAULT_BUDGET, JOBS_PER_CORE, Progress};
+
+const COPY_HINT: &str = "let it start a server of its own, and copy your schema into that:
+
+    SOURCE_URL=$DATABASE_URL cluster crashtest --engine postgres --env DATABASE_URL \\
+      --before 'pg_dump --schema-only --no-owner --no-privileges \"$SOURCE_URL\" | psql -q \"$DATABASE_URL\"' -- COMMAND
+
+If you also copy rows, their values can appear in reports, and copied jobs repeat their outside effects, such as emails";
+
+/// Kill a migration or a worker at each write, run it again, and compare the data
+///
+/// The command first runs without faults, on a server that cluster starts. Then cluster kills it at each durable change
+/// and runs it again, or holds it there while a second copy runs. Each time, the data must equal that of the run without
+/// faults. You need no test code. Several copies run side by side in this directory. For a first test: cluster manual
+/// crashtest.
+///
+/// Exit code 0: the data was right at all points; 1: it was wrong, or a rerun failed; 4: unknown, because the command fails
+/// without any fault, changes nothing, or did not reach a point; 130: interrupted.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  cluster crashtest --engine postgres --env DATABASE_URL -- python3 manage.py migrate
+  cluster crashtest --engine redis --env REDIS_URL --before 'python3 enqueue.py' --stop-when-idle 2s -- python3 worker.py
+  cluster crashtest --engine postgres --env DATABASE_URL --engine redis --env REDIS_URL -- node checkout.js
+  cluster crashtest --exec 'python3 shop.py' --contract none --env URL --state 'curl -s $URL/orders' -- ./import.sh")]
+pub(crate) struct Crashtest {
+    #[command(flatten)]
+    subjects: SubjectList,
+    /// Start the cluster with these flags of `up`; any store but one node of postgres or redis needs --state
+    #[arg(long, value_name = "FLAGS", allow_hyphen_values = true)]
+    up: Option<String>,
+    /// Run this shell command first, with the same variables, to create the data that each run starts with
+    #[arg(long, value_name = "COMMAND", value_parser = NonEmptyStringValueParser::new())]
+    before: Option<String>,
+    /// Compare the lines that this shell command prints, in place of the data
+    #[arg(long, value_name = "COMMAND", conflicts_with_all = ["only", "ignore"], value_parser = NonEmptyStringValueParser::new())]
+    state: Option<String>,
+    /// Compare only the tables, columns (TABLE.COLUMN) and keys that match this pattern, such as 'app:*'; repeat it for more
+    #[arg(long, value_name = "PATTERN")]
+    only: Vec<String>,
+    /// Do not compare the tables, columns and keys that match this pattern; repeat it for more
+    #[arg(long, value_name = "PATTERN")]
+    ignore: Vec<String>,
+    /// End a worker with SIGTERM once nothing that is compared has changed for this long
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    stop_when_idle: Option<Duration>,
+    /// After each fault, wait this long for leases to expire, and run the command once more
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    settle: Option<Duration>,
+    /// Try only these faults [default: both]
+    #[arg(long, value_name = "FAULTS", value_delimiter = ',')]
+    faults: Vec<Fault>,
+    /// Try every request, and have no budget unless you give one
+    #[arg(long)]
+    all: bool,
+    /// Try only this point, written as REQUEST:FAULT
+    #[arg(long, conflicts_with_all = ["faults", "all"])]
+    point: Option<Point>,
+    /// Start no point once the crash test has run for this long [default: 8m]
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    budget: Option<Duration>,
+    /// Time limit of each run [default: 30s, plus ten times the run without faults]
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    timeout: Option<Duration>,
+    /// How many points go side by side [default: 1 for each core; 4 for each core with --settle or --stop-when-idle]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=64))]
+    jobs: Option<u8>,
+    /// Also write the results as JUnit XML
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    junit: Option<PathBuf>,
+    /// The migration, script or worker, with its arguments
+    #[arg(last = true, required = true, value_name = "COMMAND")]
+    command: Vec<OsString>,
+}
+
+pub(crate) async fn run(args: &Crashtest, global: &GlobalArgs) -> Result<(), CliError> {
+    crashtest(args, global)
+        .await
+        .map_err(CliError::before_verdict)
+}
+
+async fn crashtest(args: &Crashtest, global: &GlobalArgs) -> Result<(), CliError> {
+    let subjects = args.subjects(global)?;
+    ClientCommand::new(&args.command)?;
+    out::check_writable(args.junit.as_ref())?;
+    let setup = args.setup(&subjects);
+    let mut pool = ServerPool::new(&setup, ShutdownSignal::new()?.into_token())?;
+    let (progress, began) = (ProgressLine::new(global), Instant::now());
+    progress.summarize("running the command without faults".to_owned());
+    let played = match progress.show_during(pool.baseline(&progress)).await {
+        Ok(baseline) => {
+            announce(&baseline, setup.jobs, global);
+            Ok((
+                progress
+                    .show_during(crashtest::play(&pool, &baseline, &progress))
+                    .await,
+                baseline,
+            ))
+        }
+        Err(_) if pool.interrupted.is_cancelled() => Err(CliError::silent(INTERRUPTED)),
+        Err(error) => Err(error.into()),
+    };
+    pool.stop().await;
+    let (result, baseline) = played?;
+    Report {
+        args,
+        setup: &setup,
+        baseline: &baseline,
+        result,
+        took: began.elapsed(),
+    }
+    .finish(global)
+}
+
+fn announce(baseline: &Baseline, jobs: usize, global: &GlobalArgs) {
+    let plan = format!(
+        "the command sent {} in {:.2} s; trying {}, {jobs} at a time; a run may take {}",
+        format_count(baseline.trace.steps.len(), "request", "requests"),
+        baseline.trace.took.as_secs_f64(),
+        format_count(baseline.plan.points.len(), "point", "points"),
+        format_duration(baseline.limit),
+    );
+    out::note(global, &plan);
+}
+
+fn users_server() -> CliError {
+    CliError::usage("a crash test overwrites the data, so it does not run on your own server")
+        .hint(COPY_HINT)
+}
+
+impl Crashtest {
+    fn subjects(&self, global: &GlobalArgs) -> Result<Vec<Subject>, CliError> {
+        self.subjects.check_variables()?;
+        if self.subjects.names_users_server(self.up.is_some()) {
+            return Err(users_server());
+        }
+        if self.stop_when_idle.is_some_and(|it| it.is_zero()) {
+            return Err(CliError::usage("--stop-when-idle needs a time above 0")
+                .hint("for example: --stop-when-idle 2s"));
+        }
+        let subject = |flags| {
+            let nothing = || {
+                CliError::usage("name the server that the command uses")
+                    .hint("for example: --engine postgres --env DATABASE_URL")
+            };
+            let launch = up_option::parse(self.up.as_deref(), flags)?
+                .ok_or_else(nothing)?
+                .launch(global)?;
+            if launch.servers().is_some() {
+                return Err(users_server());
+            }
+            if launch.options.data_dir.is_some() || launch.options.port != 0 {
+                return Err(CliError::usage("each run needs fresh data, and free ports")
+                    .hint("leave --data-dir and --port out of --up"));
+            }
+            let subject = Subject::new(launch);
+            if subject.kind.is_none() && self.state.is_none() {
+                let error = CliError::usage(
+                    "cluster can read the data only of one node of postgres, redis or valkey",
+                );
+                return Err(error.hint("add a command that prints the state, such as: --state 'curl -s $CLUSTER_URLS/orders'"));
+            }
+            Ok(subject)
+        };
+        self.subjects.0.iter().map(subject).collect()
+    }
+
+    fn setup<'a>(&'a self, subjects: &'a [Subject]) -> Setup<'a> {
+        let shell = |line: &String| ["/bin/sh", "-c", line].map(OsString::from).to_vec();
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        // A point that mostly waits leaves its core to others.
+        let waits = self.settle.is_some() || self.stop_when_idle.is_some();
+        let jobs = if waits { JOBS_PER_CORE * cores } else { cores };
+        Setup {
+            subjects,
+            boot: |launch| TemporaryCluster::boot_unique(launch, Default::default()).boxed_local(),
+            command: client_of_all(self.command.clone(), subjects, true),
+            before: self
+                .before
+                .as_ref()
+                .map(|line| client_of_all(shell(line), subjects, true)),
+            state: self
+                .state
+                .as_ref()
+                .map(|line| client_of_all(shell(line), subjects, false)),
+            filter: Filter::new(&self.only, &self.ignore),
+            faults: if self.faults.is_empty() {
+                Fault::value_variants()
+            } else {
+                &self.faults
+            },
+            tries_all: self.all,
+            point: self.point,
+            idle: self.stop_when_idle,
+            settle: self.settle,
+            timeout: self.timeout,
+            budget: Budget::begin(
+                self.budget
+                    .or((!self.all && self.point.is_none()).then_some(DEFAULT_BUDGET)),
+            ),
+            jobs: self.jobs.map_or(jobs.min(16), usize::from),
+        }
+    }
+
+    fn repeat_command(&self, setup: &Setup, point: Point) -> String {
+        let lines = [("before", &self.before), ("state", &self.state)].into_iter();
+        let lines = lines.filter_map(|(name, line)| Some((name, setup.mask(line.as_ref()?))));
+        let patterns = self
+            .only
+            .iter()
+            .map(|it| ("only", it.clone()))
+            .chain(self.ignore.iter().map(|it| ("ignore", it.clone())));
+        let times = [
+            ("stop-when-idle", self.stop_when_idle),
+            ("settle", self.settle),
+            ("timeout", self.timeout),
+        ]
+        .into_iter();
+        let times = times.filter_map(|(name, time)| Some((name, format_duration(time?))));
+        self.subjects
+            .repeat(self.up.as_deref(), CommandLine::new("crashtest"))
+            .options(lines.chain(patterns).chain(times).collect())
+            .option("point", point)
+            .then_command(&setup.subjects[0].launch.mask_words(&self.command))
+            .to_string()
+    }
+}

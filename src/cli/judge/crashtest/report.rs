@@ -1,0 +1,267 @@
+//! Writes the result of a crash test as JSON and JUnit XML. `text` has the form for people.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use serde::Serialize;
+
+use crate::base::shell;
+use crate::base::text::join;
+use crate::cli::judge::crashtest::Crashtest;
+use crate::cli::shared::report::{self, BROKEN, INTERRUPTED, UNKNOWN, repeat_line};
+use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::front::views::junit::{self, TestCase};
+use crate::model::wire::triggers::ClientRequest;
+use crate::trials::crashtest::Setup;
+use crate::trials::crashtest::baseline::Baseline;
+use crate::trials::crashtest::comparison::difference::{Difference, Kind};
+use crate::trials::crashtest::faults::Story;
+use crate::trials::crashtest::point::{Fault, Point};
+use crate::trials::crashtest::result::{CrashtestResult, Finding, Outcome};
+use crate::trials::sweep::limits::Limits;
+use crate::trials::sweep::result::Verdict;
+
+pub(super) struct Report<'a> {
+    pub(super) args: &'a Crashtest,
+    pub(super) setup: &'a Setup<'a>,
+    pub(super) baseline: &'a Baseline<'a>,
+    pub(super) result: CrashtestResult,
+    pub(super) took: Duration,
+}
+
+#[derive(Serialize)]
+pub(super) struct Failure<'a> {
+    kind: &'static str,
+    pub(super) what: String,
+    pub(super) differences: &'a [Difference],
+    pub(super) output: Vec<String>,
+    pub(super) points: Vec<String>,
+    /// The options that leave these differences out.
+    pub(super) ignore: Option<String>,
+    pub(super) repeat: String,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct PointSummary {
+    id: String,
+    request: usize,
+    fault: Fault,
+    verdict: Verdict,
+    kind: Option<&'static str>,
+    what: String,
+    duration_ms: u64,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Summary<'a> {
+    verdict: Verdict,
+    interrupted: bool,
+    timeout_ms: u64,
+    duration_ms: u64,
+    requests: Vec<&'a ClientRequest>,
+    commits: usize,
+    #[serde(flatten)]
+    limits: &'a Limits,
+    pub(super) not_compared: Vec<String>,
+    points: Vec<PointSummary>,
+    left_out: usize,
+    pub(super) failures: Vec<Failure<'a>>,
+    pub(super) hints: Vec<&'static str>,
+}
+
+impl Report<'_> {
+    pub(super) fn finish(self, global: &GlobalArgs) -> Result<(), CliError> {
+        let (result, groups) = (&self.result, self.result.groups());
+        let written = self
+            .args
+            .junit
+            .as_ref()
+            .map(|file| out::write(file, &self.junit()));
+        let exit = match result.verdict() {
+            Verdict::Passed => 0,
+            Verdict::Failed => BROKEN,
+            Verdict::Unknown if result.is_interrupted => INTERRUPTED,
+            Verdict::Unknown => UNKNOWN,
+        };
+        let summary = Summary {
+            verdict: result.verdict(),
+            interrupted: result.is_interrupted,
+            timeout_ms: self.baseline.limit.as_millis() as u64,
+            duration_ms: self.took.as_millis() as u64,
+            requests: self
+                .baseline
+                .trace
+                .steps
+                .iter()
+                .map(|it| &it.logged.request)
+                .collect(),
+            commits: self.baseline.plan.commits,
+            limits: &result.limits,
+            not_compared: self.not_compared(),
+            points: result
+                .points
+                .iter()
+                .map(|(point, (outcome, took))| self.point(*point, outcome, *took))
+                .collect(),
+            left_out: result.planned - result.points.len(),
+            failures: groups
+                .iter()
+                .map(|(story, finding, points)| self.failure(story, finding, points))
+                .collect(),
+            hints: self.hints(),
+        };
+        report::finish(global, exit, written, (&summary, &self.text(&summary)))
+    }
+
+    fn fault(&self, point: Point) -> String {
+        let what = match point.fault {
+            Fault::Crash => "the command was killed",
+            Fault::Overlap => "a second copy ran",
+        };
+        let request = self.baseline.trace.steps[point.request - 1]
+            .logged
+            .request
+            .to_string();
+        format!(
+            "{what} after request {}, {}",
+            point.request,
+            self.setup.mask(&request)
+        )
+    }
+
+    fn point(&self, point: Point, outcome: &Outcome, took: Duration) -> PointSummary {
+        let (kind, what) = match outcome {
+            Outcome::Passed(_) => (None, format!("{}; the data was right", self.fault(point))),
+            Outcome::Found(story, finding) => (
+                Some(finding.kind()),
+                self.failure(story, finding, &[point]).what,
+            ),
+            Outcome::Unknown(why) => (None, why.clone()),
+        };
+        let (id, duration_ms) = (point.to_string(), took.as_millis() as u64);
+        PointSummary {
+            id,
+            request: point.request,
+            fault: point.fault,
+            verdict: outcome.verdict(),
+            kind,
+            what,
+            duration_ms,
+        }
+    }
+
+    fn failure<'a>(&self, story: &Story, finding: &'a Finding, points: &[Point]) -> Failure<'a> {
+        let patterns = finding
+            .differences()
+            .iter()
+            .map(|it| &it.pattern)
+            .filter(|it| !it.is_empty());
+        let options = BTreeSet::from_iter(patterns.map(|it| shell::option("ignore", it)));
+        Failure {
+            kind: finding.kind(),
+            what: format!(
+                "{}; {}",
+                self.fault(points[0]),
+                finding.sentence(points[0].fault, story, self.setup.settle)
+            ),
+            differences: finding.differences(),
+            output: match finding {
+                Finding::Unreadable(error) => error.lines().map(str::to_owned).collect(),
+                _ => story
+                    .failure
+                    .iter()
+                    .flat_map(|it| it.error.excerpt.clone())
+                    .collect(),
+            },
+            points: points.iter().map(Point::to_string).collect(),
+            ignore: (!options.is_empty()).then(|| join(&options, " ")),
+            repeat: self.args.repeat_command(self.setup, points[0]),
+        }
+    }
+
+    fn not_compared(&self) -> Vec<String> {
+        let mut names = Vec::from_iter(self.baseline.comparison.borrow().uncompared());
+        let seen = self.setup.filter.seen.borrow();
+        names.extend(seen.expiring.iter().map(|key| format!("{key} (expires)")));
+        for (library, patterns) in &seen.libraries {
+            names.extend(
+                patterns
+                    .iter()
+                    .map(|it| format!("{it} (records of {library})")),
+            );
+        }
+        names.extend(self.args.ignore.iter().map(|it| format!("{it} (--ignore)")));
+        names.extend(
+            (!self.args.only.is_empty())
+                .then(|| format!("all but {} (--only)", self.args.only.join(" and "))),
+        );
+        names
+    }
+
+    fn hints(&self) -> Vec<&'static str> {
+        let has = |kind| {
+            self.result
+                .findings()
+                .any(|(.., it)| it.differences().iter().any(|it| it.kind == kind))
+        };
+        let missing = match self.setup.settle {
+            None => {
+                "missing work may only wait for a lease or a lock to expire; to wait for that, add --settle 10s"
+            }
+            Some(_) => {
+                "missing work may still wait for a longer lease; shorten the lease for this test, or raise --settle"
+            }
+        };
+        let twice = "if this is a job of a queue: at-least-once delivery allows it to run twice, so the job must be idempotent";
+        let is_worker = self.setup.settle.or(self.setup.idle).is_some()
+            || self.setup.subjects.iter().any(|it| !it.is_postgres);
+        let hints = [
+            (has(Kind::Missing), missing),
+            (has(Kind::Twice) || (is_worker && has(Kind::Differs)), twice),
+        ];
+        hints
+            .into_iter()
+            .filter_map(|(applies, hint)| applies.then_some(hint))
+            .collect()
+    }
+
+    fn junit(&self) -> String {
+        let case = |(point, (outcome, took)): (&Point, &(Outcome, Duration))| {
+            let mut details = match outcome {
+                Outcome::Found(story, finding) => {
+                    self.failure(story, finding, &[*point]).evidence()
+                }
+                Outcome::Passed(_) | Outcome::Unknown(_) => Vec::new(),
+            };
+            details.push(repeat_line(&self.args.repeat_command(self.setup, *point)));
+            TestCase {
+                name: format!("{point} {}", self.fault(*point)),
+                took: *took,
+                outcome: match outcome.verdict() {
+                    Verdict::Passed => junit::Outcome::Passed,
+                    Verdict::Failed => junit::Outcome::Failure,
+                    Verdict::Unknown => junit::Outcome::Error,
+                },
+                message: self.point(*point, outcome, *took).what,
+                details: details.join("\n"),
+            }
+        };
+        // A CI service would otherwise show a crash test that was cut short as a success.
+        let interrupted = self
+            .result
+            .is_interrupted
+            .then(|| "the crash test was interrupted".to_owned());
+        let doubts = interrupted
+            .into_iter()
+            .chain(self.result.limits.doubts.iter().cloned());
+        let cases = self
+            .result
+            .points
+            .iter()
+            .map(case)
+            .chain(doubts.map(TestCase::of_all_points));
+        junit::document("cluster crashtest", &Vec::from_iter(cases))
+    }
+}

@@ -1,0 +1,132 @@
+//! Writes the result of a crash test for people: the verdict, the findings with their evidence, and then the limits.
+
+use std::collections::BTreeMap;
+
+use crate::base::text::{clean, format_count, join};
+use crate::cli::judge::crashtest::report::{Failure, Report, Summary};
+use crate::cli::shared::report::{MAX_LISTED, also, repeat_line, shortened};
+use crate::trials::crashtest::result::Outcome;
+use crate::trials::sweep::result::Verdict;
+
+/// The text shows so many differences of a finding, and so many names of what is not compared.
+const SHOWN_DIFFERENCES: usize = 5;
+const SHOWN_NAMES: usize = 60;
+
+fn rest(all: usize, shown: usize) -> Option<String> {
+    (all > shown).then(|| format!("… and {} more, which --json lists", all - shown))
+}
+
+impl Failure<'_> {
+    pub(super) fn evidence(&self) -> Vec<String> {
+        let differences = self
+            .differences
+            .iter()
+            .take(SHOWN_DIFFERENCES)
+            .map(|it| it.what.clone());
+        let lines = differences
+            .chain(rest(self.differences.len(), SHOWN_DIFFERENCES))
+            .chain(self.output.clone());
+        lines.map(|line| format!("    {line}")).collect()
+    }
+
+    fn lines(&self) -> Vec<String> {
+        let mut lines = vec![String::new(), format!("✗ {}", self.what)];
+        lines.extend(self.evidence());
+        lines.extend(also(&self.points));
+        let ignore = self
+            .ignore
+            .iter()
+            .filter(|_| self.differences.len() <= SHOWN_DIFFERENCES);
+        lines.extend(ignore.map(|options| format!("  if this may differ, add: {options}")));
+        lines.push(repeat_line(&self.repeat));
+        lines
+    }
+}
+
+impl Report<'_> {
+    pub(super) fn text(&self, summary: &Summary) -> String {
+        let mut lines = vec![self.headline()];
+        lines.extend(
+            summary
+                .failures
+                .iter()
+                .take(MAX_LISTED)
+                .flat_map(Failure::lines),
+        );
+        lines.extend(rest(summary.failures.len(), MAX_LISTED));
+        lines.extend(self.unknown_lines());
+        let (limits, names) = (&self.result.limits, &summary.not_compared);
+        let mut last = Vec::from_iter(limits.doubts.iter().map(|it| format!("  doubt: {it}")));
+        last.extend(limits.notes.iter().map(|it| format!("  note:  {it}")));
+        let shown = names
+            .iter()
+            .take(SHOWN_NAMES)
+            .cloned()
+            .chain(rest(names.len(), SHOWN_NAMES));
+        last.extend((!names.is_empty()).then(|| format!("  not compared: {}", join(shown, ", "))));
+        last.extend(summary.hints.iter().map(|it| format!("  hint:  {it}")));
+        lines.extend((lines.len() > 1 && !last.is_empty()).then(String::new));
+        join(lines.iter().chain(&last).map(|line| clean(line)), "\n")
+    }
+
+    fn headline(&self) -> String {
+        let result = &self.result;
+        let failed = result.count(Verdict::Failed);
+        let wrong = result
+            .findings()
+            .filter(|(.., it)| !it.differences().is_empty())
+            .count();
+        let what = match result.verdict() {
+            Verdict::Failed if wrong == failed => format!("FAILED: wrong data at {wrong}"),
+            Verdict::Failed if wrong == 0 => {
+                format!("FAILED: the command did not recover at {failed}")
+            }
+            Verdict::Failed => format!(
+                "FAILED: wrong data at {wrong}, and no recovery at {}",
+                failed - wrong
+            ),
+            Verdict::Passed => format!("PASSED: right data at {}", result.planned),
+            Verdict::Unknown => format!("UNKNOWN: right data at {}", result.count(Verdict::Passed)),
+        };
+        let mut facts = format_count(self.baseline.trace.steps.len(), "request", "requests");
+        if self.setup.subjects.iter().all(|it| it.kind.is_some()) {
+            facts += &format!(
+                ", {}",
+                format_count(self.baseline.plan.commits, "commit", "commits")
+            );
+        }
+        let interrupted = if result.is_interrupted {
+            "; the crash test was interrupted"
+        } else {
+            ""
+        };
+        format!(
+            "{what} of {} ({facts}){interrupted}",
+            format_count(result.planned, "point", "points")
+        )
+    }
+
+    fn unknown_lines(&self) -> Vec<String> {
+        let mut causes = BTreeMap::<&str, Vec<String>>::new();
+        for (point, (outcome, _)) in &self.result.points {
+            if let Outcome::Unknown(why) = outcome {
+                causes.entry(why).or_default().push(point.to_string());
+            }
+        }
+        let lines = |(why, points): (&str, Vec<String>)| {
+            let head = [
+                String::new(),
+                format!("? no verdict at {}", shortened(&points)),
+            ];
+            Vec::from_iter(
+                head.into_iter()
+                    .chain(why.lines().map(|line| format!("  {line}"))),
+            )
+        };
+        causes
+            .into_iter()
+            .take(MAX_LISTED)
+            .flat_map(lines)
+            .collect()
+    }
+}

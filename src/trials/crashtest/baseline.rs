@@ -1,0 +1,217 @@
+//! Runs the command without faults, to learn its requests and the data that it should leave.
+//!
+//! The first run goes alone, because it stops the crash test if the command does not use our servers. Then the command
+//! runs again on the same data, and beside that from the start, with gaps in all sequences.
+
+use std::cell::RefCell;
+use std::time::{Duration, SystemTime};
+
+use tokio::sync::oneshot;
+use tokio::time::sleep;
+
+use super::comparison::{Comparison, State};
+use super::execution::{Failure, Site};
+use super::point::Plan;
+use super::servers::{ServerPool, Servers};
+use super::trace::Trace;
+use crate::base::text::format_duration;
+use crate::trials::points::run::{RunError, indented};
+use crate::trials::points::schedule::{MIN_LIMIT, Progress};
+
+/// After this time, a command may be a worker that never exits.
+const LONG_RUN: Duration = Duration::from_secs(15);
+const IDLE_HINT: &str = "if it is a worker that never exits, add --stop-when-idle 2s";
+
+pub(crate) struct Baseline<'a> {
+    pub(crate) trace: Trace,
+    pub(crate) plan: Plan,
+    pub(crate) comparison: RefCell<Comparison<'a>>,
+    /// The time limit of each run.
+    pub(crate) limit: Duration,
+    /// How a second run on the same data has failed.
+    pub(super) second_failure: Option<Failure>,
+}
+
+fn failed_without_faults(failure: &Failure, pool: &ServerPool) -> RunError {
+    let hint = match (failure.has_hung(), pool.setup.idle) {
+        (true, None) => format!("{IDLE_HINT}; otherwise raise --timeout"),
+        (true, Some(_)) => "the data kept changing, or no request came; choose what counts with --only or --ignore, or raise --timeout".to_owned(),
+        (false, _) => "it starts on an empty server, whose address is in the variables of --env; --before creates the tables and the data that it needs".to_owned(),
+    };
+    let message = format!(
+        "without any fault, {}{}",
+        failure.ending,
+        indented(&failure.error.excerpt)
+    );
+    RunError::failed("fails-without-faults", message, hint)
+}
+
+fn check_requests(trace: &Trace, pool: &ServerPool) -> Result<(), RunError> {
+    let mut subjects = pool.setup.subjects.iter().enumerate();
+    let Some((_, unused)) = subjects.find(|(at, _)| trace.steps.iter().all(|it| it.subject != *at))
+    else {
+        return Ok(());
+    };
+    let place = match &*unused.launch.variables {
+        [] => {
+            "name the variable from which the command takes the address, such as --env DATABASE_URL"
+                .to_owned()
+        }
+        names => format!(
+            "let the command take the address from {}",
+            names.join(" and ")
+        ),
+    };
+    let hint = format!(
+        "{place}. If it has another address, for example from a file, it has just run against that server"
+    );
+    Err(RunError::failed(
+        "no-requests",
+        format!("the command sent no request to {}", unused.name()),
+        hint,
+    ))
+}
+
+pub(super) fn no_change() -> RunError {
+    let message = "the command changes nothing that is compared, so no fault could show".to_owned();
+    RunError::failed(
+        "no-change",
+        message,
+        "let --before leave work for it to do, and check --only and --ignore; keys that expire, and data that differs between runs without faults, are not compared",
+    )
+}
+
+impl<'b> Site<'_, 'b> {
+    async fn read_clean(self) -> Result<State, RunError> {
+        self.pool.read(self.servers).await?
+    }
+
+    async fn first_run(self, progress: &dyn Progress) -> Result<Trace, RunError> {
+        let hinting = async {
+            sleep(LONG_RUN).await;
+            if self.pool.setup.idle.is_none() {
+                progress.tell(&format!(
+                    "the command has run for {}; {IDLE_HINT}",
+                    format_duration(LONG_RUN)
+                ));
+            }
+            std::future::pending().await
+        };
+        let (trace, failure) =
+            tokio::select! { traced = self.trace() => traced?, never = hinting => never };
+        failure.map_or(Ok(()), |it| Err(failed_without_faults(&it, self.pool)))?;
+        check_requests(&trace, self.pool)?;
+        let state = self.read_clean().await?;
+        self.comparison.borrow_mut().accept(state);
+        let sees_a_change = self.comparison.borrow().sees_a_change();
+        sees_a_change.then_some(trace).ok_or_else(no_change)
+    }
+
+    /// After a fault, the command can run up to three times. Each of those states is right.
+    async fn further_runs(self) -> Result<Option<Failure>, RunError> {
+        for pause in [None, self.pool.setup.settle] {
+            sleep(pause.unwrap_or_default()).await;
+            if let Some(failure) = self.run().await? {
+                return Ok(Some(failure));
+            }
+            let state = self.read_clean().await?;
+            if !self.comparison.borrow_mut().accept(state) && self.pool.setup.settle.is_none() {
+                break;
+            }
+        }
+        Ok(None)
+    }
+}
+
+impl<'b> ServerPool<'b> {
+    /// Runs the command from the start without faults, and returns the state that it leaves.
+    pub(super) async fn clean_run(
+        &self,
+        comparison: &RefCell<Comparison<'b>>,
+        limit: Duration,
+        has_gaps: bool,
+    ) -> Result<(Trace, State), RunError> {
+        self.with(async |servers: &Servers| {
+            for database in servers.each_database().filter(|_| has_gaps) {
+                database.advance_sequences().await?;
+            }
+            let site = Site {
+                pool: self,
+                servers,
+                comparison,
+                limit,
+            };
+            let (trace, failure) = site.trace().await?;
+            failure.map_or(Ok(()), |it| Err(failed_without_faults(&it, self)))?;
+            Ok((trace, site.read_clean().await?))
+        })
+        .await
+    }
+
+    pub(crate) async fn baseline(
+        &mut self,
+        progress: &dyn Progress,
+    ) -> Result<Baseline<'b>, RunError> {
+        let (setup, began) = (self.setup, SystemTime::now());
+        let interrupted = self.interrupted.clone();
+        interrupted
+            .run_until_cancelled(self.prepare())
+            .await
+            .transpose()?;
+        let pool = &*self;
+        // Before the first run, the tables that `--state` reads may not exist yet.
+        let start = pool
+            .with(async |servers: &Servers| pool.read(servers).await)
+            .await?;
+        let start = start.unwrap_or_else(|_| State::new(Vec::new()));
+        let comparison = RefCell::new(Comparison::new(
+            &setup.filter,
+            began,
+            start,
+            pool.restores(),
+        ));
+        let (sender, receiver) = oneshot::channel();
+        let in_a_row = pool.with(async |servers: &Servers| {
+            let limit = setup.timeout.unwrap_or(setup.budget.first_limit());
+            let site = Site {
+                pool,
+                servers,
+                comparison: &comparison,
+                limit,
+            };
+            let trace = site.first_run(progress).await?;
+            let limit = setup
+                .timeout
+                .unwrap_or(Duration::from_secs((MIN_LIMIT + 10 * trace.took).as_secs()));
+            let _ = sender.send(limit);
+            Ok((trace, limit, Site { limit, ..site }.further_runs().await?))
+        });
+        let from_the_start = async {
+            let limit = receiver.await.ok()?;
+            // A command that relies on its ids fails with the gaps. A crash will show that.
+            Some(match pool.clean_run(&comparison, limit, true).await {
+                Err(_) => pool.clean_run(&comparison, limit, false).await,
+                clean => clean,
+            })
+        };
+        let (first, other) = if setup.jobs > 1 {
+            tokio::join!(in_a_row, from_the_start)
+        } else {
+            (in_a_row.await, from_the_start.await)
+        };
+        let (trace, limit, second_failure) = first?;
+        let (other, state) = other.expect("the first run has succeeded")?;
+        comparison.borrow_mut().learn(&state);
+        if !comparison.borrow().sees_a_change() {
+            return Err(no_change());
+        }
+        let plan = Plan::new(setup, &trace, &other)?;
+        Ok(Baseline {
+            trace,
+            plan,
+            comparison,
+            limit,
+            second_failure,
+        })
+    }
+}

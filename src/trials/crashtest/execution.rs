@@ -1,0 +1,166 @@
+//! One copy of the command, behind a gate of its own.
+//!
+//! The command ends by itself, at its time limit, or by our SIGTERM once it is idle.
+
+use std::cell::{Cell, RefCell};
+use std::future::pending;
+use std::time::Duration;
+
+use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::time::{Instant, sleep};
+
+use super::comparison::Comparison;
+use super::servers::{ServerPool, Servers};
+use crate::hosts::cluster::requests::Passage;
+use crate::hosts::proxy::Gate;
+use crate::trials::points::command::Running;
+use crate::trials::points::errors::StatedError;
+use crate::trials::points::run::{Ending, RunError};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// How long an idle worker may take to exit after SIGTERM.
+const STOP_GRACE: Duration = Duration::from_secs(10);
+/// The idle time consists of so many looks at the data. We count them in place of seconds, so that a moment in which
+/// our own process is busy does not use up the time of the worker.
+const IDLE_LOOKS: u32 = 8;
+
+pub(super) type Passages = UnboundedReceiver<Passage>;
+
+/// How a copy has failed.
+#[derive(Clone)]
+pub(crate) struct Failure {
+    pub(crate) ending: Ending,
+    pub(crate) error: StatedError,
+}
+
+impl Failure {
+    pub(super) fn has_hung(&self) -> bool {
+        matches!(self.ending, Ending::TimedOut(_))
+    }
+
+    pub(super) fn sentence(&self) -> String {
+        self.ending.with_line(&self.error.line)
+    }
+}
+
+/// The servers of a run, and what it needs to start copies on them.
+#[derive(Clone, Copy)]
+pub(super) struct Site<'a, 'b> {
+    pub(super) pool: &'a ServerPool<'b>,
+    pub(super) servers: &'a Servers,
+    pub(super) comparison: &'a RefCell<Comparison<'b>>,
+    pub(super) limit: Duration,
+}
+
+pub(super) struct Execution<'a, 'b> {
+    site: Site<'a, 'b>,
+    pub(super) gate: Gate,
+    running: Running,
+    pub(super) began: Instant,
+    /// When we sent SIGTERM.
+    pub(super) stopped_after: Cell<Option<Duration>>,
+}
+
+impl<'a, 'b> Site<'a, 'b> {
+    /// Each request of the new copy waits in the [`Passages`], until those are dropped.
+    pub(super) async fn start(self) -> Result<(Execution<'a, 'b>, Passages), RunError> {
+        let setup = self.pool.setup;
+        let nodes = Vec::from_iter(
+            self.servers
+                .nodes
+                .iter()
+                .map(|it| (it.address, setup.subjects[it.subject].is_postgres)),
+        );
+        let gate = Gate::open(&nodes)
+            .await
+            .map_err(|error| RunError::system("cannot open a port", &error))?;
+        let passages = gate.requests().follow();
+        let command = (setup.command)(&self.servers.seen_at(gate.addresses()));
+        let running = Running::start(&self.pool.guardian, command, "the command")?;
+        Ok((
+            Execution {
+                site: self,
+                gate,
+                running,
+                began: Instant::now(),
+                stopped_after: Cell::default(),
+            },
+            passages,
+        ))
+    }
+
+    /// Runs the command to its end without a fault, and waits until the servers have done all that it asked for.
+    pub(super) async fn run(self) -> Result<Option<Failure>, RunError> {
+        let execution = self.start().await?.0;
+        let failure = execution.end().await?;
+        self.servers.end_sessions().await?;
+        Ok(failure)
+    }
+}
+
+impl Execution<'_, '_> {
+    /// Waits for the end of the command. Its clocks start with each call, so they stand still during a hold.
+    pub(super) async fn end(&self) -> Result<Option<Failure>, RunError> {
+        let ending = tokio::select! {
+            ending = self.running.ending(self.site.limit) => Some(ending?),
+            () = self.idle() => None,
+        };
+        if ending.is_none() {
+            self.stopped_after.set(Some(self.began.elapsed()));
+            self.running.process.stop(STOP_GRACE).await;
+        }
+        self.kill().await;
+        let Some(ending) = ending.filter(|it| !it.is_success()) else {
+            return Ok(None);
+        };
+        let setup = self.site.pool.setup;
+        let error = self
+            .running
+            .error(&|line| setup.mask(line), setup.point.is_some())
+            .await;
+        Ok(Some(Failure { ending, error }))
+    }
+
+    /// Kills the command with all its descendants, and closes their connections.
+    pub(super) async fn kill(&self) {
+        self.running.process.kill().await;
+        self.gate.close().await;
+    }
+
+    pub(super) fn has_exited(&self) -> bool {
+        self.running.process.exit_status().is_some()
+    }
+
+    pub(super) async fn first_request(&self) {
+        while self.gate.requests().contacts() == 0 {
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    async fn idle(&self) {
+        let Some(time) = self.site.pool.setup.idle else {
+            return pending().await;
+        };
+        self.first_request().await;
+        let (mut last, mut equal_looks) = (None, 0);
+        loop {
+            // A read fails if the command has just dropped a table, which is a change.
+            let state = self.site.pool.read(self.site.servers).await.ok();
+            let now = state.map(|state| {
+                state
+                    .ok()
+                    .map(|it| self.site.comparison.borrow().digests(&it))
+            });
+            equal_looks = if now.is_some() && now == last {
+                equal_looks + 1
+            } else {
+                0
+            };
+            if equal_looks == IDLE_LOOKS {
+                return;
+            }
+            last = now;
+            sleep(time / IDLE_LOOKS).await;
+        }
+    }
+}

@@ -1,0 +1,355 @@
+//! Gives each run servers that have the data which `--before` has left.
+//!
+//! PostgreSQL and Redis can go back to saved data. So `--before` runs once, on servers of its own, and each job then uses
+//! one copy of those again and again. Any other subject starts anew for each run, and `--before` runs each time.
+
+use std::cell::RefCell;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use tokio::io::AsyncReadExt;
+use tokio_util::sync::CancellationToken;
+
+use super::Setup;
+use super::comparison::{State, lines};
+use crate::hosts::client::contents::{ContentsError, Database, DatabaseKind, Saved, Table};
+use crate::hosts::launch::{Launch, Nodes};
+use crate::hosts::process::Guardian;
+use crate::hosts::registry::StateFile;
+use crate::trials::harness::temporary_cluster::TemporaryCluster;
+use crate::trials::points::command::Running;
+use crate::trials::points::run::RunError;
+
+const MAX_STATE_BYTES: u64 = 64 << 20;
+const LOOPBACK: &str = "127.0.0.1:";
+
+/// One engine or program that the command uses.
+#[derive(Clone)]
+pub(crate) struct Subject {
+    pub(crate) launch: Launch,
+    /// `None` unless we can read and restore its data.
+    pub(crate) kind: Option<DatabaseKind>,
+    pub(crate) is_postgres: bool,
+    saved: Saved,
+}
+
+impl Subject {
+    pub(crate) fn new(mut launch: Launch) -> Subject {
+        let is_postgres = launch.engine().is_some_and(|it| it.recipe.reads_postgres());
+        let kind = match (&mut launch.nodes, launch.options.nodes) {
+            (Nodes::Processes(spec), None | Some(1)) => spec.make_plain_database(),
+            _ => None,
+        };
+        Subject {
+            launch,
+            kind,
+            is_postgres,
+            saved: Saved::default(),
+        }
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        self.launch
+            .engine()
+            .map_or("the cluster", |it| &it.recipe.name)
+    }
+}
+
+impl From<ContentsError> for RunError {
+    fn from(error: ContentsError) -> RunError {
+        match error {
+            ContentsError::TooLarge => RunError::failed(
+                "too-large",
+                error.to_string(),
+                "let --before create less data, or choose tables and keys with --only",
+            ),
+            ContentsError::Server(_) => RunError::new("server-failed", error.to_string(), None),
+        }
+    }
+}
+
+/// A port to which the command may connect.
+pub(super) struct Node {
+    /// The position of its subject.
+    pub(super) subject: usize,
+    pub(super) address: SocketAddr,
+}
+
+/// One running copy of each subject.
+#[derive(Default)]
+pub(super) struct Servers {
+    clusters: Vec<TemporaryCluster>,
+    pub(super) databases: Vec<Option<Database>>,
+    pub(super) nodes: Vec<Node>,
+}
+
+/// Returns the parts of a node's URL before and after its address, and the address.
+fn split(url: &str) -> Option<(&str, SocketAddr, &str)> {
+    let (before, rest) = url.split_once(LOOPBACK)?;
+    let (port, after) = rest.split_at(
+        rest.find(|c: char| !c.is_ascii_digit())
+            .unwrap_or(rest.len()),
+    );
+    Some((
+        before,
+        (Ipv4Addr::LOCALHOST, port.parse().ok()?).into(),
+        after,
+    ))
+}
+
+impl Servers {
+    async fn add(&mut self, subject: &Subject, setup: &Setup<'_>) -> Result<(), RunError> {
+        self.clusters
+            .push((setup.boot)(subject.launch.clone()).await?);
+        let (position, mut database) = (self.databases.len(), None);
+        for node in &self.clusters[position].state.nodes {
+            let foreign = || {
+                RunError::failed(
+                    "unsupported",
+                    format!("{} does not listen on 127.0.0.1", node.id),
+                    "leave out --host",
+                )
+            };
+            let (_, mut address, _) = split(&node.url).ok_or_else(foreign)?;
+            if let Some(kind) = subject.kind {
+                address = database
+                    .insert(Database::open(kind, address).await?)
+                    .address();
+            }
+            self.nodes.push(Node {
+                subject: position,
+                address,
+            });
+        }
+        self.databases.push(database);
+        Ok(())
+    }
+
+    /// Describes the clusters for a command that finds their nodes at `addresses`.
+    pub(super) fn seen_at(
+        &self,
+        addresses: impl IntoIterator<Item = SocketAddr>,
+    ) -> Vec<StateFile> {
+        let mut states = Vec::from_iter(self.clusters.iter().map(|it| it.state.clone()));
+        for (node, address) in states
+            .iter_mut()
+            .flat_map(|it| &mut it.nodes)
+            .zip(addresses)
+        {
+            let (before, _, after) = split(&node.url).expect("`add` has read it");
+            node.url = format!("{before}{address}{after}");
+        }
+        states
+    }
+
+    fn seen_directly(&self) -> Vec<StateFile> {
+        self.seen_at(self.nodes.iter().map(|it| it.address))
+    }
+
+    pub(super) fn each_database(&self) -> impl Iterator<Item = &Database> {
+        self.databases.iter().flatten()
+    }
+
+    pub(super) async fn end_sessions(&self) -> Result<(), RunError> {
+        for database in self.each_database() {
+            database.end_sessions().await?;
+        }
+        Ok(())
+    }
+
+    async fn stop(self) {
+        join_all(self.clusters.into_iter().map(TemporaryCluster::stop)).await;
+    }
+}
+
+pub(crate) struct ServerPool<'a> {
+    pub(super) setup: &'a Setup<'a>,
+    pub(super) guardian: Arc<Guardian>,
+    pub(crate) interrupted: CancellationToken,
+    subjects: Vec<Subject>,
+    /// The servers on which `--before` has run. New servers of PostgreSQL copy their directory.
+    original: Servers,
+    free: RefCell<Vec<Servers>>,
+}
+
+impl<'a> ServerPool<'a> {
+    pub(crate) fn new(
+        setup: &'a Setup<'a>,
+        interrupted: CancellationToken,
+    ) -> Result<ServerPool<'a>, RunError> {
+        let guardian = Guardian::start()
+            .map_err(|error| RunError::system("cannot start a process", &error))?;
+        let (subjects, original, free) = (
+            setup.subjects.to_vec(),
+            Servers::default(),
+            RefCell::default(),
+        );
+        Ok(ServerPool {
+            setup,
+            guardian,
+            interrupted,
+            subjects,
+            original,
+            free,
+        })
+    }
+
+    /// Whether all runs begin with a copy of the same data.
+    pub(super) fn restores(&self) -> bool {
+        self.subjects.iter().all(|it| it.kind.is_some())
+    }
+
+    /// Runs `--before`, if once is enough.
+    pub(super) async fn prepare(&mut self) -> Result<(), RunError> {
+        if !self.restores() || self.setup.before.is_none() {
+            return Ok(());
+        }
+        for subject in &self.subjects {
+            self.original.add(subject, self.setup).await?;
+        }
+        self.run_before(&self.original).await?;
+        let running = self
+            .original
+            .clusters
+            .iter()
+            .zip(self.original.each_database());
+        for (subject, (cluster, database)) in self.subjects.iter_mut().zip(running) {
+            let directory = PathBuf::from(cluster.host().info().storage)
+                .join(cluster.state.nodes[0].id.as_str());
+            subject.saved = database.save(&directory).await?;
+            if let (Nodes::Processes(spec), true) = (&mut subject.launch.nodes, subject.is_postgres)
+            {
+                spec.prepare_from(directory);
+            }
+        }
+        Ok(())
+    }
+
+    async fn run_before(&self, servers: &Servers) -> Result<(), RunError> {
+        let Some(before) = &self.setup.before else {
+            return Ok(());
+        };
+        let running = Running::start(
+            &self.guardian,
+            before(&servers.seen_directly()),
+            "the command of --before",
+        )?;
+        let hint =
+            "it must succeed on an empty server, whose address it gets in the variables of --env";
+        running
+            .succeed(
+                self.setup.budget.first_limit(),
+                &|line| self.setup.mask(line),
+                "before-failed",
+                hint,
+            )
+            .await
+    }
+
+    async fn reset(&self, servers: &mut Servers) -> Result<(), RunError> {
+        for subject in &self.subjects[servers.clusters.len()..] {
+            servers.add(subject, self.setup).await?;
+        }
+        for (database, subject) in servers.databases.iter().zip(&self.subjects) {
+            if let Some(database) = database {
+                database.restore(&subject.saved).await?;
+            }
+        }
+        if !self.restores() {
+            self.run_before(servers).await?;
+        }
+        Ok(())
+    }
+
+    /// Does `work` on servers that have the data of the start. An interruption is an error.
+    pub(super) async fn with<T>(
+        &self,
+        work: impl AsyncFnOnce(&Servers) -> Result<T, RunError>,
+    ) -> Result<T, RunError> {
+        let mut servers = self.free.borrow_mut().pop().unwrap_or_default();
+        let working = async {
+            self.reset(&mut servers).await?;
+            work(&servers).await
+        };
+        let result = self.interrupted.run_until_cancelled(working).await;
+        match result {
+            Some(Ok(_)) if self.restores() => self.free.borrow_mut().push(servers),
+            _ => servers.stop().await,
+        }
+        result.unwrap_or_else(|| Err(RunError::new("interrupted", "interrupted".to_owned(), None)))
+    }
+
+    pub(crate) async fn stop(self) {
+        join_all(self.free.into_inner().into_iter().map(Servers::stop)).await;
+        self.original.stop().await;
+        self.guardian.stop().await;
+    }
+
+    /// Reads all that is compared. The inner error says that the command of `--state` has failed.
+    pub(super) async fn read(
+        &self,
+        servers: &Servers,
+    ) -> Result<Result<State, RunError>, RunError> {
+        if self.setup.state.is_some() {
+            return Ok(self.read_lines(servers).await.map(State::new));
+        }
+        let mut all = Vec::new();
+        for (position, database) in servers.each_database().enumerate() {
+            let mut tables = database
+                .read(&|table| self.setup.filter.wants(table))
+                .await?;
+            if self.subjects[..position]
+                .iter()
+                .any(|it| it.kind == self.subjects[position].kind)
+            {
+                tables
+                    .iter_mut()
+                    .for_each(|table| add_prefix(table, position + 1));
+            }
+            all.extend(tables);
+        }
+        Ok(Ok(State::new(all)))
+    }
+
+    async fn read_lines(&self, servers: &Servers) -> Result<Vec<Table>, RunError> {
+        let command = self
+            .setup
+            .state
+            .as_ref()
+            .expect("the caller has checked it")(&servers.seen_directly());
+        let mut process = self
+            .guardian
+            .spawn(command)
+            .map_err(|error| RunError::system("cannot run --state", &error))?;
+        let (stdout, mut output) = (process.stdout.take().expect("it has a pipe"), Vec::new());
+        let running = Running::of(process, "the command of --state");
+        let (hint, mask) = ("it must print the state, and exit with 0", |line: &str| {
+            self.setup.mask(line)
+        });
+        let ending = running.succeed(self.setup.budget.first_limit(), &mask, "state-failed", hint);
+        // The pipe closes at the limit, and that ends the command.
+        let reading = async { stdout.take(MAX_STATE_BYTES).read_to_end(&mut output).await };
+        let (ending, _) = tokio::join!(ending, reading);
+        if output.len() as u64 == MAX_STATE_BYTES {
+            let message = "the command of --state printed 64 MiB or more".to_owned();
+            return Err(RunError::failed(
+                "too-large",
+                message,
+                "let it print only what matters",
+            ));
+        }
+        ending.map(|()| lines::tables(&String::from_utf8_lossy(&output)))
+    }
+}
+
+/// Tells the tables of two servers of one kind apart.
+fn add_prefix(table: &mut Table, engine: usize) {
+    let names = table
+        .references
+        .iter_mut()
+        .map(|it| &mut it.table)
+        .chain([&mut table.name]);
+    names.for_each(|name| name.insert_str(0, &format!("engine{engine}/")));
+}

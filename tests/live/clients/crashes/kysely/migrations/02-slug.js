@@ -1,0 +1,1 @@
+exports.up = (db) => db.schema.alterTable("posts").addColumn("slug", "text").execute();

@@ -1,0 +1,3 @@
+const { DataTypes } = require("sequelize");
+
+exports.up = ({ context: qi }) => qi.addColumn("users", "domain", DataTypes.STRING);
