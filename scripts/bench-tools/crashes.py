@@ -80,6 +80,8 @@ def beside_prototype(options: Namespace) -> None:
 
 def cost(_options: Namespace) -> None:
     """The command is `psql`, so the time of a point is almost all ours. It still includes both runs of `psql`."""
+    # Debian's `psql` is a script in Perl, which takes longer than the program that it starts.
+    os.environ["PATH"] = ":".join([*map(str, Path("/usr/lib/postgresql").glob("*/bin")), os.environ["PATH"]])
     inserts = " ".join(f"-c 'insert into paid values ({number}) on conflict do nothing'" for number in range(9))
     for rows in (10, 100_000, 1_000_000):
         tables = (

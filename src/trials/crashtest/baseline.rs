@@ -4,6 +4,7 @@
 //! runs again on the same data, and beside that from the start, with gaps in all sequences.
 
 use std::cell::RefCell;
+use std::future::ready;
 use std::time::{Duration, SystemTime};
 
 use tokio::sync::oneshot;
@@ -86,6 +87,12 @@ impl<'b> Site<'_, 'b> {
         self.pool.read(self.servers).await?
     }
 
+    async fn clean_run(self) -> Result<(Trace, State), RunError> {
+        let (trace, failure) = self.trace().await?;
+        failure.map_or(Ok(()), |it| Err(failed_without_faults(&it, self.pool)))?;
+        Ok((trace, self.read_clean().await?))
+    }
+
     async fn first_run(self, progress: &dyn Progress) -> Result<Trace, RunError> {
         let hinting = async {
             sleep(LONG_RUN).await;
@@ -124,26 +131,48 @@ impl<'b> Site<'_, 'b> {
 }
 
 impl<'b> ServerPool<'b> {
-    /// Runs the command from the start without faults, and returns the state that it leaves.
-    pub(super) async fn clean_run(
+    /// Runs the command from the start without faults, and returns the state that it leaves. The servers start
+    /// while `limit` is not yet known.
+    async fn clean_run(
         &self,
         comparison: &RefCell<Comparison<'b>>,
-        limit: Duration,
+        limit: impl Future<Output = Result<Duration, RunError>>,
         has_gaps: bool,
     ) -> Result<(Trace, State), RunError> {
         self.with(async |servers: &Servers| {
             for database in servers.each_database().filter(|_| has_gaps) {
                 database.advance_sequences().await?;
             }
+            Site {
+                pool: self,
+                servers,
+                comparison,
+                limit: limit.await?,
+            }
+            .clean_run()
+            .await
+        })
+        .await
+    }
+
+    /// Runs the command without faults once more, so that the comparison learns what differs by chance.
+    pub(super) async fn learn_more(&self, baseline: &Baseline<'b>) -> Result<(), RunError> {
+        let (comparison, limit) = (&baseline.comparison, baseline.limit);
+        self.with(async |servers: &Servers| {
             let site = Site {
                 pool: self,
                 servers,
                 comparison,
                 limit,
             };
-            let (trace, failure) = site.trace().await?;
-            failure.map_or(Ok(()), |it| Err(failed_without_faults(&it, self)))?;
-            Ok((trace, site.read_clean().await?))
+            let (_, state) = site.clean_run().await?;
+            comparison.borrow_mut().learn(&state);
+            let is_idempotent = comparison.borrow().is_idempotent();
+            if !is_idempotent && site.run().await?.is_none() {
+                let state = site.read_clean().await?;
+                comparison.borrow_mut().learn_from_second_run(&state);
+            }
+            Ok(())
         })
         .await
     }
@@ -187,21 +216,31 @@ impl<'b> ServerPool<'b> {
             Ok((trace, limit, Site { limit, ..site }.further_runs().await?))
         });
         let from_the_start = async {
-            let limit = receiver.await.ok()?;
-            // A command that relies on its ids fails with the gaps. A crash will show that.
-            Some(match pool.clean_run(&comparison, limit, true).await {
-                Err(_) => pool.clean_run(&comparison, limit, false).await,
-                clean => clean,
-            })
+            // If the first run fails, its own error is the one that counts.
+            let limit = async { receiver.await.map_err(|_| no_change()) };
+            pool.clean_run(&comparison, limit, true).await.ok()
         };
-        let (first, other) = if setup.jobs > 1 {
+        let (first, with_gaps) = if setup.jobs > 1 {
             tokio::join!(in_a_row, from_the_start)
         } else {
             (in_a_row.await, from_the_start.await)
         };
         let (trace, limit, second_failure) = first?;
-        let (other, state) = other.expect("the first run has succeeded")?;
-        comparison.borrow_mut().learn(&state);
+        // A command that relies on its ids fails with the gaps, or does less. What it leaves then is no noise.
+        let with_gaps = with_gaps.filter(|(other, _)| trace.writes().is_subset(&other.writes()));
+        let fits = |(_, state): &(Trace, State)| comparison.borrow().has_same_counts(state);
+        let learn = |(other, state): (Trace, State)| {
+            comparison.borrow_mut().learn(&state);
+            other
+        };
+        let other = match with_gaps {
+            Some(run) if fits(&run) => learn(run),
+            with_gaps => {
+                let other = learn(pool.clean_run(&comparison, ready(Ok(limit)), false).await?);
+                // The table whose number of rows differed may now be left out.
+                with_gaps.filter(fits).map_or(other, learn)
+            }
+        };
         if !comparison.borrow().sees_a_change() {
             return Err(no_change());
         }

@@ -5,9 +5,9 @@
 //! The [`baseline`] runs the command without faults, on [`servers`] that we start. Its `trace` gives the [`point`]s.
 //! [`faults`] plays each point with one or more [`execution`]s, and the [`comparison`] judges the data.
 //!
-//! Wrong data can have other causes than our fault, so a new kind of finding must pass two further runs:
+//! A finding can have other causes than our fault, so each new kind must pass two further runs:
 //!
-//! - One more run without faults shows whether that data also differs by chance.
+//! - One more run without faults shows whether the command also fails, or its data also differs, by chance.
 //! - For an overlap, a run with the same hold and no second copy shows whether the hold alone is the cause.
 
 pub(crate) mod baseline;
@@ -152,15 +152,8 @@ impl Trial<'_, '_> {
                 .borrow()
                 .contains(&finding.signature(point.fault, &played.story))
         };
-        if finding
-            .as_ref()
-            .is_some_and(|it| !it.differences().is_empty() && is_new(it))
-        {
-            let (_, state) = self
-                .pool
-                .clean_run(&self.baseline.comparison, self.baseline.limit, false)
-                .await?;
-            self.baseline.comparison.borrow_mut().learn(&state);
+        if finding.as_ref().is_some_and(is_new) {
+            self.pool.learn_more(self.baseline).await?;
             finding = self.judge(&played);
         }
         let Some(finding) = finding else {

@@ -271,13 +271,19 @@ impl<'a> ServerPool<'a> {
         let mut servers = self.free.borrow_mut().pop().unwrap_or_default();
         let working = async {
             self.reset(&mut servers).await?;
-            work(&servers).await
+            let value = work(&servers).await?;
+            let mut is_reusable = self.restores();
+            for database in servers.each_database() {
+                is_reusable &= database.can_restore().await?;
+            }
+            Ok((value, is_reusable))
         };
         let result = self.interrupted.run_until_cancelled(working).await;
         match result {
-            Some(Ok(_)) if self.restores() => self.free.borrow_mut().push(servers),
+            Some(Ok((_, true))) => self.free.borrow_mut().push(servers),
             _ => servers.stop().await,
         }
+        let result = result.map(|it| it.map(|(value, _)| value));
         result.unwrap_or_else(|| Err(RunError::new("interrupted", "interrupted".to_owned(), None)))
     }
 

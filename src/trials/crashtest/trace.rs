@@ -3,7 +3,7 @@
 //! A write can hide in a function or a script, so the text of a request does not decide. We ask the server for its
 //! version before the request and after its answer.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
 use super::execution::{Execution, Failure, Passages, Site};
@@ -61,6 +61,24 @@ pub(crate) struct Trace {
     pub(crate) steps: Vec<Step>,
     pub(super) counts: HashMap<u64, usize>,
     pub(crate) took: Duration,
+}
+
+impl Trace {
+    /// Returns the shapes of the statements that have changed something.
+    pub(super) fn writes(&self) -> HashSet<u64> {
+        let has_written = |it: &&Step| {
+            it.logged.request.sql.is_some()
+                && (it.is_durable || it.logged.effect.on_rows == Effect::Certain)
+        };
+        let steps = self
+            .steps
+            .iter()
+            .filter(|it| !it.is_idle)
+            .filter(has_written);
+        steps
+            .filter_map(|it| Some(it.occurrences?[0].shape))
+            .collect()
+    }
 }
 
 #[derive(Default)]

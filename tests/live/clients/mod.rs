@@ -1,6 +1,7 @@
 //! Tests what users need to test their own clients: a cluster for a command, triggers, the sweep, and the interfaces.
 
 mod command;
+mod crashtest;
 mod findings;
 mod interfaces;
 mod library;

@@ -193,6 +193,14 @@ impl Database {
         }
     }
 
+    /// Whether [`restore`](Database::restore) can undo all that has happened.
+    pub(crate) async fn can_restore(&self) -> Answer<bool> {
+        match self {
+            Database::Postgres(it) => it.can_restore().await,
+            Database::Redis(_) => Ok(true),
+        }
+    }
+
     /// Goes back to the data with which the server began.
     pub(crate) async fn restore(&self, saved: &Saved) -> Answer<()> {
         self.end_sessions().await?;

@@ -29,12 +29,17 @@ const DATABASES: &str = "select datname, quote_ident(datname), datdba::regrole::
 const OTHER_SESSIONS: &str =
     "from pg_stat_activity where backend_type = 'client backend' and datname <> 'cluster_own'";
 
+/// Lists what belongs to no database, and so outlasts a restore.
+const SHARED_OBJECTS: &str = "select it::text from pg_authid it union all select it::text from pg_auth_members it \
+    union all select it::text from pg_db_role_setting it where setdatabase = 0 union all select gid from pg_prepared_xacts \
+    union all select slot_name from pg_replication_slots union all select spcname from pg_tablespace order by 1";
+
 /// The second and third statement also reach the sequences that the command creates. No tool lists `pg_catalog`.
 const ADVANCE_SEQUENCES: [&str; 3] = [
-    "select setval(seqrelid, nextval(seqrelid) + 1000 * seqincrement) from pg_sequence where seqincrement between 1 and 10 and seqmax > 30000",
+    "select setval(seqrelid, nextval(seqrelid) + 1000 * seqincrement) from pg_sequence where seqincrement > 0 and seqmax / seqincrement > 30000",
     "create function pg_catalog.cluster_advance() returns event_trigger language plpgsql as $$ begin \
      perform setval(seqrelid, seqstart + 1000 * seqincrement) from pg_event_trigger_ddl_commands(), pg_sequence \
-     where seqrelid = objid and command_tag = 'CREATE SEQUENCE' and seqincrement between 1 and 10 and seqmax > 30000; end $$",
+     where seqrelid = objid and command_tag = 'CREATE SEQUENCE' and seqincrement > 0 and seqmax / seqincrement > 30000; end $$",
     "create event trigger cluster_advance on ddl_command_end execute function pg_catalog.cluster_advance()",
 ];
 
@@ -47,8 +52,7 @@ pub(crate) struct Postgres {
 struct Start {
     /// The statements that bring the databases back.
     statements: Vec<String>,
-    /// The highest id of a role. Roles belong to no database.
-    last_role: String,
+    shared_objects: String,
 }
 
 /// A row of `tables.sql`.
@@ -163,30 +167,32 @@ impl Postgres {
             statements.push(format!(
                 "create database {name} template {start} owner {owner} {strategy}"
             ));
-            // A copy lacks what `ALTER DATABASE … SET` has set. The new database has the highest id.
+            // A copy lacks the rights on the database, and its settings. The new database has the highest id.
+            statements.push(format!(
+                "update pg_database new set datacl = old.datacl from pg_database old \
+                 where old.datname = '{start}' and old.datacl is not null and new.oid = (select max(oid) from pg_database)"
+            ));
             statements.push(format!(
                 "insert into pg_db_role_setting select (select max(oid) from pg_database), setrole, setconfig \
                  from pg_db_role_setting, pg_database where setdatabase = oid and datname = '{start}'"
             ));
         }
-        let last_role = value(&self.own, "select max(oid) from pg_roles").await?;
+        let shared_objects = value(&self.own, SHARED_OBJECTS).await?;
         Ok(Start {
             statements,
-            last_role,
+            shared_objects,
         })
+    }
+
+    pub(super) async fn can_restore(&self) -> Answer<bool> {
+        let now = value(&self.own, SHARED_OBJECTS).await?;
+        Ok(self.start.get().is_some_and(|it| it.shared_objects == now))
     }
 
     pub(super) async fn restore(&self) -> Answer<()> {
         let start = self.start.get_or_try_init(|| self.keep_start()).await?;
         for row in rows(&self.own, DATABASES).await? {
             rows(&self.own, &format!("drop database {}", row[1])).await?;
-        }
-        let new_roles = format!(
-            "select oid::regrole from pg_roles where oid > {}",
-            start.last_role
-        );
-        for role in rows(&self.own, &new_roles).await?.concat() {
-            rows(&self.own, &format!("drop role {role}")).await?;
         }
         for statement in &start.statements {
             rows(&self.own, statement).await?;

@@ -140,6 +140,8 @@ impl Redis {
 
     pub(super) async fn restore(&self, dump: &Dump) -> Answer<()> {
         let connection = &mut self.pool.take().await?;
+        // Versions before 7 answer with an error.
+        connection.send([command("FUNCTION FLUSH")]).await?;
         // A client sends other requests if the server knows its scripts.
         send(connection, &[cmd("FLUSHALL"), command("SCRIPT FLUSH")]).await?;
         send(connection, &dump.0).await.map(drop)
@@ -185,6 +187,14 @@ impl Redis {
             )
             .await?;
             let types = Vec::from_iter(types.into_iter().map(one_text));
+            let streams = keys
+                .iter()
+                .zip(&described)
+                .zip(&types)
+                .filter(|(_, kind)| *kind == "stream");
+            for ((key, stream), _) in streams {
+                tables.extend(Some(groups(connection, key, stream).await?).filter(wanted));
+            }
             let reads = Vec::from_iter(
                 keys.iter()
                     .zip(&types)
@@ -203,6 +213,38 @@ impl Redis {
         }
         Ok(tables)
     }
+}
+
+/// Lists the consumer groups of a stream, each with the number of entries that it has taken and not acknowledged.
+async fn groups(connection: &mut Connection, key: &[u8], stream: &Table) -> Answer<Table> {
+    let mut table = Table::new(
+        TableKind::Key,
+        format!("{}.groups", stream.name),
+        &["group", "pending"],
+    );
+    table.aliases = [&stream.name]
+        .into_iter()
+        .chain(&stream.aliases)
+        .cloned()
+        .collect();
+    if let [Reply::Array(groups)] = connection
+        .send([command("XINFO GROUPS").arg(key).clone()])
+        .await?
+    {
+        // Each begins with: name, its value, consumers, their number, pending, their number.
+        let cells = |group| {
+            words(group)
+                .into_iter()
+                .skip(1)
+                .step_by(4)
+                .take(2)
+                .map(text)
+        };
+        groups
+            .into_iter()
+            .for_each(|group| table.rows.push(cells(group)));
+    }
+    Ok(table)
 }
 
 fn read_command(key: &[u8], kind: &str) -> Cmd {

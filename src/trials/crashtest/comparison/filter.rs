@@ -5,6 +5,8 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::Deserialize;
+
 use super::names::without_numbers;
 use crate::base::glob::name_matches;
 use crate::hosts::client::contents::{Table, TableKind};
@@ -12,9 +14,16 @@ use crate::hosts::client::contents::{Table, TableKind};
 pub(crate) struct Filter {
     only: Vec<String>,
     ignore: Vec<String>,
-    /// The patterns of each library.
-    libraries: BTreeMap<String, Vec<String>>,
+    libraries: Libraries,
     pub(crate) seen: RefCell<Seen>,
+}
+
+/// The patterns of each library.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Libraries {
+    postgres: BTreeMap<String, Vec<String>>,
+    redis: BTreeMap<String, Vec<String>>,
 }
 
 /// What the filter has met so far.
@@ -103,11 +112,12 @@ impl Filter {
         if self.ignore.iter().any(|pattern| applies(pattern)) {
             return true;
         }
-        // The definitions of a library's tables must be right, whatever their rows are.
-        let libraries = self
-            .libraries
-            .iter()
-            .filter(|_| table.kind != TableKind::Schema);
+        let libraries = match table.kind {
+            TableKind::Table => self.libraries.postgres.iter(),
+            TableKind::Key | TableKind::ExpiringKey => self.libraries.redis.iter(),
+            // The definitions of a library's tables must be right, whatever their rows are.
+            TableKind::Schema | TableKind::Lines => return false,
+        };
         let mut patterns = libraries.flat_map(|(name, all)| all.iter().map(move |it| (name, it)));
         let Some((library, pattern)) = patterns.find(|(_, pattern)| applies(pattern)) else {
             return false;

@@ -154,8 +154,34 @@ impl<'a> Comparison<'a> {
 
     /// Takes the state after another first run without faults, and leaves out all that differs in it.
     pub(crate) fn learn(&mut self, other: &State) {
-        let first = &self.accepted[0].0;
-        if self.accepted[0].1 == self.digests(other) {
+        self.learn_beside(0, other);
+    }
+
+    pub(crate) fn is_idempotent(&self) -> bool {
+        self.accepted.len() == 1
+    }
+
+    /// Like [`learn`](Comparison::learn), for the state after a second run of a command that is not idempotent.
+    pub(crate) fn learn_from_second_run(&mut self, other: &State) {
+        if self.accepted[0].1 != self.digests(other) {
+            self.learn_beside(1, other);
+        }
+    }
+
+    /// Whether each table has as many rows as after the first run.
+    pub(crate) fn has_same_counts(&self, other: &State) -> bool {
+        let counts = |digests: &Digests| {
+            let tables = digests
+                .iter()
+                .filter(|((kind, _), _)| *kind == TableKind::Table);
+            Vec::from_iter(tables.map(|(_, digest)| digest.rows))
+        };
+        counts(&self.accepted[0].1) == counts(&self.digests(other))
+    }
+
+    fn learn_beside(&mut self, position: usize, other: &State) {
+        let (first, digests) = &self.accepted[position];
+        if *digests == self.digests(other) {
             return;
         }
         let names = |state: &State| {

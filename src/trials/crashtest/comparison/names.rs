@@ -1,7 +1,8 @@
 //! Matches keys whose names contain a random part, such as `session:x7Kp`.
 //!
-//! A name consists of words. Once two runs without faults have left different names, only the words that all those runs
-//! share count, and `*` stands for any other word. The keys that then have one name are compared as one table.
+//! A name consists of words. Once two runs without faults have left different names, a word counts only if all those
+//! runs have it behind the same earlier words. `*` stands for any other word. The keys that then have one name are
+//! compared as one table.
 
 use std::collections::HashSet;
 
@@ -9,15 +10,22 @@ const SEPARATORS: [char; 4] = [':', '.', '/', ' '];
 
 #[derive(Default)]
 pub(super) struct Names {
-    /// `None` as long as all names agree.
-    shared_words: Option<HashSet<String>>,
+    /// The shared beginnings of names, such as `session:*:user`. `None` as long as all names agree.
+    beginnings: Option<HashSet<String>>,
 }
 
-fn replace_words(name: &str, keeps: impl Fn(&str) -> bool) -> String {
+/// `keeps` gets the name up to a word, and that word.
+fn replace_words(name: &str, mut keeps: impl FnMut(&str, &str) -> bool) -> String {
     let mut replaced = String::new();
     for part in name.split_inclusive(SEPARATORS) {
-        let word = part.strip_suffix(SEPARATORS).unwrap_or(part);
-        replaced += if keeps(word) { word } else { "*" };
+        let (start, word) = (
+            replaced.len(),
+            part.strip_suffix(SEPARATORS).unwrap_or(part),
+        );
+        replaced += word;
+        if !keeps(&replaced, word) {
+            replaced.replace_range(start.., "*");
+        }
         replaced += &part[word.len()..];
     }
     replaced
@@ -25,9 +33,26 @@ fn replace_words(name: &str, keeps: impl Fn(&str) -> bool) -> String {
 
 /// Returns one pattern for keys such as `job:1` and `job:2`.
 pub(super) fn without_numbers(name: &str) -> String {
-    replace_words(name, |word| {
+    replace_words(name, |_, word| {
         !word.contains(|c: char| c.is_ascii_digit() || c == '<')
     })
+}
+
+/// Returns the beginnings of `names` that end with the word at `position`. `shared` has the shorter ones.
+fn beginnings(
+    names: &HashSet<String>,
+    position: usize,
+    shared: &HashSet<String>,
+) -> HashSet<String> {
+    let mut found = HashSet::new();
+    for name in names {
+        let mut positions = 0..;
+        replace_words(name, |beginning, _| {
+            found.extend((positions.next() == Some(position)).then(|| beginning.to_owned()));
+            shared.contains(beginning)
+        });
+    }
+    found
 }
 
 impl Names {
@@ -36,23 +61,28 @@ impl Names {
         if one == other {
             return;
         }
-        let words = |names: &HashSet<String>| -> HashSet<String> {
-            names
-                .iter()
-                .flat_map(|name| name.split(SEPARATORS))
-                .map(str::to_owned)
-                .collect()
-        };
-        let shared = self.shared_words.get_or_insert_with(|| words(one));
-        let others = words(other);
-        shared.retain(|word| others.contains(word));
+        let mut shared = HashSet::new();
+        for position in 0.. {
+            let [one, other] = [one, other].map(|names| beginnings(names, position, &shared));
+            if one.is_empty() {
+                break;
+            }
+            shared.extend(
+                one.intersection(&other)
+                    .filter(|it| self.keeps(it))
+                    .cloned(),
+            );
+        }
+        self.beginnings = Some(shared);
+    }
+
+    fn keeps(&self, beginning: &str) -> bool {
+        self.beginnings
+            .as_ref()
+            .is_none_or(|all| all.contains(beginning))
     }
 
     pub(super) fn general(&self, name: &str) -> String {
-        replace_words(name, |word| {
-            self.shared_words
-                .as_ref()
-                .is_none_or(|all| all.contains(word))
-        })
+        replace_words(name, |beginning, _| self.keeps(beginning))
     }
 }

@@ -247,3 +247,35 @@ fn patterns_choose_tables_and_columns() {
         assert!(found(only, ignore).is_empty(), "{only:?} {ignore:?}");
     }
 }
+
+#[test]
+fn id_in_the_name_of_a_key_is_noise_although_another_key_has_that_number() {
+    let filter = Filter::new(&[], &[]);
+    let one = state(&["=user:1: ann", "=job:1: send", "=job:2: send"]);
+    let other = state(&["=user:1: ann", "=job:1001: send", "=job:1002: send"]);
+    let comparison = comparison(&filter, state(&[]), [one, other]);
+    let found = sentences(&comparison, &state(&["=user:1: ann", "=job:3: send"]));
+    assert_eq!(found, [r#"job:*: 1 value missing (value = "send")"#]);
+}
+
+#[test]
+fn null_foreign_key_leads_to_no_row() {
+    let child = "child @parent: \u{1e}";
+    let parents = [
+        "parent code name: \u{1e} a, \u{1e} b",
+        "parent code name: \u{1e} b, \u{1e} a",
+    ];
+    assert_eq!(
+        differences(&[], &[parents[0], child], &[parents[1], child]),
+        []
+    );
+}
+
+#[test]
+fn pattern_for_keys_of_a_library_spares_a_table() {
+    assert_eq!(
+        differences(&[], &["processes n: 1"], &["processes n: 1, 1"]).len(),
+        1
+    );
+    assert!(Filter::new(&[], &[]).wants(&state(&["processes n: 1"]).tables[0]));
+}

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::masks::Masks;
 use super::{Rules, State};
-use crate::hosts::client::contents::{Reference, Rows, Table, TableKind};
+use crate::hosts::client::contents::{NULL, Reference, Rows, Table, TableKind};
 use crate::model::wire::triggers::Likeness;
 
 const LINK_STEPS: usize = 2;
@@ -68,18 +68,22 @@ fn sum(hashes: &[u64]) -> u64 {
     hashes.iter().fold(0, |sum, hash| sum.wrapping_add(*hash))
 }
 
-fn key(row: &str, columns: &[usize]) -> u64 {
-    let cell = |position: &usize| Rows::cells(row).nth(*position);
-    columns
-        .iter()
-        .fold(0, |hash, position| Likeness::hash((hash, cell(position))))
+/// Returns `None` if a cell is null, because such a key leads nowhere.
+fn key(row: &str, columns: &[usize]) -> Option<u64> {
+    let cell = |position: &usize| Rows::cells(row).nth(*position).filter(|it| *it != NULL);
+    columns.iter().try_fold(0, |hash, position| {
+        Some(Likeness::hash((hash, cell(position)?)))
+    })
 }
 
 impl Link {
     fn new(table: &Table, reference: &Reference, position: usize, target: &Table) -> Link {
         let keys = target.rows.iter().map(|row| key(row, &reference.targets));
-        let index: HashMap<u64, u32> = keys.zip(0..).collect();
-        let find = |row| index.get(&key(row, &reference.columns)).copied();
+        let index: HashMap<u64, u32> = keys
+            .zip(0..)
+            .filter_map(|(key, row)| Some((key?, row)))
+            .collect();
+        let find = |row| index.get(&key(row, &reference.columns)?).copied();
         Link {
             table: position,
             name: Likeness::hash(&table.columns[reference.columns[0]].name),
