@@ -64,6 +64,14 @@ pub(crate) struct Trace {
 }
 
 impl Trace {
+    pub(crate) fn changes_schema(&self) -> bool {
+        let mut statements = self
+            .steps
+            .iter()
+            .filter_map(|it| it.logged.request.sql.as_ref());
+        statements.any(|it| it.changes_schema)
+    }
+
     /// Returns the shapes of the statements that have changed something.
     pub(super) fn writes(&self) -> HashSet<u64> {
         let has_written = |it: &&Step| {

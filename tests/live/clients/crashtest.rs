@@ -230,8 +230,9 @@ fn timeout_of_the_client_is_not_blamed_on_the_overlap() {
 
 #[test]
 fn state_command_judges_any_store() {
-    let flags = "--up '--nodes 1' --env URL --state 'curl -s $URL/key/a $URL/key/b' --faults crash";
-    let script = "curl -sf $URL/key/a || { curl -sf -X PUT -d 1 $URL/key/a && curl -sf -X PUT -d 2 $URL/key/b; }";
+    let flags =
+        "--up '--nodes 1' --state 'curl -s $CLUSTER_URLS/key/a $CLUSTER_URLS/key/b' --faults crash";
+    let script = "URL=$CLUSTER_URLS; curl -sf $URL/key/a || { curl -sf -X PUT -d 1 $URL/key/a && curl -sf -X PUT -d 2 $URL/key/b; }";
     let (text, _) = crashtest(flags, ":", script, 1);
     assert_has(&text, "FAILED: wrong data at 1 of 3 points (3 requests)");
     assert_has(&text, "after request 2, PUT a");

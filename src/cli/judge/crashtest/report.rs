@@ -215,11 +215,12 @@ impl Report<'_> {
             }
         };
         let twice = "if this is a job of a queue: at-least-once delivery allows it to run twice, so the job must be idempotent";
-        let is_worker = self.setup.settle.or(self.setup.idle).is_some()
-            || self.setup.subjects.iter().any(|it| !it.is_postgres);
+        // A command that changes the schema is most likely a migration.
+        let is_worker = !self.baseline.trace.changes_schema()
+            || self.setup.settle.or(self.setup.idle).is_some();
         let hints = [
             (has(Kind::Missing), missing),
-            (has(Kind::Twice) || (is_worker && has(Kind::Differs)), twice),
+            (is_worker && (has(Kind::Twice) || has(Kind::Differs)), twice),
         ];
         hints
             .into_iter()

@@ -242,14 +242,14 @@ impl<'a> Sides<'a> {
                     self.views[1].masks.apply(other.value) != self.views[2].masks.apply(cell.value)
                 })
             };
-            let role = if self.links {
-                Role::ForeignKey
+            let roles: &[Role] = if self.links {
+                &[Role::ForeignKey]
             } else {
-                Role::Compared
+                &[Role::Compared, Role::Masked]
             };
             let cells = found
                 .cells()
-                .filter(|cell| cell.role == role && differs(cell));
+                .filter(|cell| roles.contains(&cell.role) && differs(cell));
             (
                 found,
                 expected,

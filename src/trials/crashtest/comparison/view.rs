@@ -43,6 +43,8 @@ pub(super) struct Member<'a> {
 pub(super) enum Role {
     Compared,
     ForeignKey,
+    /// It is compared, but some of its values are masked.
+    Masked,
     /// The rules leave it out.
     LeftOut,
     /// A pattern leaves it out.
@@ -214,7 +216,10 @@ impl<'a> Member<'a> {
                 let sum = group.digest.columns.entry(column.name.clone()).or_default();
                 *sum = sum.wrapping_add(sums[at]);
             }
-            if is_masked[at] || self.roles[at] == Role::LeftOut {
+            if is_masked[at] {
+                self.roles[at] = Role::Masked;
+            }
+            if matches!(self.roles[at], Role::Masked | Role::LeftOut) {
                 group.uncompared.insert(&column.name);
             }
         }
