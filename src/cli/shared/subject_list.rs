@@ -95,6 +95,24 @@ impl SubjectList {
         }
     }
 
+    /// Refuses to run while the usual variable of an engine still leads to the user's own server.
+    pub(crate) fn check_usual_variables(&self) -> Result<(), CliError> {
+        for (engine, name) in [("postgres", "DATABASE_URL"), ("redis", "REDIS_URL")] {
+            let mut subjects = self.0.iter();
+            if std::env::var(name).is_ok_and(|url| url.starts_with(engine))
+                && (subjects.clone()).any(|it| it.store.engine.as_deref() == Some(engine))
+                && !subjects.any(|it| it.variables.iter().any(|it| it == name))
+            {
+                let error =
+                    format!("{name} names your own server, and the command may write there");
+                return Err(CliError::usage(error).hint(format!(
+                    "add --env {name} after --engine {engine}, or type: unset {name}"
+                )));
+            }
+        }
+        Ok(())
+    }
+
     /// Adds these options, and the flags of `--up`, to a command that repeats a run.
     pub(crate) fn repeat(&self, up: Option<&str>, mut command: CommandLine) -> CommandLine {
         command = repeat_up(up, command);

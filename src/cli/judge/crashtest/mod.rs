@@ -32,7 +32,8 @@ use crate::trials::points::schedule::{Budget, DEFAULT_BUDGET, JOBS_PER_CORE, Pro
 const COPY_HINT: &str = "let it start a server of its own, and copy your schema into that:
 
     SOURCE_URL=$DATABASE_URL cluster crashtest --engine postgres --env DATABASE_URL \\
-      --before 'pg_dump --schema-only --no-owner --no-privileges \"$SOURCE_URL\" | psql -q \"$DATABASE_URL\"' -- COMMAND
+      --before 'pg_dump --schema-only --no-owner --no-privileges \"$SOURCE_URL\" -f schema.sql &&
+                psql -q -v ON_ERROR_STOP=1 \"$DATABASE_URL\" -f schema.sql' -- COMMAND
 
 If you also copy rows, their values can appear in reports, and copied jobs repeat their outside effects, such as emails";
 
@@ -50,7 +51,7 @@ If you also copy rows, their values can appear in reports, and copied jobs repea
   cluster crashtest --engine postgres --env DATABASE_URL -- python3 manage.py migrate
   cluster crashtest --engine redis --env REDIS_URL --before 'python3 enqueue.py' --stop-when-idle 2s -- python3 worker.py
   cluster crashtest --engine postgres --env DATABASE_URL --engine redis --env REDIS_URL -- node checkout.js
-  cluster crashtest --exec 'python3 shop.py' --contract none --env URL --state 'curl -s $URL/orders' -- ./import.sh")]
+  cluster crashtest --exec 'python3 shop.py' --contract none --env URL --state 'curl -fsS $URL/orders' -- ./import.sh")]
 pub(crate) struct Crashtest {
     #[command(flatten)]
     subjects: SubjectList,
@@ -162,6 +163,7 @@ impl Crashtest {
         if self.subjects.names_users_server(self.up.is_some()) {
             return Err(users_server());
         }
+        self.subjects.check_usual_variables()?;
         if self.stop_when_idle.is_some_and(|it| it.is_zero()) {
             return Err(CliError::usage("--stop-when-idle needs a time above 0")
                 .hint("for example: --stop-when-idle 2s"));
@@ -184,9 +186,9 @@ impl Crashtest {
             let subject = Subject::new(launch);
             if subject.kind.is_none() && self.state.is_none() {
                 let error = CliError::usage(
-                    "cluster can read the data only of one node of postgres, redis or valkey",
+                    "a crash test can read the data only of one node of postgres, redis or valkey",
                 );
-                return Err(error.hint("add a command that prints the state, such as: --state 'curl -s $CLUSTER_URLS/orders'"));
+                return Err(error.hint("add a command that prints the state, such as: --state 'curl -fsS $CLUSTER_URLS/orders'"));
             }
             Ok(subject)
         };
