@@ -34,9 +34,21 @@ impl Student {
         command
     }
 
-    /// Returns stdout and stderr.
+    /// Returns stdout and stderr. While other tests stall the machine, the grader rightly gives no verdict and asks
+    /// for another attempt, so this makes one.
     fn run(&self, arguments: &[&str], exit: i32) -> (String, String) {
-        printed(self.command(arguments).output().unwrap(), exit)
+        let grade = || self.command(arguments).output().unwrap();
+        let was_too_busy = |output: &Output| {
+            output.status.code() == Some(4)
+                && String::from_utf8_lossy(&output.stdout).contains("the machine was too busy")
+        };
+        let mut output = grade();
+        for _ in 0..5 {
+            if exit != 4 && was_too_busy(&output) {
+                output = grade();
+            }
+        }
+        printed(output, exit)
     }
 
     fn grade(&self, arguments: &[&str], exit: i32) -> Value {
