@@ -37,7 +37,7 @@ const COPY_HINT: &str = "let it start a server of its own, and copy your schema 
 
 If you also copy rows, their values can appear in reports, and copied jobs repeat their outside effects, such as emails";
 
-/// Kill a migration or a worker at each write, run it again, and compare the data
+/// Kill a migration or a worker at each write, and compare the data
 ///
 /// The command first runs without faults, on a server that cluster starts. Then cluster kills it at each durable change
 /// and runs it again, or holds it there while a second copy runs. Each time, the data must equal that of the run without
