@@ -103,7 +103,12 @@ impl Monitor {
     }
 
     pub(crate) async fn term_of(&self, node: &NodeId) -> Option<Term> {
-        Some(self.shared.probe(node).await?.term)
+        let status = self.shared.probe(node).await?;
+        Some(match (self.shared.capabilities.terms, status.role) {
+            (true, _) => status.term,
+            (false, crate::base::types::Role::Follower) => 0,
+            (false, _) => crate::model::wire::triggers::UNNUMBERED_TERM,
+        })
     }
 
     /// Transfers the leadership to `to`, or to the first follower. Returns once that node leads.

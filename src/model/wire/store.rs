@@ -265,6 +265,9 @@ impl StoreInfo {
     /// Returns why no trigger can fire at this moment; `None` if one can.
     pub(crate) fn trigger_refusal(&self, at: Moment) -> Option<&str> {
         let (links, subject) = (self.capabilities.links, self.subject());
+        let shows_elections = |client: &ClientCapabilities| {
+            client.terms || (client.leaders && subject.is_users_program())
+        };
         if subject.has_operator() {
             Some("the clients of an attached cluster do not pass the proxy")
         } else if links == LinkControl::None {
@@ -274,7 +277,7 @@ impl StoreInfo {
         {
             Some("cluster does not read the messages between these nodes")
         } else if at == Moment::Term
-            && (subject.is_in_process() || !self.client().is_some_and(|it| it.terms))
+            && (subject.is_in_process() || !self.client().is_some_and(shows_elections))
         {
             Some("its nodes report no terms")
         } else if subject.is_in_process() {

@@ -662,10 +662,15 @@ impl fmt::Display for Protocol {
     }
 }
 
+/// Stands for the term of a node that reports none, once it is a candidate or a leader.
+pub(crate) const UNNUMBERED_TERM: Term = u32::MAX as Term;
+
 impl fmt::Display for ClientRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(term) = self.term {
-            return write!(f, "term {term}");
+        match self.term {
+            Some(UNNUMBERED_TERM) => return write!(f, "an election"),
+            Some(term) => return write!(f, "term {term}"),
+            None => {}
         }
         if let Some(from) = &self.from {
             let name = cut(

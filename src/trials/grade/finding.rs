@@ -9,7 +9,7 @@ use crate::base::event::event_text::{Lang, say};
 use crate::base::text::cut;
 use crate::base::types::NodeId;
 use crate::hosts::client::control::ControlClient;
-use crate::hosts::engines::NodeFailure;
+use crate::hosts::engines::{EngineSpec, NodeFailure};
 use crate::trials::grade::traffic;
 use crate::trials::harness::recorded_run::RecordedRun;
 use crate::trials::scenario::failure::{Concern, Failure};
@@ -114,9 +114,12 @@ impl Finding {
         let concern = &failure.mismatch.concern;
         let time = |micros| UNIX_EPOCH + Duration::from_micros(run.started_at + micros);
         let period = time(failure.since)..time(run.schedule_end);
-        let messages = control.http_messages().await;
-        let messages =
-            messages.map(|all| traffic::describe(&all, period, &run.nodes, concern, lang));
+        let traffic = control.traffic().await.ok().flatten();
+        let has_talked = traffic.is_none_or(|traffic| traffic.of_nodes > 0);
+        let messages = control.http_messages().await.map(|all| match &all[..] {
+            [] => vec![traffic::describe_no_http(has_talked, lang)],
+            all => traffic::describe(all, period, &run.nodes, concern, lang),
+        });
         Finding {
             line: Some(failure.line).filter(|line| *line > 0),
             done: failure.done.iter().map(paragraph).collect(),
@@ -139,6 +142,14 @@ impl Finding {
         }
     }
 
+    /// Fits the texts to the API of `program`: its own route for the status, and nothing about the chapter's API.
+    pub(crate) fn adapt_to(&mut self, program: &EngineSpec) {
+        let status = program.status_request();
+        for text in self.hint.iter_mut().chain(&mut self.expected) {
+            *text = adapt(text, program.has_routes(), status.as_deref());
+        }
+    }
+
     /// Returns the parts with their labels, in reading order.
     pub(crate) fn parts(&self, lang: Lang) -> [(String, &[String]); 6] {
         [
@@ -153,6 +164,17 @@ impl Finding {
             (say!(lang, "hint:", "conseil :"), self.hint.as_slice()),
         ]
     }
+}
+
+fn adapt(text: &str, has_routes: bool, status: Option<&str>) -> String {
+    let mut parts = text.split("<chapter>");
+    let mut adapted = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let (of_chapter, rest) = part.split_once("</chapter>").unwrap_or((part, ""));
+        adapted.extend([if has_routes { "" } else { of_chapter }, rest]);
+    }
+    let adapted = adapted.replace("GET /status", status.unwrap_or("its status"));
+    adapted.trim().to_owned()
 }
 
 /// Returns the crash that `concern` names, or else the first. Its text ends with the last lines of the program.
@@ -189,4 +211,22 @@ async fn last_lines(control: &ControlClient, nodes: &[NodeId]) -> Vec<String> {
         own.into_iter().rev()
     };
     nodes.iter().flat_map(of_node).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hint_names_the_routes_of_the_store() {
+        let hint = "Ask each peer for GET /status.<chapter> Answer 503.</chapter> Wait.";
+        assert_eq!(
+            adapt(hint, false, Some("GET /status")),
+            "Ask each peer for GET /status. Answer 503. Wait."
+        );
+        assert_eq!(
+            adapt(hint, true, Some("GET /info")),
+            "Ask each peer for GET /info. Wait."
+        );
+    }
 }

@@ -101,24 +101,41 @@ impl<'a> Grader<'a> {
             return Graded::new(check, Verdict::Skipped, finding);
         }
         let shared = self.machine.read().await;
-        let first = self.grade_once(check, stop).await;
+        let mut first = self.grade_once(check, stop).await;
         drop(shared);
         if first.overload == Overload::None {
             return first;
         }
         (self.setup.log)(&format!(
-            "{}: the machine stalled, so the check runs again, alone",
+            "{}: a busy machine may have caused this result, so the check runs again, alone",
             check.table.id
         ));
         let _alone = stop.run_until_cancelled(self.machine.write()).await;
         let mut second = self.grade_once(check, stop).await;
+        let lang = self.setup.lang;
         if second.overload == Overload::Likely {
+            if second.verdict == Verdict::Passed {
+                second.finding = Finding::of_cause(say!(
+                    lang,
+                    "no mistake showed, but late messages can hide one",
+                    "aucune erreur n'est apparue, mais des messages en retard peuvent en cacher une"
+                ));
+                second.is_missed = true;
+            }
             second.verdict = Verdict::Unknown;
             second.finding.hint = Some(say!(
-                self.setup.lang,
-                "The machine was so busy that heartbeats came late. Close other programs, or use longer timers.",
-                "La machine était si chargée que les heartbeats ont pris du retard. Fermez d'autres programmes, ou allongez les timers."
+                lang,
+                "This run shows nothing, because the machine was too busy. Close other programs, and grade again.",
+                "Cet essai ne montre rien, car la machine était trop chargée. Fermez d'autres programmes, et relancez l'évaluation."
             ));
+        } else if first.is_timeout && second.verdict == Verdict::Passed {
+            (first.verdict, first.is_missed) = (Verdict::Unknown, true);
+            first.finding.hint = Some(say!(
+                lang,
+                "The check passed when it ran again, alone. Perhaps the machine was too busy, or the mistake shows only sometimes. Grade again with --jobs 1.",
+                "La vérification a réussi lorsqu'elle a été rejouée seule. La machine était peut-être trop chargée, ou l'erreur n'apparaît que parfois. Relancez avec --jobs 1."
+            ));
+            return first;
         }
         second
     }
@@ -162,6 +179,10 @@ impl<'a> Grader<'a> {
             error => return Graded::unknown(check, error.to_string()),
         };
         let mut finding = Finding::of_boot(&cause, self.setup.lang);
+        if self.setup.program.has_routes() {
+            // These parts describe the chapter's contract.
+            (finding.done, finding.expected, finding.hint) = Default::default();
+        }
         if self.setup.jobs == 1
             || !self
                 .booted
@@ -198,11 +219,14 @@ impl<'a> Grader<'a> {
             Err(why) => return Graded::unknown(check, why),
         };
         let mut graded = match &played.verdict {
-            CheckVerdict::Passed => Graded::new(
-                check,
-                Verdict::Passed,
-                Finding::of_pass(&played.schedules, lang),
-            ),
+            CheckVerdict::Passed => {
+                let finding = Finding::of_pass(&played.schedules, lang);
+                let mut passed = Graded::new(check, Verdict::Passed, finding);
+                if check.script.has_given() && overload::is_heavy(stalled).await {
+                    passed.overload = Overload::Likely;
+                }
+                passed
+            }
             CheckVerdict::Missed(why) => Graded {
                 is_missed: true,
                 ..Graded::unknown(check, describe_missed(why, lang))
@@ -210,16 +234,15 @@ impl<'a> Grader<'a> {
             CheckVerdict::Unknown(why) => Graded::unknown(check, why.clone()),
             CheckVerdict::Failed(failure) => {
                 let finding = Finding::of_failure(failure, &played.played.run, control, lang).await;
+                let is_heavy = !failure.is_final && overload::is_heavy(stalled).await;
                 Graded {
-                    overload: overload::assess(
-                        &failure.mismatch.concern,
-                        &played.played.run,
-                        stalled,
-                    ),
+                    overload: overload::assess(failure, &played.played.run, stalled, is_heavy),
+                    is_timeout: failure.mismatch.is_timeout,
                     ..Graded::new(check, Verdict::Failed, finding)
                 }
             }
         };
+        graded.finding.adapt_to(&self.setup.program);
         self.collect_warnings(cluster, &mut graded);
         let recording = cluster.recording(graded.verdict != Verdict::Passed).await;
         graded.page = recording.map(|recording| (self.setup.draw)(&graded, &played, recording));

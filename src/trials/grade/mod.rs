@@ -2,6 +2,7 @@
 
 pub(crate) mod finding;
 pub(crate) mod grader;
+pub(crate) mod minimum;
 pub(crate) mod overload;
 pub(crate) mod schedule;
 pub(crate) mod suite;
@@ -104,7 +105,10 @@ pub(crate) struct Graded<'a> {
     /// The HTML of a run that did not pass.
     pub(crate) page: Option<String>,
     pub(crate) overload: Overload,
-    /// It is unknown only because a schedule did not come about, which says nothing against the checks that need it.
+    /// It failed because it waited in vain.
+    pub(crate) is_timeout: bool,
+    /// It is unknown only because a schedule did not happen or a timeout did not repeat. That says nothing against the
+    /// checks that need it.
     pub(crate) is_missed: bool,
 }
 
@@ -118,6 +122,7 @@ impl<'a> Graded<'a> {
             blocked_by: None,
             page: None,
             overload: Overload::None,
+            is_timeout: false,
             is_missed: false,
         }
     }

@@ -1,11 +1,15 @@
-//! Recognises failures that a busy machine may have caused: late heartbeats depose the leaders of a correct program.
+//! Recognises results that a busy machine may have caused.
+//!
+//! Late heartbeats depose the leaders of a correct program, and late answers let a wrong one pass. There are two signs
+//! of a busy machine: the timers of this process end late, or a thread that computes gets little time on a core. The
+//! second sign is needed because the system prefers a process that mostly sleeps, as this one does.
 
 use std::time::{Duration, Instant};
 
 use crate::base::event::Event;
 use crate::base::task;
 use crate::trials::harness::recorded_run::RecordedRun;
-use crate::trials::scenario::failure::Concern;
+use crate::trials::scenario::failure::{Concern, Failure};
 
 const TICK: Duration = Duration::from_millis(10);
 /// A tick that takes longer is a stall.
@@ -13,13 +17,18 @@ const MAX_TICK: Duration = Duration::from_millis(50);
 
 /// If this process stalls for such a share of a run, a failure proves nothing.
 pub(crate) const HEAVY_STALLS: f64 = 0.2;
+/// With less of a core, about six processes compete for each core.
+const MIN_SHARE_OF_CORE: f64 = 1.0 / 6.0;
+const SAMPLE_TIME: Duration = Duration::from_millis(400);
+/// A longer time between two looks at the clock means that the thread did not run.
+const MAX_GAP: Duration = Duration::from_micros(500);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Overload {
     None,
     /// The check deserves another run, alone.
     Possible,
-    /// The failure proves nothing.
+    /// The result proves nothing.
     Likely,
 }
 
@@ -40,22 +49,50 @@ pub(crate) async fn measure_stalls<T>(work: impl Future<Output = T>) -> (T, f64)
     }
 }
 
-/// No delay excuses a crash or a wrong history. Other failures count unless there were more elections than faults
-/// explain.
-pub(crate) fn assess(concern: &Concern, run: &RecordedRun, stalled: f64) -> Overload {
+/// Returns whether the machine is heavily loaded now, or was during a run with this share of stalls.
+pub(crate) async fn is_heavy(stalled: f64) -> bool {
+    let has_core = tokio::task::spawn_blocking(|| share_of_core() >= MIN_SHARE_OF_CORE);
+    stalled >= HEAVY_STALLS || matches!(has_core.await, Ok(false))
+}
+
+fn share_of_core() -> f64 {
+    let began = Instant::now();
+    let (mut latest, mut ran) = (began, Duration::ZERO);
+    while latest - began < SAMPLE_TIME {
+        let gap = latest.elapsed();
+        if gap < MAX_GAP {
+            ran += gap;
+        }
+        latest += gap;
+    }
+    ran.div_duration_f64(latest - began)
+}
+
+/// No delay excuses a crash, a wrong history or two leaders of one term. A wrong answer counts unless there were more
+/// elections than the faults explain.
+pub(crate) fn assess(
+    failure: &Failure,
+    run: &RecordedRun,
+    stalled: f64,
+    is_heavy: bool,
+) -> Overload {
     let leaders = run
         .events
         .iter()
         .filter(|timed| matches!(timed.event, Event::Leader { .. }));
-    if matches!(concern, Concern::Crash(_) | Concern::History)
-        || leaders.count() <= 1 + run.faults.len()
-    {
-        return Overload::None;
-    }
-    match stalled {
-        HEAVY_STALLS.. => Overload::Likely,
-        0.01.. => Overload::Possible,
-        _ => Overload::None,
+    let has_more_elections = leaders.count() > 1 + run.faults.len();
+    let mismatch = &failure.mismatch;
+    let is_about_time = mismatch.is_timeout || mismatch.concern == Concern::Roles;
+    // A cause that the roles show, such as nodes that never begin an election, does not depend on time.
+    let is_explained = mismatch.cause.is_some() && !has_more_elections;
+    if failure.is_final || is_explained {
+        Overload::None
+    } else if is_heavy && (is_about_time || has_more_elections) {
+        Overload::Likely
+    } else if mismatch.is_timeout || (has_more_elections && stalled >= 0.01) {
+        Overload::Possible
+    } else {
+        Overload::None
     }
 }
 
@@ -63,26 +100,47 @@ pub(crate) fn assess(concern: &Concern, run: &RecordedRun, stalled: f64) -> Over
 mod tests {
     use super::*;
     use crate::trials::harness::recorded_run::TimedEvent;
+    use crate::trials::scenario::failure::Mismatch;
 
     #[test]
-    fn only_stalls_with_unexplained_elections_excuse_a_failure() {
+    fn only_timeouts_and_load_excuse_a_failure() {
         let leader = |term| TimedEvent {
             at: 0,
             node: None,
             event: Event::Leader { term },
         };
-        for (concern, terms, stalled, expected) in [
-            (Concern::Roles, 3, 0.5, Overload::Likely),
-            (Concern::Answer, 3, 0.05, Overload::Possible),
-            (Concern::Roles, 3, 0.0, Overload::None),
-            (Concern::Roles, 1, 0.5, Overload::None),
-            (Concern::History, 3, 0.5, Overload::None),
+        let failure = |concern, is_timeout, is_final| {
+            let mut mismatch = Mismatch::from(String::new());
+            (mismatch.concern, mismatch.is_timeout) = (concern, is_timeout);
+            Failure {
+                line: 1,
+                done: Vec::new(),
+                hint: None,
+                mismatch,
+                since: 0,
+                is_final,
+            }
+        };
+        let roles = &failure(Concern::Roles, false, false);
+        let answer = &failure(Concern::Answer, false, false);
+        let timeout = &failure(Concern::Answer, true, false);
+        let history = &failure(Concern::History, false, true);
+        for (failure, terms, stalled, is_heavy, expected) in [
+            (roles, 1, 0.0, true, Overload::Likely),
+            (roles, 3, 0.0, false, Overload::None),
+            (answer, 3, 0.05, false, Overload::Possible),
+            (answer, 3, 0.5, true, Overload::Likely),
+            (answer, 1, 0.5, true, Overload::None),
+            (timeout, 1, 0.0, false, Overload::Possible),
+            (timeout, 1, 0.0, true, Overload::Likely),
+            (history, 3, 0.5, true, Overload::None),
         ] {
             let run = RecordedRun {
                 events: (1..=terms).map(leader).collect(),
                 ..RecordedRun::default()
             };
-            assert_eq!(assess(&concern, &run, stalled), expected);
+            let assessed = assess(failure, &run, stalled, is_heavy);
+            assert_eq!(assessed, expected, "{failure:?}");
         }
     }
 }

@@ -1,11 +1,14 @@
 //! Reads check files, and orders them from the simplest up.
 
+use std::collections::BTreeMap;
+use std::mem::discriminant;
+
 use crate::hosts::engines::EngineSpec;
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::StoreInfo;
 use crate::trials::grade::{Check, Exclusion};
 use crate::trials::hunt::shapes;
-use crate::trials::scenario::check::{CheckTable, Level};
+use crate::trials::scenario::check::{CheckTable, Feature, Level};
 use crate::trials::scenario::engine::ScenarioSource;
 
 macro_rules! embedded {
@@ -52,6 +55,8 @@ pub(crate) const BUILT_IN: &[(&str, &str)] = embedded![
     "51-kept-writes.toml",
     "52-fresh-reads.toml",
     "53-kept-deletes.toml",
+    "54-caught-up.toml",
+    "55-copied-delete.toml",
 ];
 
 /// An id becomes the name of a file.
@@ -124,7 +129,11 @@ fn parse_one(
     } else if script.remove_http() && !table.http_is_optional {
         Some(Exclusion::ChapterApi)
     } else {
-        let refused = source()?.for_store(&offer_of_routes(program, level, table.level));
+        let offer = offer_of_routes(program, level, &table);
+        if table.optional.contains(&Feature::Delete) && lacks_delete(&program.store()) {
+            script.remove_deleted_keys();
+        }
+        let refused = source()?.for_store(&offer);
         refused.err().and_then(|it| it.lack).map(Exclusion::Lacks)
     };
     Ok(Check {
@@ -135,26 +144,44 @@ fn parse_one(
     })
 }
 
-fn offer_of_routes(program: &EngineSpec, level: Level, of_check: Level) -> StoreInfo {
-    let mut store = under_contract(program, level.max(of_check)).store();
+fn lacks_delete(store: &StoreInfo) -> bool {
+    store.client().is_some_and(|client| client.no_delete)
+}
+
+/// Returns what the routes offer, together with what `check` can do without.
+fn offer_of_routes(program: &EngineSpec, level: Level, check: &CheckTable) -> StoreInfo {
+    let mut store = under_contract(program, level.max(check.level)).store();
+    let is_optional = |feature| check.optional.contains(&feature);
     if let Some(client) = &mut store.capabilities.client {
         // The checks that name a leader all rest on elections.
         client.leaders &= program.has_elections();
-        // At that level, every read is played as a linearizable one.
-        client
-            .reads
-            .extend((of_check == Level::Raft).then_some(Consistency::Local));
+        client.terms |= client.leaders && is_optional(Feature::Terms);
+        client.no_delete &= !is_optional(Feature::Delete);
+        // At the level raft, every read is played as a linearizable one.
+        if check.level == Level::Raft || is_optional(Feature::FollowerReads) {
+            client.reads.push(Consistency::Local);
+        }
     }
     store
 }
 
 /// Keeps the check with the id `only`, or else those that `level` demands.
 pub(crate) fn select(checks: &mut Vec<Check>, only: Option<&str>, level: Level) {
-    let lacking = checks.iter().filter(|it| it.exclusion.is_some());
-    let lacking = Vec::from_iter(lacking.map(|it| it.table.id.clone()));
-    checks.retain(|Check { table, .. }| match only {
-        Some(id) => table.id == id,
-        None => table.level <= level && table.instead_of.iter().all(|id| lacking.contains(id)),
+    let reason = |check: &Check| {
+        check.exclusion.as_ref().map(|exclusion| match exclusion {
+            Exclusion::ChapterApi => None,
+            Exclusion::Lacks(lack) => Some(discriminant(lack)),
+        })
+    };
+    let lacking = (checks.iter()).filter_map(|it| Some((it.table.id.clone(), reason(it)?)));
+    let lacking = BTreeMap::from_iter(lacking);
+    checks.retain(|check| match only {
+        Some(id) => check.table.id == id,
+        None => {
+            // A substitute that is ruled out for the same reason would only repeat that reason.
+            let may_replace = |id| lacking.get(id).is_some_and(|it| Some(*it) != reason(check));
+            check.table.level <= level && check.table.instead_of.iter().all(may_replace)
+        }
     });
 }
 

@@ -16,6 +16,22 @@ const MAX_PATHS: usize = 5;
 const MAX_PROBLEMS: usize = 4;
 const QUOTED_CHARACTERS: usize = 160;
 
+/// Describes nodes that have sent each other no HTTP request. `has_talked` tells whether anything else has passed.
+pub(super) fn describe_no_http(has_talked: bool, lang: Lang) -> String {
+    match has_talked {
+        true => say!(
+            lang,
+            "the nodes talk over another protocol than HTTP/1, whose messages cluster does not read",
+            "les nœuds utilisent un autre protocole que HTTP/1, dont cluster ne lit pas les messages"
+        ),
+        false => say!(
+            lang,
+            "no node has sent anything to the address of a peer",
+            "aucun nœud n'a rien envoyé à l'adresse d'un pair"
+        ),
+    }
+}
+
 /// Describes the messages of `period`, which reaches from the last action to the failure.
 pub(super) fn describe(
     all: &[HttpMessage],
@@ -24,13 +40,6 @@ pub(super) fn describe(
     concern: &Concern,
     lang: Lang,
 ) -> Vec<String> {
-    if all.is_empty() {
-        return vec![say!(
-            lang,
-            "no node has sent any HTTP request to an address in PEERS",
-            "aucun nœud n'a envoyé de requête HTTP à une adresse de PEERS"
-        )];
-    }
     // The proxy keeps only recent messages, so nothing is known of the time before them.
     let oldest = all
         .iter()

@@ -14,6 +14,8 @@ pub(crate) struct ClusterObservation {
     /// Number of acknowledged writes that were lost.
     pub(crate) lost: u64,
     pub(crate) agreement: Agreement,
+    /// A user's program reports no terms. The terms of `nodes` are then our own numbers, which no message may show.
+    pub(crate) lacks_terms: bool,
     /// The groups of nodes that each have a leader. Empty if the whole cluster has one.
     pub(crate) sites: Vec<Vec<NodeId>>,
 }
@@ -97,11 +99,14 @@ impl ClusterObservation {
     pub(crate) fn of(status: &ClusterStatus, store: Option<&StoreInfo>) -> ClusterObservation {
         let silent = status.members().filter(|row| is_unobserved(row, store));
         // Only the contract of a user's own program demands that followers report the leader's term.
-        let shares_term = Subject::of(store).is_users_program();
+        let is_users = Subject::of(store).is_users_program();
+        let has_terms = store.and_then(StoreInfo::client).is_some_and(|it| it.terms);
+        let shares_term = is_users && has_terms;
         ClusterObservation {
             nodes: status.members().map(NodeObservation::from).collect(),
             silent: silent.map(|row| row.id.clone()).collect(),
             lost: status.lost.count,
+            lacks_terms: is_users && !has_terms,
             sites: store.map(|store| store.sites.clone()).unwrap_or_default(),
             agreement: match store.map(StoreInfo::client) {
                 None => Agreement::LeaderAndTerm,
@@ -196,15 +201,19 @@ impl ClusterObservation {
     }
 
     pub(crate) fn describe(&self) -> String {
+        let term = |words: &str, node: &NodeObservation| match self.lacks_terms {
+            true => String::new(),
+            false => format!("{words} {}", node.term),
+        };
         let describe_node = |node: &NodeObservation| {
             let state = match node.state {
                 Liveness::Dead | Liveness::Crashed => "dead".to_owned(),
                 Liveness::Unresponsive => "silent".to_owned(),
                 Liveness::Up if node.has_failed => "its disk failed".to_owned(),
-                Liveness::Up if node.is_leader => format!("leads term {}", node.term),
+                Liveness::Up if node.is_leader => format!("leads{}", term(" term", node)),
                 Liveness::Up => match &node.leader {
-                    Some(leader) => format!("follows {leader} in term {}", node.term),
-                    None => format!("has no leader in term {}", node.term),
+                    Some(leader) => format!("follows {leader}{}", term(" in term", node)),
+                    None => format!("has no leader{}", term(" in term", node)),
                 },
             };
             format!("{} {state}", node.id)

@@ -191,6 +191,7 @@ impl ClusterDriver for SimulatedDriver {
             .filter(|entry| !self.stepper().is_held(entry));
         Ok(ClusterObservation {
             agreement: Default::default(),
+            lacks_terms: false,
             sites: Vec::new(),
             silent: Vec::new(),
             nodes: indexes

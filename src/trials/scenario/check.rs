@@ -46,8 +46,22 @@ pub(crate) struct CheckTable {
     /// With a user's routes, the check is played without its `http` steps, and not skipped.
     #[serde(default)]
     pub(crate) http_is_optional: bool,
+    /// What the check can do without, if a user's routes lack it.
+    #[serde(default)]
+    pub(crate) optional: Vec<Feature>,
     /// The check runs only if a user's routes rule out the one with this id.
     pub(crate) instead_of: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Feature {
+    /// Without them, a new claim to lead counts as a new term, and `one-leader-per-term` demands nothing.
+    Terms,
+    /// Without it, the operations on deleted keys are left out.
+    Delete,
+    /// Without them, a condition on a key waits for the copies, and then reads at the leader.
+    FollowerReads,
 }
 
 impl CheckTable {
@@ -99,6 +113,7 @@ pub(crate) async fn play_check(
         _ if bypass.is_some() || played.run.final_state.is_interrupted => {
             CheckVerdict::Unknown(bypass.or(outcome.undecided.clone()).unwrap_or_default())
         }
+        Some(failure) if failure.mismatch.is_missed => CheckVerdict::Missed(failure.mismatch.what),
         Some(failure) if failure.mismatch.concern == Concern::Harness => {
             CheckVerdict::Unknown(match lang {
                 Lang::En => failure.mismatch.what,
@@ -146,7 +161,10 @@ fn judge_history(
             "a cluster that recovers and keeps its promise",
             "un cluster qui se rétablit et tient sa promesse",
         );
-        Mismatch::new(Concern::History, expected, both(&failed.what, &failed.what))
+        Mismatch {
+            is_timeout: played.run.final_state.not_converged.is_some(),
+            ..Mismatch::new(Concern::History, expected, both(&failed.what, &failed.what))
+        }
     });
     // The violation belongs to the section of its last operation. A final read only shows what happened earlier.
     let events = match &outcome.verdict {
@@ -167,6 +185,7 @@ fn judge_history(
         line: 0,
         done: script.said_before(section.map_or(script.steps.len(), |(_, steps)| steps.end)),
         hint: script.check.as_ref().and_then(CheckTable::hint),
+        is_final: !mismatch.is_timeout,
         mismatch,
         since: 0,
     }))

@@ -150,9 +150,9 @@ async fn find_unmet_key<D: ClusterDriver>(
 ) -> Option<Mismatch> {
     let name = condition.key.as_ref()?;
     let key = Key::new(name);
-    let targets = condition
-        .node
-        .as_ref()
+    let at_leader = reads_only_at_leader(driver);
+    let targets = (condition.node.as_ref())
+        .filter(|_| !at_leader)
         .map_or(vec![Target::Leader], |node| node.0.clone());
     let nodes = match selectors.resolve_all(&targets, observed) {
         Ok(nodes) => nodes,
@@ -165,8 +165,9 @@ async fn find_unmet_key<D: ClusterDriver>(
             .iter()
             .any(|observed| observed.id == node && observed.state == Liveness::Up);
         let actual = match is_up {
-            true if has_linearizable_reads_only(driver) => {
-                let read = OperationKind::Read(Consistency::Linearizable);
+            true if at_leader || has_linearizable_reads_only(driver) => {
+                let offered = driver.store().and_then(|it| it.offered_reads().last());
+                let read = OperationKind::Read(*offered.unwrap_or(&Consistency::Linearizable));
                 let is_follower = observed.leader().is_some_and(|leader| leader.id != node);
                 match driver.execute(&node, &key, &read).await {
                     OperationResult::Value(found) => Ok(found.map(|(value, _)| value)),
@@ -186,6 +187,12 @@ async fn find_unmet_key<D: ClusterDriver>(
         }
     }
     None
+}
+
+/// Whether the routes of a user say that followers answer no read.
+pub(super) fn reads_only_at_leader(driver: &impl ClusterDriver) -> bool {
+    let weakest = driver.store().and_then(|it| it.offered_reads().first());
+    driver.subject().is_users_program() && weakest == Some(&Consistency::Leader)
 }
 
 pub(super) fn has_linearizable_reads_only(driver: &impl ClusterDriver) -> bool {

@@ -417,6 +417,7 @@ impl Offer<'_> {
                         .and_then(|table| offer.hold_refusal(table.messages)));
                     refusal.map_or(Ok(()), |why| Err(other(why)))
                 }
+                "given" => (extras.given.iter()).try_for_each(|it| self.check_condition(it)),
                 "bind" | "elects" => self.check_leaders(),
                 "max-terms" | "one-leader-per-term" => self.need(self.client.terms, Lack::Terms),
                 _ => Ok(()),

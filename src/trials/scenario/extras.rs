@@ -12,10 +12,10 @@ use crate::model::wire::triggers::{self, Moment, RequestFault, Trigger};
 use crate::trials::scenario::check::{CheckTable, Level};
 use crate::trials::scenario::clients::ClientsTable;
 use crate::trials::scenario::format::{
-    ExpectedVerdict, FromShorthand, NodeNames, Shorthand, Span, either,
+    ConditionTable, ExpectedVerdict, FromShorthand, NodeNames, Shorthand, Span, either,
 };
 use crate::trials::scenario::http::HttpTable;
-use crate::trials::scenario::script::{Narration, ParseError, Scenario, Step};
+use crate::trials::scenario::script::{Call, Narration, ParseError, Scenario, Step, StepAction};
 use crate::trials::scenario::selectors::BoundRole;
 
 /// All that a scenario file says.
@@ -54,6 +54,8 @@ pub(super) struct StepExtras {
     #[serde(rename = "await", deserialize_with = "either")]
     pub(super) awaits: Option<AwaitTable>,
     pub(super) background: bool,
+    #[serde(deserialize_with = "either")]
+    pub(super) given: Option<ConditionTable>,
     /// Whether the step has a `within` of its own.
     #[serde(skip)]
     pub(super) has_within: bool,
@@ -162,7 +164,7 @@ impl Default for Section {
 }
 
 impl StepExtras {
-    pub(super) const KEYS: [&str; 20] = [
+    pub(super) const KEYS: [&str; 21] = [
         "hint",
         "hint-fr",
         "section",
@@ -183,6 +185,7 @@ impl StepExtras {
         "release",
         "await",
         "background",
+        "given",
     ];
 
     /// Returns the keys that take the place of the step's action.
@@ -198,6 +201,7 @@ impl StepExtras {
             || !self.bind.is_empty()
             || self.one_leader_per_term
             || self.awaits.is_some()
+            || self.given.is_some()
     }
 
     pub(super) fn of_links(&self) -> LinkExtras {
@@ -236,6 +240,25 @@ impl Script {
             .iter_mut()
             .filter_map(|extras| extras.http.take());
         requests.count() > 0
+    }
+
+    /// Turns the operations on each key that a step deletes into steps that do and say nothing.
+    pub(crate) fn remove_deleted_keys(&mut self) {
+        let deleted = self.steps.iter().filter_map(|step| match &step.action {
+            StepAction::Operation(it) if it.call == Call::Delete => Some(it.key.clone()),
+            _ => None,
+        });
+        let deleted = Vec::from_iter(deleted);
+        for step in &mut self.scenario.steps {
+            if matches!(&step.action, StepAction::Operation(it) if deleted.contains(&it.key)) {
+                (step.action, step.narration) = (StepAction::Nothing, None);
+            }
+        }
+    }
+
+    /// Whether a step demands a state of the nodes, which a busy machine can end at any moment.
+    pub(crate) fn has_given(&self) -> bool {
+        self.extras.iter().any(|extras| extras.given.is_some())
     }
 
     pub(super) fn steps_with_extras(&self) -> impl Iterator<Item = (&Step, &StepExtras)> {

@@ -24,6 +24,8 @@ pub(crate) struct Failure {
     pub(crate) mismatch: Mismatch,
     /// When the last fault or operation began, since the start of the run.
     pub(crate) since: Micros,
+    /// No late message can have caused it, such as two leaders of one term.
+    pub(crate) is_final: bool,
 }
 
 /// The texts quote what nodes answered, and are not escaped.
@@ -35,11 +37,13 @@ pub(crate) struct Mismatch {
     /// Both in one English line.
     pub(crate) what: String,
     /// What was expected may only have been late.
-    pub(super) is_timeout: bool,
+    pub(crate) is_timeout: bool,
+    /// The nodes were not in the state that `given` names, so the step could show nothing.
+    pub(super) is_missed: bool,
     /// A status or a read failed, so what was expected may be true. Only a check demands those answers.
     pub(super) is_unobserved: bool,
     /// A cause that the roles show, and that the hint of the step would miss.
-    pub(super) cause: Option<Narration>,
+    pub(crate) cause: Option<Narration>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -98,6 +102,9 @@ impl Narration {
 }
 
 fn cause_in_terms(observed: &ClusterObservation) -> Option<Narration> {
+    if observed.lacks_terms {
+        return None;
+    }
     let Some(leader) = observed.leader() else {
         let is_idle = |node: &NodeObservation| {
             node.state == Liveness::Up && node.term == 0 && node.leader.is_none()
@@ -133,6 +140,7 @@ impl Mismatch {
             what: format!("expected {}, but {}", expected.english, seen.english),
             concern,
             is_timeout: false,
+            is_missed: false,
             is_unobserved: false,
             cause: None,
             expected,
@@ -158,7 +166,9 @@ impl Mismatch {
 
     pub(super) fn roles(expected: Narration, observed: &ClusterObservation) -> Mismatch {
         let what = format!("expected {}, but {}", expected.english, observed.describe());
-        let roles: Vec<Narration> = observed.nodes.iter().map(role).collect();
+        let roles: Vec<Narration> = (observed.nodes.iter())
+            .map(|node| role(node, observed.lacks_terms))
+            .collect();
         Mismatch {
             cause: cause_in_terms(observed),
             ..Mismatch::new(Concern::Roles, expected, Narration::join(&roles, ", ")).worded(what)
@@ -235,13 +245,16 @@ fn is_source(write: &RecordedOperation, read: &RecordedOperation) -> bool {
         && matches!((&write.call, &read.end), (Call::Write(written), Completion::Ok(Some(seen))) if written == seen)
 }
 
-fn role(node: &NodeObservation) -> Narration {
+fn role(node: &NodeObservation, lacks_terms: bool) -> Narration {
     let NodeObservation { id, term, .. } = node;
     match (node.state, &node.leader) {
         (Liveness::Dead | Liveness::Crashed, _) => words!("{id} is dead", "{id} est arrêté"),
         (Liveness::Unresponsive, _) => {
             words!("{id} gives no status", "{id} ne donne pas son statut")
         }
+        _ if node.is_leader && lacks_terms => words!("{id} leads", "{id} est leader"),
+        (_, Some(leader)) if lacks_terms => words!("{id} follows {leader}", "{id} suit {leader}"),
+        _ if lacks_terms => words!("{id} has no leader", "{id} n'a pas de leader"),
         _ if node.is_leader => words!("{id} leads term {term}", "{id} est leader du terme {term}"),
         (_, Some(leader)) => words!(
             "{id} follows {leader} in term {term}",

@@ -2,6 +2,7 @@
 //! result.
 
 pub(crate) mod check;
+mod claims;
 mod clients;
 mod conditions;
 pub(crate) mod engine;

@@ -189,6 +189,9 @@ impl ValidationState {
         }
         self.is_remembered |= step.remember;
         self.check_extras(extras)?;
+        if let Some(given) = &extras.given {
+            self.check_condition("given", given)?;
+        }
         self.check_events(step, extras)?;
         check_paths(step, &extras.paths).map_err(|what| ("paths", what))?;
         if step.at_least.is_some()

@@ -19,6 +19,7 @@ use crate::cli::shared::subject_args::{ProgramArgs, with_needs};
 use crate::cli::shared::{CliError, GlobalArgs, out, temporary_cluster};
 use crate::hosts::engines::EngineSpec;
 use crate::trials::grade::grader::{GradeSetup, Grader};
+use crate::trials::grade::minimum::Demand;
 use crate::trials::grade::{Check, Graded, schedule, suite};
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
 use crate::trials::points::schedule::Progress;
@@ -108,6 +109,11 @@ async fn grade(args: &Grade, global: &GlobalArgs) -> Result<(), CliError> {
     }
     let draw = |graded: &Graded, played: &_, recording| page::draw(args, graded, played, recording);
     let log = |line: &str| out::detail(global, line);
+    let is_whole_level = args.check.is_none() && args.checks.is_none();
+    let demands = match is_whole_level {
+        true => Demand::of(args.level, program.has_elections()),
+        false => &[],
+    };
     let grader = Grader::new(GradeSetup {
         program,
         level: args.level,
@@ -118,7 +124,7 @@ async fn grade(args: &Grade, global: &GlobalArgs) -> Result<(), CliError> {
         log: &log,
         draw: &draw,
     });
-    let mut report = Report::begin(args, global, &checks);
+    let mut report = Report::begin(args, global, &checks, demands);
     if args.program.routes.is_some() && args.level < Level::Raft && args.check.is_none() {
         out::note(
             global,

@@ -15,6 +15,7 @@ use crate::cli::shared::{CliError, GlobalArgs, out, report};
 use crate::front::views::junit::{self, Outcome, TestCase};
 use crate::trials::grade::finding::Finding;
 use crate::trials::grade::grader::interrupted;
+use crate::trials::grade::minimum::Demand;
 use crate::trials::grade::{Check, Graded, Verdict};
 use crate::trials::scenario::check::Level;
 
@@ -25,6 +26,8 @@ pub(super) struct Report<'a> {
     args: &'a Grade,
     global: &'a GlobalArgs,
     checks: &'a [Check],
+    /// What the checks must show together. Empty if the user chose them.
+    demands: &'a [Demand],
     began: Instant,
     entries: Vec<Entry<'a>>,
     /// The checks that the routes rule out, by the reason.
@@ -55,11 +58,13 @@ impl<'a> Report<'a> {
         args: &'a Grade,
         global: &'a GlobalArgs,
         checks: &'a [Check],
+        demands: &'a [Demand],
     ) -> Report<'a> {
         let report = Report {
             args,
             global,
             checks,
+            demands,
             began: Instant::now(),
             entries: Vec::new(),
             ruled_out: BTreeMap::new(),
@@ -90,6 +95,10 @@ impl<'a> Report<'a> {
     pub(super) fn add(&mut self, graded: Graded<'a>) {
         let is_ruled_out = graded.check.exclusion.is_some();
         let entry = self.entry(graded);
+        self.print(entry, is_ruled_out);
+    }
+
+    fn print(&mut self, entry: Entry<'a>, is_ruled_out: bool) {
         let headline = self.headline(&entry);
         if is_ruled_out {
             // They may be most of the checks, so each reason gets one line at the end.
@@ -131,6 +140,45 @@ impl<'a> Report<'a> {
                 .then(|| self.args.repeat_command(check)),
             page: page.and_then(|page| page.map_err(|error| self.errors.push(error)).ok()),
         }
+    }
+
+    /// Returns an unknown result for the first demand that a grading without other findings has not shown.
+    fn unmet_minimum(&self) -> Option<Entry<'a>> {
+        let has_passed = |id: &&str| {
+            (self.entries.iter()).any(|entry| entry.id == *id && entry.verdict == Verdict::Passed)
+        };
+        let has_findings = self.count(Verdict::Failed) + self.count(Verdict::Unknown) > 0;
+        let mut demands = self.demands.iter().filter(|_| !has_findings);
+        let unmet = demands.find(|demand| !demand.checks().iter().any(has_passed))?;
+        Some(Entry {
+            id: "minimum",
+            verdict: Verdict::Unknown,
+            level: self.args.level,
+            title: match self.args.lang {
+                Lang::En => "The checks showed enough for this level",
+                Lang::Fr => "Les vérifications ont montré assez pour ce niveau",
+            },
+            file: "",
+            duration_ms: 0,
+            blocked_by: None,
+            finding: Finding {
+                hint: Some(unmet.advice(self.args.lang)),
+                ..Finding::of_cause(unmet.describe(self.args.lang))
+            },
+            repeat: None,
+            page: None,
+        })
+    }
+
+    /// Says what a pass of the whole level has not tried.
+    fn not_tried(&self, verdict: Verdict) -> Option<String> {
+        (verdict == Verdict::Passed && self.demands == [Demand::Copies]).then(|| {
+            say!(
+                self.args.lang,
+                "restarts were not tried; to try them, add --level raft",
+                "les redémarrages n'ont pas été essayés ; pour les essayer, ajoutez --level raft"
+            )
+        })
     }
 
     fn headline(&self, entry: &Entry) -> String {
@@ -176,6 +224,9 @@ impl<'a> Report<'a> {
             let line = format!("- {word}, {reason}: {}", ids.join(", "));
             self.errors.extend(out::print_fitted(&line).err());
         }
+        if let Some(entry) = self.unmet_minimum() {
+            self.print(entry, false);
+        }
         for warning in warnings {
             out::warn(&format!("! {}", clean(warning)));
         }
@@ -192,6 +243,7 @@ impl<'a> Report<'a> {
             "seed": self.args.seed,
             "interrupted": !unfinished.is_empty(),
             "warnings": warnings,
+            "notTried": self.not_tried(verdict),
             "checks": self.entries,
         });
         let text = self.last_line(verdict);
@@ -224,10 +276,12 @@ impl<'a> Report<'a> {
         let counts = join(counts.into_iter().filter_map(counted), ", ");
         let word = verdict_word(verdict, lang).to_uppercase();
         let seconds = self.began.elapsed().as_secs_f64();
+        let rest = self.not_tried(verdict);
+        let rest = rest.map(|it| format!(" ({it})")).unwrap_or_default();
         say!(
             lang,
-            "{word}: {counts} in {seconds:.1} s",
-            "{word} : {counts} en {seconds:.1} s"
+            "{word}: {counts} in {seconds:.1} s{rest}",
+            "{word} : {counts} en {seconds:.1} s{rest}"
         )
     }
 

@@ -162,6 +162,10 @@ impl EngineSpec {
         !self.routes.is_chapter()
     }
 
+    pub(crate) fn status_request(&self) -> Option<String> {
+        self.routes.status_request()
+    }
+
     pub(crate) fn has_elections(&self) -> bool {
         self.routes.has_elections()
     }

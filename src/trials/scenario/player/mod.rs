@@ -26,8 +26,9 @@ use crate::trials::harness::recorded_run::RecordedRun;
 use crate::trials::harness::recorder::{OperationRecorder, SharedRecorder};
 use crate::trials::harness::settle::{FinalReader, record_final_state};
 use crate::trials::scenario::check::CheckTable;
+use crate::trials::scenario::claims::Claims;
 use crate::trials::scenario::clients::{Kinds, Processes};
-use crate::trials::scenario::conditions::find_unmet;
+use crate::trials::scenario::conditions::{find_unmet, reads_only_at_leader};
 use crate::trials::scenario::extras::{Script, StepExtras};
 use crate::trials::scenario::failure::{Concern, Failure, Mismatch, words};
 use crate::trials::scenario::findings::{Findings, ScheduleOutcome};
@@ -46,6 +47,8 @@ use crate::trials::scenario::selectors::Selectors;
 const MIN_FAILOVER: Micros = 250_000;
 /// In a schedule, a shorter wait does not look at the nodes, which could make it several times as long.
 const BRIEF_WAIT: Micros = 50_000;
+/// The time that a write gets to reach followers which cannot be asked. The chapter's heartbeat takes 2 s.
+const COPY_TIME: Micros = 3_000_000;
 /// Programs with slow timers still give a request only about a second.
 const MAX_SCALED_DELAY: Duration = Duration::from_millis(200);
 
@@ -105,6 +108,7 @@ struct Player<'l, D> {
     attempts: usize,
     /// The highest term in which a node was seen to lead.
     led_term: Term,
+    claims: Claims,
     findings: Findings,
     latest: Option<ClusterObservation>,
     seed: u64,
@@ -248,6 +252,7 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
             attempt: None,
             attempts: 0,
             led_term: 0,
+            claims: Claims::default(),
             findings: Findings::default(),
             latest: None,
             seed,
@@ -324,7 +329,8 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
             let cause = self.observe().await.err().filter(|cause| cause.is_final);
             let error = cause.unwrap_or(error);
             attempts -= 1;
-            if attempts == 0 || error.is_final || self.has_leader_changed != Some(true) {
+            let has_changed = error.mismatch.is_missed || self.has_leader_changed == Some(true);
+            if attempts == 0 || error.is_final || !has_changed {
                 return Err((position, self.unless_overloaded(error)));
             }
             self.report(&format!(
@@ -369,6 +375,7 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
             hint: hint.filter(|_| !matches!(error.mismatch.concern, Concern::Crash(_))),
             mismatch: *error.mismatch,
             since: self.acted_at,
+            is_final: error.is_final,
         }
     }
 
@@ -482,7 +489,23 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
             self.selectors
                 .bind(&extras.bind, &observed, self.attempt.is_some())?;
         }
-        Ok(())
+        match &extras.given {
+            Some(given) => self.check_given(given).await,
+            None => Ok(()),
+        }
+    }
+
+    /// A silent node passes, because a correct program may answer no status while its own request waits.
+    async fn check_given(&mut self, given: &ConditionTable) -> Result<(), StepError> {
+        let observed = self.observe().await?;
+        match self.find_unmet(given, &observed).await {
+            Some(unmet) if self.silent_node(given, &observed).is_none() => Err(Mismatch {
+                is_missed: true,
+                ..Mismatch::from(unmet.what).unobserved()
+            }
+            .into()),
+            _ => Ok(()),
+        }
     }
 
     async fn step(&mut self, step: &Step, extras: &StepExtras) -> Result<(), StepError> {
@@ -539,7 +562,10 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
             .ok_or_else(|| format!("there is no leader: {}", observed.describe()))?;
         self.selectors.remembered_leader = Some((leader.id.clone(), observed.term()));
         self.has_leader_changed = Some(false);
-        self.report(&format!("{} leads term {}", leader.id, leader.term));
+        self.report(&match observed.lacks_terms {
+            true => format!("{} leads", leader.id),
+            false => format!("{} leads term {}", leader.id, leader.term),
+        });
         Ok(())
     }
 
@@ -646,7 +672,7 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
         let nodes = self.selectors.resolve_all(targets, &observed)?;
         let names = join(&target::targets(&nodes), ", ");
         let (first_term, end) = (observed.term(), self.driver.now() + within);
-        let has_terms = Visible::of(self.driver.store()).terms;
+        let has_terms = Visible::of(self.driver.store()).terms || observed.lacks_terms;
         let old_term = (self.attempt.is_some() && has_terms).then_some(self.led_term);
         loop {
             let candidates = || observed.nodes.iter().filter(|it| nodes.contains(&it.id));
@@ -667,7 +693,12 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
                     "a leader at most {max} terms after term {first_term}",
                     "un leader au plus {max} termes après le terme {first_term}"
                 );
-                return Err(Mismatch::roles(expected, &observed).into());
+                // Late messages use up terms, as they use up time.
+                return Err(Mismatch {
+                    is_timeout: true,
+                    ..Mismatch::roles(expected, &observed)
+                }
+                .into());
             }
             if self.driver.now() >= end {
                 let expected = words!("a leader among {names}", "un leader parmi {names}");
@@ -736,6 +767,10 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
             }
             StepAction::Operation(operation) => self.run_operation(operation, step.timeout).await?,
             StepAction::Eventually(condition) => {
+                let is_about_copies = condition.key.is_some() && condition.node.is_some();
+                if is_about_copies && reads_only_at_leader(&self.driver) {
+                    self.wait_until(self.acted_at + COPY_TIME).await?;
+                }
                 let observed = self.wait_for(condition, step.timeout).await?;
                 format!("the condition holds: {}", observed.describe())
             }
@@ -746,8 +781,12 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
 
     async fn observe(&mut self) -> Result<ClusterObservation, StepError> {
         let began = self.driver.now();
-        let observed = self.driver.observe().await.map_err(StepError::unobserved)?;
+        let mut observed = self.driver.observe().await.map_err(StepError::unobserved)?;
         self.pace.observation = self.driver.now() - began;
+        if observed.lacks_terms {
+            let faults = &self.recorder.lock().run.faults;
+            self.claims.rank(&mut observed, faults);
+        }
         self.led_term = observed
             .leader()
             .map_or(0, |leader| leader.term)
@@ -763,6 +802,7 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
                     .any(|node| node.is_leader != (node.id == *leader));
         }
         if let Some((line, leaders)) = &mut self.term_leaders
+            && !observed.lacks_terms
             && let Some(mismatch) = leaders.add(&observed)
         {
             return Err(StepError {

@@ -9,7 +9,7 @@ import threading
 import time
 from io import BufferedReader
 
-VARIANTS = {"no-pre-vote", "no-entry", "short", "blocking", "one-way"}
+VARIANTS = {"no-pre-vote", "no-entry", "short", "blocking", "one-way", "forwards"}
 MISTAKES = {
     "match-from-own-log", "always-truncates", "ignores-previous-term", "heartbeat-skips-comparison",
     "counts-old-vote", "commits-old-term", "vote-in-memory", "accepts-old-term",
@@ -119,6 +119,17 @@ class Peer:
                 connection.settimeout(max(0.001, end - time.monotonic()))
                 first, body = read_http(stream)
             return json.loads(body) if first[1] == "200" and body else None
+        except (OSError, ValueError):
+            return None
+
+    def read(self, target: str) -> Answer | None:
+        """For `forwards`: pass the read of a client on to this peer."""
+        name, port = self.host.rsplit(":", 1)
+        try:
+            with socket.create_connection((name, int(port)), 1.0) as connection, connection.makefile("rb") as stream:
+                write_http(connection, f"GET {target} HTTP/1.0\r\nHost: {self.host}", None)
+                first, body = read_http(stream)
+            return int(first[1]), json.loads(body)
         except (OSError, ValueError):
             return None
 
@@ -475,6 +486,9 @@ class Node:
                 first, body = read_http(stream)
                 with self.lock:
                     status, content = self.route(first[0], first[1], body)
+                    leader = self.peers.get(self.leader or "")
+                if "forwards" in VARIANT and (first[0], status) == ("GET", 503) and leader and "hop" not in first[1]:
+                    status, content = leader.read(first[1] + "&hop") or (status, content)
                 write_http(connection, f"HTTP/1.0 {status} {'OK' if status == 200 else 'Error'}", content)
         except (ConnectionError, TimeoutError, ValueError):
             pass  # The other side went away, or sent half of a request.

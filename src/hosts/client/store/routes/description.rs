@@ -156,6 +156,13 @@ impl Routes {
         self.is_chapter
     }
 
+    /// Returns a text such as `GET /status`.
+    pub(crate) fn status_request(&self) -> Option<String> {
+        let Route { method, path, .. } = self.status.as_ref()?;
+        let path = path.split('?').next().unwrap_or_default();
+        Some(format!("{method} {path}"))
+    }
+
     pub(super) fn shows_leaders(&self) -> bool {
         self.role.is_some() || self.leader.is_some()
     }
