@@ -33,6 +33,7 @@ class Case:
     check: str | None = None
     seed: int = 1
     checks: str | None = None
+    routes: str | None = None
 
 
 @dataclass(frozen=True)
@@ -57,7 +58,8 @@ CORRECT = [
 def outcome_of(output: str, exit_code: int) -> str:
     """Returns "passed", or names the first check that failed, or else the first that did not pass."""
     checks = json.loads(output or "{}").get("checks", [])
-    for verdict in ("failed", "unknown", "skipped"):
+    # Routes rule some checks out, and the grading can still pass.
+    for verdict in ("failed", "unknown", "skipped") if exit_code else ():
         for check in checks:
             if check["verdict"] == verdict:
                 return f"{verdict} {check['id']}"
@@ -69,6 +71,7 @@ def grade(case: Case) -> Run:
     command = [CLUSTER, "grade", "--exec", case.command, "--level", case.level, "--seed", str(case.seed), "--json"]
     command += ["--check", case.check] if case.check else []
     command += ["--checks", case.checks] if case.checks else []
+    command += ["--routes", case.routes] if case.routes else []
     SURPRISES.mkdir(parents=True, exist_ok=True)
     directory = Path(tempfile.mkdtemp(prefix=case.name.replace(" ", "-") + "-", dir=SURPRISES))
     started = time.perf_counter()
@@ -98,8 +101,9 @@ def repeat(options: Namespace, case: Case, default: int) -> list[Run]:
 
 
 @contextmanager
-def busy_cores() -> Iterator[None]:
-    loops = [spawn([sys.executable, "-c", "while True: pass"]) for _ in os.sched_getaffinity(0)]
+def busy_cores(loops_per_core: int = 1) -> Iterator[None]:
+    count = loops_per_core * len(os.sched_getaffinity(0))
+    loops = [spawn([sys.executable, "-c", "while True: pass"]) for _ in range(count)]
     try:
         yield
     finally:
@@ -162,3 +166,52 @@ def variants(options: Namespace) -> None:
             value = "; ".join([f"{len(runs) - len(others)} of {len(runs)} passed", seconds, *others])
             met = not any(outcome.startswith("failed") for outcome in others)
             report("variants", f"grade {case.name} at raft, all cores busy", value, "no false failure", met)
+
+
+@contextmanager
+def four_apis() -> Iterator[list[Case]]:
+    """Yields the correct node with and without terms, and with reads at every node or only at the leader."""
+    text = (NODES / "replica.toml").read_text()
+    cases = []
+    with tempfile.TemporaryDirectory() as directory:
+        for terms in ("terms", "no terms"):
+            for reads in ("any node", "leader only"):
+                changed = text.replace("elections = true", 'term = "/term"') if terms == "terms" else text
+                changed = changed.replace("leader-only = true", "") if reads == "any node" else changed
+                file = Path(directory, f"{terms}, {reads}.toml")
+                file.write_text(changed)
+                variant = "forwards" if reads == "any node" else ""
+                cases.append(Case(file.stem, f"VARIANT={variant} {python('replica.py')}", "raft", routes=str(file)))
+        yield cases
+
+
+def routes(options: Namespace) -> None:
+    """Grades the correct node through routes, and runs the check for each of eight well-known mistakes."""
+    known = read_mistakes()
+    names = [case.name for case in known]
+    eight = known[names.index("accepts-old-term") : names.index("vote-in-memory") + 1]
+    with four_apis() as apis:
+        for api in apis:
+            wrong = [
+                replace(it, command=f"MISTAKE={it.name} {api.command}", routes=api.routes, name=f"{it.name}, {api.name}")
+                for it in eight
+            ]
+            runs = zip(eight, grade_all(options, wrong))
+            missed = [f"{case.name}: {run.outcome}" for case, run in runs if not run.is_expected]
+            value = "; ".join([f"{len(eight) - len(missed)} of {len(eight)} failed", *missed])
+            report("routes", f"eight mistakes, {api.name}", value, "6 of 8", len(missed) <= 2)
+        for api in apis:
+            outcomes = [run.outcome for run in repeat(options, api, 5)]
+            others = [outcome for outcome in outcomes if outcome != "passed"]
+            value = "; ".join([f"{len(outcomes) - len(others)} of {len(outcomes)} passed", *others])
+            report("routes", f"correct node at raft, {api.name}", value, "5 of 5", not others)
+
+
+def overload(options: Namespace) -> None:
+    """With twelve busy loops for each core, a result may be unknown, but never wrong."""
+    early = next(case for case in read_mistakes() if case.name == "acknowledges-early")
+    with four_apis() as apis, busy_cores(12):
+        for case, wrong in [(early, "passed"), *((api, "failed") for api in apis)]:
+            outcomes = [run.outcome for run in repeat(options, case, 1)]
+            met = not any(outcome.startswith(wrong) for outcome in outcomes)
+            report("overload", f"grade {case.name} under heavy load", "; ".join(outcomes), f"never {wrong}", met)

@@ -239,3 +239,43 @@ pub(crate) fn ids(checks: &[Check]) -> String {
     let ids: Vec<&str> = checks.iter().map(|check| check.table.id.as_str()).collect();
     ids.join(", ")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the checks of the level raft that these keys of `[get]` and `[status]` rule out, and those that run.
+    fn selected(get: &str, status: &str) -> (String, String) {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let routes = format!(
+            "[put]\nrequest = 'PUT /{{{{key}}}}/{{{{value}}}}'\n[get]\nrequest = 'GET /{{{{key}}}}'\n{get}\n\
+            [status]\nrequest = 'GET /'\nrole = '/role'\n{status}"
+        );
+        std::fs::write(&file, routes).unwrap();
+        let program = EngineSpec::exec("node").with_routes(file.path()).unwrap();
+        let files = BUILT_IN.iter().map(|(a, b)| (a.to_string(), b.to_string()));
+        let mut checks = parse(&Vec::from_iter(files), &program, Level::Raft, 1).unwrap();
+        select(&mut checks, None, Level::Raft);
+        let (skipped, played): (Vec<_>, Vec<_>) =
+            checks.into_iter().partition(|it| it.exclusion.is_some());
+        (ids(&skipped), ids(&played))
+    }
+
+    #[test]
+    fn routes_rule_out_only_the_checks_that_they_cannot_express() {
+        let (leader_only, terms, no_terms) =
+            ("leader-only = true", "term = '/t'", "elections = true");
+        let of_terms = "one-leader-per-term, split-vote, late-vote, vote-restart, late-candidate";
+        let at_any_node = "starts, api, follower-refuses, delete";
+        let at_leader = "starts, api, follower-refuses, replication, delete, copied-delete";
+        assert_eq!(selected("", terms).0, at_any_node);
+        assert_eq!(
+            selected("", no_terms).0,
+            format!("{at_any_node}, {of_terms}")
+        );
+        assert_eq!(selected(leader_only, terms).0, at_leader);
+        let (skipped, played) = selected(leader_only, no_terms);
+        assert_eq!(skipped, format!("{at_leader}, {of_terms}"));
+        assert!(played.starts_with("election, failover, rejoin, caught-up"));
+    }
+}

@@ -445,6 +445,63 @@ fn grade_replica(settings: &str, check: &str, exit: i32) -> Value {
         .clone()
 }
 
+/// Grades a node that reports no terms, and reads only at the leader.
+fn grade_through_routes(settings: &str, level: &str, check: &str, exit: i32) -> Value {
+    let program = format!(r#"{settings} python3 -B "$NODES/replica.py""#);
+    let routes = format!("--routes={ROOT}/tests/live/students/nodes/replica.toml");
+    let arguments = [
+        "--exec", &program, &routes, "--level", level, "--check", check,
+    ];
+    Student::new().grade(&arguments, exit)["checks"][0].clone()
+}
+
+#[test]
+fn write_goes_to_the_leader_of_the_majority_without_terms() {
+    let check = grade_through_routes("", "raft", "majority-write", 0);
+    assert_eq!(check["verdict"], "passed");
+}
+
+#[test]
+fn failover_reads_at_the_leader_if_followers_answer_no_read() {
+    let check = grade_through_routes("", "chapter", "failover", 0);
+    assert_eq!(check["verdict"], "passed");
+}
+
+#[test]
+fn mistake_in_the_log_fails_without_terms() {
+    let check = grade_through_routes("MISTAKE=always-truncates", "raft", "late-append", 1);
+    assert_has(check["seen"].as_str().unwrap(), &["PUT second"]);
+}
+
+#[test]
+fn timeout_that_does_not_repeat_is_unknown() {
+    let student = Student::new();
+    // The node leads from its second start on.
+    let node = PUPPET.replace(r#""role": "follower""#, r#""role": role"#);
+    let start = "import os\nrole = 'leader' if os.path.exists('again') else 'follower'\n";
+    student.write("node.py", &format!("{start}open('again', 'w')\n{node}"));
+    // A term above 0 shows that elections have begun, so the roles give no cause of their own.
+    student.write(
+        "node.py",
+        &student
+            .read("node.py")
+            .replace(r#""term": 0"#, r#""term": 1"#),
+    );
+    student.write_check("a", &[], "eventually = { leaders = 1 }\nwithin = '1s'");
+    student.write(
+        "a.toml",
+        &(student.read("a.toml") + "[cluster]\nnodes = 1\n"),
+    );
+    let (text, _) = student.run(&["--exec", "python3 node.py", "--checks=."], 4);
+    assert_has(&text, &["! a", "the machine was too busy"]);
+}
+
+#[test]
+fn check_whose_situation_never_happens_is_unknown() {
+    let step = "section = { attempts = 2 }\ngiven = { leads = 'node-1' }";
+    assert_has(&grade_puppet("/", step, 4), &["expected node-1 to lead"]);
+}
+
 #[test]
 fn late_append_that_cuts_the_log_is_shown_with_its_schedule_and_its_nodes() {
     let failed = grade_replica("MISTAKE=always-truncates", "late-append", 1);

@@ -207,7 +207,13 @@ fn store_without_elections_is_graded_for_copies_and_stale_reads() {
             "only for the chapter's API",
             "an elected leader",
             "1 passed, 8 skipped",
+            "(restarts were not tried; to try them, add --level raft)",
         ],
+    );
+    let text = project.cluster("grade --routes routes.toml --level votes", "", 4);
+    assert_has(
+        &text,
+        &["! minimum", "no check showed that a write survives"],
     );
     let text = project.cluster("grade --routes routes.toml --check fresh-reads", "", 1);
     assert_has(&text, &["✗ fresh-reads"]);
