@@ -44,6 +44,8 @@ pub fn clean(process: &mut Process, home: &Path) {
         process.env_remove(name);
     }
     process.env("XDG_RUNTIME_DIR", home).env("TMPDIR", home);
+    // The tests load the machine themselves, and still need the verdicts of `grade`.
+    process.env("CLUSTER_MAX_LOAD", "inf");
 }
 
 /// A directory for state files. When it is dropped, clusters that still run in the background are killed, even if the

@@ -17,8 +17,10 @@ const MAX_TICK: Duration = Duration::from_millis(50);
 
 /// If this process stalls for such a share of a run, a failure proves nothing.
 pub(crate) const HEAVY_STALLS: f64 = 0.2;
-/// With less of a core, about six processes compete for each core.
-const MIN_SHARE_OF_CORE: f64 = 1.0 / 6.0;
+/// So many processes for each core are a heavy load. Heavy stalls count as the same.
+const HEAVY_LOAD: f64 = 6.0;
+/// Sets another limit for the load, for a machine that is always busy.
+const MAX_LOAD_VARIABLE: &str = "CLUSTER_MAX_LOAD";
 const SAMPLE_TIME: Duration = Duration::from_millis(400);
 /// A longer time between two looks at the clock means that the thread did not run.
 const MAX_GAP: Duration = Duration::from_micros(500);
@@ -51,8 +53,10 @@ pub(crate) async fn measure_stalls<T>(work: impl Future<Output = T>) -> (T, f64)
 
 /// Returns whether the machine is heavily loaded now, or was during a run with this share of stalls.
 pub(crate) async fn is_heavy(stalled: f64) -> bool {
-    let has_core = tokio::task::spawn_blocking(|| share_of_core() >= MIN_SHARE_OF_CORE);
-    stalled >= HEAVY_STALLS || matches!(has_core.await, Ok(false))
+    let limit = std::env::var(MAX_LOAD_VARIABLE).ok();
+    let limit = limit.and_then(|it| it.parse().ok()).unwrap_or(HEAVY_LOAD);
+    let load = tokio::task::spawn_blocking(|| 1.0 / share_of_core()).await;
+    load.is_ok_and(|load| load > limit) || (stalled >= HEAVY_STALLS && HEAVY_LOAD >= limit)
 }
 
 fn share_of_core() -> f64 {
@@ -87,7 +91,9 @@ pub(crate) fn assess(
     let is_explained = mismatch.cause.is_some() && !has_more_elections;
     if failure.is_final || is_explained {
         Overload::None
-    } else if is_heavy && (is_about_time || has_more_elections) {
+    } else if (is_heavy && is_about_time)
+        || (has_more_elections && (is_heavy || stalled >= HEAVY_STALLS))
+    {
         Overload::Likely
     } else if mismatch.is_timeout || (has_more_elections && stalled >= 0.01) {
         Overload::Possible

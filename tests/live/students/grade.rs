@@ -470,7 +470,7 @@ fn failover_reads_at_the_leader_if_followers_answer_no_read() {
 #[test]
 fn mistake_in_the_log_fails_without_terms() {
     let check = grade_through_routes("MISTAKE=always-truncates", "raft", "late-append", 1);
-    assert_has(check["seen"].as_str().unwrap(), &["PUT second"]);
+    assert_has(check["seen"].as_str().unwrap(), &["was acknowledged"]);
 }
 
 #[test]
@@ -494,6 +494,18 @@ fn timeout_that_does_not_repeat_is_unknown() {
     );
     let (text, _) = student.run(&["--exec", "python3 node.py", "--checks=."], 4);
     assert_has(&text, &["! a", "the machine was too busy"]);
+}
+
+#[test]
+fn heavy_load_makes_a_timeout_and_the_pass_of_a_given_unknown() {
+    let student = Student::new();
+    student.write("node.py", &PUPPET.replace(r#""term": 0"#, r#""term": 1"#));
+    student.write_check("a", &[], "given = { leaders = 0 }");
+    student.write_check("b", &[], "eventually = 'leader'\nwithin = '100ms'");
+    let mut command = student.command(&["--exec", "python3 node.py", "--checks=.", "--json"]);
+    let output = command.env("CLUSTER_MAX_LOAD", "0").output().unwrap();
+    let report = serde_json::from_str(&printed(output, 4).0).unwrap();
+    assert_eq!(ids(&report, "unknown"), ["a", "b"]);
 }
 
 #[test]
