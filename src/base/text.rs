@@ -59,10 +59,13 @@ pub fn for_terminal(text: &str, width: usize) -> String {
     lines.collect::<Vec<String>>().join("\n")
 }
 
+/// A line with this indent is for copying into a shell, so it is never broken.
+pub(crate) const VERBATIM: &str = "        ";
+
 /// Breaks a line at words. The following lines are indented by two more columns.
 pub(crate) fn wrap(line: &str, width: usize) -> String {
     let width_of = |text: &str| Span::raw(text).width();
-    if width_of(line) <= width {
+    if width_of(line) <= width || line.starts_with(VERBATIM) {
         return line.to_owned();
     }
     let indent = line.len() - line.trim_start().len() + 2;
@@ -247,6 +250,8 @@ mod tests {
         assert_eq!(wrap(line, 40), expected);
         assert_eq!(wrap(line, 100), line);
         assert_eq!(wrap("  one two three", 10), "  one two\n    three");
+        let command = format!("{VERBATIM}go build -o kv");
+        assert_eq!(wrap(&command, 10), command);
         let coloured = for_terminal("a\n✗ lost: b", 40);
         assert_eq!(
             anstream::adapter::strip_str(&coloured).to_string(),

@@ -85,7 +85,9 @@ pub(crate) async fn boot(
     };
     let checked = async {
         let began = SystemTime::now();
-        let (nodes, clients) = started.await.map_err(failed)?;
+        let (nodes, clients) = started
+            .await
+            .map_err(|failure| failed(failure.with_build_lines(&environment.spec)))?;
         let clients = match clients {
             Some(clients) if environment.spec.has_routes() => {
                 let tried = try_routes(&environment, &nodes).await;

@@ -14,6 +14,7 @@ use crate::base::event::event_text::{Lang, say};
 use crate::base::text::join;
 use crate::base::types::NodeId;
 use crate::hosts::client::store::ProbeFailure;
+use crate::hosts::engines::{BuildLines, EngineSpec};
 use crate::hosts::process::describe_exit_in;
 
 #[derive(Debug)]
@@ -22,6 +23,8 @@ pub(crate) struct NodeFailure {
     pub(super) cause: Box<Cause>,
     /// The last lines of the process, if they may explain the failure.
     pub(super) output: Option<Vec<String>>,
+    /// Empty unless the failure may come from a program that was not built.
+    pub(super) build_lines: Box<BuildLines>,
 }
 
 /// Each `u16` is the port that a user's program has got in `PORT`.
@@ -55,6 +58,7 @@ impl From<String> for NodeFailure {
             node: None,
             cause: Box::new(Cause::Other(why)),
             output: None,
+            build_lines: Box::default(),
         }
     }
 }
@@ -79,9 +83,24 @@ impl NodeFailure {
         }
     }
 
+    /// Adds the lines of all nodes, so that the user builds once. A program that has opened a port needs none.
+    pub(super) fn with_build_lines(mut self, spec: &EngineSpec) -> NodeFailure {
+        if let Cause::CannotStart(..) | Cause::Ended(_) | Cause::NotListening(..) = *self.cause {
+            let nodes = spec.listed_nodes().unwrap_or_default();
+            nodes
+                .iter()
+                .for_each(|node| self.build_lines.add(&node.build_lines));
+        }
+        self
+    }
+
     pub(crate) fn describe(&self, lang: Lang) -> String {
         let node = self.node.as_ref().map(|node| format!("{node}: "));
-        node.unwrap_or_default() + &self.without_node(lang)
+        let text = node.unwrap_or_default() + &self.without_node(lang);
+        if self.build_lines.is_empty() {
+            return text;
+        }
+        format!("{text}\n  {}", self.build_lines.describe(lang))
     }
 
     pub(super) fn without_node(&self, lang: Lang) -> String {

@@ -23,7 +23,7 @@ pub(crate) use failure::NodeFailure;
 pub(crate) use layout::stored_engine;
 pub(crate) use servers::{Environment, Names, OTHER_WAYS_OF_LIBPQ, Servers, mask_addresses};
 pub(crate) use spec::{BUILT_IN, EngineSpec};
-pub(crate) use student::{Entry, Files, Part, StudentNode, Text};
+pub(crate) use student::{BuildLines, Entry, Files, Part, StudentNode, Text};
 
 use crate::hosts::cluster::BootError;
 use crate::hosts::registry::RegistryError;

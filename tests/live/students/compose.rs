@@ -17,7 +17,7 @@ services:
 
 /// Writes a project without its program, and returns its directory.
 fn project(home: &Home) -> String {
-    let dockerfile = "FROM python\nWORKDIR /app\nCOPY . .\nRUN touch built\nENV HEARTBEAT=0.1\nCMD python /app/chapter.py";
+    let dockerfile = "FROM python\nWORKDIR /app\nCOPY . .\nRUN useradd me && cp Dockerfile built\nENV HEARTBEAT=0.1\nCMD python /app/chapter.py";
     let directory = home.path().join("Zoé's $project");
     fs::create_dir(&directory).unwrap();
     fs::write(directory.join("Dockerfile"), dockerfile).unwrap();
@@ -70,10 +70,48 @@ fn failed_boot_prints_the_run_lines_and_does_not_run_them() {
         .args(flags)
         .assert()
         .code(1)
-        .stderr(contains("\n  touch built\n").count(1))
+        .stderr(contains("  cp Dockerfile built\n").count(1))
+        .stderr(contains("useradd").count(0))
         .stderr(contains("chapter.py"));
     }
     assert!(!fs::exists(format!("{project}/built")).unwrap());
+}
+
+#[test]
+fn printed_lines_build_the_program_that_then_runs() {
+    let home = Home::new();
+    let project = project(&home);
+    // This machine has a program of the same name, which must not run in its place.
+    let dockerfile = "FROM x AS build\nWORKDIR /src\nCOPY . .\n\
+        RUN apk add gcc && GOOS=linux install -m 755 /src/start /out/true && rm -rf /src\n\
+        FROM y\nCOPY --from=build /out/true /true\nCOPY gossip.py /\nENTRYPOINT [\"/true\"]";
+    for (name, text) in [
+        ("Dockerfile", dockerfile),
+        ("start", "#!/bin/sh\nexec python3 gossip.py"),
+        ("gossip.py", include_str!("nodes/gossip.py")),
+    ] {
+        fs::write(Path::new(&project).join(name), text).unwrap();
+    }
+    let grade = ["grade", "--check", "boot", "--compose", &project];
+    cluster_in(home.path(), &grade)
+        .assert()
+        .code(1)
+        .stdout(contains("install -m 755 ./start .cluster-build/"));
+    let up = ["up", "--compose", &project, "--", "true"];
+    let failed = cluster_in(home.path(), &up).assert().code(1);
+    let said = String::from_utf8_lossy(&failed.get_output().stderr);
+    assert!(said.contains("cannot start /true"), "{said}");
+    let lines = Vec::from_iter(said.lines().filter(|line| line.starts_with("        ")));
+    assert_eq!(lines.len(), 3, "{said}");
+    let mut shell = std::process::Command::new("sh");
+    let built = shell
+        .args(["-ec", &lines.join("\n")])
+        .current_dir(home.path());
+    assert!(built.status().unwrap().success(), "{said}");
+    cluster_in(home.path(), &up)
+        .assert()
+        .success()
+        .stderr(contains("install").count(0));
 }
 
 /// Writes a project of two services that run `nodes/gossip.py`. `@` in `settings` stands for the service, and `%` for the

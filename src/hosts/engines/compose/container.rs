@@ -7,9 +7,9 @@ use super::dockerfile::{self, Image};
 use super::layers::Layers;
 use super::service::{Build, Service, Volume};
 use super::{Env, Project, paths, patterns};
-use crate::base::shell::quote_path;
+use crate::base::event::event_text::Lang;
 use crate::base::types::NodeId;
-use crate::hosts::engines::{Entry, Files};
+use crate::hosts::engines::{BuildLines, Entry, Files};
 use crate::model::faults::target::unlike_roles;
 
 /// A directory with such files is a package of the program, even if it is called `store`.
@@ -51,6 +51,9 @@ pub(super) struct Container {
     pub(super) further_ports: BTreeMap<u16, bool>,
     pub(super) workdir: PathBuf,
     pub(super) files: Files,
+    /// What `COPY` fills. No program of this machine stands in for these, even if they are missing.
+    pub(super) copy_targets: Vec<PathBuf>,
+    pub(super) build_lines: BuildLines,
     /// The directories that Docker would keep data in.
     pub(super) volumes: Vec<PathBuf>,
     /// The volume for which the node's data directory stands.
@@ -81,6 +84,8 @@ impl Container {
                     .map_or(image.workdir.as_path(), Path::new),
             ),
             files: Files::default(),
+            copy_targets: image.copy_targets(),
+            build_lines: BuildLines::default(),
             volumes: image.volumes.clone(),
             data: None,
             env,
@@ -104,12 +109,14 @@ impl Container {
             Some(build) => {
                 layers.add_image(build, &image, project)?;
                 // Docker would not find the program, but the user can only mean the one in the context.
-                if image.copies.is_empty()
+                if image.copies.iter().all(|copy| copy.is_result)
                     && service.volumes.iter().all(|volume| volume.source.is_none())
                 {
                     layers.add(&container.workdir, &build.context, 0, true)?;
                 }
-                Container::describe_build(build, image, project);
+                container.build_lines = BuildLines::new(&build.context, image.build_lines());
+                container.note_missing(&layers.missing, project);
+                project.ignored.extend(image.ignored);
             }
             None => container.use_mounted_program(service, project)?,
         }
@@ -160,15 +167,13 @@ impl Container {
         Some(paths::join(&self.workdir, self.env.get("DATA_DIR")?))
     }
 
-    fn describe_build(build: &Build, image: Image, project: &mut Project) {
-        project.ignored.extend(image.ignored);
-        if !image.runs.is_empty() {
-            project.note(format!(
-                "note: cluster does not run the RUN lines of {}; run those that your program needs:\n  cd {}\n  {}",
-                build.file_name,
-                quote_path(&build.context),
-                Vec::from_iter(image.runs.into_values()).join("\n  "),
-            ));
+    /// Without a file that the command names, the start fails, and its error has the lines.
+    fn note_missing(&self, missing: &[PathBuf], project: &mut Project) {
+        let words = || self.command.iter().flat_map(|text| text.split([' ', '/']));
+        let is_named =
+            |path: &PathBuf| words().any(|word| path.file_name().is_some_and(|it| it == word));
+        if !missing.is_empty() && !missing.iter().any(is_named) && !self.build_lines.is_empty() {
+            project.note(format!("note: {}", self.build_lines.describe(Lang::En)));
         }
     }
 

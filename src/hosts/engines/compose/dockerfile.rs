@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::service::Build;
 use super::variables::Interpolator;
-use super::{Env, paths, patterns};
+use super::{Env, paths, patterns, runs};
 
 const MAX_INSTRUCTIONS: usize = 500;
 /// Each stage can double the copies of the one before.
@@ -34,15 +34,17 @@ pub(super) struct Image {
     pub(super) copies: Vec<Copied>,
     pub(super) exposed: Vec<u16>,
     pub(super) volumes: Vec<PathBuf>,
-    /// The `RUN` lines of this stage and of those that it uses, by line number.
-    pub(super) runs: BTreeMap<usize, String>,
+    /// The build lines of this stage and of those that it uses, by the number of their `RUN` line.
+    pub(super) runs: BTreeMap<usize, Vec<String>>,
+    /// What `COPY` takes from another stage, where no command that we know has put it.
+    unknown_results: Vec<PathBuf>,
     /// What `RUN mkdir` makes.
     pub(super) directories: Vec<PathBuf>,
-    /// Whether a `RUN` line has changed this stage itself.
+    /// Whether a build line changes this stage itself.
     pub(super) has_own_runs: bool,
     pub(super) ignored: BTreeSet<String>,
     name: String,
-    args: Env,
+    pub(super) args: Env,
     shell: Vec<String>,
     has_own_command: bool,
 }
@@ -54,10 +56,22 @@ pub(super) struct Copied {
     pub(super) origin: PathBuf,
     pub(super) target: PathBuf,
     pub(super) is_from_context: bool,
+    /// A build line names it, and may or may not make it.
+    pub(super) is_result: bool,
     is_into_directory: bool,
 }
 
 impl Copied {
+    pub(super) fn of_result(origin: PathBuf, target: PathBuf) -> Copied {
+        Copied {
+            origin,
+            target,
+            is_from_context: false,
+            is_result: true,
+            is_into_directory: false,
+        }
+    }
+
     /// Returns where the image has `origin`, which matches this source.
     pub(super) fn place(&self, origin: &Path, has_directory: bool) -> PathBuf {
         if !origin.is_dir() && (self.is_into_directory || has_directory) {
@@ -205,15 +219,7 @@ impl Builder<'_> {
                 let path = self.value(text)?;
                 self.image.workdir = paths::join(&self.image.workdir, path);
             }
-            "RUN" => {
-                self.image.has_own_runs = true;
-                let text = split_flags(text).1;
-                let joined = exec_form(text)
-                    .and_then(|words| shlex::try_join(words.iter().map(String::as_str)).ok());
-                let script = joined.unwrap_or(text.to_owned());
-                self.make_directories(&script);
-                self.image.runs.insert(*line, script);
-            }
+            "RUN" => self.run(*line, split_flags(text).1)?,
             "CMD" => {
                 self.image.command = self.command(text)?;
                 self.image.has_own_command = true;
@@ -309,26 +315,18 @@ impl Builder<'_> {
         Ok(())
     }
 
-    fn make_directories(&mut self, script: &str) {
-        let mut current = self.image.workdir.clone();
-        for command in script.split(['&', '|', ';', '\n']) {
-            let words = self.words(command.trim()).unwrap_or_default();
-            let Some((program, operands)) = words.split_first() else {
-                continue;
-            };
-            let is_path = |word: &&String| {
-                !word.starts_with('-')
-                    && word.parse::<u32>().is_err()
-                    && !word.contains(['>', '{', '~', '('])
-            };
-            for word in operands.iter().filter(is_path) {
-                match program.as_str() {
-                    "cd" => current = paths::join(&current, word),
-                    "mkdir" => self.image.directories.push(paths::join(&current, word)),
-                    _ => {}
-                }
-            }
-        }
+    fn run(&mut self, line: usize, text: &str) -> Result<(), String> {
+        let joined = exec_form(text)
+            .and_then(|words| shlex::try_join(words.iter().map(String::as_str)).ok());
+        let lines = runs::translate(
+            joined.as_deref().unwrap_or(text),
+            &mut self.image,
+            &self.build.context,
+            &runs::results_folder(self.build, self.stages.len()),
+            &mut self.interpolator,
+        )?;
+        self.image.runs.insert(line, lines);
+        Ok(())
     }
 
     fn copy(&mut self, text: &str, unpacks: bool) -> Result<(), String> {
@@ -360,6 +358,7 @@ impl Builder<'_> {
                 origin,
                 target: inside.clone(),
                 is_from_context: stage.is_none(),
+                is_result: false,
                 is_into_directory,
             };
             let copies = match &stage {
@@ -374,6 +373,11 @@ impl Builder<'_> {
             };
             if copies.is_empty() {
                 self.image.ignored.insert(format!("the copy of {source}"));
+                let source = paths::join("/", &source);
+                if stage.as_ref().is_some_and(|it| it.may_build(&source)) {
+                    let place = copy(PathBuf::new()).place(&source, false);
+                    self.image.unknown_results.push(place);
+                }
             }
             self.image.copies.extend(copies);
             if self.image.copies.len() > MAX_COPIES {
@@ -447,7 +451,25 @@ fn take_char(rest: &mut &str) -> Option<char> {
 }
 
 impl Image {
-    /// Returns the layers that make up `path` in this stage, moved to where `copy` puts it. The user runs the `RUN` lines
+    pub(super) fn build_lines(&self) -> Vec<String> {
+        let mut lines = Vec::from_iter(self.runs.values().flatten().cloned());
+        lines.dedup();
+        lines
+    }
+
+    /// Returns the paths that `COPY` fills with something of the project, even if that is missing.
+    pub(super) fn copy_targets(&self) -> Vec<PathBuf> {
+        let copies = self.copies.iter().filter(|copy| !copy.is_result);
+        let places = copies.map(|copy| copy.place(&copy.origin, false));
+        places.chain(self.unknown_results.clone()).collect()
+    }
+
+    /// A program in the usual directories comes from the base image or a package manager, as the user's own does.
+    fn may_build(&self, path: &Path) -> bool {
+        self.has_own_runs && !BIN_DIRECTORIES.iter().any(|it| path.starts_with(it))
+    }
+
+    /// Returns the layers that make up `path` in this stage, moved to where `copy` puts it. The user runs the build lines
     /// in `context`, so it holds what they would leave in the working directory.
     fn copies_of(
         &self,
@@ -457,7 +479,10 @@ impl Image {
     ) -> Vec<Copied> {
         let built = path.strip_prefix(&self.workdir).ok();
         let built = built.filter(|_| self.workdir.is_absolute());
-        let built = built.map(|rest| paths::join(context, rest));
+        let folder = self.work_folder(context);
+        let built = built
+            .zip(folder)
+            .map(|(rest, folder)| paths::join(folder, rest));
         let is_from_context = path == self.workdir;
         let mut layers = Vec::from_iter(built.map(|origin| Copied {
             is_from_context,

@@ -1,6 +1,6 @@
 //! Lists the files of a container: each `COPY` and bind mount is laid over the earlier ones, and directories merge.
 //!
-//! The user runs the `RUN` lines in the context, and nothing tells what they made there. So an image with such lines
+//! The user runs the build lines in the context, and nothing tells what they made there. So an image with such lines
 //! also gets what looks like the result of a build, even if `.dockerignore` or `COPY` leaves that out.
 //!
 //! A directory of dependencies or results has limits of its own. Beyond them, the nodes share it through a link.
@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 
 use super::dockerfile::Image;
 use super::patterns::{self, Ignore};
+use super::runs::RESULTS;
 use super::service::Build;
 use super::{Project, paths};
 use crate::hosts::engines::{Entry, Files, stored_engine};
@@ -40,10 +41,12 @@ const CARGO_DIRECTORIES: [&str; 4] = [".fingerprint", "build", "deps", "incremen
 #[derive(Default)]
 pub(super) struct Layers {
     pub(super) files: Files,
-    /// The text that may name a result of the build: commands, variables and `RUN` lines.
+    /// The text that may name a result of the build: commands, variables and build lines.
     pub(super) mentions: String,
     /// Whether the command runs Cargo, which would build everything again without its intermediate files.
     pub(super) runs_cargo: bool,
+    /// The places in the image whose source does not exist.
+    pub(super) missing: Vec<PathBuf>,
     unreadable: BTreeSet<PathBuf>,
     linked: BTreeSet<PathBuf>,
     is_in_dependencies: bool,
@@ -62,18 +65,20 @@ impl Layers {
         project: &mut Project,
     ) -> Result<(), String> {
         self.ignore = Ignore::load(&build.context, &build.file_name)?;
-        (self.context, self.has_runs) = (
-            build.context.clone(),
-            !image.runs.is_empty() || self.runs_cargo,
-        );
+        let lines = image.build_lines();
+        (self.context, self.has_runs) =
+            (build.context.clone(), !lines.is_empty() || self.runs_cargo);
         let made = image.directories.iter().map(|path| (path.clone(), true));
         self.files.outputs.extend(made);
         self.mentions
-            .extend(image.runs.values().flat_map(|run| [" ", run]));
+            .extend(lines.iter().flat_map(|line| [" ", line]));
         self.mentions += &super::read(&self.context.join("package.json")).unwrap_or_default();
-        if image.has_own_runs {
-            for origin in patterns::expand(&self.context.join("*")) {
-                if self.is_built(&origin) {
+        if let Some(folder) = image
+            .work_folder(&self.context)
+            .filter(|_| image.has_own_runs)
+        {
+            for origin in patterns::expand(&folder.join("*")) {
+                if self.is_built(&origin) && !origin.ends_with(RESULTS) {
                     let inside = image.workdir.join(origin.file_name().unwrap_or_default());
                     self.add(&inside, &origin, 0, false)?;
                 }
@@ -81,7 +86,8 @@ impl Layers {
         }
         for copy in &image.copies {
             let origins = patterns::expand(&copy.origin);
-            if origins.is_empty() && !paths::is_pattern(&copy.origin) {
+            if origins.is_empty() && !copy.is_result && !paths::is_pattern(&copy.origin) {
+                self.missing.push(copy.place(&copy.origin, false));
                 project.note(format!(
                     "warning: {} copies {}, which does not exist",
                     build.file_name,
@@ -236,7 +242,7 @@ impl Layers {
     }
 
     fn is_needless(&self, directory: &Path) -> bool {
-        has_name(directory, &[".git", "__pycache__"])
+        has_name(directory, &[".git", "__pycache__", RESULTS])
             || has_name(directory, &CARGO_DIRECTORIES)
                 && !self.runs_cargo
                 && directory.with_file_name(".cargo-lock").exists()

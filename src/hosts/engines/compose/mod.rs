@@ -10,6 +10,7 @@ mod paths;
 mod patterns;
 mod ports;
 mod rewrite;
+mod runs;
 mod scalars;
 mod selection;
 mod service;
@@ -47,7 +48,7 @@ type Env = BTreeMap<String, String>;
 pub(crate) struct Compose {
     /// In the order of their ids.
     pub(crate) nodes: Vec<StudentNode>,
-    /// What the user must read before the nodes start: the `RUN` lines, and what differs from Docker.
+    /// What the user must read before the nodes start: what is missing, and what differs from Docker.
     pub(crate) notes: Vec<String>,
 }
 

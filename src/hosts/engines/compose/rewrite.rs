@@ -19,6 +19,8 @@ const LOOPBACK: &str = "127.0.0.1:";
 const DATA_ROOTS: [&str; 9] = [
     "/data", "/home", "/mnt", "/opt", "/root", "/run", "/srv", "/tmp", "/var",
 ];
+/// The images of Go and Rust also have these in `PATH`.
+const INSTALL_DIRECTORIES: [&str; 2] = ["/go/bin", "/usr/local/cargo/bin"];
 const SYSTEM_ROOTS: [&str; 5] = ["/bin", "/etc", "/lib", "/sbin", "/usr"];
 /// These words in the name of a variable or an option say that its value is a directory.
 const DIRECTORY_WORDS: [&str; 4] = ["dir", "datadir", "directory", "folder"];
@@ -97,6 +99,7 @@ pub(super) fn node(
         has_unique_port: all.iter().filter(|other| other.port == own.port).count() == 1,
         further_ports: own.further_ports.clone(),
         fixed_paths: Vec::new(),
+        build_lines: own.build_lines.clone(),
     };
     Ok((node, rewriter.alone))
 }
@@ -126,16 +129,37 @@ impl<'a> Rewriter<'a> {
         Ok(env)
     }
 
-    /// Returns the directories of programs that the project fills.
+    /// Returns the directories in which the container looks for programs.
+    fn image_path(&self) -> impl Iterator<Item = &'a Path> + use<'a> {
+        let given = self.own.env.get("PATH").into_iter();
+        let given = given.flat_map(|path| path.split(':'));
+        given
+            .chain(INSTALL_DIRECTORIES)
+            .chain(BIN_DIRECTORIES)
+            .map(Path::new)
+    }
+
+    /// Returns those of them that the project fills.
     fn program_directories(&self) -> impl Iterator<Item = &'a Path> + use<'a> {
         let own = self.own;
-        let given = own
-            .env
-            .get("PATH")
-            .into_iter()
-            .flat_map(|path| path.split(':'));
-        let all = given.chain(BIN_DIRECTORIES).map(Path::new);
-        all.filter(|path| own.files.is_directory(path))
+        self.image_path()
+            .filter(|path| own.files.is_directory(path))
+    }
+
+    /// Returns the path of a program that `COPY` should bring, and that is not there.
+    fn missing_copy(&self, word: &str) -> Option<PathBuf> {
+        let targets = &self.own.copy_targets;
+        let is_target = |path: &Path| targets.iter().any(|target| target == path);
+        if !word.contains('/') {
+            let mut places = self.image_path().map(|directory| directory.join(word));
+            return places.find(|place| is_target(place));
+        }
+        let path = paths::join(&self.own.workdir, word);
+        // A directory of programs also has those of the base image.
+        let parent = path
+            .parent()
+            .filter(|it| !it.ends_with("bin") && !it.ends_with("sbin"));
+        (is_target(&path) || parent.is_some_and(is_target)).then_some(path)
     }
 
     /// The programs of the base image come from this machine's `PATH`.
@@ -191,6 +215,9 @@ impl<'a> Rewriter<'a> {
             // A script may have changed its directory.
             let stays = name == word || source == Source::Script && !word.starts_with('/');
             return (!stays).then(|| in_copy(&path, ""));
+        }
+        if let Some(path) = self.missing_copy(word) {
+            return Some(in_copy(&path, ""));
         }
         match name {
             // Outside an image, `python` is often missing or Python 2.

@@ -45,12 +45,16 @@ impl Interpolator {
         *rest = after;
         let value = self.evaluate(expression, scopes)?;
         self.inserted += value.len();
-        if self.inserted > MAX_INSERTED {
+        if self.is_exhausted() {
             return Err(format!(
                 "the variables expand to more than {MAX_INSERTED} bytes"
             ));
         }
         Ok(value)
+    }
+
+    pub(super) fn is_exhausted(&self) -> bool {
+        self.inserted > MAX_INSERTED
     }
 
     fn evaluate(&mut self, expression: &str, scopes: &[&Env]) -> Result<String, String> {

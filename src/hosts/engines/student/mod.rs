@@ -1,6 +1,7 @@
 //! Describes nodes that run a user's own program under the chapter's contract.
 
 mod addresses;
+mod build_lines;
 mod files;
 mod further_ports;
 mod home;
@@ -21,6 +22,7 @@ use crate::model::faults::target::Target;
 use crate::model::wire::data::Consistency;
 use crate::model::wire::programs::Programs;
 
+pub(crate) use build_lines::BuildLines;
 pub(super) use files::has_changed;
 pub(crate) use files::{Entry, Files};
 pub(super) use further_ports::{further_port, is_further_port};
@@ -53,6 +55,7 @@ pub(crate) struct StudentNode {
     pub(crate) further_ports: BTreeMap<u16, bool>,
     /// Directories of its container that its code names, each with the warning about that.
     pub(crate) fixed_paths: Vec<(PathBuf, String)>,
+    pub(crate) build_lines: BuildLines,
 }
 
 /// A text with parts that are known only when the node starts.
@@ -108,6 +111,7 @@ impl Students {
             has_unique_port: false,
             further_ports: BTreeMap::new(),
             fixed_paths: Vec::new(),
+            build_lines: BuildLines::default(),
         }
     }
 }

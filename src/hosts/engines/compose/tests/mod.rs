@@ -1,3 +1,5 @@
+mod builds;
+
 use std::fs;
 
 use super::*;
@@ -16,6 +18,8 @@ struct First {
     files: Env,
     published: Option<u16>,
     notes: String,
+    /// Without the `cd` to the context, and with `@` for a folder of results.
+    build_lines: Vec<String>,
 }
 
 fn try_load(yaml: &str, files: &[(&str, &str)]) -> Result<First, String> {
@@ -74,6 +78,7 @@ fn try_load(yaml: &str, files: &[(&str, &str)]) -> Result<First, String> {
             .collect(),
         published: nodes[0].published_port,
         notes: short(&notes.join("\n")),
+        build_lines: builds::shortened(&nodes[0].build_lines, &root),
     })
 }
 
@@ -615,11 +620,8 @@ fn target_inherits_its_stage_and_notes_name_what_is_left_out() {
         &[("other", text)],
     );
     assert_eq!((&*node.command, &*node.env["A"]), ("new", "2"));
-    for note in [
-        "<<END\nmake\nEND\nwarning",
-        "empty: NO",
-        "FROM x:2, USER, networks, restart",
-    ] {
+    assert_eq!(node.build_lines, ["make"]);
+    for note in ["empty: NO", "FROM x:2, USER, networks, restart"] {
         assert!(node.notes.contains(note), "{}", node.notes);
     }
 }

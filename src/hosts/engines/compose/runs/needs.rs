@@ -1,0 +1,66 @@
+//! Decides by its words whether a person needs a command of an image, and what it must say on their machine.
+//!
+//! An image also sets up a system and removes what it no longer needs. On the user's machine, such a command fails or
+//! destroys something.
+
+use super::script::{Command, is_assignment};
+
+/// These programs change the system, remove files, or would end the user's shell.
+const NEEDLESS: &str = "add-apt-repository addgroup adduser apk apt apt-get apt-key chgrp chown dnf dpkg exit \
+    groupadd groupmod ldconfig locale-gen ls microdnf pacman passwd rm rmdir rpm set setcap shred su sudo touch \
+    truncate unlink update-alternatives update-ca-certificates useradd usermod yum zypper";
+/// As in `pip uninstall` and `npm cache clean`.
+const NEEDLESS_VERBS: [&str; 6] = ["cache", "config", "env", "prune", "purge", "uninstall"];
+/// With these, Go builds for the system of the image.
+const PLATFORM: [&str; 3] = ["GOARCH=", "GOARM=", "GOOS="];
+
+impl Command {
+    pub(super) fn is_needless(&self) -> bool {
+        let is_listed = |name: &str| NEEDLESS.split_whitespace().any(|it| it == name);
+        let verb = self.arguments().first().map_or("", String::as_str);
+        let has = |word| self.has(word);
+        let inner = self.0.iter().filter_map(|word| word.strip_prefix('('));
+        let mut inner = inner.flat_map(|text| text.split([' ', ';', '&', '|', '(', ')']));
+        self.programs().any(is_listed)
+            || inner.any(is_listed)
+            || NEEDLESS_VERBS.contains(&verb)
+            || match self.program() {
+                // A script from the network installs a tool.
+                "curl" | "wget" => self.programs().any(|it| it == "sh" || it == "bash"),
+                "export" => verb.is_empty(),
+                "find" => has("-delete") || has("rm"),
+                "git" | "go" => verb == "clean",
+                "sed" => self.0.iter().any(|word| word.starts_with("-i")),
+                _ => self.0.is_empty(),
+            }
+    }
+
+    /// Makes the command build for this machine, and name the place of its result.
+    pub(super) fn adapt(&mut self) {
+        let is_platform = |word: &String| PLATFORM.iter().any(|it| word.starts_with(it));
+        self.0.retain(|word| !is_platform(word));
+        let installs = self.has("install");
+        let has = |start: &str| self.0.iter().any(|word| word.starts_with(start));
+        match self.program() {
+            "cargo" if installs && has("--path") && !has("--root") => {
+                self.0.push("--root=/usr/local/cargo".to_owned());
+            }
+            "go" if installs && !has("GOBIN=") && !self.0.concat().contains('@') => {
+                self.0.insert(0, "GOBIN=/go/bin/".to_owned());
+            }
+            // The nodes use the user's Python, which finds packages only in its own directories.
+            "pip" | "pip3" => {
+                if let Some(at) = self.0.iter().position(|word| word == "--prefix") {
+                    self.0.drain(at..self.0.len().min(at + 2));
+                }
+                self.0.retain(|word| !word.starts_with("--prefix="));
+            }
+            // The user's file stays.
+            "mv" => {
+                let at = self.0.iter().take_while(|word| is_assignment(word)).count();
+                self.0[at] = "cp -R".to_owned();
+            }
+            _ => {}
+        }
+    }
+}

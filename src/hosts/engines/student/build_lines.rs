@@ -1,0 +1,44 @@
+//! Holds the commands that build a user's program, until a missing file or a failed start calls for them.
+
+use std::path::Path;
+
+use crate::base::event::event_text::{Lang, say};
+use crate::base::shell::quote_path;
+use crate::base::text::{VERBATIM, join};
+
+/// The commands for each image, of which the first changes to its build context.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct BuildLines(Vec<Vec<String>>);
+
+impl BuildLines {
+    pub(crate) fn new(context: &Path, mut lines: Vec<String>) -> BuildLines {
+        if lines.is_empty() {
+            return BuildLines::default();
+        }
+        lines.insert(0, format!("cd {}", quote_path(context)));
+        BuildLines(vec![lines])
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Services usually share an image, which is built once.
+    pub(crate) fn add(&mut self, other: &BuildLines) {
+        for image in &other.0 {
+            if !self.0.contains(image) {
+                self.0.push(image.clone());
+            }
+        }
+    }
+
+    pub(crate) fn describe(&self, lang: Lang) -> String {
+        let lines = self.0.iter().flatten();
+        let lines = join(lines.map(|line| format!("{VERBATIM}{line}")), "\n");
+        say!(
+            lang,
+            "cluster builds nothing; if you have not run these lines from the Dockerfile yet, run them:\n{lines}",
+            "cluster ne construit rien ; si vous n'avez pas encore lancé ces lignes du Dockerfile, lancez-les :\n{lines}"
+        )
+    }
+}
