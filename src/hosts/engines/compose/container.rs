@@ -45,6 +45,8 @@ pub(super) struct Container {
     /// The port on which the program listens, if the files say so.
     pub(super) port: Option<u16>,
     pub(super) published_port: Option<u16>,
+    /// Each port that Docker would publish, with the port of the container behind it.
+    pub(super) publications: Vec<(u16, u16)>,
     /// Those in `ports`, `expose` and `EXPOSE`.
     pub(super) declared_ports: Vec<u16>,
     /// Each with whether a peer uses it.
@@ -91,6 +93,7 @@ impl Container {
             env,
             port: None,
             published_port: None,
+            publications: Vec::new(),
             declared_ports: Vec::new(),
             further_ports: BTreeMap::new(),
         };
@@ -311,6 +314,8 @@ impl Container {
         let own = given.transpose()?.or(self.port_for_clients()).or(exposed);
         self.port = own.or(self.declared_ports.first().copied());
         for port in &service.ports {
+            self.publications
+                .extend(port.published.map(|outer| (outer, port.target)));
             if self.published_port.is_none() && Some(port.target) == self.port {
                 self.published_port = port.published;
             } else if let Some(outer) = port.published {

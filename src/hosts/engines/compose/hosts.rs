@@ -5,9 +5,12 @@
 //! of the two it is. If it does not, the name is an id if the node has another way to reach that service,
 //! or if it is one `NODE_ID` outside of a list.
 
+use std::collections::BTreeSet;
+
 use super::Project;
 use super::container::Container;
 use super::paths::names;
+use crate::base::text::join;
 use crate::hosts::engines::StudentNode;
 
 pub(super) const ID_WORDS: [&str; 8] = [
@@ -39,10 +42,20 @@ pub(super) struct Alone {
 impl Alone {
     pub(super) fn refusal(&self, all: &[Container]) -> String {
         let Alone { name, setting, .. } = self;
-        let port = all[self.position].port;
-        let port = port.map_or("PORT".to_owned(), |port| port.to_string());
+        let other = &all[self.position];
+        let all_ports = other.port.iter().chain(other.further_ports.keys());
+        let all_ports = BTreeSet::from_iter(all_ports.chain(&other.declared_ports));
+        let addresses = join(
+            all_ports.iter().map(|port| format!("{name}:{port}")),
+            " or ",
+        );
+        let address = match all_ports.len() {
+            0 => format!("{name}:PORT"),
+            1 => addresses,
+            _ => format!("the address that this setting is for ({addresses})"),
+        };
         format!(
-            "{name} has no port in {setting}, and local processes differ only in their ports; write {name}:{port}, \
+            "{name} has no port in {setting}, and local processes differ only in their ports; write {address}, \
             or give one host a port of its own (LEADER_HOST with LEADER_PORT); if it is only an id, put ID into the \
             name of the setting (LEADER_ID, --peer-ids)"
         )

@@ -10,7 +10,7 @@ use super::container::Container;
 use super::dockerfile::BIN_DIRECTORIES;
 use super::hosts::{Alone, HOST_WORDS, ID_WORDS, PEER_WORDS};
 use super::paths::{self, DATA_WORDS, names};
-use super::ports::OWN_HOSTS;
+use super::ports::{OWN_HOSTS, suggests_port};
 use crate::hosts::engines::{Part, StudentNode, Text};
 use crate::hosts::process::find_program;
 
@@ -419,10 +419,7 @@ impl<'a> Rewriter<'a> {
                 Part::Literal(LOOPBACK.to_owned()),
                 Part::FurtherPortOf(position, port),
             ]),
-            Some(right) if right != port => Err(format!(
-                "{host}:{port} is out of reach: {} listens on {right}; write {host}:{right}; or if {port} is a second port, which its code fixes, give it to the program in a variable or an argument, since local processes need different ports",
-                other.name
-            )),
+            Some(right) if right != port => Err(out_of_reach(other, host, port, right)),
             _ => Ok(vec![Part::LinkTo(position)]),
         }
     }
@@ -554,9 +551,18 @@ impl<'a> Rewriter<'a> {
         // A timeout may have the same number.
         let is_operand =
             word.source != Source::Variable && !label.starts_with('-') && !before.ends_with('=');
-        let own = self
-            .own_port(port)
-            .filter(|_| is_operand || names(label, &["port", "p", "listen"]))?;
+        let own = self.own_port(port)?;
+        if !is_operand && !names(label, &["port", "p", "listen"]) {
+            if !self.own.bound_ports().contains(&(label, port)) {
+                return None;
+            }
+            if !suggests_port(label) {
+                let setting = self.variable.unwrap_or(label);
+                self.project.note(format!(
+                    "note: {setting} has the number of a port, so it becomes the local port; if it is no port, give it another value"
+                ));
+            }
+        }
         if names(
             label,
             &["leader", "master", "peer", "primary", "remote", "seed"],
@@ -669,6 +675,20 @@ impl<'a> Rewriter<'a> {
             .is_some_and(|parent| parent != Path::new("/") && self.own.files.contains(parent));
         !names(label, &["url", "route", "endpoint", "prefix"])
             && (is_output || is_beside_files || is_under(&DATA_ROOTS))
+    }
+}
+
+/// Only a published port shows which port the user means. Any other may be that of another protocol.
+fn out_of_reach(other: &Container, host: &str, port: u16, for_clients: u16) -> String {
+    let name = &other.name;
+    match other.published_as(port).filter(|inner| *inner != port) {
+        Some(inner) => format!(
+            "{host}:{port} is out of reach: {port} is published only for your machine, and {name} listens on {inner}; write {host}:{inner}"
+        ),
+        None => format!(
+            "{host}:{port} is out of reach: no variable or argument of {name} has the port {port}, and local processes need different ports; \
+            if the code fixes this port, let it read a setting such as RAFT_PORT={port}; the port for clients is {for_clients}"
+        ),
     }
 }
 

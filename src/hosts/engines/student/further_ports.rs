@@ -68,20 +68,20 @@ impl NodeProcesses {
         self.fronts.retain(|name, _| !is_further_port(name));
     }
 
-    /// Waits for the ports to which nodes connect. Returns one whose front the program has bound.
+    /// Waits for the ports to which nodes connect. Returns a further port whose front the program has bound.
     pub(super) async fn find_bound_front(
         &self,
         node: &StudentNode,
     ) -> Result<Option<u16>, NodeFailure> {
         let began = Instant::now();
-        for (&port, _) in node.further_ports.iter().filter(|(_, is_used)| **is_used) {
+        for (&port, &is_used) in &node.further_ports {
             let pair = self.further_pair(self.position, port);
             loop {
                 let listeners = self.environment.proxy.listeners(&self.id).await;
                 let has = |wanted| listeners.iter().any(|it| it.port() == wanted);
                 if has(pair.front) {
                     return Ok(Some(port));
-                } else if has(pair.private) {
+                } else if has(pair.private) || !is_used {
                     break;
                 }
                 self.check_running(Some(pair.private)).await?;

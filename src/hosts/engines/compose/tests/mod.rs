@@ -1,4 +1,5 @@
 mod builds;
+mod ports;
 
 use std::fs;
 
