@@ -36,11 +36,19 @@ pub(super) enum Cause {
     Ended(ExitStatus),
     /// The same, after it had complained about another port.
     PortTaken(u16, ExitStatus),
+    /// The same for a program with these further ports, any of which may be the one that it ignores.
+    SomePortTaken(Vec<u16>, ExitStatus),
     /// The text names the program.
     CannotStart(String, io::Error),
     SpeaksMaelstrom,
     NotListening(u16, Duration),
     ListensElsewhere(u16, SocketAddr),
+    /// The program has opened what stands for the port `further` of its container, and nothing else.
+    OnlyFurtherPort {
+        port: u16,
+        further: u16,
+        waited: Duration,
+    },
     /// The program should listen on `address` in place of `port`, but listens only on `others`.
     IgnoresFurtherPort {
         port: u16,
@@ -74,6 +82,8 @@ impl NodeFailure {
             Cause::Crashed(..)
             | Cause::Ended(_)
             | Cause::PortTaken(..)
+            | Cause::SomePortTaken(..)
+            | Cause::OnlyFurtherPort { .. }
             | Cause::SpeaksMaelstrom
             | Cause::NotListening(..)
             | Cause::ListensElsewhere(..)
@@ -146,6 +156,26 @@ impl Cause {
                     lang,
                     "seems to ignore PORT={port}, because it asked for a port that is taken. The program {exit}",
                     "semble ignorer PORT={port}, car il a demandé un port déjà pris. Le programme {exit}"
+                )
+            }
+            Cause::SomePortTaken(further, status) => {
+                let (further, exit) = (join(further, ", "), describe_exit_in(lang, *status));
+                say!(
+                    lang,
+                    "asked for a port that is taken; it must read both its port for clients and its port {further} from variables or arguments. The program {exit}",
+                    "a demandé un port déjà pris ; il doit lire son port pour les clients et son port {further} dans des variables ou des arguments. Le programme {exit}"
+                )
+            }
+            Cause::OnlyFurtherPort {
+                port,
+                further,
+                waited,
+            } => {
+                let seconds = waited.as_secs();
+                say!(
+                    lang,
+                    "opened its further port ({further} in the Compose file), but not its port for clients (PORT={port}) within {seconds} s; it may hang, or wait for its peers",
+                    "a ouvert son autre port ({further} dans le fichier Compose), mais pas son port pour les clients (PORT={port}) en {seconds} s ; il est peut-être bloqué, ou attend ses pairs"
                 )
             }
             Cause::SpeaksMaelstrom => say!(

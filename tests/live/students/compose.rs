@@ -263,6 +263,53 @@ fn node_has_its_own_home_environment_and_directories_but_the_tools_of_the_user()
 }
 
 #[cfg(target_os = "linux")]
+mod further_port {
+    use super::*;
+
+    /// Writes a project whose nodes run `first` before they open their port for clients.
+    fn project(home: &Home, settings: &str, first: &str) -> String {
+        let project = gossip_project(home, settings);
+        let gossip = include_str!("nodes/gossip.py");
+        let program = format!("import os, socket, sys, time\n{first}\n{gossip}");
+        fs::write(home.path().join("gossip.py"), program).unwrap();
+        project
+    }
+
+    #[test]
+    fn node_that_hangs_after_its_raft_port_is_not_said_to_ignore_port() {
+        let home = Home::new();
+        let settings = "command: python gossip.py --raft 7900, environment: ['RAFT_PEERS=%:7900']";
+        let first = "raft = socket.create_server(('127.0.0.1', int(sys.argv[2])))\n\
+            if os.path.exists('was-here'): time.sleep(99)\nopen('was-here', 'w').close()";
+        let up = Up::start(&["--compose", &project(&home, settings, first)]);
+        up.says(&["kill", "two"]);
+        up.run(&["revive", "two", "--wait"])
+            .assert()
+            .failure()
+            .stderr(contains(
+                "(7900 in the Compose file), but not its port for clients",
+            ));
+    }
+
+    #[test]
+    fn advertised_port_may_be_bound_or_unused_but_not_fixed() {
+        let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let bind = |port: &str| format!("raft = socket.create_server(('127.0.0.1', {port}))");
+        let settings = "environment: ['ADVERTISE_ADDR=@:7900', 'PEERS=http://%:4000']";
+        let up = |first: &str| {
+            let home = Home::new();
+            let project = project(&home, settings, first);
+            cluster_in(home.path(), &["up", "--compose", &project, "--", "true"]).assert()
+        };
+        up("").success();
+        up(&bind("int(os.environ['ADVERTISE_ADDR'].split(':')[1])")).success();
+        up(&bind(&taken.local_addr().unwrap().port().to_string()))
+            .failure()
+            .stderr(contains("its port 7900 from variables or arguments"));
+    }
+}
+
+#[cfg(target_os = "linux")]
 mod own_address {
     use super::*;
 

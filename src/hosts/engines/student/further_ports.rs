@@ -6,6 +6,7 @@
 //!
 //! Any other port has a link from each node. Its sender is then known even if a connection ends with its only message.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -61,6 +62,40 @@ impl NodeProcesses {
             pair.private
         } else {
             pair.front
+        }
+    }
+
+    /// Returns the further ports of this node's container.
+    pub(super) fn further_ports(&self) -> Vec<u16> {
+        let nodes = self.environment.spec.listed_nodes().unwrap_or_default();
+        let own = nodes.get(self.position).into_iter();
+        own.flat_map(|node| node.further_ports.keys().copied())
+            .collect()
+    }
+
+    /// Explains a program that listens on `others`, and not on `port`. Only a port that it was not given shows that it
+    /// ignores `PORT`.
+    pub(super) fn cause_of_other_ports(
+        &self,
+        port: u16,
+        others: &[SocketAddr],
+        waited: Duration,
+    ) -> Cause {
+        let further_at = |address: &SocketAddr| {
+            self.further_ports().into_iter().find(|further| {
+                let pair = self.further_pair(self.position, *further);
+                [pair.private, pair.front].contains(&address.port())
+            })
+        };
+        let foreign = others.iter().find(|address| further_at(address).is_none());
+        let address = foreign.unwrap_or(&others[0]);
+        match further_at(address) {
+            Some(further) => Cause::OnlyFurtherPort {
+                port,
+                further,
+                waited,
+            },
+            None => Cause::ListensElsewhere(port, *address),
         }
     }
 

@@ -270,7 +270,7 @@ impl NodeProcesses {
                 let others = self.environment.proxy.listeners(&self.id).await;
                 findings += usize::from(!others.is_empty());
                 if findings == MAX_SEARCHES_WITH_OTHER_PORT {
-                    let cause = Cause::ListensElsewhere(port, others[0]);
+                    let cause = self.cause_of_other_ports(port, &others, began.elapsed());
                     return Err(self.program_failure(cause).await);
                 }
             }
@@ -305,7 +305,10 @@ impl NodeProcesses {
             .any(|sign| output.to_lowercase().contains(sign));
         if let Some(port) = port.filter(|port| is_port_taken && !output.contains(&port.to_string()))
         {
-            *failure.cause = Cause::PortTaken(port, status);
+            *failure.cause = match self.further_ports() {
+                further if further.is_empty() => Cause::PortTaken(port, status),
+                further => Cause::SomePortTaken(further, status),
+            };
         }
         Err(failure)
     }
