@@ -38,7 +38,7 @@ pub(super) fn check(
             ));
         }
     }
-    let reads_data_dir = find(&|text| text.contains("DATA_DIR")).is_some();
+    let reads_data_dir = find(&reads_data_dir).is_some();
     let roots = SHARED_ROOTS.iter().map(Path::new).chain([&*own.workdir]);
     for path in own.volumes.iter().map(|path| &**path).chain(roots) {
         let name = path.display().to_string();
@@ -74,6 +74,23 @@ pub(super) fn check(
         }
     }
     Ok(())
+}
+
+/// Whether code reads the variable `DATA_DIR`. A constant of the program may have the same name.
+fn reads_data_dir(text: &str) -> bool {
+    const READS: [&str; 5] = [
+        "\"DATA_DIR",
+        "'DATA_DIR",
+        "env.DATA_DIR",
+        "$DATA_DIR",
+        "${DATA_DIR",
+    ];
+    // With these, the code names a variable as it names a constant.
+    const BINDERS: [&str; 2] = ["BaseSettings", "} = process.env"];
+    // In JavaScript, `${DATA_DIR}` fills in a constant.
+    let text = text.replace("`${DATA_DIR}", "");
+    let has = |sign: &&str| text.contains(sign);
+    READS.iter().any(has) || has(&"DATA_DIR") && BINDERS.iter().any(has)
 }
 
 /// Returns the user's own text files that the program may read, without their lines of comments.

@@ -613,6 +613,22 @@ fn literals_that_work_only_in_a_container_are_refused_or_named() {
 }
 
 #[test]
+fn constant_called_data_dir_does_not_lead_to_the_volume() {
+    for (code, is_read) in [
+        ("DATA_DIR = '/data'; open(f'{DATA_DIR}/a')", false),
+        ("const DATA_DIR = '/data'; open(`${DATA_DIR}/a`)", false),
+        ("DATA_DIR = os.getenv('DATA_DIR', '/data')", true),
+        ("const dir = process.env.DATA_DIR || '/data'", true),
+        ("const { DATA_DIR = '/data' } = process.env", true),
+        ("exec kv ${DATA_DIR:=/data}", true),
+    ] {
+        let loaded = try_load(&pair("volumes: ['./a:/data']"), &[("src/node.py", code)]);
+        let is_refused = loaded.is_err_and(|why| why.contains("src/node.py names /data"));
+        assert_eq!(is_refused, !is_read, "{code}");
+    }
+}
+
+#[test]
 fn target_inherits_its_stage_and_notes_name_what_is_left_out() {
     let text = "ARG V=1\nFROM x:$V AS base\nARG V\nENV A=$V\nRUN <<END\nmake\nEND\nCMD old\n\
         FROM base AS dev\nUSER me\nENTRYPOINT [\"new\"]\nFROM y\nRUN unused";
