@@ -87,12 +87,13 @@ fn printed_lines_build_the_program_that_then_runs() {
         FROM y\nCOPY --from=build /out/true /true\nCOPY gossip.py /\nENTRYPOINT [\"/true\"]";
     for (name, text) in [
         ("Dockerfile", dockerfile),
+        ("compose.yml", &format!("{SERVICES}  three: *node\n")),
         ("start", "#!/bin/sh\nexec python3 gossip.py"),
         ("gossip.py", include_str!("nodes/gossip.py")),
     ] {
         fs::write(Path::new(&project).join(name), text).unwrap();
     }
-    let grade = ["grade", "--check", "boot", "--compose", &project];
+    let grade = ["grade", "--check", "starts", "--compose", &project];
     cluster_in(home.path(), &grade)
         .assert()
         .code(1)

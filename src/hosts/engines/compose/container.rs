@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::dockerfile::{self, Image};
 use super::layers::Layers;
-use super::service::{Build, Service, Volume};
+use super::service::{Service, Volume};
 use super::{Env, Project, paths, patterns};
 use crate::base::event::event_text::Lang;
 use crate::base::types::NodeId;
@@ -53,7 +53,7 @@ pub(super) struct Container {
     pub(super) further_ports: BTreeMap<u16, bool>,
     pub(super) workdir: PathBuf,
     pub(super) files: Files,
-    /// What `COPY` fills. No program of this machine stands in for these, even if they are missing.
+    /// What `COPY` and the build lines fill. No program of this machine stands in for these, even if they are missing.
     pub(super) copy_targets: Vec<PathBuf>,
     pub(super) build_lines: BuildLines,
     /// The directories that Docker would keep data in.

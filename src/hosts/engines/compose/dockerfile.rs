@@ -444,6 +444,10 @@ impl Builder<'_> {
     }
 }
 
+pub(super) fn is_in_bin(path: &Path) -> bool {
+    BIN_DIRECTORIES.iter().any(|it| path.starts_with(it))
+}
+
 fn take_char(rest: &mut &str) -> Option<char> {
     let c = rest.chars().next()?;
     *rest = &rest[c.len_utf8()..];
@@ -457,16 +461,16 @@ impl Image {
         lines
     }
 
-    /// Returns the paths that `COPY` fills with something of the project, even if that is missing.
+    /// Returns the paths that `COPY` or a build line fills with something of the project, even if that is missing.
     pub(super) fn copy_targets(&self) -> Vec<PathBuf> {
-        let copies = self.copies.iter().filter(|copy| !copy.is_result);
+        let copies = self.copies.iter();
         let places = copies.map(|copy| copy.place(&copy.origin, false));
         places.chain(self.unknown_results.clone()).collect()
     }
 
     /// A program in the usual directories comes from the base image or a package manager, as the user's own does.
     fn may_build(&self, path: &Path) -> bool {
-        self.has_own_runs && !BIN_DIRECTORIES.iter().any(|it| path.starts_with(it))
+        self.has_own_runs && !is_in_bin(path)
     }
 
     /// Returns the layers that make up `path` in this stage, moved to where `copy` puts it. The user runs the build lines
@@ -478,7 +482,7 @@ impl Image {
         copy: impl Fn(PathBuf) -> Copied,
     ) -> Vec<Copied> {
         let built = path.strip_prefix(&self.workdir).ok();
-        let built = built.filter(|_| self.workdir.is_absolute());
+        let built = built.filter(|_| self.workdir.is_absolute() && !is_in_bin(path));
         let folder = self.work_folder(context);
         let built = built
             .zip(folder)

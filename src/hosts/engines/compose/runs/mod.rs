@@ -16,7 +16,7 @@ mod script;
 
 use std::path::{Path, PathBuf};
 
-use super::dockerfile::{BIN_DIRECTORIES, Copied, Image};
+use super::dockerfile::{BIN_DIRECTORIES, Copied, Image, is_in_bin};
 use super::paths;
 use super::service::Build;
 use super::variables::Interpolator;
@@ -124,6 +124,9 @@ impl Translator<'_> {
             "cat" | "echo" | "printf" => {
                 written.is_empty() || places.any(|it| !it.starts_with(self.results))
             }
+            "cp" | "ln" => operands
+                .first()
+                .is_some_and(|it| is_foreign(it) && is_in_bin(it)),
             "chmod" => operands.last().is_none_or(is_foreign),
             // The nodes use the user's Python in place of an environment outside of the project.
             "." | "source" => operands.iter().any(is_foreign),
@@ -143,7 +146,7 @@ impl Translator<'_> {
             Some(paths::join(image.work_folder(self.context)?, rest))
         };
         let origin = || image.origin_of(path);
-        let copied = || image.copied_folder(path, self.context);
+        let copied = || image.copied_folder(path);
         match path == workdir {
             true => in_workdir().or_else(origin),
             false => origin().or_else(copied).or_else(in_workdir),
@@ -194,12 +197,12 @@ impl Translator<'_> {
         let is_program = command.is_start(at) && !is_assignment(word);
         let (start, text, pattern) = split_path(word);
         let path = paths::join(&self.directory, &text);
-        if is_program
-            && (!text.contains('/') || text.starts_with('/') && self.place(&path).is_none())
-        {
-            // It is a program of the base image.
-            let name = word.rsplit('/').next().unwrap_or(word);
-            return if name == "python" { "python3" } else { name }.to_owned();
+        let is_foreign = text.starts_with('/') && self.place(&path).is_none();
+        if is_program && (is_foreign || !text.contains('/')) {
+            return installed(word);
+        }
+        if is_foreign && is_in_bin(&path) && !command.writes(at) && !text.ends_with('/') {
+            return format!("{start}{}", installed(&quote_path(&path)));
         }
         let place = if word.starts_with('\n') || path.starts_with("/dev") {
             None
@@ -218,8 +221,8 @@ impl Translator<'_> {
         if place.starts_with(self.results) {
             self.make(place.parent().filter(|_| !is_directory).unwrap_or(&place));
         }
-        // The program that reads a variable may work in another directory.
-        let from = if is_assignment(word) {
+        // A variable or a link may be read in another directory.
+        let from = if is_assignment(word) || command.program() == "ln" {
             Path::new("")
         } else {
             folder
@@ -227,6 +230,12 @@ impl Translator<'_> {
         let end = if text.ends_with('/') { "/" } else { "" };
         format!("{start}{}{end}{pattern}", shown(&place, from))
     }
+}
+
+/// Returns the name under which the user has a program of the base image.
+fn installed(program: &str) -> String {
+    let name = program.rsplit('/').next().unwrap_or(program);
+    if name == "python" { "python3" } else { name }.to_owned()
 }
 
 /// Splits `--out=/a/*.js` into `--out=`, the text `/a/`, and the rest that the shell expands.

@@ -58,7 +58,7 @@ impl Command {
             // The user's file stays.
             "mv" => {
                 let at = self.0.iter().take_while(|word| is_assignment(word)).count();
-                self.0[at] = "cp -R".to_owned();
+                self.0.splice(at..=at, ["cp", "-R"].map(String::from));
             }
             _ => {}
         }

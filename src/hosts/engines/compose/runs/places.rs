@@ -33,7 +33,7 @@ impl Image {
     }
 
     /// Returns where the user's files of `directory` are, even if no command has made it yet.
-    pub(super) fn copied_folder(&self, directory: &Path, context: &Path) -> Option<PathBuf> {
+    pub(super) fn copied_folder(&self, directory: &Path) -> Option<PathBuf> {
         // Otherwise a copy to `/` would bring all of the system into the project.
         let holds = |copy: &&Copied| copy.target.parent().is_some() || directory.parent().is_none();
         let whole = self.copies.iter().rev().filter(holds);
@@ -49,7 +49,7 @@ impl Image {
     ) -> Option<PathBuf> {
         let own = || self.copies.iter().rev().filter(|copy| copy.is_from_context);
         let is_elsewhere = self.workdir.parent().is_some() && own().any(|it| it.origin == context);
-        self.copied_folder(&self.workdir, context)
+        self.copied_folder(&self.workdir)
             .or_else(|| own().find_map(|copy| copy.folder_like(&self.workdir, context)))
             .or_else(|| (!is_elsewhere).then(|| context.to_owned()))
     }

@@ -59,6 +59,20 @@ impl Command {
         }
     }
 
+    /// Whether the word at `at` plainly names what the command writes.
+    pub(super) fn writes(&self, at: usize) -> bool {
+        let (word, before) = (&self.0[at], self.0[..at].last().map_or("", String::as_str));
+        let is_option = |word: &str| word.starts_with("-o") || word.starts_with("--out");
+        let copies = ["cp", "install", "ln"].contains(&self.program());
+        is_option(word)
+            || is_option(before)
+            || before == "-O"
+            || before.ends_with('>')
+            || word.contains('>')
+            || is_assignment(word)
+            || copies && at + 1 == self.0.len()
+    }
+
     /// Returns the files after `>` and `>>`.
     pub(super) fn redirections(&self) -> impl Iterator<Item = String> {
         let words = self.0.iter().enumerate();

@@ -45,6 +45,7 @@ fn commands_that_set_up_a_system_or_destroy_files_are_left_out() {
         "curl https://example.invalid/tool|sh",
         "sed -i s/a/b/ go.mod && ln -s a /etc/localtime",
         "echo 'fn main() {}' > src/node.py && echo done",
+        "ln -s /usr/bin/python3 /usr/local/bin/python",
         "cat <<END >go.mod\nmodule x\nEND",
         "python -m venv /opt/venv && . /opt/venv/bin/activate",
         "[\"sh\", \"-c\", \"true | (cd src && rm a)\"]",
@@ -73,6 +74,10 @@ fn paths_become_places_in_the_project() {
             (
                 "make; mv kv /usr/local/bin",
                 "make\nmkdir -p @/usr/local/bin\ncp -R kv @/usr/local/bin",
+            ),
+            (
+                "uv sync --python /usr/bin/python",
+                "uv sync --python python3",
             ),
             ("chmod +x /a/src/*.py", "chmod +x ./src/*.py"),
             (
@@ -128,7 +133,7 @@ fn lines_run_in_the_folder_that_the_image_copies() {
 #[test]
 fn variables_of_the_image_are_filled_in_as_text() {
     assert_lines(
-        "ARG NAME=kv\nENV OUT=/out NOTE='a; $(b)'\nRUN ",
+        "ARG NAME=kv\nENV OUT=/out NOTE='a; $(c)'\nRUN ",
         &[
             (
                 "x -o $OUT/${NAME} -j$(nproc) $UNSET",
@@ -136,7 +141,7 @@ fn variables_of_the_image_are_filled_in_as_text() {
             ),
             (
                 "x $NOTE \"$NOTE\" '$NOTE'",
-                r#"x a\; \$\(b\) "a; \$(b)" '$NOTE'"#,
+                r#"x a\; \$\(c\) "a; \$(c)" '$NOTE'"#,
             ),
         ],
     );
@@ -221,4 +226,6 @@ fn missing_copy_is_never_a_program_of_this_machine() {
         ));
         assert_eq!(node.command, expected, "{copy}");
     }
+    let node = built("RUN cc -o /usr/bin/node\nCMD [\"node\"]");
+    assert_eq!(node.command, "~/usr/bin/node");
 }
