@@ -174,8 +174,8 @@ impl Cause {
                 let seconds = waited.as_secs();
                 say!(
                     lang,
-                    "opened its further port ({further} in the Compose file), but not its port for clients (PORT={port}) within {seconds} s; it may hang, or wait for its peers",
-                    "a ouvert son autre port ({further} dans le fichier Compose), mais pas son port pour les clients (PORT={port}) en {seconds} s ; il est peut-être bloqué, ou attend ses pairs"
+                    "may hang, or wait for its peers: it opened its further port ({further} in the Compose file), but not its port for clients (PORT={port}) within {seconds} s",
+                    "est peut-être bloqué, ou attend ses pairs : il a ouvert son autre port ({further} dans le fichier Compose), mais pas son port pour les clients (PORT={port}) en {seconds} s"
                 )
             }
             Cause::SpeaksMaelstrom => say!(
