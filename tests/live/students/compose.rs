@@ -87,7 +87,10 @@ fn printed_lines_build_the_program_that_then_runs() {
         FROM y\nCOPY --from=build /out/true /true\nCOPY gossip.py /\nENTRYPOINT [\"/true\"]";
     for (name, text) in [
         ("Dockerfile", dockerfile),
-        ("compose.yml", &format!("{SERVICES}  three: *node\n")),
+        (
+            "compose.yml",
+            "services: {one: &node {build: .}, two: *node, three: *node}",
+        ),
         ("start", "#!/bin/sh\nexec python3 gossip.py"),
         ("gossip.py", include_str!("nodes/gossip.py")),
     ] {

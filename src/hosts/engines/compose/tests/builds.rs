@@ -133,7 +133,7 @@ fn lines_run_in_the_folder_that_the_image_copies() {
 #[test]
 fn variables_of_the_image_are_filled_in_as_text() {
     assert_lines(
-        "ARG NAME=kv\nENV OUT=/out NOTE='a; $(c)'\nRUN ",
+        "ARG NAME=kv\nENV OUT=/out NOTE='d; $(c)'\nRUN ",
         &[
             (
                 "x -o $OUT/${NAME} -j$(nproc) $UNSET",
@@ -141,7 +141,7 @@ fn variables_of_the_image_are_filled_in_as_text() {
             ),
             (
                 "x $NOTE \"$NOTE\" '$NOTE'",
-                r#"x a\; \$\(c\) "a; \$(c)" '$NOTE'"#,
+                r#"x d\; \$\(c\) "d; \$(c)" '$NOTE'"#,
             ),
         ],
     );
