@@ -14,6 +14,7 @@ use crate::base::event::event_text::{Lang, say};
 use crate::base::text::join;
 use crate::base::types::NodeId;
 use crate::hosts::client::store::ProbeFailure;
+use crate::hosts::engines::{BuildLines, EngineSpec};
 use crate::hosts::process::describe_exit_in;
 
 #[derive(Debug)]
@@ -22,6 +23,8 @@ pub(crate) struct NodeFailure {
     pub(super) cause: Box<Cause>,
     /// The last lines of the process, if they may explain the failure.
     pub(super) output: Option<Vec<String>>,
+    /// Empty unless the failure may come from a program that was not built.
+    pub(super) build_lines: Box<BuildLines>,
 }
 
 /// Each `u16` is the port that a user's program has got in `PORT`.
@@ -33,11 +36,19 @@ pub(super) enum Cause {
     Ended(ExitStatus),
     /// The same, after it had complained about another port.
     PortTaken(u16, ExitStatus),
+    /// The same for a program with these further ports, any of which may be the one that it ignores.
+    SomePortTaken(Vec<u16>, ExitStatus),
     /// The text names the program.
     CannotStart(String, io::Error),
     SpeaksMaelstrom,
     NotListening(u16, Duration),
     ListensElsewhere(u16, SocketAddr),
+    /// The program has opened what stands for the port `further` of its container, and nothing else.
+    OnlyFurtherPort {
+        port: u16,
+        further: u16,
+        waited: Duration,
+    },
     /// The program should listen on `address` in place of `port`, but listens only on `others`.
     IgnoresFurtherPort {
         port: u16,
@@ -55,6 +66,7 @@ impl From<String> for NodeFailure {
             node: None,
             cause: Box::new(Cause::Other(why)),
             output: None,
+            build_lines: Box::default(),
         }
     }
 }
@@ -70,6 +82,8 @@ impl NodeFailure {
             Cause::Crashed(..)
             | Cause::Ended(_)
             | Cause::PortTaken(..)
+            | Cause::SomePortTaken(..)
+            | Cause::OnlyFurtherPort { .. }
             | Cause::SpeaksMaelstrom
             | Cause::NotListening(..)
             | Cause::ListensElsewhere(..)
@@ -79,9 +93,24 @@ impl NodeFailure {
         }
     }
 
+    /// Adds the lines of all nodes, so that the user builds once. A program that has opened a port needs none.
+    pub(super) fn with_build_lines(mut self, spec: &EngineSpec) -> NodeFailure {
+        if let Cause::CannotStart(..) | Cause::Ended(_) | Cause::NotListening(..) = *self.cause {
+            let nodes = spec.listed_nodes().unwrap_or_default();
+            nodes
+                .iter()
+                .for_each(|node| self.build_lines.add(&node.build_lines));
+        }
+        self
+    }
+
     pub(crate) fn describe(&self, lang: Lang) -> String {
         let node = self.node.as_ref().map(|node| format!("{node}: "));
-        node.unwrap_or_default() + &self.without_node(lang)
+        let text = node.unwrap_or_default() + &self.without_node(lang);
+        if self.build_lines.is_empty() {
+            return text;
+        }
+        format!("{text}\n  {}", self.build_lines.describe(lang))
     }
 
     pub(super) fn without_node(&self, lang: Lang) -> String {
@@ -127,6 +156,26 @@ impl Cause {
                     lang,
                     "seems to ignore PORT={port}, because it asked for a port that is taken. The program {exit}",
                     "semble ignorer PORT={port}, car il a demandé un port déjà pris. Le programme {exit}"
+                )
+            }
+            Cause::SomePortTaken(further, status) => {
+                let (further, exit) = (join(further, ", "), describe_exit_in(lang, *status));
+                say!(
+                    lang,
+                    "asked for a port that is taken; it must read both its port for clients and its port {further} from variables or arguments. The program {exit}",
+                    "a demandé un port déjà pris ; il doit lire son port pour les clients et son port {further} dans des variables ou des arguments. Le programme {exit}"
+                )
+            }
+            Cause::OnlyFurtherPort {
+                port,
+                further,
+                waited,
+            } => {
+                let seconds = waited.as_secs();
+                say!(
+                    lang,
+                    "may hang, or wait for its peers: it opened its further port ({further} in the Compose file), but not its port for clients (PORT={port}) within {seconds} s",
+                    "est peut-être bloqué, ou attend ses pairs : il a ouvert son autre port ({further} dans le fichier Compose), mais pas son port pour les clients (PORT={port}) en {seconds} s"
                 )
             }
             Cause::SpeaksMaelstrom => say!(

@@ -17,7 +17,7 @@ services:
 
 /// Writes a project without its program, and returns its directory.
 fn project(home: &Home) -> String {
-    let dockerfile = "FROM python\nWORKDIR /app\nCOPY . .\nRUN touch built\nENV HEARTBEAT=0.1\nCMD python /app/chapter.py";
+    let dockerfile = "FROM python\nWORKDIR /app\nCOPY . .\nRUN useradd me && cp Dockerfile built\nENV HEARTBEAT=0.1\nCMD python /app/chapter.py";
     let directory = home.path().join("Zoé's $project");
     fs::create_dir(&directory).unwrap();
     fs::write(directory.join("Dockerfile"), dockerfile).unwrap();
@@ -70,10 +70,52 @@ fn failed_boot_prints_the_run_lines_and_does_not_run_them() {
         .args(flags)
         .assert()
         .code(1)
-        .stderr(contains("\n  touch built\n").count(1))
+        .stderr(contains("  cp Dockerfile built\n").count(1))
+        .stderr(contains("useradd").count(0))
         .stderr(contains("chapter.py"));
     }
     assert!(!fs::exists(format!("{project}/built")).unwrap());
+}
+
+#[test]
+fn printed_lines_build_the_program_that_then_runs() {
+    let home = Home::new();
+    let project = project(&home);
+    // This machine has a program of the same name, which must not run in its place.
+    let dockerfile = "FROM x AS build\nWORKDIR /src\nCOPY . .\n\
+        RUN apk add gcc && GOOS=linux install -m 755 /src/start /out/true && rm -rf /src\n\
+        FROM y\nCOPY --from=build /out/true /true\nCOPY gossip.py /\nENTRYPOINT [\"/true\"]";
+    for (name, text) in [
+        ("Dockerfile", dockerfile),
+        (
+            "compose.yml",
+            "services: {one: &node {build: .}, two: *node, three: *node}",
+        ),
+        ("start", "#!/bin/sh\nexec python3 gossip.py"),
+        ("gossip.py", include_str!("nodes/gossip.py")),
+    ] {
+        fs::write(Path::new(&project).join(name), text).unwrap();
+    }
+    let grade = ["grade", "--check", "starts", "--compose", &project];
+    cluster_in(home.path(), &grade)
+        .assert()
+        .code(1)
+        .stdout(contains("install -m 755 ./start .cluster-build/"));
+    let up = ["up", "--compose", &project, "--", "true"];
+    let failed = cluster_in(home.path(), &up).assert().code(1);
+    let said = String::from_utf8_lossy(&failed.get_output().stderr);
+    assert!(said.contains("cannot start /true"), "{said}");
+    let lines = Vec::from_iter(said.lines().filter(|line| line.starts_with("        ")));
+    assert_eq!(lines.len(), 3, "{said}");
+    let mut shell = std::process::Command::new("sh");
+    let built = shell
+        .args(["-ec", &lines.join("\n")])
+        .current_dir(home.path());
+    assert!(built.status().unwrap().success(), "{said}");
+    cluster_in(home.path(), &up)
+        .assert()
+        .success()
+        .stderr(contains("install").count(0));
 }
 
 /// Writes a project of two services that run `nodes/gossip.py`. `@` in `settings` stands for the service, and `%` for the
@@ -222,6 +264,53 @@ fn node_has_its_own_home_environment_and_directories_but_the_tools_of_the_user()
     assert_eq!(fs::read_to_string(copy.join("seen")).unwrap(), "x\n3\nm\n");
     assert!(user.path().join("victim").exists());
     assert!(context.join("venv/pyvenv.cfg").exists() && !copy.join("venv/pyvenv.cfg").exists());
+}
+
+#[cfg(target_os = "linux")]
+mod further_port {
+    use super::*;
+
+    /// Writes a project whose nodes run `first` before they open their port for clients.
+    fn project(home: &Home, settings: &str, first: &str) -> String {
+        let project = gossip_project(home, settings);
+        let gossip = include_str!("nodes/gossip.py");
+        let program = format!("import os, socket, sys, time\n{first}\n{gossip}");
+        fs::write(home.path().join("gossip.py"), program).unwrap();
+        project
+    }
+
+    #[test]
+    fn node_that_hangs_after_its_raft_port_is_not_said_to_ignore_port() {
+        let home = Home::new();
+        let settings = "command: python gossip.py --raft 7900, environment: ['RAFT_PEERS=%:7900']";
+        let first = "raft = socket.create_server(('127.0.0.1', int(sys.argv[2])))\n\
+            if os.path.exists('was-here'): time.sleep(99)\nopen('was-here', 'w').close()";
+        let up = Up::start(&["--compose", &project(&home, settings, first)]);
+        up.says(&["kill", "two"]);
+        up.run(&["revive", "two", "--wait"])
+            .assert()
+            .failure()
+            .stderr(contains(
+                "(7900 in the Compose file), but not its port for clients",
+            ));
+    }
+
+    #[test]
+    fn advertised_port_may_be_bound_or_unused_but_not_fixed() {
+        let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let bind = |port: &str| format!("raft = socket.create_server(('127.0.0.1', {port}))");
+        let settings = "environment: ['ADVERTISE_ADDR=@:7900', 'PEERS=http://%:4000']";
+        let up = |first: &str| {
+            let home = Home::new();
+            let project = project(&home, settings, first);
+            cluster_in(home.path(), &["up", "--compose", &project, "--", "true"]).assert()
+        };
+        up("").success();
+        up(&bind("int(os.environ['ADVERTISE_ADDR'].split(':')[1])")).success();
+        up(&bind(&taken.local_addr().unwrap().port().to_string()))
+            .failure()
+            .stderr(contains("its port 7900 from variables or arguments"));
+    }
 }
 
 #[cfg(target_os = "linux")]

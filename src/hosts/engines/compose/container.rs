@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 
 use super::dockerfile::{self, Image};
 use super::layers::Layers;
-use super::service::{Build, Service, Volume};
+use super::service::{Service, Volume};
 use super::{Env, Project, paths, patterns};
-use crate::base::shell::quote_path;
+use crate::base::event::event_text::Lang;
 use crate::base::types::NodeId;
-use crate::hosts::engines::{Entry, Files};
+use crate::hosts::engines::{BuildLines, Entry, Files};
 use crate::model::faults::target::unlike_roles;
 
 /// A directory with such files is a package of the program, even if it is called `store`.
@@ -45,12 +45,17 @@ pub(super) struct Container {
     /// The port on which the program listens, if the files say so.
     pub(super) port: Option<u16>,
     pub(super) published_port: Option<u16>,
+    /// Each port that Docker would publish, with the port of the container behind it.
+    pub(super) publications: Vec<(u16, u16)>,
     /// Those in `ports`, `expose` and `EXPOSE`.
     pub(super) declared_ports: Vec<u16>,
     /// Each with whether a peer uses it.
     pub(super) further_ports: BTreeMap<u16, bool>,
     pub(super) workdir: PathBuf,
     pub(super) files: Files,
+    /// What `COPY` and the build lines fill. No program of this machine stands in for these, even if they are missing.
+    pub(super) copy_targets: Vec<PathBuf>,
+    pub(super) build_lines: BuildLines,
     /// The directories that Docker would keep data in.
     pub(super) volumes: Vec<PathBuf>,
     /// The volume for which the node's data directory stands.
@@ -81,11 +86,14 @@ impl Container {
                     .map_or(image.workdir.as_path(), Path::new),
             ),
             files: Files::default(),
+            copy_targets: image.copy_targets(),
+            build_lines: BuildLines::default(),
             volumes: image.volumes.clone(),
             data: None,
             env,
             port: None,
             published_port: None,
+            publications: Vec::new(),
             declared_ports: Vec::new(),
             further_ports: BTreeMap::new(),
         };
@@ -104,12 +112,14 @@ impl Container {
             Some(build) => {
                 layers.add_image(build, &image, project)?;
                 // Docker would not find the program, but the user can only mean the one in the context.
-                if image.copies.is_empty()
+                if image.copies.iter().all(|copy| copy.is_result)
                     && service.volumes.iter().all(|volume| volume.source.is_none())
                 {
                     layers.add(&container.workdir, &build.context, 0, true)?;
                 }
-                Container::describe_build(build, image, project);
+                container.build_lines = BuildLines::new(&build.context, image.build_lines());
+                container.note_missing(&layers.missing, project);
+                project.ignored.extend(image.ignored);
             }
             None => container.use_mounted_program(service, project)?,
         }
@@ -160,15 +170,13 @@ impl Container {
         Some(paths::join(&self.workdir, self.env.get("DATA_DIR")?))
     }
 
-    fn describe_build(build: &Build, image: Image, project: &mut Project) {
-        project.ignored.extend(image.ignored);
-        if !image.runs.is_empty() {
-            project.note(format!(
-                "note: cluster does not run the RUN lines of {}; run those that your program needs:\n  cd {}\n  {}",
-                build.file_name,
-                quote_path(&build.context),
-                Vec::from_iter(image.runs.into_values()).join("\n  "),
-            ));
+    /// Without a file that the command names, the start fails, and its error has the lines.
+    fn note_missing(&self, missing: &[PathBuf], project: &mut Project) {
+        let words = || self.command.iter().flat_map(|text| text.split([' ', '/']));
+        let is_named =
+            |path: &PathBuf| words().any(|word| path.file_name().is_some_and(|it| it == word));
+        if !missing.is_empty() && !missing.iter().any(is_named) && !self.build_lines.is_empty() {
+            project.note(format!("note: {}", self.build_lines.describe(Lang::En)));
         }
     }
 
@@ -306,6 +314,8 @@ impl Container {
         let own = given.transpose()?.or(self.port_for_clients()).or(exposed);
         self.port = own.or(self.declared_ports.first().copied());
         for port in &service.ports {
+            self.publications
+                .extend(port.published.map(|outer| (outer, port.target)));
             if self.published_port.is_none() && Some(port.target) == self.port {
                 self.published_port = port.published;
             } else if let Some(outer) = port.published {

@@ -1,3 +1,6 @@
+mod builds;
+mod ports;
+
 use std::fs;
 
 use super::*;
@@ -16,6 +19,8 @@ struct First {
     files: Env,
     published: Option<u16>,
     notes: String,
+    /// Without the `cd` to the context, and with `@` for a folder of results.
+    build_lines: Vec<String>,
 }
 
 fn try_load(yaml: &str, files: &[(&str, &str)]) -> Result<First, String> {
@@ -74,6 +79,7 @@ fn try_load(yaml: &str, files: &[(&str, &str)]) -> Result<First, String> {
             .collect(),
         published: nodes[0].published_port,
         notes: short(&notes.join("\n")),
+        build_lines: builds::shortened(&nodes[0].build_lines, &root),
     })
 }
 
@@ -607,6 +613,22 @@ fn literals_that_work_only_in_a_container_are_refused_or_named() {
 }
 
 #[test]
+fn constant_called_data_dir_does_not_lead_to_the_volume() {
+    for (code, is_read) in [
+        ("DATA_DIR = '/data'; open(f'{DATA_DIR}/a')", false),
+        ("const DATA_DIR = '/data'; open(`${DATA_DIR}/a`)", false),
+        ("DATA_DIR = os.getenv('DATA_DIR', '/data')", true),
+        ("const dir = process.env.DATA_DIR || '/data'", true),
+        ("const { DATA_DIR = '/data' } = process.env", true),
+        ("exec kv ${DATA_DIR:=/data}", true),
+    ] {
+        let loaded = try_load(&pair("volumes: ['./a:/data']"), &[("src/node.py", code)]);
+        let is_refused = loaded.is_err_and(|why| why.contains("src/node.py names /data"));
+        assert_eq!(is_refused, !is_read, "{code}");
+    }
+}
+
+#[test]
 fn target_inherits_its_stage_and_notes_name_what_is_left_out() {
     let text = "ARG V=1\nFROM x:$V AS base\nARG V\nENV A=$V\nRUN <<END\nmake\nEND\nCMD old\n\
         FROM base AS dev\nUSER me\nENTRYPOINT [\"new\"]\nFROM y\nRUN unused";
@@ -615,11 +637,8 @@ fn target_inherits_its_stage_and_notes_name_what_is_left_out() {
         &[("other", text)],
     );
     assert_eq!((&*node.command, &*node.env["A"]), ("new", "2"));
-    for note in [
-        "<<END\nmake\nEND\nwarning",
-        "empty: NO",
-        "FROM x:2, USER, networks, restart",
-    ] {
+    assert_eq!(node.build_lines, ["make"]);
+    for note in ["empty: NO", "FROM x:2, USER, networks, restart"] {
         assert!(node.notes.contains(note), "{}", node.notes);
     }
 }
