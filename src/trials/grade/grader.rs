@@ -103,6 +103,18 @@ impl<'a> Grader<'a> {
         let shared = self.machine.read().await;
         let mut first = self.grade_once(check, stop).await;
         drop(shared);
+        if !check.is_demanded && first.verdict != Verdict::Passed && !first.is_final {
+            let id = &check.table.id;
+            let why = say!(
+                self.setup.lang,
+                "it did not pass, but Raft does not demand it; to demand it, use --check {id}",
+                "elle n'a pas réussi, mais Raft ne l'exige pas ; pour l'exiger, utilisez --check {id}"
+            );
+            return Graded {
+                is_missed: true,
+                ..Graded::new(check, Verdict::Skipped, Finding::of_cause(why))
+            };
+        }
         if first.overload == Overload::None {
             return first;
         }
@@ -237,6 +249,7 @@ impl<'a> Grader<'a> {
                 let is_heavy = !failure.is_final && overload::is_heavy(stalled).await;
                 Graded {
                     overload: overload::assess(failure, &played.played.run, stalled, is_heavy),
+                    is_final: failure.is_final,
                     is_timeout: failure.mismatch.is_timeout,
                     ..Graded::new(check, Verdict::Failed, finding)
                 }

@@ -26,6 +26,8 @@ pub(crate) struct Check {
     pub(crate) table: CheckTable,
     pub(crate) script: Script,
     pub(crate) exclusion: Option<Exclusion>,
+    /// Otherwise only a pass, a crash or a wrong history counts.
+    pub(crate) is_demanded: bool,
 }
 
 /// Why the user's routes rule a check out.
@@ -105,6 +107,8 @@ pub(crate) struct Graded<'a> {
     /// The HTML of a run that did not pass.
     pub(crate) page: Option<String>,
     pub(crate) overload: Overload,
+    /// It failed because of a crash or a wrong history.
+    pub(crate) is_final: bool,
     /// It failed because it waited in vain.
     pub(crate) is_timeout: bool,
     /// It is unknown only because a schedule did not happen or a timeout did not repeat. That says nothing against the
@@ -122,6 +126,7 @@ impl<'a> Graded<'a> {
             blocked_by: None,
             page: None,
             overload: Overload::None,
+            is_final: false,
             is_timeout: false,
             is_missed: false,
         }

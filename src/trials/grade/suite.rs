@@ -138,6 +138,7 @@ fn parse_one(
     };
     Ok(Check {
         file: file.to_owned(),
+        is_demanded: !(table.beyond_raft && program.has_routes()),
         table,
         script,
         exclusion,
@@ -183,6 +184,9 @@ pub(crate) fn select(checks: &mut Vec<Check>, only: Option<&str>, level: Level) 
             check.table.level <= level && check.table.instead_of.iter().all(may_replace)
         }
     });
+    for check in checks {
+        check.is_demanded |= only.is_some();
+    }
 }
 
 fn validate(check: &Check, all: &[Check]) -> Result<(), String> {

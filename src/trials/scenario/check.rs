@@ -46,6 +46,9 @@ pub(crate) struct CheckTable {
     /// With a user's routes, the check is played without its `http` steps, and not skipped.
     #[serde(default)]
     pub(crate) http_is_optional: bool,
+    /// A correct Raft may fail the check. With a user's routes, that counts only if the user asks for this check alone.
+    #[serde(default)]
+    pub(crate) beyond_raft: bool,
     /// What the check can do without, if a user's routes lack it.
     #[serde(default)]
     pub(crate) optional: Vec<Feature>,
@@ -109,7 +112,16 @@ pub(crate) async fn play_check(
         (played, outcome)
     });
     let (played, outcome) = judging.await.map_err(|error| error.to_string())?;
-    let verdict = match findings.failure.take() {
+    let has_wrong_history = script.is_judged()
+        && matches!(&outcome.verdict, Verdict::Broken(it) if !it.events.is_empty());
+    // Whatever stopped a step, no busy machine excuses what the clients saw before.
+    let failure = (findings.failure.take())
+        .filter(|it| !has_wrong_history || it.mismatch.concern != Concern::Harness)
+        .map(|it| Failure {
+            is_final: it.is_final || has_wrong_history,
+            ..it
+        });
+    let verdict = match failure {
         _ if bypass.is_some() || played.run.final_state.is_interrupted => {
             CheckVerdict::Unknown(bypass.or(outcome.undecided.clone()).unwrap_or_default())
         }

@@ -509,6 +509,27 @@ fn heavy_load_makes_a_timeout_and_the_pass_of_a_given_unknown() {
 }
 
 #[test]
+fn store_with_routes_fails_a_check_beyond_raft_only_on_request() {
+    let student = Student::new();
+    student.write_check("a", &[], "always = { leaders = 3 }\nfor = '100ms'");
+    student.write(
+        "a.toml",
+        &student
+            .read("a.toml")
+            .replace("[check]", "[check]\nbeyond-raft = true"),
+    );
+    let routes = format!("--routes={ROOT}/tests/live/students/nodes/replica.toml");
+    let arguments = [
+        "--exec",
+        r#"python3 -B "$NODES/replica.py""#,
+        &routes,
+        "--checks=.",
+    ];
+    assert_eq!(ids(&student.grade(&arguments, 4), "skipped"), ["a"]);
+    student.grade(&[&arguments[..], &["--check=a"]].concat(), 1);
+}
+
+#[test]
 fn check_whose_situation_never_happens_is_unknown() {
     let step = "section = { attempts = 2 }\ngiven = { leads = 'node-1' }";
     assert_has(&grade_puppet("/", step, 4), &["expected node-1 to lead"]);

@@ -111,7 +111,7 @@ impl<'a> Report<'a> {
         } else {
             let details = entry.details(self.args.lang, out::width());
             self.errors.extend(out::print_fitted(&headline).err());
-            if !details.is_empty() {
+            if !details.is_empty() && entry.verdict != Verdict::Skipped {
                 self.errors.extend(out::print(&details).err());
             }
         }
