@@ -15,7 +15,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::base::sync::Mutex;
 use crate::base::task;
-use crate::base::types::{NodeId, Term};
+use crate::base::types::{NodeId, Role, Term};
+use crate::model::wire::triggers::{OF_CANDIDATE, OF_LEADER};
 use crate::hosts::client::data::RequestError;
 use crate::hosts::client::store::{ProbeFailure, StoreClient, StoreClients};
 use crate::hosts::cluster::core::ClusterCore;
@@ -106,8 +107,9 @@ impl Monitor {
         let status = self.shared.probe(node).await?;
         Some(match (self.shared.capabilities.terms, status.role) {
             (true, _) => status.term,
-            (false, crate::base::types::Role::Follower) => 0,
-            (false, _) => crate::model::wire::triggers::UNNUMBERED_TERM,
+            (false, Role::Follower) => 0,
+            (false, Role::Leader) => OF_LEADER,
+(false, _) => OF_CANDIDATE,
         })
     }
 

@@ -662,13 +662,14 @@ impl fmt::Display for Protocol {
     }
 }
 
-/// Stands for the term of a node that reports none, once it is a candidate or a leader.
-pub(crate) const UNNUMBERED_TERM: Term = u32::MAX as Term;
+/// These stand for the term of a node that reports none, by its role.
+pub(crate) const OF_CANDIDATE: Term = u32::MAX as Term;
+pub(crate) const OF_LEADER: Term = OF_CANDIDATE - 1;
 
 impl fmt::Display for ClientRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.term {
-            Some(UNNUMBERED_TERM) => return write!(f, "an election"),
+            Some(OF_CANDIDATE | OF_LEADER) => return write!(f, "an election"),
             Some(term) => return write!(f, "term {term}"),
             None => {}
         }

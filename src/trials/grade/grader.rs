@@ -140,7 +140,7 @@ impl<'a> Grader<'a> {
                 "This run shows nothing, because the machine was too busy. Close other programs, and grade again.",
                 "Cet essai ne montre rien, car la machine était trop chargée. Fermez d'autres programmes, et relancez l'évaluation."
             ));
-        } else if first.is_timeout && second.verdict == Verdict::Passed {
+        } else if first.verdict == Verdict::Failed && second.verdict == Verdict::Passed {
             (first.verdict, first.is_missed) = (Verdict::Unknown, true);
             first.finding.hint = Some(say!(
                 lang,
@@ -239,6 +239,17 @@ impl<'a> Grader<'a> {
                 }
                 passed
             }
+            CheckVerdict::Missed(_) if played.lacks_candidates => {
+                let why = say!(
+                    lang,
+                    "it needs a `term`, or a `role` that tells a candidate from a follower",
+                    "il lui faut un `term`, ou un `role` qui distingue un candidat d'un follower"
+                );
+                return Graded {
+                    is_missed: true,
+                    ..Graded::new(check, Verdict::Skipped, Finding::of_cause(why))
+                };
+            }
             CheckVerdict::Missed(why) => Graded {
                 is_missed: true,
                 ..Graded::unknown(check, describe_missed(why, lang))
@@ -250,7 +261,6 @@ impl<'a> Grader<'a> {
                 Graded {
                     overload: overload::assess(failure, &played.played.run, stalled, is_heavy),
                     is_final: failure.is_final,
-                    is_timeout: failure.mismatch.is_timeout,
                     ..Graded::new(check, Verdict::Failed, finding)
                 }
             }

@@ -109,9 +109,7 @@ pub(crate) struct Graded<'a> {
     pub(crate) overload: Overload,
     /// It failed because of a crash or a wrong history.
     pub(crate) is_final: bool,
-    /// It failed because it waited in vain.
-    pub(crate) is_timeout: bool,
-    /// It is unknown only because a schedule did not happen or a timeout did not repeat. That says nothing against the
+    /// It is unknown only because a schedule did not happen or a failure did not repeat. That says nothing against the
     /// checks that need it.
     pub(crate) is_missed: bool,
 }
@@ -127,7 +125,6 @@ impl<'a> Graded<'a> {
             page: None,
             overload: Overload::None,
             is_final: false,
-            is_timeout: false,
             is_missed: false,
         }
     }

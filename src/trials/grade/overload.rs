@@ -87,8 +87,8 @@ pub(crate) fn assess(
     let has_more_elections = leaders.count() > 1 + run.faults.len();
     let mismatch = &failure.mismatch;
     let is_about_time = mismatch.is_timeout || mismatch.concern == Concern::Roles;
-    // A cause that the roles show, such as nodes that never begin an election, does not depend on time.
-    let is_explained = mismatch.cause.is_some() && !has_more_elections;
+    // A cause that the roles show, such as nodes that never begin an election, needs no second run.
+    let is_explained = mismatch.cause.is_some() && !has_more_elections && !is_heavy;
     if failure.is_final || is_explained {
         Overload::None
     } else if (is_heavy && is_about_time)

@@ -85,6 +85,8 @@ pub(crate) enum CheckVerdict {
 pub(crate) struct PlayedCheck {
     pub(crate) verdict: CheckVerdict,
     pub(crate) schedules: Vec<PlayedSchedule>,
+    /// The nodes report no terms, and showed each election only when it was won.
+    pub(crate) lacks_candidates: bool,
     /// This and `outcome` serve the page of the run.
     pub(crate) played: PlayedScenario,
     pub(crate) outcome: ScenarioOutcome,
@@ -146,6 +148,7 @@ pub(crate) async fn play_check(
     };
     Ok(PlayedCheck {
         verdict,
+        lacks_candidates: findings.shows_candidates == Some(false) && !is_hunt,
         schedules: findings.schedules,
         played,
         outcome,

@@ -12,6 +12,8 @@ use crate::trials::scenario::script::Narration;
 
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
+    /// Whether a trigger for a new term has ever seen a candidate; `None` if none has fired at a node without terms.
+    pub(super) shows_candidates: Option<bool>,
     /// The step that did not go as written.
     pub(crate) failure: Option<Failure>,
     /// One for each schedule that was played, together with those that stand in for it.

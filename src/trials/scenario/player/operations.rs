@@ -17,7 +17,7 @@ use crate::trials::harness::cluster_driver::{
 };
 use crate::trials::harness::final_reads::strongest_read;
 use crate::trials::scenario::clients::{Client, ClientsTable, Kinds, execute_until, invoke};
-use crate::trials::scenario::conditions::has_linearizable_reads_only;
+use crate::trials::scenario::conditions::{has_linearizable_reads_only, reads_only_at_leader};
 use crate::trials::scenario::failure::{
     Concern, Mismatch, describe_expected, describe_result, words,
 };
@@ -290,6 +290,9 @@ impl<D: ClusterDriver> Player<'_, D> {
             // A correct follower may lag, and the contract promises it no other reads.
             Call::Read(_) if has_linearizable_reads_only(&self.driver) => {
                 OperationKind::Read(Consistency::Linearizable)
+            }
+            Call::Read(Consistency::Local) if reads_only_at_leader(&self.driver) => {
+                OperationKind::Read(Consistency::Leader)
             }
             Call::Read(consistency) => OperationKind::Read(*consistency),
             Call::Put(value) => OperationKind::Put(value.clone(), None),

@@ -4,7 +4,7 @@ use crate::hosts::client::control::ControlClient;
 use crate::model::faults::target::targets;
 use crate::model::plan::Micros;
 use crate::model::wire::faults::HoldState;
-use crate::model::wire::triggers::TriggerState;
+use crate::model::wire::triggers::{OF_CANDIDATE, OF_LEADER, TriggerState};
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::observer::describe_error;
 use crate::trials::scenario::extras::{AwaitTable, TriggerTable};
@@ -134,6 +134,14 @@ impl<D: ClusterDriver> Player<'_, D> {
         self.selectors
             .bound
             .insert(label.clone(), vec![node.clone()]);
+        match fired.as_ref().and_then(|event| event.term) {
+            Some(OF_CANDIDATE) => self.findings.shows_candidates = Some(true),
+            Some(OF_LEADER) if self.attempt.is_some() => {
+                self.findings.shows_candidates.get_or_insert(false);
+                return Err(format!("{node} had already won when {label} fired").into());
+            }
+            _ => {}
+        }
         match &table.node {
             Some(names) if !self.resolve(&names.0).await?.contains(&node) => {
                 Err(format!("the trigger {label} fired at another node, {node}").into())
