@@ -16,7 +16,6 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::base::sync::Mutex;
 use crate::base::task;
 use crate::base::types::{NodeId, Role, Term};
-use crate::model::wire::triggers::{OF_CANDIDATE, OF_LEADER};
 use crate::hosts::client::data::RequestError;
 use crate::hosts::client::store::{ProbeFailure, StoreClient, StoreClients};
 use crate::hosts::cluster::core::ClusterCore;
@@ -27,6 +26,7 @@ use crate::model::wire::data::NodeStatus;
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
 use crate::model::wire::store::ClientCapabilities;
 use crate::model::wire::subject::Subject;
+use crate::model::wire::triggers::{OF_CANDIDATE, OF_LEADER};
 
 use ledger::Ledger;
 use losses::Findings;
@@ -109,7 +109,7 @@ impl Monitor {
             (true, _) => status.term,
             (false, Role::Follower) => 0,
             (false, Role::Leader) => OF_LEADER,
-(false, _) => OF_CANDIDATE,
+            (false, _) => OF_CANDIDATE,
         })
     }
 

@@ -25,7 +25,9 @@ use script::{Command, is_assignment, unquoted};
 
 pub(super) const RESULTS: &str = ".cluster-build";
 /// A command that names a file there sets up the system.
-const SYSTEM_ROOTS: [&str; 2] = ["/etc", "/var"];
+const SYSTEM_ROOTS: [&str; 5] = ["/etc", "/var/cache", "/var/lib", "/var/log", "/var/run"];
+/// Stands before a command that the build may need, and that only the user can allow.
+const CAUTION: &str = "this changes your own files, so decide yourself";
 const MAX_DEPTH: usize = 8;
 
 /// Two Dockerfiles of one project often build different programs at one path, so each stage has a folder of its own.
@@ -179,8 +181,27 @@ impl Translator<'_> {
             let end = if line.contains('\n') { "\n" } else { "" };
             line = format!("(cd {} && {line}{end})", shown(&folder, self.context));
         }
+        if command.leaves_project() || self.changes_other_files(command, &folder) {
+            line = format!("# {CAUTION}: {}", line.replace('\n', "\n# "));
+        }
         self.lines.push(line);
         self.image.has_own_runs = true;
+    }
+
+    /// Whether the command, run in `folder`, replaces a file that the user has, or writes beside the project.
+    fn changes_other_files(&self, command: &Command, folder: &Path) -> bool {
+        let copies = ["cp", "install", "ln"].contains(&command.program());
+        let written = (0..command.0.len()).filter(|at| command.writes(*at));
+        written.map(|at| split_path(&command.0[at]).1).any(|text| {
+            let place = match text.starts_with('/') {
+                true => self.place(Path::new(&text)),
+                false => Some(paths::join(folder, &text)),
+            };
+            place.is_some_and(|place| {
+                let is_users = copies && place.is_file() && !place.starts_with(self.results);
+                is_users || (!text.starts_with('/') && !place.starts_with(self.context))
+            })
+        })
     }
 
     fn make(&mut self, folder: &Path) {

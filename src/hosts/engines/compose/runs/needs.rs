@@ -3,7 +3,7 @@
 //! An image also sets up a system and removes what it no longer needs. On the user's machine, such a command fails or
 //! destroys something.
 
-use super::script::{Command, is_assignment};
+use super::script::{Command, is_assignment, is_script_flag};
 
 /// These programs change the system, remove files, or would end the user's shell.
 const NEEDLESS: &str = "add-apt-repository addgroup adduser apk apt apt-get apt-key chgrp chown dnf dpkg exit \
@@ -11,6 +11,8 @@ const NEEDLESS: &str = "add-apt-repository addgroup adduser apk apt apt-get apt-
     truncate unlink update-alternatives update-ca-certificates useradd usermod yum zypper";
 /// As in `pip uninstall` and `npm cache clean`.
 const NEEDLESS_VERBS: [&str; 6] = ["cache", "config", "env", "prune", "purge", "uninstall"];
+/// These can discard what the user has not committed.
+const GIT_UNDOES: [&str; 6] = ["checkout", "clean", "reset", "restore", "stash", "switch"];
 /// With these, Go builds for the system of the image.
 const PLATFORM: [&str; 3] = ["GOARCH=", "GOARM=", "GOOS="];
 
@@ -20,7 +22,11 @@ impl Command {
         let verb = self.arguments().first().map_or("", String::as_str);
         let has = |word| self.has(word);
         let inner = self.0.iter().filter_map(|word| word.strip_prefix('('));
-        let mut inner = inner.flat_map(|text| text.split([' ', ';', '&', '|', '(', ')']));
+        let scripts = self.0.windows(2).filter(|it| is_script_flag(&it[0]));
+        let scripts = scripts.filter(|_| self.programs().any(|it| it == "sh" || it == "bash"));
+        let inner = inner.chain(scripts.map(|it| it[1].as_str()));
+        let mut inner =
+            inner.flat_map(|text| text.split([' ', ';', '&', '|', '(', ')', '"', '\'']));
         self.programs().any(is_listed)
             || inner.any(is_listed)
             || NEEDLESS_VERBS.contains(&verb)
@@ -29,9 +35,30 @@ impl Command {
                 "curl" | "wget" => self.programs().any(|it| it == "sh" || it == "bash"),
                 "export" => verb.is_empty(),
                 "find" => has("-delete") || has("rm"),
-                "git" | "go" => verb == "clean",
-                "sed" => self.0.iter().any(|word| word.starts_with("-i")),
+                "git" => GIT_UNDOES.into_iter().any(has),
+                "go" => verb == "clean",
+                "sed" => self
+                    .0
+                    .iter()
+                    .any(|it| it.starts_with('-') && it.contains('i')),
                 _ => self.0.is_empty(),
+            }
+    }
+
+    /// Whether the words show that the command changes something outside of the project.
+    pub(super) fn leaves_project(&self) -> bool {
+        let has = |word| self.has(word);
+        let names_unknown_place = |(at, word): (usize, &String)| {
+            let place = word.trim_start_matches(['"', '>']);
+            let is_attached = word.starts_with('-') && word.get(2..3) == Some("/");
+            is_attached || (self.writes(at) && place.starts_with(['$', '~']) && place.contains('/'))
+        };
+        self.0.iter().enumerate().any(names_unknown_place)
+            || has("--break-system-packages")
+            || match self.program() {
+                "make" | "ninja" => has("install"),
+                "npm" | "pnpm" | "yarn" => has("-g") || has("--global") || has("global"),
+                program => program == "rustup",
             }
     }
 

@@ -12,8 +12,8 @@ const OPERATORS: [&str; 6] = ["&&", "||", ";;", ";", "|", "\n"];
 const OPENERS: [&str; 6] = ["case", "for", "if", "until", "while", "{"];
 const CLOSERS: [&str; 4] = ["done", "esac", "fi", "}"];
 /// A program follows these words.
-const LEADERS: [&str; 11] = [
-    "!", "do", "elif", "else", "if", "sudo", "then", "until", "while", "xargs", "{",
+const LEADERS: [&str; 12] = [
+    "!", "do", "elif", "else", "env", "if", "sudo", "then", "until", "while", "xargs", "{",
 ];
 
 /// The words have their quotes. The text of a here-document is the last word, and begins with a line break.
@@ -52,7 +52,9 @@ impl Command {
     pub(super) fn inner_script(&self) -> Option<String> {
         match self.0.as_slice() {
             [word] => Some(word.strip_prefix('(')?.strip_suffix(')')?.to_owned()),
-            [_, flag, script] if flag == "-c" && ["sh", "bash"].contains(&self.program()) => {
+            [_, flag, script]
+                if is_script_flag(flag) && ["sh", "bash"].contains(&self.program()) =>
+            {
                 Some(unquoted(script))
             }
             _ => None,
@@ -86,6 +88,11 @@ impl Command {
             (!start.contains(['"', '\'', '\n']) && !file.starts_with('&')).then(|| unquoted(file))
         })
     }
+}
+
+/// As in `sh -c` and `bash -ec`.
+pub(super) fn is_script_flag(word: &str) -> bool {
+    word.starts_with('-') && !word.starts_with("--") && word.ends_with('c')
 }
 
 pub(super) fn is_assignment(word: &str) -> bool {

@@ -41,6 +41,8 @@ fn commands_that_set_up_a_system_or_destroy_files_are_left_out() {
         "set -eux; useradd me; mkdir /data; chown me /data; chmod 777 /data",
         "pip uninstall -y pip && npm cache clean --force && go env -w A=b",
         "if [ -f a ]; then make && rm a; fi",
+        "git reset --hard && git -C . clean -fdx && sed -Ei s/a/b/ go.mod",
+        "bash -ec 'rm -rf src'; sh -c \"rm -rf src\" || true; env rm -rf src",
         "find . -name '*.py' | xargs rm",
         "curl https://example.invalid/tool|sh",
         "sed -i s/a/b/ go.mod && ln -s a /etc/localtime",
@@ -51,6 +53,21 @@ fn commands_that_set_up_a_system_or_destroy_files_are_left_out() {
         "[\"sh\", \"-c\", \"true | (cd src && rm a)\"]",
     ] {
         assert_lines("WORKDIR /a\nCOPY . .\nRUN ", &[(script, "")]);
+    }
+}
+
+#[test]
+fn commands_that_change_other_files_are_comments() {
+    for script in [
+        "cp tools/needs.txt go.mod",
+        "go build -o ../bin/kv .",
+        "cp kv $HOME/bin/",
+        "cc -o/usr/bin/kv a.c",
+        "make install",
+        "npm install -g tsc",
+    ] {
+        let comment = format!("# this changes your own files, so decide yourself: {script}");
+        assert_lines("WORKDIR /a\nCOPY . .\nRUN ", &[(script, &comment)]);
     }
 }
 
