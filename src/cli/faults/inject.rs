@@ -276,10 +276,10 @@ pub(crate) async fn link(args: &Link, global: &GlobalArgs) -> Result<(), CliErro
         one_way,
     };
     let extras = LinkExtras {
-        outage: false,
         paths,
         grow: args.grow,
         hold: args.hold,
+        ..LinkExtras::default()
     };
     inject_with(fault, &extras, "link", None, &args.duration, global).await
 }

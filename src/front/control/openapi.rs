@@ -36,6 +36,8 @@ struct FaultWithExtras {
     grow_ms: Option<std::num::NonZeroU32>,
     /// With the kind `links`: these messages wait until the fault is healed.
     hold: Option<crate::model::faults::Hold>,
+    /// With the kind `links`, between your own programs: only requests of the leader to other nodes are duplicated.
+    spare_leader: Option<bool>,
     /// With the kind `client`, on a user's server: its port resets the connections, and refuses new ones.
     outage: Option<bool>,
 }

@@ -17,6 +17,7 @@ pub(crate) mod host;
 pub mod loss_causes;
 pub mod net;
 pub mod observer;
+pub(crate) mod probed_roles;
 pub(crate) mod requests;
 pub mod sockets;
 mod terms;

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use crate::base::secrets::Secrets;
 use crate::base::types::{NodeId, Time};
 use crate::hosts::cluster::holds::Holds;
+use crate::hosts::cluster::probed_roles::ProbedRoles;
 use crate::hosts::cluster::requests::RequestWatch;
 use crate::model::faults::{
     Delivery, DeliveryRules, MessageClass, MessageMeta, Topic, UNBREAKABLE,
@@ -35,6 +36,7 @@ struct NetworkState {
     clients: NodeId,
     requests: Arc<RequestWatch>,
     holds: Holds,
+    roles: ProbedRoles,
     secrets: OnceLock<Secrets>,
     /// How many messages the nodes sent: heartbeats with their responses, and others.
     heartbeats: AtomicU64,
@@ -69,6 +71,7 @@ impl Default for Network {
             clients: NodeId::new(CLIENTS).expect("a name without white space, commas or controls"),
             requests: Arc::default(),
             holds: Holds::default(),
+            roles: ProbedRoles::default(),
             secrets: OnceLock::new(),
             heartbeats: AtomicU64::new(0),
             other_messages: AtomicU64::new(0),
@@ -123,10 +126,14 @@ impl Network {
         self.0.streams.fetch_add(1, Ordering::Relaxed);
     }
 
+    pub(crate) fn streams(&self) -> u64 {
+        self.0.streams.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn traffic(&self) -> Traffic {
         let MessageCounts { heartbeats, others } = self.message_counts();
         Traffic {
-            of_nodes: heartbeats + others + self.0.streams.load(Ordering::Relaxed),
+            of_nodes: heartbeats + others + self.streams(),
             of_clients: self.0.requests.contacts(),
             connections: self.0.requests.connections(),
         }
@@ -170,6 +177,10 @@ impl Network {
 
     pub(crate) fn may_lose(&self, from: &NodeId, to: &NodeId, path: &str) -> bool {
         self.with_faults(|faults| faults.may_lose(from, to, Topic::of_path(path)))
+    }
+
+    pub(crate) fn duplicates_for_any_role(&self, from: &NodeId, to: &NodeId, path: &str) -> bool {
+        self.with_faults(|faults| faults.duplicates_for_any_role(from, to, Topic::of_path(path)))
     }
 
     pub(crate) fn transmit(
@@ -245,6 +256,10 @@ impl Network {
     pub(crate) fn mask(&self, path: &str) -> String {
         let secrets = self.0.secrets.get();
         secrets.map_or_else(|| path.to_owned(), |it| it.mask_known("", path))
+    }
+
+    pub(crate) fn roles(&self) -> &ProbedRoles {
+        &self.0.roles
     }
 
     pub(super) fn holds(&self) -> &Holds {

@@ -277,6 +277,8 @@ impl Shared {
         if !state.roles.accept_probe(node, began) {
             return;
         }
+        let role = answer.map(|answer| answer.role);
+        self.core.net.roles().report(node, began, role);
         if let Some(recorder) = &self.core.recorder {
             recorder.add_probed_view(node, ProbedView::of(answer, &self.capabilities));
         }

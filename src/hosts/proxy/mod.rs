@@ -26,10 +26,12 @@ use std::sync::{Arc, OnceLock};
 
 use tokio::sync::{Semaphore, watch};
 
+use crate::base::sync::Mutex;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::net::Network;
 use crate::hosts::cluster::sockets::ReservedPort;
 use crate::model::recording::Recorder;
+use crate::model::recording::http_messages::PeerTraffic;
 
 pub(crate) use front::Front;
 pub(crate) use front::Senders;
@@ -56,6 +58,8 @@ pub(crate) struct Proxy {
     /// One permit for each byte of HTTP messages.
     memory: Arc<Semaphore>,
     pub(crate) leaks: leaks::Leaks,
+    /// See [`PeerTraffic::answers`].
+    answers: Mutex<BTreeMap<Option<u16>, u64>>,
 }
 
 impl Proxy {
@@ -69,6 +73,7 @@ impl Proxy {
             recorder: OnceLock::new(),
             memory: Arc::new(Semaphore::new(MESSAGE_MEMORY_BYTES)),
             leaks: leaks::Leaks::default(),
+            answers: Mutex::default(),
         })
     }
 
@@ -112,6 +117,17 @@ impl Proxy {
     /// Records the HTTP messages between nodes from now on. The first recorder stays.
     pub(crate) fn record_into(&self, recorder: Recorder) {
         let _ = self.recorder.set(recorder);
+    }
+
+    fn count_answer(&self, status: Option<u16>) {
+        *self.answers.lock().entry(status).or_default() += 1;
+    }
+
+    pub(crate) fn peer_traffic(&self) -> PeerTraffic {
+        PeerTraffic {
+            answers: self.answers.lock().clone(),
+            streams: self.net.streams(),
+        }
     }
 
     /// Replaces the processes of `node`. A supervisor must stay listed until its descendants are gone.

@@ -275,6 +275,15 @@ impl<N: PartialEq + Clone> DeliveryRules<N> {
         lossy.any(|rule| rule.applies_to(from, to, topic))
     }
 
+    /// Whether a fault duplicates such a message, whatever the roles of its nodes.
+    pub(crate) fn duplicates_for_any_role(&self, from: &N, to: &N, topic: Topic) -> bool {
+        self.rules.iter().any(|rule| {
+            rule.fault.duplicate > 0
+                && !rule.extras.spares_leader
+                && rule.applies_to(from, to, topic)
+        })
+    }
+
     /// Completes the fault `number`, which begins `now`.
     pub(crate) fn extend(&mut self, number: u32, extras: &LinkExtras, now: Time) {
         for rule in self.rules.iter_mut().filter(|rule| rule.number == number) {

@@ -17,6 +17,8 @@ pub(crate) struct LinkExtras {
     pub(crate) hold: Option<Hold>,
     /// Turns a cut of the clients into an outage: the port resets its connections, and refuses new ones.
     pub(crate) outage: bool,
+    /// Only requests of the leader to other nodes are duplicated. Any other may be a write that a follower forwards.
+    pub(crate) spares_leader: bool,
 }
 
 /// The messages that a hold catches. They wait until it is healed.
@@ -84,6 +86,8 @@ impl LinkExtras {
             Err("only the delay of a link can grow: give a delay, too")
         } else if self.hold.is_some() && effect != Some(LinkFault::default()) {
             Err("a hold is a fault of its own: give the other fault in a second command or step")
+        } else if self.spares_leader && effect.is_none_or(|effect| effect.duplicate == 0) {
+            Err("only duplicates can spare the leader: give a share of duplicates, too")
         } else {
             Ok(())
         }
@@ -106,7 +110,11 @@ impl LinkExtras {
             );
             text = text.replacen(" late", &growth, 1);
         }
-        text + &fault_text::describe_paths(fault, &self.paths)
+        text += &fault_text::describe_paths(fault, &self.paths);
+        if self.spares_leader {
+            text += " (only requests of the leader are duplicated)";
+        }
+        text
     }
 
     /// Describes what a user will probably observe, if the extras decide that.

@@ -280,6 +280,11 @@ macro_rules! nodes_of {
 }
 
 impl Fault {
+    /// Whether it duplicates messages between nodes.
+    pub(crate) fn duplicates(&self) -> bool {
+        matches!(self, Fault::Links { fault, .. } if fault.duplicate > 0)
+    }
+
     /// Returns the target nodes; `None` if the fault affects links between nodes.
     pub fn nodes(&self) -> Option<&[Target]> {
         nodes_of!(self).map(Vec::as_slice)

@@ -1,6 +1,6 @@
 //! The HTTP messages between the nodes of a user's own program, as the proxy saw them.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
@@ -19,6 +19,14 @@ use crate::model::wire::store::HttpMessage;
 const MAX_BODY_BYTES: usize = 2048;
 const MAX_TARGET_CHARS: usize = 256;
 const MAX_LABEL_CHARS: usize = 18;
+
+/// All that has passed between the nodes, in numbers. It needs no recording.
+pub(crate) struct PeerTraffic {
+    /// How many requests got each status. `None`: no answer.
+    pub(crate) answers: BTreeMap<Option<u16>, u64>,
+    /// The connections with another protocol.
+    pub(crate) streams: u64,
+}
 
 /// The beginning of a body, without the framing of chunks.
 #[derive(Debug, Clone, Default)]

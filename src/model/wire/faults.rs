@@ -53,6 +53,7 @@ impl FaultRequest {
             let grow_ms = Option::<std::num::NonZeroU32>::deserialize(take("growMs"))?;
             extras.grow = grow_ms.map(|time| Duration::from_millis(time.get().into()));
             extras.hold = Option::deserialize(take("hold"))?;
+            extras.spares_leader = Option::deserialize(take("spareLeader"))?.unwrap_or(false);
         }
         if request.get("kind") == Some(&json!("client"))
             && let Some(outage) = request.remove("outage")
@@ -78,6 +79,9 @@ impl FaultRequest {
         }
         if let Some(hold) = extras.hold {
             request["hold"] = json!(hold);
+        }
+        if extras.spares_leader {
+            request["spareLeader"] = json!(true);
         }
         if extras.outage {
             request["outage"] = json!(true);

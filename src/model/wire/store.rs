@@ -202,6 +202,11 @@ impl StoreInfo {
         self.client()?.not_done.as_deref()
     }
 
+    /// Whether a duplicate is a second HTTP request, which a node cannot tell from a new one.
+    pub(crate) fn duplicates_are_requests(&self) -> bool {
+        !self.subject().is_in_process() && self.capabilities.links == LinkControl::Messages
+    }
+
     pub(crate) fn has_fixed_leader(&self) -> bool {
         self.client().is_some_and(|client| client.fixed_leader)
     }

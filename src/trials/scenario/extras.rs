@@ -15,7 +15,7 @@ use crate::trials::scenario::format::{
     ExpectedVerdict, FromShorthand, NodeNames, Shorthand, Span, either,
 };
 use crate::trials::scenario::http::HttpTable;
-use crate::trials::scenario::script::{Narration, ParseError, Scenario, Step};
+use crate::trials::scenario::script::{Narration, ParseError, Scenario, Step, StepAction};
 use crate::trials::scenario::selectors::BoundRole;
 
 /// All that a scenario file says.
@@ -48,6 +48,7 @@ pub(super) struct StepExtras {
     pub(super) clients: Option<ClientsTable>,
     pub(super) trigger: Option<TriggerTable>,
     pub(super) grow: Option<Span>,
+    pub(super) spare_leader: bool,
     pub(super) hold: Option<HoldTable>,
     pub(super) pass: Option<String>,
     pub(super) release: Option<String>,
@@ -162,7 +163,7 @@ impl Default for Section {
 }
 
 impl StepExtras {
-    pub(super) const KEYS: [&str; 20] = [
+    pub(super) const KEYS: [&str; 21] = [
         "hint",
         "hint-fr",
         "section",
@@ -178,6 +179,7 @@ impl StepExtras {
         "clients",
         "trigger",
         "grow",
+        "spare-leader",
         "hold",
         "pass",
         "release",
@@ -203,6 +205,7 @@ impl StepExtras {
     pub(super) fn of_links(&self) -> LinkExtras {
         LinkExtras {
             outage: false,
+            spares_leader: self.spare_leader,
             paths: self.paths.clone(),
             grow: self.grow.map(|time| time.0),
             hold: self.hold.as_ref().map(|table| table.messages),
@@ -240,6 +243,16 @@ impl Script {
 
     pub(super) fn steps_with_extras(&self) -> impl Iterator<Item = (&Step, &StepExtras)> {
         self.steps.iter().zip(&self.extras)
+    }
+
+    /// Whether a step may make the proxy repeat a write that a follower forwards.
+    pub(super) fn may_repeat_forwarded(&self) -> bool {
+        self.steps_with_extras().any(|(step, extras)| {
+            let duplicates = matches!(&step.action, StepAction::Fault(fault) if fault.duplicates());
+            // A check holds copies of the leader's requests, to test late replication.
+            let copies = extras.of_links().hold == Some(Hold::Copies) && self.check.is_none();
+            (duplicates && !extras.spare_leader) || copies
+        })
     }
 
     /// Returns the scenario, or the first key that it would lose.

@@ -143,6 +143,11 @@ impl ValidationState {
                 "only put and get can run in the background".to_owned(),
             ));
         }
+        let duplicates = matches!(&step.action, StepAction::Fault(fault) if fault.duplicates());
+        if extras.spare_leader && !duplicates {
+            let why = "expected link with duplicate, too";
+            return Err(("spare-leader", why.to_owned()));
+        }
         match &step.action {
             StepAction::Fault(fault) => extras
                 .of_links()

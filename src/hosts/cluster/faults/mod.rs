@@ -239,7 +239,7 @@ impl ClusterCore {
         &self,
         caller: &Caller,
         mut request: FaultRequest,
-        extras: LinkExtras,
+        mut extras: LinkExtras,
     ) -> Result<Vec<ActiveFault>, EngineError> {
         let _change_lock = caller
             .wait_for(self.fault_registry.change_lock.lock())
@@ -251,6 +251,10 @@ impl ClusterCore {
             .map_err(nodes::invalid_request)?;
         extras.hold.map_or(Ok(()), |hold| self.check_hold(hold))?;
         let store = self.host()?.store();
+        // Our own nodes forward no write over their links.
+        extras.spares_leader &= store
+            .as_ref()
+            .is_some_and(StoreInfo::duplicates_are_requests);
         if extras.outage && !Subject::of(store.as_ref()).faults_only_connections() {
             let why = "an outage is for a server that cluster does not run (--server, --env); kill the node instead";
             return Err(EngineError::Unsupported(why.to_owned()));

@@ -42,9 +42,15 @@ pub(super) struct Lost(pub(super) Way);
 /// What a link has done to a message, besides delaying it.
 #[derive(Default)]
 struct Passage {
-    /// How much later a duplicate arrives.
-    duplicate_after: Option<Duration>,
+    duplicate: Option<Duplicate>,
     held: Option<Held>,
+}
+
+struct Duplicate {
+    /// How much later it arrives, at least.
+    delay: Duration,
+    /// It arrives only if new probes show that its sender leads, and its receiver does not.
+    needs_roles: bool,
 }
 
 pub(super) struct Response {
@@ -112,15 +118,15 @@ impl Exchange {
         is_held: &AtomicBool,
     ) -> Result<Response, Lost> {
         let Passage {
-            duplicate_after,
+            duplicate,
             mut held,
         } = self
             .travel(HttpPart::Request, &request, self.began, is_held)
             .await?;
         let request = Arc::new(request);
         // TCP would hide a duplicate from a client, which also has no protocol to cope with one.
-        if let Some(delay) = duplicate_after.filter(|_| self.is_between_nodes) {
-            task::spawn(self.clone().duplicate(request.clone(), delay));
+        if let Some(duplicate) = duplicate.filter(|_| self.is_between_nodes) {
+            task::spawn(self.clone().duplicate(request.clone(), duplicate));
         }
         if let Some(copy) = held.take_if(|held| held.is_copy) {
             task::spawn(self.clone().deliver_copy(request.clone(), copy));
@@ -131,6 +137,9 @@ impl Exchange {
         };
         if let Some(held) = held.filter(|_| response.frame.is_some()) {
             held.arrive(true);
+        }
+        if self.is_between_nodes {
+            self.route.proxy.count_answer(response.status);
         }
         let (from, to) = self.ends(Way::Response);
         match &response.frame {
@@ -234,6 +243,11 @@ impl Exchange {
             self.record(part, frame, sent, DeliveryStatus::Dropped);
             return Err(Lost(way));
         };
+        let duplicate = duplicate_after.and_then(|delay| {
+            let needs_roles = !net.duplicates_for_any_role(from, to, self.head.path());
+            (!needs_roles || net.roles().leads(from, to))
+                .then_some(Duplicate { delay, needs_roles })
+        });
         let time = transmission.queue_time + delay;
         if !time.is_zero() {
             let long_healed = async {
@@ -247,10 +261,7 @@ impl Exchange {
             held.released().await;
             is_held.store(false, Ordering::Relaxed);
         }
-        Ok(Passage {
-            duplicate_after,
-            held,
-        })
+        Ok(Passage { duplicate, held })
     }
 
     async fn deliver_copy(self: Arc<Self>, request: Arc<Frame>, copy: Held) {
@@ -270,8 +281,15 @@ impl Exchange {
     }
 
     /// HTTP has one response for a request, so the second one goes nowhere.
-    async fn duplicate(self: Arc<Self>, request: Arc<Frame>, delay: Duration) {
-        sleep(delay).await;
+    async fn duplicate(self: Arc<Self>, request: Arc<Frame>, duplicate: Duplicate) {
+        sleep(duplicate.delay).await;
+        let (net, (from, to)) = (&self.route.proxy.net, self.ends(Way::Request));
+        // The link may be cut during the wait for the probes.
+        if duplicate.needs_roles
+            && (!net.roles().still_leads(from, to, self.began).await || net.is_cut(from, to))
+        {
+            return;
+        }
         let _ = timeout(ABANDONED_TIMEOUT, self.call(HttpPart::Duplicate, request)).await;
     }
 

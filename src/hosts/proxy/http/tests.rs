@@ -2,7 +2,7 @@
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use super::framing::MAX_MESSAGE_BYTES;
 use super::*;
-use crate::base::types::{NodeId, Time};
+use crate::base::types::{NodeId, Role, Time};
 use crate::hosts::cluster::net::Network;
 use crate::hosts::cluster::sockets::ReservedPort;
 use crate::hosts::proxy::{Front, MESSAGE_MEMORY_BYTES, Proxy};
@@ -242,6 +242,45 @@ async fn duplicate_reaches_the_node_and_its_response_goes_nowhere() {
     setup.answer(POST, OK).await;
     expect(&mut sender, OK).await;
     assert_pending(sender.read_u8()).await;
+}
+
+#[tokio::test]
+async fn duplicate_that_spares_the_leader_needs_probes_before_and_after_its_request() {
+    let (leads, follows) = (Some(Role::Leader), Some(Role::Follower));
+    for (before, after, is_repeated) in [
+        ([leads, follows], [leads, follows], true),
+        ([follows, leads], [follows, leads], false),
+        ([leads, follows], [follows, leads], false),
+        ([follows, leads], [leads, follows], false),
+        ([leads, None], [leads, None], false),
+    ] {
+        let setup = Setup::new(Some("a")).await;
+        let fault = LinkFault {
+            duplicate: 1000,
+            ..NO_FAULT
+        };
+        let extras = LinkExtras {
+            spares_leader: true,
+            ..LinkExtras::default()
+        };
+        let net = &setup.proxy.net;
+        net.change(|rules| {
+            rules.inject(1, &[id("a")], &[id("b")], fault);
+            rules.extend(1, &extras, Time::ZERO);
+        });
+        let probe = |[a, b]: [Option<Role>; 2]| {
+            net.roles().report(&id("a"), Instant::now(), a);
+            net.roles().report(&id("b"), Instant::now(), b);
+        };
+        probe(before);
+        let _sender = setup.send(POST).await;
+        setup.answer(POST, OK).await;
+        probe(after);
+        if is_repeated {
+            setup.answer(POST, OK).await;
+        }
+        assert_pending(setup.backend.accept()).await;
+    }
 }
 
 #[tokio::test]
