@@ -6,8 +6,8 @@ use crate::base::event::event_text::{Lang, say};
 use crate::base::types::NodeId;
 use crate::hosts::client::store::ProbeFailure;
 
-pub(crate) const ELECTION_HINT: &str = "`cluster grade` says what the election lacks; the addresses in PEERS are opaque, so \
-    read the ids from PEER_IDS (in the same order), or from GET /status of each peer";
+pub(crate) const ELECTION_HINT: &str = "`cluster grade` says what the election lacks; a possible cause: the addresses in PEERS are opaque, so \
+    read the ids from PEER_IDS (in the same order), or from the status of each peer";
 
 /// Each `output` has the last lines of the node, joined into one.
 #[derive(Debug, Clone)]

@@ -133,7 +133,7 @@ async fn try_routes(environment: &Environment, nodes: &[NodeProcesses]) -> Resul
     let (failover, seed) = (environment.spec.recipe.timers.failover, random_seed()?);
     let tried = async {
         routes_client(environment, Side::Private, false)?
-            .try_routes(failover, seed)
+            .try_routes(failover, seed, &|| environment.proxy.peer_traffic())
             .await
     };
     let tried = tried.await;

@@ -7,6 +7,7 @@ mod answer;
 mod chapter;
 mod description;
 mod meaning;
+mod no_write;
 mod pattern;
 mod request;
 mod roles;

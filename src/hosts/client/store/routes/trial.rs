@@ -13,20 +13,20 @@ use futures_util::future::{join_all, try_join_all};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::answer::Answer;
+use super::no_write::{self, Leadership};
 use super::request::{Request, Route};
 use super::{Routes, RoutesClient};
 use crate::base::text::clean;
 use crate::base::types::{NodeId, Role};
 use crate::base::value::{Key, Value};
 use crate::hosts::client::data::{RequestError, WriteOutcome};
+use crate::model::recording::http_messages::PeerTraffic;
 
 const INTERVAL: Duration = Duration::from_millis(100);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(12);
 /// How long all nodes may reject a request as malformed, while they prepare themselves.
 const REJECTION_TIME: Duration = Duration::from_secs(3);
 const COPY_TIME: Duration = Duration::from_secs(15);
-const NO_CLUSTER: &str = "\n  if the route is right, the nodes form no cluster: read their logs under `cluster up`, or raise --failover\
-    \n  if they do in Docker, they may rely on host names; a local process has none, so it can neither take ids from addresses nor build its own address from its name";
 
 /// A request with what came of it.
 struct Exchange {
@@ -73,6 +73,7 @@ struct Trial<'a> {
     /// Begins each key, so that no key of the user is touched.
     prefix: String,
     election_time: Duration,
+    peer_traffic: &'a (dyn Fn() -> PeerTraffic + Sync),
 }
 
 impl RoutesClient {
@@ -81,6 +82,7 @@ impl RoutesClient {
         &self,
         failover: Duration,
         seed: u64,
+        peer_traffic: &(dyn Fn() -> PeerTraffic + Sync),
     ) -> Result<Vec<String>, String> {
         if self.routes.is_tried.load(Ordering::Relaxed) {
             return Ok(Vec::new());
@@ -90,6 +92,7 @@ impl RoutesClient {
             routes: &self.routes,
             prefix: format!("trial{}", seed % 1_000_000),
             election_time: COPY_TIME.max(4 * failover),
+            peer_traffic,
         };
         let notices = trial.run().await?;
         self.routes.is_tried.store(true, Ordering::Relaxed);
@@ -248,10 +251,12 @@ impl Trial<'_> {
                     self.election_time
                 }
             {
+                let leadership = self.leadership().await;
+                let leads = |it: &Exchange| matches!(&leadership, Leadership::Leader(node) if *node == it.node);
                 // The answer of a leader tells more than the refusal of a follower.
                 let (shown, _) = round
                     .iter()
-                    .min_by_key(|(_, is_refusal)| *is_refusal)
+                    .min_by_key(|(it, is_refusal)| (!leads(it), *is_refusal))
                     .expect("a node");
                 let is_number = value.is_some_and(|value| !value.as_str().starts_with('"'));
                 let advice = if shown.answer.as_ref().is_ok_and(|it| it.status == 401) {
@@ -266,13 +271,27 @@ impl Trial<'_> {
                     began.elapsed().as_secs()
                 );
                 let causes = if is_hopeless || is_number || value.is_none() {
-                    ""
+                    String::new()
                 } else {
-                    NO_CLUSTER
+                    no_write::explain(&leadership, &(self.peer_traffic)())
                 };
-                return Err(shown.failure(self.routes, None, &what) + causes);
+                return Err(shown.failure(self.routes, None, &what) + &causes);
             }
             sleep(2 * INTERVAL).await;
+        }
+    }
+
+    async fn leadership(&self) -> Leadership {
+        let nodes = self.client.transport.ids();
+        let all = try_join_all(nodes.map(|node| self.client.status(node)));
+        let Ok(Ok(all)) = timeout(REJECTION_TIME, all).await else {
+            return Leadership::Unknown;
+        };
+        let leaders: Vec<_> = all.iter().filter(|it| it.role == Role::Leader).collect();
+        match leaders[..] {
+            [] if self.routes.capabilities(false).leaders => Leadership::NoLeader,
+            [leader] => Leadership::Leader(leader.node_id.clone()),
+            _ => Leadership::Unknown,
         }
     }
 

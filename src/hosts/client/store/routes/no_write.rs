@@ -1,0 +1,117 @@
+//! Explains why no node does a write in the trial of the routes. It first says what was observed: the roles, and what
+//! the nodes answered each other. Causes follow as possibilities, and only those that fit the observation.
+
+use crate::base::text::{format_count, join};
+use crate::base::types::NodeId;
+use crate::model::recording::http_messages::PeerTraffic;
+
+const HOST_NAMES: &str = "the nodes rely on the host names of Docker; a local process has none, so it can neither take ids from addresses nor build its own address from its name";
+
+/// What the status of the nodes says.
+pub(super) enum Leadership {
+    /// The routes have no roles, or the nodes give no clear status.
+    Unknown,
+    NoLeader,
+    Leader(NodeId),
+}
+
+/// Returns lines that each begin with a line break.
+pub(super) fn explain(leadership: &Leadership, traffic: &PeerTraffic) -> String {
+    let roles = match leadership {
+        Leadership::Unknown => String::new(),
+        Leadership::NoLeader => "\n  no node says that it leads".to_owned(),
+        Leadership::Leader(node) => {
+            format!("\n  {node} says that it leads, so the leader itself has not done the write")
+        }
+    };
+    let causes = join(causes(leadership, traffic), "\n    - ");
+    let traffic = describe(traffic);
+    format!("{roles}\n  {traffic}\n  possible causes:\n    - {causes}")
+}
+
+fn describe(traffic: &PeerTraffic) -> String {
+    let share = |(status, count): (&Option<u16>, &u64)| match status {
+        Some(status) => format!("{count} got the answer {status}"),
+        None => format!("{count} got no answer"),
+    };
+    match (traffic.answers.values().sum::<u64>(), traffic.streams) {
+        (0, 0) => "cluster saw no finished request from one node to another".to_owned(),
+        (0, streams) => format!(
+            "the nodes opened {} to each other, with a protocol that cluster does not read",
+            format_count(streams, "connection", "connections")
+        ),
+        (requests, _) => format!(
+            "the nodes sent each other {}: {}",
+            format_count(requests, "request", "requests"),
+            join(traffic.answers.iter().map(share), ", ")
+        ),
+    }
+}
+
+fn causes(leadership: &Leadership, traffic: &PeerTraffic) -> Vec<&'static str> {
+    let is_success = |status: &Option<u16>| matches!(status, Some(200..300));
+    let has_requests = !traffic.answers.is_empty();
+    let are_connected = traffic.answers.keys().any(is_success);
+    let has_leader = matches!(leadership, Leadership::Leader(_));
+    let lacks_leader = matches!(leadership, Leadership::NoLeader);
+    let is_silent = !has_requests && traffic.streams == 0;
+    [
+        (
+            is_silent,
+            "the nodes do not use the addresses of their peers that they are given",
+        ),
+        (
+            has_requests && !are_connected,
+            "the nodes ask each other at a wrong path or port, or fail at these requests",
+        ),
+        (
+            !lacks_leader && (are_connected || traffic.streams > 0),
+            "the node that takes the write counts the answers of its peers wrongly",
+        ),
+        (
+            !has_leader,
+            "the nodes elect no leader, for example because they compare ids with addresses",
+        ),
+        (!has_leader || !are_connected, HOST_NAMES),
+        (
+            true,
+            "the route is wrong, or this answer means success and belongs under `done` in [answers]",
+        ),
+        (true, "the nodes need more time; raise --failover"),
+    ]
+    .into_iter()
+    .filter_map(|(fits, cause)| fits.then_some(cause))
+    .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn traffic(answers: &[(Option<u16>, u64)], streams: u64) -> PeerTraffic {
+        let answers = answers.iter().copied().collect();
+        PeerTraffic { answers, streams }
+    }
+
+    #[test]
+    fn leader_that_refuses_although_its_peers_answer_is_not_blamed_on_the_network() {
+        let leader = Leadership::Leader(NodeId::nth(1));
+        let text = explain(&leader, &traffic(&[(Some(200), 8)], 0));
+        assert!(text.contains("8 requests: 8 got the answer 200"), "{text}");
+        assert!(text.contains("the leader itself"), "{text}");
+        assert!(
+            !text.contains("host names") && !text.contains("elect"),
+            "{text}"
+        );
+    }
+
+    #[test]
+    fn causes_fit_the_traffic() {
+        let text = |traffic| explain(&Leadership::NoLeader, &traffic);
+        assert!(text(traffic(&[], 0)).contains("do not use the addresses"));
+        assert!(text(traffic(&[(Some(404), 3)], 0)).contains("wrong path"));
+        let other_protocol = text(traffic(&[], 2));
+        assert!(other_protocol.contains("opened 2 connections"));
+        assert!(!other_protocol.contains("do not use the addresses"));
+    }
+}
