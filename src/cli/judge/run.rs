@@ -31,6 +31,7 @@ use crate::model::wire::store::StoreInfo;
 use crate::sim::recording::without_views;
 use crate::trials::chaos::not_checked::NotChecked;
 use crate::trials::chaos::reach::store_after;
+use crate::trials::chaos::verdict::Judge;
 use crate::trials::harness::observer::describe_error;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
 use crate::trials::scenario::engine::ScenarioSource;
@@ -114,6 +115,9 @@ pub(crate) async fn run(args: &Run, global: &GlobalArgs) -> Result<(), CliError>
         None => (judge(&scenario, &plan, &played), Vec::new()),
     };
     outcome.excuse(&findings, &scenario);
+    if let Some(store) = &store {
+        outcome.doubt_duplicates(&scenario, store);
+    }
     let report = ScenarioReport {
         args,
         scenario: &scenario,
@@ -356,6 +360,9 @@ impl ScenarioReport<'_> {
                 reasons.push(format!("note: in the schedule of line {line}, the nodes always closed their connections before the held messages arrived"));
             }
         }
+        let judge = Judge::new(self.plan, self.store);
+        let (losses, verdict) = (&self.outcome.losses, &self.outcome.verdict);
+        reasons.extend(judge.witness(&self.played.run, losses, verdict, &self.findings.asked));
         reasons.extend(self.not_checked.iter().map(NotChecked::to_string));
         // A reason can quote values that clients read, so control characters are escaped.
         reasons.iter().map(|why| clean(why)).collect()
@@ -401,6 +408,7 @@ impl ScenarioReport<'_> {
         lines.extend(self.reasons().into_iter().map(|why| format!("  {why}")));
         lines.extend(report::operations(
             &self.outcome.verdict,
+            &self.played.run,
             &self.findings.asked,
         ));
         lines.push(repeat_line(&self.repeat_command()));

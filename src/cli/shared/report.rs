@@ -17,6 +17,7 @@ use crate::model::plan::{Expect, Plan};
 use crate::trials::chaos::losses::Losses;
 use crate::trials::chaos::measures::Measures;
 use crate::trials::chaos::verdict::{BrokenPromise, Verdict};
+use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
 
 /// Exit code: a promise was broken.
 pub(crate) const BROKEN: u8 = 1;
@@ -125,13 +126,36 @@ pub(crate) fn broken_promise(verdict: &Verdict) -> Option<&BrokenPromise> {
     }
 }
 
-/// Draws the operations that show a violation, each with the node in `asked` that it went to.
-pub(crate) fn operations(verdict: &Verdict, asked: &BTreeMap<usize, NodeId>) -> Option<String> {
+/// Returns the operation of `run` that `operation` of its history stands for.
+pub(crate) fn recorded<'a>(
+    run: &'a RecordedRun,
+    operation: &Operation,
+) -> Option<&'a RecordedOperation> {
+    let mut all = run.operations.iter();
+    all.find(|it| it.invoked == operation.invoked)
+}
+
+/// Says where and when an operation ran: `, at node-2, from 1.200 s to 1.204 s`.
+pub(crate) fn place(operation: &Operation, node: Option<&NodeId>) -> String {
+    let time = |word, at: Option<u64>| at.map(|at| format!("{word} {:.3} s", at as f64 / 1e9));
+    let end = operation.returned_at.filter(|_| !operation.is_unknown());
+    let node = node.map(|node| format!(", at {node}"));
+    let parts = [node, time(", from", operation.invoked_at), time(" to", end)];
+    parts.into_iter().flatten().collect()
+}
+
+/// Draws the operations that show a violation, each with its time and the node in `asked` that it went to.
+pub(crate) fn operations(
+    verdict: &Verdict,
+    run: &RecordedRun,
+    asked: &BTreeMap<usize, NodeId>,
+) -> Option<String> {
     let place = |operation: &Operation| {
-        asked
-            .get(&operation.invoked)
-            .map(|node| format!(", at {node}"))
-            .unwrap_or_default()
+        // The entry of a built-in node names the leader that wrote it, which need not be the node that answered.
+        let entry = recorded(run, operation).and_then(|it| it.entry.as_ref());
+        let answered = entry.filter(|it| it.index == 0).map(|it| &it.leader);
+        let node = asked.get(&operation.invoked).or(answered);
+        node.map_or(String::new(), |_| place(operation, node))
     };
     Some(intervals::explanation_with(
         broken_promise(verdict)?.explanation.as_ref()?,

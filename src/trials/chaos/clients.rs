@@ -98,6 +98,8 @@ struct Client {
     driver: LiveDriver,
     session: Session<Version>,
     hint: usize,
+    /// The index of the node that got the latest request.
+    asked: usize,
     /// See [`Workload::first_home`].
     home: Option<NodeId>,
     /// The index of a node that did not respond to a read, and the time until which it is avoided.
@@ -118,6 +120,7 @@ pub(super) async fn play(
     let mut client = Client {
         session: Session::new(client, workload.keys + 1),
         hint: client,
+        asked: client,
         home: home.map(|node| node.id),
         avoided_node: None,
         workload: workload.clone(),
@@ -177,6 +180,7 @@ impl Client {
         let mut attempts = Attempts::begin(due.call, u32::MAX, end);
         let mut last = loop {
             self.hint = self.on_own_side(self.hint);
+            self.asked = self.hint;
             let result = match reading {
                 Some(reading) => self.read(&name, reading, attempts.count as usize - 1).await,
                 None => self.write(&name, &write, idempotency_key.clone()).await,
@@ -244,6 +248,7 @@ impl Client {
                 (self.choose_node(index, tries), Consistency::Linearizable)
             }
         };
+        self.asked = index;
         let Some(node) = self.driver.observer.node(index) else {
             return OperationResult::Unreachable;
         };
@@ -295,9 +300,9 @@ impl Client {
         let mut recorder = self.workload.recorder.lock();
         recorder.complete_with(number, result, now);
         if !self.driver.subject().shows_logs()
-            && let Some(node) = self.driver.observer.node(self.hint)
+            && let Some(node) = self.driver.observer.node(self.asked)
         {
-            recorder.run.operations[number].set_acknowledged_by(node.id);
+            recorder.run.operations[number].set_answered_by(node.id);
         }
     }
 }

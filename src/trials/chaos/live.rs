@@ -18,6 +18,7 @@ use crate::model::wire::store::StoreInfo;
 use crate::trials::chaos::clients::{
     self, ClientSchedule, DueOperation, RESPONSE_TIMEOUT, Workload,
 };
+use crate::trials::chaos::duplicates::Duplicates;
 use crate::trials::chaos::nemesis::Nemesis;
 use crate::trials::harness::cluster_driver::{ClusterDriver, OperationKind, OperationResult};
 use crate::trials::harness::live::{LiveDriver, LiveError};
@@ -49,7 +50,7 @@ pub struct LiveRun {
 
 impl LiveRun {
     pub async fn play(&self) -> Result<RecordedRun, LiveError> {
-        self.play_under(None).await
+        self.play_under(None, Duplicates::AnyRequest).await
     }
 
     /// Plays beside another client, whose end `load_ended` announces. The schedule ends with that client at the latest,
@@ -57,6 +58,7 @@ impl LiveRun {
     pub(crate) async fn play_under(
         &self,
         load_ended: Option<&CancellationToken>,
+        duplicates: Duplicates,
     ) -> Result<RecordedRun, LiveError> {
         let control = self.control.clone();
         let driver = LiveDriver::connect(control, "chaos", RESPONSE_TIMEOUT).await?;
@@ -89,6 +91,7 @@ impl LiveRun {
         let messages_before = self.control.message_counts().await;
         let nemesis = Arc::new(Nemesis::new(
             &self.plan,
+            duplicates,
             driver.clone(),
             workload.recorder.clone(),
             self.log.clone(),

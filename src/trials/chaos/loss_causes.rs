@@ -35,6 +35,9 @@ struct Cause {
     acknowledged_by: Option<NodeId>,
     fault: Option<NearFault>,
     next_leader: Option<NodeId>,
+    /// The next leader is the one of before. A follower may have acknowledged the writes.
+    #[serde(skip)]
+    is_same_leader: bool,
 }
 
 #[derive(Debug, PartialEq, Serialize)]
@@ -84,7 +87,7 @@ fn leaders(run: &RecordedRun) -> Vec<Leader<'_>> {
 }
 
 fn cause(run: &RecordedRun, leaders: &[Leader], write: &RecordedOperation) -> Cause {
-    let (node, at) = (write.acknowledged_by(), write.returned_at);
+    let (node, at) = (write.answered_by(), write.returned_at);
     let own = leaders
         .iter()
         .find(|(leader, span)| Some(*leader) == node && write.invoked_at < span.until);
@@ -92,7 +95,9 @@ fn cause(run: &RecordedRun, leaders: &[Leader], write: &RecordedOperation) -> Ca
     let next = leaders
         .iter()
         .find(|(_, span)| span.from > from || span.until > until);
+    let before = own.or(leaders.iter().rfind(|(_, span)| span.from <= at));
     Cause {
+        is_same_leader: before.map(|(leader, _)| leader) == next.map(|(leader, _)| leader),
         acknowledged_by: node.cloned(),
         fault: near_fault(run, node, at, next.map(|(_, span)| span.from)),
         next_leader: next.map(|(leader, _)| (*leader).clone()),
@@ -136,6 +141,7 @@ impl fmt::Display for LossGroup {
             acknowledged_by,
             fault,
             next_leader,
+            is_same_leader,
         } = &self.cause;
         let seconds = |write: &LostWrite| write.acknowledged_ms / 1e3;
         let node = acknowledged_by.as_ref().map_or("a node", NodeId::as_str);
@@ -154,7 +160,7 @@ impl fmt::Display for LossGroup {
             write!(f, ", {when} fault {number} ({what})")?;
         }
         match next_leader {
-            Some(next) if next_leader == acknowledged_by => write!(f, "; later {next} led again"),
+            Some(next) if *is_same_leader => write!(f, "; later {next} led again"),
             Some(next) => write!(f, "; {next} took over"),
             None => write!(f, "; the probes saw no later leader"),
         }

@@ -24,6 +24,7 @@
 
 mod availability;
 pub mod clients;
+pub(crate) mod duplicates;
 #[cfg(test)]
 mod engine_tests;
 mod evidence;
@@ -43,3 +44,4 @@ pub mod simulated;
 pub(crate) mod store_plan;
 pub(crate) mod trial;
 pub mod verdict;
+pub(crate) mod witness;

@@ -14,6 +14,7 @@ use crate::base::types::NodeId;
 use crate::model::faults::target::Target;
 use crate::model::faults::{DiskDamage, Fault, fault_text, of_links};
 use crate::model::plan::{AdminOperation, Micros, Plan, PlanStep, TimedStep};
+use crate::trials::chaos::duplicates::Duplicates;
 use crate::trials::chaos::live::LogFn;
 use crate::trials::chaos::store_plan::extras_of;
 use crate::trials::harness::cluster_driver::ClusterDriver;
@@ -35,6 +36,7 @@ pub(super) struct Nemesis {
     recorder: SharedRecorder,
     log: LogFn,
     seed: u64,
+    duplicates: Duplicates,
     /// When each fault ends, by its number in the plan.
     ends: BTreeMap<u32, Micros>,
     active: Mutex<BTreeMap<u32, InjectedFault>>,
@@ -46,6 +48,7 @@ type SkipReason = String;
 impl Nemesis {
     pub(super) fn new(
         plan: &Plan,
+        duplicates: Duplicates,
         driver: LiveDriver,
         recorder: SharedRecorder,
         log: LogFn,
@@ -59,6 +62,7 @@ impl Nemesis {
             recorder,
             log,
             seed: plan.seed,
+            duplicates,
             ends: plan.steps.iter().filter_map(end).collect(),
             active: Mutex::new(BTreeMap::new()),
         }
@@ -111,7 +115,7 @@ impl Nemesis {
         let from = self.driver.now();
         let total = self.driver.observer.nodes().len();
         let describe = |fault: &Fault| {
-            extras_of(self.driver.subject(), fault)
+            extras_of(self.driver.subject(), self.duplicates, fault)
                 .describe(fault, &fault_text::describe(fault, total))
         };
         let description_of_plan = describe(&planned);
@@ -151,7 +155,7 @@ impl Nemesis {
         let end = self.ends.get(&number).copied().unwrap_or_default();
         let duration = end.saturating_sub(self.driver.now()) + EXTRA_DURATION;
         let seed = mix(self.seed ^ mix(u64::from(number)));
-        let extras = extras_of(self.driver.subject(), fault);
+        let extras = extras_of(self.driver.subject(), self.duplicates, fault);
         match (
             self.driver
                 .inject_with(fault, &extras, seed, Some(duration))

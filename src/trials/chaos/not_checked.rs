@@ -107,7 +107,7 @@ impl Judge<'_> {
             add(Check::OneLeader, why);
         }
         if self.demands_convergence(&promise)
-            && let Some(why) = why_not_compared(store, run)
+            && let Some(why) = why_not_compared(store, self.plan.nodes, run)
         {
             add(Check::Convergence, why);
         }
@@ -165,6 +165,20 @@ impl Judge<'_> {
         })
     }
 
+    /// Whether a run that cannot show all that is expected may still find a violation.
+    pub(crate) fn can_fail(&self) -> bool {
+        let (Some(store), run) = (self.store, &RecordedRun::default()) else {
+            return true;
+        };
+        let promise = self.promise(run);
+        // Nodes may also fail to agree on a leader.
+        let shows_disagreement = store.client().is_some_and(|client| client.leaders)
+            || store.offered_reads().contains(&Consistency::Local);
+        let can_diverge = shows_disagreement && !store.subject().has_operator();
+        (self.demands_convergence(&promise) && can_diverge)
+            || (self.demands_one_leader(&promise) && why_terms_prove_nothing(store, run).is_none())
+    }
+
     /// Returns why `run` shows nothing of what is expected, if that is so.
     pub(crate) fn why_uncheckable(&self, run: &RecordedRun) -> Option<String> {
         let (store, promise) = (self.store?, self.promise(run));
@@ -174,9 +188,14 @@ impl Judge<'_> {
             Expect::Promised if promise.converges => Check::Convergence,
             Expect::Promised if promise.one_leader_per_term => Check::OneLeader,
             Expect::Promised => {
+                let advice = if store.subject().is_users_program() {
+                    "give --expect linearizable, or --expect no-lost-acks"
+                } else {
+                    "give --expect, or a promise in its recipe"
+                };
                 let engine = &store.engine;
                 return Some(format!(
-                    "{engine} promises nothing that can be checked: give --expect, or a promise in its recipe"
+                    "{engine} promises nothing that can be checked: {advice}"
                 ));
             }
             Expect::NoLostAcks => Check::LostWrites,
@@ -236,11 +255,11 @@ fn unread_keys(run: &RecordedRun) -> usize {
     run.keys.len() - read.len()
 }
 
-fn why_not_compared(store: &StoreInfo, run: &RecordedRun) -> Option<String> {
+fn why_not_compared(store: &StoreInfo, nodes: usize, run: &RecordedRun) -> Option<String> {
     if !store.offered_reads().contains(&Consistency::Local) {
         return Some("the store client cannot read a single node's data".to_owned());
     }
-    if store.subject().has_operator() && run.nodes.len() < 2 {
+    if store.subject().has_operator() && nodes < 2 {
         return Some("one endpoint has no other to be compared with".to_owned());
     }
     let state = &run.final_state;

@@ -15,6 +15,7 @@ use crate::model::plan::{
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::{ClientCapabilities, StoreInfo};
 use crate::model::wire::subject::Subject;
+use crate::trials::chaos::duplicates::Duplicates;
 use crate::trials::chaos::store_plan::{self, PlanRefusal, StoreOptions, StorePlan};
 
 /// About so many keys at most are written once in a run. Each costs a final read and a delete.
@@ -78,6 +79,7 @@ fn generate_for(options: &ChaosOptions, seed: u64, store: StoreOptions) -> Plan 
         options,
         is_engine,
         subject,
+        duplicates: store.duplicates(),
         schedule: Schedule::default(),
         rng: Rng::new(mix(seed ^ 0xc4a0)),
     };
@@ -121,6 +123,7 @@ struct ChaosPlanGenerator<'a> {
     /// The election timeout of an engine is the time of a whole failover.
     is_engine: bool,
     subject: Subject,
+    duplicates: Duplicates,
     schedule: Schedule,
     rng: Rng,
 }
@@ -332,6 +335,10 @@ impl ChaosPlanGenerator<'_> {
     fn link_fault(&mut self, kind: FaultKind, nodes: Vec<Target>) -> Fault {
         let (all, timeout) = (vec![Target::All], self.timeout());
         let (from, to) = match self.rng.chance(500) {
+            // On the links of other senders, the fault would do nothing.
+            _ if kind == FaultKind::Duplicate && self.duplicates == Duplicates::FromLeader => {
+                (vec![Target::Leader], all)
+            }
             true => (nodes, all),
             false => (all, nodes),
         };

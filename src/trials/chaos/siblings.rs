@@ -93,7 +93,7 @@ pub(super) fn find_losses(run: &RecordedRun) -> Losses {
             .filter(|event| event.event == Event::Wiped);
         wipes.any(|wipe| {
             let is_its_disk = put
-                .acknowledged_by()
+                .answered_by()
                 .is_none_or(|node| wipe.node.as_ref() == Some(node));
             is_its_disk && wipe.at + EVENT_SLACK >= put.invoked_at
         })
@@ -124,9 +124,7 @@ fn reported(run: &RecordedRun) -> Vec<usize> {
             (gone.contains(at) || is_acknowledged_delete || write.is_ambiguous())
                 && run.keys[write.key] == key
                 && write.invoked_at <= reported_at
-                && write
-                    .acknowledged_by()
-                    .is_none_or(|node| *node == entry.leader)
+                && write.answered_by().is_none_or(|node| *node == entry.leader)
                 && !taken.contains(at)
         };
         let latest = run.operations.iter().enumerate().rfind(fits);
@@ -168,7 +166,7 @@ mod tests {
                 0,
             ));
             recorder.complete(put, Some(Completion::Ok(None)), 0);
-            recorder.run.operations[put].set_acknowledged_by(NodeId::nth(1));
+            recorder.run.operations[put].set_answered_by(NodeId::nth(1));
         }
         let read = RecordedOperation::new(1, key, Call::Read, None, 0);
         let read = recorder.invoke(RecordedOperation {

@@ -9,6 +9,7 @@ use crate::model::plan::{FaultKind, Plan};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
+use crate::trials::chaos::duplicates::{self, Duplicates};
 use crate::trials::chaos::plan_generator::ChaosOptions;
 
 /// Each client of an engine holds one of the control server's connections, and commands and the page need some, too.
@@ -42,6 +43,18 @@ pub(crate) struct PlanRefusal {
 }
 
 impl StoreOptions<'_> {
+    pub(crate) fn duplicates(&self) -> Duplicates {
+        Duplicates::of(self.store, self.names_faults)
+    }
+
+    fn refusal(&self, kind: FaultKind) -> Option<&str> {
+        let store = self.store?;
+        let needs_roles =
+            kind == FaultKind::Duplicate && self.duplicates() == Duplicates::FromLeader;
+        let has_roles = store.client().is_some_and(|client| client.leaders);
+        refusal(store, kind).or((needs_roles && !has_roles).then_some(duplicates::NO_ROLES))
+    }
+
     /// Returns the offered reads, from the weakest to the strongest.
     pub(super) fn reads(&self, options: &ChaosOptions) -> &[Consistency] {
         use Consistency::{Leader, Linearizable, Local};
@@ -100,7 +113,7 @@ impl StoreOptions<'_> {
         &self,
         options: &ChaosOptions,
     ) -> Result<Vec<(FaultKind, String)>, PlanRefusal> {
-        let refusal = |kind| refusal(self.store?, kind);
+        let refusal = |kind| self.refusal(kind);
         let refused = |kind: &FaultKind| Some((*kind, refusal(*kind)?.to_owned()));
         let left_out: Vec<_> = options.faults.iter().filter_map(refused).collect();
         let is_refused = self.names_faults && left_out.len() == options.faults.len();
@@ -130,8 +143,9 @@ pub(crate) fn default_rate(subject: Subject) -> u64 {
 }
 
 /// A plan has no room for extras. In front of a user's server, each of its cuts is an outage.
-pub(crate) fn extras_of(subject: Subject, fault: &Fault) -> LinkExtras {
+pub(crate) fn extras_of(subject: Subject, duplicates: Duplicates, fault: &Fault) -> LinkExtras {
     LinkExtras {
+        spares_leader: duplicates == Duplicates::FromLeader && fault.duplicates(),
         outage: subject.faults_only_connections()
             && matches!(fault, Fault::Client { fault, .. } if fault.cut),
         ..LinkExtras::default()
@@ -273,6 +287,30 @@ mod tests {
                     None => assert!(usize::from(client) < options.clients),
                 }
             }
+        }
+    }
+
+    #[test]
+    fn default_faults_duplicate_only_requests_of_a_known_leader() {
+        let options = options(&[FaultKind::Duplicate], &Target::ROLES);
+        for (leaders, names_faults, spares) in [
+            (true, false, Some(true)),
+            (true, true, Some(false)),
+            (false, false, None),
+            (false, true, Some(false)),
+        ] {
+            let mut store = plain_store();
+            store.capabilities.links = LinkControl::Messages;
+            store.capabilities.client.as_mut().unwrap().leaders = leaders;
+            let chosen = StoreOptions {
+                names_faults,
+                ..on(&store)
+            };
+            let StorePlan { plan, left_out, .. } = for_store(&options, 1, chosen).unwrap();
+            let extras = |fault: &&Fault| extras_of(store.subject(), chosen.duplicates(), fault);
+            let first = faults(&plan).first().map(extras);
+            assert_eq!(first.map(|extras| extras.spares_leader), spares);
+            assert_eq!(left_out.is_empty(), spares.is_some());
         }
     }
 

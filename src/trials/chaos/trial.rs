@@ -18,6 +18,7 @@ use crate::model::plan::{FaultKind, Plan};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
+use crate::trials::chaos::duplicates::{self, Duplicates};
 use crate::trials::chaos::evidence::CommandEvidence;
 use crate::trials::chaos::live::LiveRun;
 use crate::trials::chaos::losses::Losses;
@@ -27,7 +28,7 @@ use crate::trials::chaos::reach::store_after;
 use crate::trials::chaos::simulated;
 use crate::trials::chaos::verdict::{BrokenPromise, Judge, Verdict};
 use crate::trials::harness::observer::describe_error;
-use crate::trials::harness::recorded_run::RecordedRun;
+use crate::trials::harness::recorded_run::{RecordedAction, RecordedFault, RecordedRun};
 
 pub(crate) struct PlannedRun {
     pub(crate) plan: Arc<Plan>,
@@ -39,6 +40,9 @@ pub(crate) struct PlannedRun {
     pub(crate) consistency: Option<Consistency>,
     /// The run is broken if fewer than this percentage of its operations get an answer.
     pub(crate) min_availability: Option<f64>,
+    pub(crate) duplicates: Duplicates,
+    /// The run can neither pass nor fail, and nobody wants its files, so it is not played.
+    pub(crate) is_futile: bool,
 }
 
 /// Why a run could not be played.
@@ -105,7 +109,7 @@ impl PlannedRun {
             traffic_at_first_fault = control.traffic().await.ok().flatten();
             std::future::pending::<Infallible>().await
         };
-        let playing = live.play_under(command.is_some().then_some(&ended));
+        let playing = live.play_under(command.is_some().then_some(&ended), self.duplicates);
         let running = async {
             let _ended = ended.drop_guard_ref();
             OptionFuture::from(command).await.transpose()
@@ -177,8 +181,9 @@ impl PlannedRun {
             true => judge.verdict(&run, &losses, &measures),
             false => judge.convergence(&run),
         };
+        let verdict = self.with_command(of_store, &run, command_status);
         ChaosResult {
-            verdict: self.with_command(of_store, &run, command_status),
+            verdict: self.with_doubt(verdict, &run),
             is_below_min_availability: self.is_below_min_availability(&run, &measures),
             not_checked: [self.not_checked(&run), gaps].concat(),
             judging: began.elapsed(),
@@ -210,6 +215,23 @@ impl PlannedRun {
         }
         let what = format!("it {}", describe_exit(failed));
         Verdict::Broken(BrokenPromise::new("the command must succeed", what))
+    }
+
+    /// Adds to a violation that a repeated request may be its cause, if `run` had such a fault.
+    fn with_doubt(&self, mut verdict: Verdict, run: &RecordedRun) -> Verdict {
+        let duplicated = |recorded: &RecordedFault| {
+            matches!(&recorded.action, RecordedAction::Fault(fault) if fault.duplicates())
+                && recorded.skip_reason.is_none()
+        };
+        if let Verdict::Broken(broken) = &mut verdict
+            && self.duplicates == Duplicates::AnyRequest
+            && run.faults.iter().any(duplicated)
+        {
+            let doubt = duplicates::doubt(Lang::En);
+            broken.description +=
+                &format!("; {doubt}; to rule that out, leave duplicate out of --faults");
+        }
+        verdict
     }
 
     fn is_below_min_availability(&self, run: &RecordedRun, measures: &Measures) -> bool {

@@ -26,6 +26,8 @@ use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
 /// Time for the checker. Explaining a violation may take as long again.
 pub const JUDGING_TIMEOUT: Duration = Duration::from_secs(60);
 
+const NO_LOSS: &str = "no acknowledged write may be lost";
+
 #[derive(Debug, Clone)]
 pub enum Verdict {
     Kept,
@@ -52,6 +54,10 @@ impl BrokenPromise {
             events: Vec::new(),
             explanation: None,
         }
+    }
+
+    pub(crate) fn is_loss(&self) -> bool {
+        self.invariant == NO_LOSS
     }
 }
 
@@ -169,10 +175,15 @@ impl<'a> Judge<'a> {
                 "{key} had the value {value}, which this run never wrote: another client writes to the same keys"
             ));
         }
+        let check_losses = || self.check_losses(promise, run, losses).map(Verdict::Broken);
+        // The keys of other stores are read back even if their nodes differ, and a loss says more than a difference.
+        let is_read_back =
+            !self.subject().is_in_process() && run.final_state.not_observed.is_none();
         let verdict = self
             .check_history(promise, run)
+            .or_else(|| is_read_back.then(check_losses).flatten())
             .or_else(|| self.check_settled(promise, run))
-            .or_else(|| self.check_losses(promise, run, losses).map(Verdict::Broken))
+            .or_else(check_losses)
             .or_else(|| self.why_uncheckable(whole).map(Verdict::Unknown));
         match verdict {
             Some(verdict) => verdict,
@@ -476,7 +487,7 @@ fn describe_losses(run: &RecordedRun, missing: &[usize]) -> Option<BrokenPromise
     };
     let write = &run.operations[number];
     let mut broken = BrokenPromise::new(
-        "no acknowledged write may be lost",
+        NO_LOSS,
         format!(
             "{} was acknowledged and is gone{others}",
             describe_write(run, write)

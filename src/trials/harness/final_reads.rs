@@ -34,6 +34,15 @@ pub(crate) fn strongest_read(store: Option<&StoreInfo>, mode: Mode) -> Consisten
     }
 }
 
+/// `node` counts only for a local read.
+pub(super) fn reading_of(consistency: Consistency, node: NodeIndex) -> ReadConsistency {
+    match consistency {
+        Consistency::Local => ReadConsistency::Local(node),
+        Consistency::Leader => ReadConsistency::Leader,
+        Consistency::Linearizable => ReadConsistency::Linearizable(0),
+    }
+}
+
 /// Reads every key with the strongest consistency of the store. Stops at the first read that fails.
 pub(super) async fn read_all<D: ClusterDriver>(
     driver: &D,
@@ -94,11 +103,7 @@ impl<D: ClusterDriver> Reads<'_, D> {
         consistency: Consistency,
         node: Option<(NodeIndex, &NodeId)>,
     ) -> Result<(), SettleError> {
-        let reading = match consistency {
-            Consistency::Local => ReadConsistency::Local(node.map_or(0, |(index, _)| index)),
-            Consistency::Leader => ReadConsistency::Leader,
-            Consistency::Linearizable => ReadConsistency::Linearizable(0),
-        };
+        let reading = reading_of(consistency, node.map_or(0, |(index, _)| index));
         let invoke = |(key, process)| self.invoke(process, key, reading);
         let mut open: Vec<OpenRead> = keys.zip(first_process..).map(invoke).collect();
         let driver = self.driver;
@@ -152,7 +157,10 @@ impl<D: ClusterDriver> Reads<'_, D> {
         for ((number, key), result) in open.into_iter().zip(results) {
             match result {
                 OperationResult::Value(_) => {
-                    self.recorder.complete_with(number, &result, driver.now())
+                    self.recorder.complete_with(number, &result, driver.now());
+                    if !driver.subject().shows_logs() {
+                        self.recorder.run.operations[number].set_answered_by(node.clone());
+                    }
                 }
                 _ => still_open.push((number, key)),
             }

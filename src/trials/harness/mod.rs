@@ -4,11 +4,13 @@
 //! - `cluster_driver` is the interface: observe nodes, inject faults, kill and revive, and send operations. `live`
 //!   implements it over the control API and the nodes' ports, and `simulated` in virtual time.
 //! - `cluster_observation` defines when a cluster has settled, `settle` waits for it, `final_reads` reads every key.
+//!   `differing_reads` does that if the cluster has not settled.
 //! - `recorder` writes the [`RecordedRun`](recorded_run::RecordedRun), which verdicts and pages are made of.
 
 pub(crate) mod cluster_driver;
 pub(crate) mod cluster_observation;
 pub(crate) mod condition;
+mod differing_reads;
 pub(crate) mod final_reads;
 pub(crate) mod live;
 pub(crate) mod observer;

@@ -73,7 +73,7 @@ pub struct RecordedOperation {
     pub invoked_at: Micros,
     pub returned_at: Micros,
     /// The log entry of an acknowledged write, if the response named it. For an engine it has the
-    /// index 0, and names only the node that acknowledged the write.
+    /// index 0, and names only the node that answered, also for a read.
     pub entry: Option<EntryId>,
     /// The operation is one of the final reads, which are not part of the schedule.
     pub is_final: bool,
@@ -154,8 +154,8 @@ impl RecordedOperation {
         self.is_write() && matches!(self.end, Completion::Ok(_)) && !self.is_rejected
     }
 
-    /// Records which node of an engine answered, if it acknowledged a write.
-    pub(crate) fn set_acknowledged_by(&mut self, node: NodeId) {
+    /// Records which node of an engine answered, if the outcome is known.
+    pub(crate) fn set_answered_by(&mut self, node: NodeId) {
         // The leader of a site names its write in its answer.
         if self
             .entry
@@ -164,7 +164,7 @@ impl RecordedOperation {
         {
             return;
         }
-        self.entry = self.is_acknowledged().then_some(EntryId {
+        self.entry = self.is_answered().then_some(EntryId {
             index: 0,
             term: 0,
             leader: node,
@@ -172,7 +172,7 @@ impl RecordedOperation {
         });
     }
 
-    pub(crate) fn acknowledged_by(&self) -> Option<&NodeId> {
+    pub(crate) fn answered_by(&self) -> Option<&NodeId> {
         self.entry.as_ref().map(|entry| &entry.leader)
     }
 

@@ -2,15 +2,17 @@
 
 use futures_util::future::join_all;
 
+use crate::base::text::{clean, cut};
 use crate::base::types::Mode;
-use crate::base::value::Key;
+use crate::base::value::{Key, Value};
 use crate::model::faults::DiskDamage;
 use crate::model::plan::Micros;
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::StoreInfo;
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::{ClusterObservation, Liveness, NodeObservation};
-use crate::trials::harness::final_reads::{CONCURRENT_READS, read_all};
+use crate::trials::harness::differing_reads::read_each_node;
+use crate::trials::harness::final_reads::{CONCURRENT_READS, read_all, strongest_read};
 use crate::trials::harness::recorder::OperationRecorder;
 
 /// A healthy cluster settles, and answers a read, much faster.
@@ -124,12 +126,22 @@ pub(crate) async fn compare<D: ClusterDriver>(
         };
         let (other, expected) = first.get_or_insert((id, value.clone()));
         if *expected != value {
+            let [first, second] = [&*expected, &value]
+                .map(|value| describe_value(value.as_ref().map_or("null", Value::as_str)));
             return Err(SettleError::NotConverged(format!(
-                "{other} and {id} hold different values of {key}"
+                "{other} and {id} hold different values of {key}: {other} has {first}, and {id} has {second}"
             )));
         }
     }
     Ok(())
+}
+
+/// Describes a value of a history, in which `null` stands for an absent key.
+pub(crate) fn describe_value(value: &str) -> String {
+    match value {
+        "null" => "no value".to_owned(),
+        value => clean(&cut(value, 40)),
+    }
 }
 
 /// Restarts a node that is dead or whose disk failed.
@@ -200,6 +212,15 @@ async fn settle_and_read<D: ClusterDriver>(
         {
             (observe(driver).await?, Some(error.to_string()))
         }
+        Err(error @ SettleError::NotConverged(_))
+            if offers(Consistency::Local) == Some(true)
+                && !driver.subject().has_operator()
+                && !driver.subject().is_in_process() =>
+        {
+            let strongest = strongest_read(driver.store(), mode);
+            read_each_node(driver, recorder, reader.process, strongest).await;
+            return Err(error);
+        }
         Err(error) => return Err(error),
     };
     reader.reads_every_node &= unsettled.is_none() && offers(Consistency::Local) != Some(false);
@@ -217,7 +238,6 @@ mod tests {
 
     use super::*;
     use crate::base::types::NodeId;
-    use crate::base::value::Value;
     use crate::model::faults::Fault;
     use crate::model::plan::AdminOperation;
     use crate::trials::harness::cluster_driver::{FaultHandle, OperationKind, OperationResult};

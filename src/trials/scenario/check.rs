@@ -5,6 +5,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::Lang;
 use crate::hosts::client::control::ControlClient;
+use crate::trials::chaos::duplicates;
 use crate::trials::chaos::reach::{describe_bypasses, store_after};
 use crate::trials::chaos::verdict::Verdict;
 use crate::trials::harness::observer::describe_error;
@@ -88,6 +89,7 @@ pub(crate) async fn play_check(
         .map_err(describe_error)?;
     let store = store.ok_or("a check needs nodes that run as processes")?;
     let bypass = describe_bypasses(&store.bypasses, lang);
+    let may_repeat = store.duplicates_are_requests() && script.may_repeat_forwarded();
     let scenario = script.scenario.clone();
     // A long search must not hold up the checks that run beside this one.
     let judging = tokio::task::spawn_blocking(move || {
@@ -115,6 +117,13 @@ pub(crate) async fn play_check(
         is_hunt && 2 * findings.count(&ScheduleOutcome::CameAbout) >= findings.schedules.len();
     let verdict = match (verdict, findings.missed()) {
         (CheckVerdict::Passed, Some(why)) if !has_enough => CheckVerdict::Missed(why.to_owned()),
+        (CheckVerdict::Failed(mut failure), _) if may_repeat => {
+            let [english, french] = [Lang::En, Lang::Fr].map(duplicates::doubt);
+            let doubt = both(format!("Note: {english}."), format!("Remarque : {french}."));
+            let hints: Vec<Narration> = failure.hint.take().into_iter().chain([doubt]).collect();
+            failure.hint = Some(Narration::join(&hints, " "));
+            CheckVerdict::Failed(failure)
+        }
         (verdict, _) => verdict,
     };
     Ok(PlayedCheck {

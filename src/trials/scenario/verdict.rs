@@ -8,11 +8,13 @@ use crate::check::history::{Call, Completion};
 use crate::model::plan::{Expect, Plan};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::StoreInfo;
+use crate::trials::chaos::duplicates;
 use crate::trials::chaos::losses::Losses;
 use crate::trials::chaos::measures::{Measures, measure};
 use crate::trials::chaos::not_checked::{Check, NotChecked};
 use crate::trials::chaos::verdict::{Judge, Verdict};
 use crate::trials::harness::recorded_run::RecordedRun;
+use crate::trials::scenario::extras::Script;
 use crate::trials::scenario::failure::Failure;
 use crate::trials::scenario::findings::{Findings, describe_missed};
 use crate::trials::scenario::format::{ConditionTable, ExpectedVerdict};
@@ -55,6 +57,21 @@ impl ScenarioOutcome {
             self.failed = what.map(|what| StepFailure { line: 0, what });
             self.undecided = why;
         }
+    }
+
+    /// Adds to a failure that a repeated request may be its cause, if `script` allows that.
+    pub(crate) fn doubt_duplicates(&mut self, script: &Script, store: &StoreInfo) {
+        if !store.duplicates_are_requests() || !script.may_repeat_forwarded() {
+            return;
+        }
+        let text = match (&mut self.failed, &mut self.verdict) {
+            (Some(failed), _) => &mut failed.what,
+            (None, Verdict::Broken(broken)) => &mut broken.description,
+            (None, _) => return,
+        };
+        let doubt = duplicates::doubt(Lang::En);
+        *text +=
+            &format!("; {doubt}; in a step with duplicate, spare-leader = true rules that out");
     }
 }
 

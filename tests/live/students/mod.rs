@@ -5,4 +5,5 @@ mod exec;
 mod grade;
 mod init;
 mod links;
+mod reports;
 mod routes;

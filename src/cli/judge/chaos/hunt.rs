@@ -376,6 +376,7 @@ impl HuntReport<'_> {
         let mut lines = vec![format!("{}: BROKEN: {why}", self.name())];
         lines.extend(report::operations(
             &run.outcome.verdict,
+            &run.played.run,
             &run.findings.asked,
         ));
         lines.push(format!(

@@ -1,5 +1,6 @@
 //! `chaos`: injects random faults into a cluster, and checks whether it keeps its promises.
 
+mod demands;
 mod hunt;
 mod planning;
 mod report;
@@ -14,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::Lang;
 use crate::base::task;
-use crate::trials::chaos::trial::{ChaosResult, PlannedRun, PlayError};
+use crate::trials::chaos::trial::{ChaosResult, PlannedRun, PlayError, PlayedRun};
 
 use crate::cli::judge::chaos::planning::ClusterConfig;
 use crate::cli::judge::chaos::report::ChaosReport;
@@ -181,6 +182,14 @@ impl Chaos {
         }
     }
 
+    /// Whether the user wants more of the run than the verdict on the promise.
+    fn has_other_use(&self) -> bool {
+        !self.command.is_empty()
+            || self.min_availability.is_some()
+            || self.history.is_some()
+            || self.html.is_some()
+    }
+
     fn rate(&self, subject: Subject) -> u64 {
         self.rate.unwrap_or(default_rate(subject))
     }
@@ -303,6 +312,9 @@ async fn live(
                 PlannedRun::announce(args, global, config)?
             }
         };
+        if planned.is_futile {
+            return Ok((planned, PlayedRun::default(), None));
+        }
         let live = live_run(global, &planned, control.clone(), prefix, interrupted);
         let command = command.map(|it| it.direct(launch.as_ref(), &state, planned.store.as_ref()));
         let running = command.map(async |mut command| {
@@ -323,10 +335,10 @@ async fn live(
     let played = played.await;
     match (booted, &played) {
         (Some(booted), _) => booted.stop().await,
-        (None, Ok((_, played, _))) => {
+        (None, Ok((planned, played, _))) if !planned.is_futile => {
             members::restore(&control, &played.run, &|line| out::note(global, line)).await;
         }
-        (None, Err(_)) => {}
+        (None, _) => {}
     }
     let (planned, played, recorded) = played?;
     let result = planned.conclude(played);

@@ -84,20 +84,27 @@ impl PlannedRun {
         };
         let generated = plan_generator::for_store(&plan_options(args, &config), seed, store)
             .map_err(|refusal| CliError::usage(refusal.message).hint(refusal.hint))?;
-        let mut notes = generated.notes;
+        let (mut notes, duplicates) = (generated.notes, store.duplicates());
         if !args.faults.0.iter().all(|kind| config.allows(*kind)) {
             notes.push("the members do not change: that needs raft with quorum or sync".to_owned());
         }
-        let planned = PlannedRun {
+        let mut planned = PlannedRun {
             plan: Arc::new(generated.plan),
             store: config.store,
             left_out: generated.left_out,
             has_clients: args.clients() > 0,
             consistency: args.consistency,
             min_availability: args.min_availability,
+            duplicates,
+            is_futile: false,
         };
         let uncheckable = planned.judge().why_uncheckable(&RecordedRun::default());
         let uncheckable = uncheckable.filter(|_| planned.has_clients);
+        planned.is_futile =
+            uncheckable.is_some() && !planned.judge().can_fail() && !args.has_other_use();
+        if planned.is_futile {
+            return Ok(planned);
+        }
         notes.extend(uncheckable.map(|why| format!("this run cannot pass; {why}")));
         for note in notes {
             out::note(global, &clean(&note));

@@ -1,13 +1,17 @@
 //! The report of a chaos run, as text, JSON or a page.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 
 use crate::base::text::{clean, format_count};
+use crate::base::types::NodeId;
 use crate::check::History;
+use crate::check::history::Operation;
 use crate::cli::judge::chaos::Chaos;
+use crate::cli::judge::chaos::demands::{self, Demand};
 use crate::cli::judge::sim::search_config::format_kinds;
 use crate::cli::shared::client_command::exit_code;
 use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
@@ -40,6 +44,14 @@ pub(super) struct ChaosReport<'a> {
     pub(super) result: &'a ChaosResult,
     /// The text of the cluster's recording, if the run is drawn and there is one.
     pub(super) recorded: Option<String>,
+}
+
+/// An operation that shows a violation.
+struct Cited {
+    operation: Operation,
+    what: String,
+    /// The node that answered. `None` for the built-in store.
+    node: Option<NodeId>,
 }
 
 /// The report lists the longest outages, up to this number.
@@ -80,8 +92,10 @@ pub(super) fn announce(global: &GlobalArgs, planned: &PlannedRun, args: &Chaos) 
     out::note(global, "planned:");
     for TimedStep { at, step } in &plan.steps {
         let what = match step {
-            PlanStep::Fault { fault, .. } => extras_of(planned.subject(), fault)
-                .describe(fault, &fault_text::describe(fault, plan.nodes)),
+            PlanStep::Fault { fault, .. } => {
+                extras_of(planned.subject(), planned.duplicates, fault)
+                    .describe(fault, &fault_text::describe(fault, plan.nodes))
+            }
             PlanStep::Operate {
                 operation, target, ..
             } => operation.describe(target.as_ref().map(Target::as_str)),
@@ -170,6 +184,9 @@ impl ChaosReport<'_> {
         if self.planned.subject().is_judged_by_command() {
             return "success of the command".to_owned();
         }
+        if let Some(demands) = self.plain_demands() {
+            return demands;
+        }
         let promise = match self.planned.plan.expect {
             _ if !self.planned.has_clients => "convergence".to_owned(),
             Expect::Promised => format!("what {} promises", self.promise()),
@@ -179,6 +196,24 @@ impl ChaosReport<'_> {
             Some(_) => format!("success of the command, and {promise}"),
             None => promise,
         }
+    }
+
+    /// Describes the demands to the author of a program; `None` for any other store.
+    fn plain_demands(&self) -> Option<String> {
+        let store = self.planned.store.as_ref();
+        let store = store.filter(|store| store.subject().is_users_program())?;
+        let expect = match self.planned.has_clients {
+            true => self.planned.plan.expect,
+            false => Expect::Eventual,
+        };
+        let mut all = Demand::of(expect, &store.promise);
+        all.extend(self.args.min_availability.map(Demand::Answers));
+        all.extend(self.result.command_status.map(|_| Demand::Command));
+        let gaps: Vec<Check> = self.result.not_checked.iter().map(|it| it.what).collect();
+        Some(match self.result.is_kept() {
+            true => demands::describe_met(&all, &gaps),
+            false => demands::describe_open(&all),
+        })
     }
 
     fn name(&self) -> String {
@@ -196,6 +231,7 @@ impl ChaosReport<'_> {
     /// Returns `None` if no loss was found, but not all keys were read.
     fn lost(&self) -> Option<usize> {
         let is_checked = self.planned.has_clients
+            && !self.planned.is_futile
             && self
                 .result
                 .not_checked
@@ -241,14 +277,17 @@ impl ChaosReport<'_> {
         lines
     }
 
-    /// Returns the client and the description of each operation that shows the violation.
-    fn evidence(&self, broken: &BrokenPromise) -> Option<Vec<(String, String)>> {
+    /// Returns the operations that show the violation.
+    fn evidence(&self, broken: &BrokenPromise) -> Option<Vec<Cited>> {
         let describe = |history: &History, number: usize| {
             let operation = &history.operations[number];
-            (
-                operation.process.clone(),
-                intervals::describe_with_key(history, operation),
-            )
+            let recorded = report::recorded(&self.result.run, operation);
+            let recorded = recorded.filter(|_| !self.planned.subject().is_in_process());
+            Cited {
+                operation: operation.clone(),
+                what: intervals::describe_with_key(history, operation),
+                node: recorded.and_then(|it| it.answered_by().cloned()),
+            }
         };
         match (&broken.explanation, &broken.events[..]) {
             (Some(found), _) => Some(
@@ -279,10 +318,22 @@ impl ChaosReport<'_> {
         let mut lines = vec![format!("{}: {}", self.name(), self.headline(&verdict))];
         let reasons = self.reasons();
         lines.extend(reasons.iter().map(|why| format!("  {why}")));
-        if let Verdict::Broken(broken) = &self.result.verdict {
-            let explanation = broken.explanation.as_ref().map(intervals::explanation);
-            lines.extend(explanation);
+        if self.planned.is_futile {
+            lines.push(
+                "  this run could neither pass nor fail, so it ended before its faults".to_owned(),
+            );
+            return lines.join("\n");
         }
+        let (verdict, witness) = (&self.result.verdict, self.witness());
+        // The story of a lost write says more than its drawing.
+        if witness.is_empty() || !broken_promise(verdict).is_some_and(BrokenPromise::is_loss) {
+            lines.extend(report::operations(
+                verdict,
+                &self.result.run,
+                &BTreeMap::new(),
+            ));
+        }
+        lines.extend(witness.iter().map(|line| format!("  {line}")));
         lines.extend(self.gaps().iter().map(|gap| format!("  {gap}")));
         lines.extend(self.measured());
         let can_hunt =
@@ -292,6 +343,15 @@ impl ChaosReport<'_> {
         }
         lines.push(repeat_line(&self.repeat_command()));
         lines.join("\n")
+    }
+
+    fn witness(&self) -> Vec<String> {
+        let (run, losses) = (&self.result.run, &self.result.losses);
+        let lines =
+            self.planned
+                .judge()
+                .witness(run, losses, &self.result.verdict, &BTreeMap::new());
+        lines.iter().map(|line| clean(line)).collect()
     }
 
     /// Returns the measurements, one in each line.
@@ -321,12 +381,16 @@ impl ChaosReport<'_> {
             .run
             .operations
             .iter()
-            .filter(|operation| operation.is_final);
+            .filter(|operation| operation.is_final && !operation.is_rejected);
         lines.push(format!(
-            "  {}, and {} more after the cluster had settled; {} \
+            "  {}, and {} more {}; {} \
             acknowledged; {}, {} with unknown outcome{}",
             format_count(measures.operations, "operation", "operations"),
             final_operations.count(),
+            match self.result.run.final_state.not_converged {
+                None => "after the cluster had settled",
+                Some(_) => "at the end",
+            },
             format_count(measures.acknowledged, "write", "writes"),
             self.lost()
                 .map_or("losses not checked".to_owned(), |lost| format!(
@@ -379,11 +443,16 @@ impl ChaosReport<'_> {
         reasons.extend(verdict_reason(&self.result.verdict));
         let undrawn =
             broken_promise(&self.result.verdict).filter(|broken| broken.explanation.is_none());
-        for (client, what) in undrawn
+        for Cited {
+            operation,
+            what,
+            node,
+        } in undrawn
             .and_then(|broken| self.evidence(broken))
             .unwrap_or_default()
         {
-            reasons.push(format!("client {client}: {what}"));
+            let place = report::place(&operation, node.as_ref());
+            reasons.push(format!("client {}: {what}{place}", operation.process));
         }
         if self.result.run.final_state.is_interrupted {
             reasons.push("the run was interrupted".to_owned());
@@ -523,6 +592,7 @@ struct ChaosSummary<'a> {
     #[serde(rename = "faultsLeftOut")]
     faults_left_out: Vec<Json>,
     losses: Option<Vec<LossGroup>>,
+    example: Vec<String>,
     again: String,
 }
 
@@ -591,6 +661,7 @@ impl ChaosReport<'_> {
                 .map(|(kind, why)| json!({"kind": name_of(*kind), "why": why}))
                 .collect(),
             losses: self.loss_groups(),
+            example: self.witness(),
             again: self.repeat_command(),
         }
     }
@@ -609,8 +680,21 @@ impl ChaosReport<'_> {
     }
 }
 
-fn broken_json(broken: &BrokenPromise, evidence: Option<Vec<(String, String)>>) -> Json {
-    let to_json = |(process, what)| json!({"process": process, "what": what});
+fn broken_json(broken: &BrokenPromise, evidence: Option<Vec<Cited>>) -> Json {
+    let millis = |nanos: Option<u64>| nanos.map(|nanos| nanos as f64 / 1e6);
+    let to_json = |Cited {
+                       operation,
+                       what,
+                       node,
+                   }| {
+        json!({
+            "process": operation.process,
+            "what": what,
+            "node": node,
+            "fromMs": millis(operation.invoked_at),
+            "untilMs": millis(operation.returned_at),
+        })
+    };
     let operations: Option<Vec<Json>> = evidence.map(|all| all.into_iter().map(to_json).collect());
     json!({
         "invariant": broken.invariant,
@@ -637,11 +721,9 @@ impl ChaosReport<'_> {
         let lost = self
             .lost()
             .map_or("losses not checked".to_owned(), |_| lost);
-        let measured = self.measured();
-        let measured: Vec<&str> = measured
-            .iter()
-            .map(|line| line.get(2..).unwrap_or(""))
-            .collect();
+        let (witness, measured) = (self.witness(), self.measured());
+        let measured = measured.iter().map(|line| line.get(2..).unwrap_or(""));
+        let measured: Vec<&str> = witness.iter().map(String::as_str).chain(measured).collect();
         let page = RunPage {
             name: &self.name(),
             verdict: &self.headline(self.verdict()),

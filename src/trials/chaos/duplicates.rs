@@ -1,0 +1,39 @@
+//! Decides which requests between a user's nodes chaos duplicates.
+//!
+//! Our proxy duplicates a request by sending it a second time. If a follower forwards the write of a client in it, the
+//! leader applies that write twice, although no node and no network has repeated anything. So the default faults
+//! duplicate only what the leader sends. If the user names the fault, a violation comes with a [`doubt`].
+
+use crate::base::event::event_text::{Lang, say};
+use crate::model::wire::store::StoreInfo;
+
+pub(super) const NO_ROLES: &str = "the nodes report no leader, so a duplicate could repeat a write that a follower forwards; to have it all the same, name it in --faults";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Duplicates {
+    /// They are messages of a protocol that must cope with them, or the store has none.
+    Harmless,
+    FromLeader,
+    AnyRequest,
+}
+
+impl Duplicates {
+    pub(crate) fn of(store: Option<&StoreInfo>, names_faults: bool) -> Duplicates {
+        if !store.is_some_and(StoreInfo::duplicates_are_requests) {
+            Duplicates::Harmless
+        } else if names_faults {
+            Duplicates::AnyRequest
+        } else {
+            Duplicates::FromLeader
+        }
+    }
+}
+
+/// Says why a violation under duplicates of any request may be no mistake of the nodes.
+pub(crate) fn doubt(lang: Lang) -> String {
+    say!(
+        lang,
+        "this may rest on a repeated request: cluster was asked to send requests twice, also a write that a follower forwards to the leader, which no network does",
+        "cela peut venir d'une requête répétée : cluster devait envoyer des requêtes deux fois, même une écriture qu'un suiveur transmet au leader, ce qu'aucun réseau ne fait"
+    )
+}
