@@ -21,6 +21,9 @@ use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
 use crate::trials::harness::recorder::OperationRecorder;
 use crate::trials::harness::settle::settle_timeout;
 
+/// The write of this key is not part of the history.
+const LAST_KEY: &str = "cluster-last-write";
+
 /// `None`: the node gave no answer. An absent key is `null`, as in a history.
 type Answer = Option<String>;
 
@@ -58,10 +61,38 @@ pub(super) async fn read_each_node<D: ClusterDriver>(
             break;
         }
     }
+    if let Some(leader) = &leader {
+        ask_leader_again(driver, leader, &recorder.run.keys, strongest, &mut all).await;
+    }
     let later = driver.observe().await.ok();
     let leader = leader.filter(|it| later.as_ref().and_then(followed_leader).as_ref() == Some(it));
     let leader = leader.map(|leader| (leader, reading_of(strongest, 0)));
     record(recorder, process, &nodes, leader, &all);
+}
+
+/// A Raft leader may apply the entries of earlier terms only with its own next write. So its answers count only after
+/// one. If it takes none, its first answers stay.
+async fn ask_leader_again<D: ClusterDriver>(
+    driver: &D,
+    leader: &NodeId,
+    keys: &[String],
+    strongest: Consistency,
+    all: &mut [Answers],
+) {
+    let write = OperationKind::Put(Value::stored("\"x\"").expect("it is JSON"), None);
+    let written = driver.execute(leader, &Key::new(LAST_KEY), &write).await;
+    if !matches!(written, OperationResult::Applied(_)) {
+        return;
+    }
+    for (keys, batch) in keys
+        .chunks(CONCURRENT_READS)
+        .zip(all.chunks_mut(CONCURRENT_READS))
+    {
+        let reads = (keys.iter()).map(|key| ask(driver, key, &[], Some(leader), strongest));
+        for (answers, again) in batch.iter_mut().zip(join_all(reads).await) {
+            (answers.at, answers.of_leader) = (again.at, again.of_leader);
+        }
+    }
 }
 
 fn followed_leader(observed: &ClusterObservation) -> Option<NodeId> {

@@ -622,7 +622,7 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
         let silent = self.silent_node(condition, observed);
         // A slow node gives no status for a moment. Later steps would then miss it.
         if let Some(id) = silent.filter(|_| condition.settled || condition.equal) {
-            let expected = words!("{id} to answer GET /status", "{id} répond à GET /status");
+            let expected = words!("{id} to give its status", "{id} donne son statut");
             return Some(Mismatch::roles(expected, observed).unobserved());
         }
         let keys = if condition.equal {
