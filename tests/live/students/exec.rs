@@ -258,7 +258,7 @@ fn node_without_a_status_neither_breaks_nor_fulfils_a_condition() {
         (
             run,
             "eventually = 'equal'\nwithin = '100ms'",
-            "expected node-3 to answer",
+            "expected node-3 to give its status",
         ),
         (
             run,

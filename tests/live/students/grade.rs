@@ -45,6 +45,12 @@ impl Student {
         let mut output = grade();
         for _ in 0..5 {
             if exit != 4 && was_too_busy(&output) {
+                // The attempt without a verdict has left its pages.
+                for file in fs::read_dir(&self.temporary).unwrap().flatten() {
+                    if file.path().extension().is_some_and(|it| it == "html") {
+                        fs::remove_file(file.path()).unwrap();
+                    }
+                }
                 output = grade();
             }
         }

@@ -96,7 +96,9 @@ fn leader_that_refuses_although_its_peers_answer_is_named() {
 fn write_that_only_a_follower_lacks_is_a_difference_and_no_loss() {
     let scenario = "name = 'own'\npromise = 'no-lost-acks'
         [[step]]\nkill = 'node-3'
-        [[step]]\nput = { key = 'x', value = 1, node = 'node-1' }";
+        [[step]]\nput = { key = 'x', value = 1, node = 'node-1' }
+        [[step]]\nrevive = 'node-3'
+        [[step]]\neventually = { up = 3 }";
     let text = cluster(
         "run scenario.toml --engine own.toml",
         None,
