@@ -183,11 +183,10 @@ fn write_ends(run: &RecordedRun) -> BTreeMap<(usize, String), usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::trials::chaos::losses::find_losses;
 
     /// Writes 1 and then 2, both acknowledged, and then `unknown` without an answer. Node-1 is the leader, if there is
     /// one. An empty value stands for no answer.
-    fn lost(unknown: Option<Call>, has_leader: bool, values: [&str; 3]) -> Vec<usize> {
+    fn final_read(unknown: Option<Call>, has_leader: bool, values: [&str; 3]) -> String {
         let mut recorder = OperationRecorder::default();
         let key = recorder.key_index("k");
         let acknowledged = ["1", "2"].map(|it| (Call::Write(it.into()), Completion::Ok(None)));
@@ -205,29 +204,37 @@ mod tests {
         let nodes = [1, 2, 3].map(NodeId::nth);
         let leader = has_leader.then(|| (NodeId::nth(1), ReadConsistency::Local(0)));
         record(&mut recorder, 1, &nodes, leader, &[answers]);
-        find_losses(&recorder.run).lost
-    }
-
-    #[test]
-    fn write_is_lost_if_the_leader_that_all_follow_lacks_it() {
-        assert_eq!(lost(None, true, ["null", "2", "2"]), [0, 1]);
-        assert_eq!(lost(None, true, ["1", "2", ""]), [1]);
-        assert!(lost(None, true, ["2", "null", "1"]).is_empty());
-    }
-
-    #[test]
-    fn without_a_leader_a_write_is_lost_only_if_every_node_answers_without_it() {
-        assert_eq!(lost(None, false, ["null", "1", "null"]), [1]);
-        assert!(lost(None, false, ["null", "2", "1"]).is_empty());
-        assert!(lost(None, false, ["null", "1", ""]).is_empty());
-    }
-
-    #[test]
-    fn write_that_an_unknown_one_can_have_replaced_is_not_lost() {
-        for has_leader in [true, false] {
-            assert!(lost(Some(Call::Delete), has_leader, ["null", "1", "1"]).is_empty());
-            let write = Some(Call::Write("3".into()));
-            assert!(lost(write, has_leader, ["3", "1", "null"]).is_empty());
+        let mut reads = recorder.run.operations.iter();
+        match reads
+            .find(|it| it.is_final && !it.is_rejected)
+            .map(|it| &it.end)
+        {
+            Some(Completion::Ok(Some(value))) => value.to_string(),
+            _ => String::new(),
         }
+    }
+
+    #[test]
+    fn answer_of_the_leader_that_all_follow_counts() {
+        assert_eq!(final_read(None, true, ["null", "2", "2"]), "null");
+        assert_eq!(final_read(None, true, ["1", "2", ""]), "1");
+        assert_eq!(final_read(None, true, ["2", "null", "1"]), "2");
+    }
+
+    #[test]
+    fn without_a_leader_the_newest_answer_counts_if_every_node_answers() {
+        assert_eq!(final_read(None, false, ["null", "1", "null"]), "1");
+        assert_eq!(final_read(None, false, ["null", "2", "1"]), "2");
+        assert_eq!(final_read(None, false, ["null", "1", ""]), "");
+    }
+
+    #[test]
+    fn write_with_an_unknown_outcome_may_be_the_newest() {
+        let write = Some(Call::Write("3".into()));
+        assert_eq!(final_read(write, false, ["3", "2", "1"]), "3");
+        assert_eq!(
+            final_read(Some(Call::Delete), false, ["null", "2", "1"]),
+            "null"
+        );
     }
 }
