@@ -36,7 +36,7 @@ pub(super) enum Cause {
     Ended(ExitStatus),
     /// The same, after it had complained about another port.
     PortTaken(u16, ExitStatus),
-    /// The same for a program with these further ports, any of which may be the one that it ignores.
+    /// The program asked for a port that is taken. It has these further ports, so we cannot tell which one it ignores.
     SomePortTaken(Vec<u16>, ExitStatus),
     /// The text names the program.
     CannotStart(String, io::Error),

@@ -41,7 +41,7 @@ pub(crate) struct PlannedRun {
     /// The run is broken if fewer than this percentage of its operations get an answer.
     pub(crate) min_availability: Option<f64>,
     pub(crate) duplicates: Duplicates,
-    /// The run can neither pass nor fail, and nobody wants its files, so it is not played.
+    /// The run can neither pass nor fail, and the user asked for no file, so chaos does not play it.
     pub(crate) is_futile: bool,
 }
 

@@ -41,7 +41,7 @@ fn is_for_clients(label: &str) -> bool {
     names(label, &CLIENT_WORDS) && !names(label, &OTHER_WORDS)
 }
 
-/// Whether nobody would doubt that a setting of this name holds a port.
+/// Returns whether this name clearly says that its setting holds a port.
 pub(super) fn suggests_port(label: &str) -> bool {
     label.to_lowercase().ends_with("port")
         || names(label, &PORT_WORDS)

@@ -6,7 +6,7 @@ use crate::base::event::event_text::{Lang, say};
 use crate::base::shell::quote_path;
 use crate::base::text::{VERBATIM, join};
 
-/// The commands for each image, of which the first changes to its build context.
+/// Each image has one list of commands. The first command changes to its build context.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct BuildLines(Vec<Vec<String>>);
 
