@@ -107,12 +107,19 @@ impl Secrets {
         } else {
             Reach::Anywhere
         };
-        let secret = Secret {
-            text: text.to_owned(),
-            reach,
+        // A report quotes a value, which a server or JSON may have escaped before. Output is masked line by line.
+        let quoted = |text: &str| {
+            let quoted = format!("{text:?}");
+            quoted[1..quoted.len() - 1].to_owned()
         };
-        if !text.is_empty() && !self.0.contains(&secret) {
-            self.0.push(secret);
+        let copied = text.replace('\\', "\\\\").replace('\n', "\\n");
+        let escaped = [quoted(text), quoted(&quoted(text)), quoted(&copied)];
+        let lines = text.lines().filter(|line| line.len() > LONGEST_WORD);
+        for text in lines.chain([text]).map(str::to_owned).chain(escaped) {
+            let secret = Secret { text, reach };
+            if !secret.text.is_empty() && !self.0.contains(&secret) {
+                self.0.push(secret);
+            }
         }
     }
 
@@ -176,6 +183,7 @@ impl Secret {
         match self.reach {
             Reach::Place => false,
             Reach::Anywhere if piece.len() == self.text.len() => true,
+            Reach::Anywhere if piece.len() >= DISTINCT_LENGTH && (is_cut || has_end) => true,
             _ if piece.len() < DISTINCT_PIECE.min(self.text.len()) => false,
             _ => starts_word && (is_cut || has_end && ends_word),
         }
@@ -353,6 +361,25 @@ mod tests {
                 ("'long.[3 chars]ret-42'", "'***[3 chars]***'"),
                 ("a long wait, l... along... ...42 long", ""),
             ],
+        );
+    }
+
+    #[test]
+    fn secret_is_masked_when_a_report_has_quoted_or_cut_it() {
+        assert_masks(
+            r#"a\b"c-4711"#,
+            &[
+                (r#"is "a\\b\"c-4711""#, r#"is "***""#),
+                (r#""a\\\\b\"c-4711""#, r#""***""#),
+            ],
+        );
+        assert_masks(
+            "made-up-Key-4711x",
+            &[("Bearer_made-up-Key…", "Bearer_***…")],
+        );
+        assert_masks(
+            "first-line-of-a-key\nsecond-line-of-a-key",
+            &[("second-line-of-a-key", "***")],
         );
     }
 
