@@ -22,15 +22,15 @@ const FIELDS: [&str; 7] = [
     "cmd",
 ];
 const GRAPHQL_FIELDS: [&str; 4] = ["query", "variables", "operationName", "extensions"];
-/// The names of AWS that begin with these only read.
+/// These operations of DynamoDB only read. A prefix such as `Get` would also match `GetOrCreateOrder`.
 const AWS_READS: [&str; 7] = [
-    "BatchGet",
-    "Describe",
-    "Get",
-    "List",
+    "BatchGetItem",
+    "DescribeTable",
+    "GetItem",
+    "ListTables",
     "Query",
     "Scan",
-    "TransactGet",
+    "TransactGetItems",
 ];
 const MAX_NAME: usize = 64;
 
@@ -57,7 +57,7 @@ impl Operation {
     pub(super) fn in_header(header: &str, value: &[u8]) -> Option<Operation> {
         let value = str::from_utf8(value).ok()?.trim_matches('"');
         let name = value.rsplit(['.', '/', '#', ':']).next()?;
-        let is_read = header == AWS_TARGET && AWS_READS.iter().any(|it| name.starts_with(it));
+        let is_read = header == AWS_TARGET && AWS_READS.contains(&name);
         Operation::named(name, is_read)
     }
 

@@ -92,7 +92,7 @@ impl StatedError {
             failures
                 .extend(gravest(found).filter(|error| is_fatal || error.cause < Cause::Connection));
             let line = rest[last];
-            if !is_fatal && TABLE.is_plain_connection_error(line.text) {
+            if !is_fatal && TABLE.is_connection_error(line.text, &[]) {
                 failures.push(Failure::new(Cause::Connection, None, rest, last));
             } else {
                 doubt |= !is_fatal;

@@ -19,11 +19,14 @@ const REACH: usize = 40;
 #[serde(deny_unknown_fields)]
 pub(super) struct Table {
     connection: Vec<String>,
+    filler: Vec<String>,
+    fragment: Vec<String>,
+    label: Pattern,
+    client: Pattern,
     check: Vec<String>,
     harmless: Vec<String>,
     wrapper: Pattern,
     declared_cause: Pattern,
-    plain: Pattern,
     masks: Pattern,
     pub(super) chain: Pattern,
     pub(super) wrapping: Pattern,
@@ -184,26 +187,21 @@ impl Table {
         {
             return self.is_connection_error(cause.text, &[]);
         }
-        let mut words = words(text);
-        let mut remove = |phrases: &[String]| {
-            let length = words.len();
-            for phrase in phrases {
-                if words.contains(phrase) {
-                    words = words.replace(&format!(" {phrase} "), " ");
-                }
-            }
-            words.len() < length
-        };
-        remove(&self.harmless);
-        remove(&self.connection) && !remove(&self.check)
+        let rest = without(&without(&words(text), &self.harmless), &self.connection);
+        let rest = without(&rest, &self.fragment);
+        without(&rest, &self.check) == rest && self.is_from_connection(text.trim())
     }
 
-    /// Returns whether `text` is the bare message of a connection error, without a type or a stack.
-    pub(super) fn is_plain_connection_error(&self, text: &str) -> bool {
+    fn is_from_connection(&self, text: &str) -> bool {
         let words = words(text);
-        let begins = |phrase: &String| words.starts_with(&format!(" {phrase} "));
-        (self.plain.matches(text) || self.connection.iter().any(begins))
-            && self.is_connection_error(text, &[])
+        let rest = without(&words, &self.connection);
+        if self.client.matches(text) {
+            return rest != words || without(&words, &self.fragment) != words;
+        }
+        match self.label.remove(text) {
+            message if message.len() < text.len() => self.is_from_connection(message.trim()),
+            _ => rest != words && without(&rest, &self.filler).trim().is_empty(),
+        }
     }
 
     /// Returns the file's name and the line of a stack frame, unless the frame is in a library.
@@ -221,6 +219,16 @@ impl Table {
             regex.replace_all(&text, "#").into_owned()
         })
     }
+}
+
+fn without(words: &str, phrases: &[String]) -> String {
+    let mut words = words.to_owned();
+    for phrase in phrases.iter().map(|phrase| format!(" {phrase} ")) {
+        while let Some(start) = words.find(&phrase) {
+            words.replace_range(start..start + phrase.len(), " ");
+        }
+    }
+    words
 }
 
 /// Returns the words of `text` as the phrases of the table spell them, with a space on each side.

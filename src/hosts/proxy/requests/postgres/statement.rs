@@ -14,7 +14,7 @@ const ROW_WRITES: [&str; 4] = ["INSERT", "UPDATE", "DELETE", "MERGE"];
 const SCHEMA_WRITES: [&str; 7] = [
     "ALTER", "COMMENT", "CREATE", "DROP", "GRANT", "REVOKE", "TRUNCATE",
 ];
-/// Words that may stand before a bracket, and call nothing that writes. A `*` stands for any end.
+/// Words that may stand before a bracket, and call nothing that writes. Any other name may be a function of the user.
 const HARMLESS_CALLS: &str = include_str!("harmless_calls.txt");
 /// The server gets more of a text of this length than the proxy has kept.
 const MAY_BE_CUT: usize = 16_000;
@@ -225,10 +225,7 @@ fn is_unknown_call(tokens: &[Token], at: usize) -> bool {
             .iter()
             .any(|word| previous.is(word));
     let name = name.text().to_lowercase();
-    let is_harmless = |word: &str| match word.strip_suffix('*') {
-        Some(start) => name.starts_with(start) && name != "pg_notify",
-        None => name == word,
-    };
+    let is_harmless = |word: &str| name == word;
     !is_no_call && (is_ours || !HARMLESS_CALLS.split_ascii_whitespace().any(is_harmless))
 }
 
@@ -495,6 +492,10 @@ mod tests {
             "with p as (insert into t values (1) returning n) select count(*) from p",
             "with p as (with v as (select 5) insert into t table v returning n) table p",
             "select to_ledger(5)",
+            "select json_import_order(5)",
+            "select pg_charge(5)",
+            "select st_book(5)",
+            "select array_store(5)",
             "call pay(5)",
             "select * from shop.pay($1)",
             "select 1; select pg_notify('a', 'b')",
