@@ -38,7 +38,7 @@ use crate::cli::run::{
     watch,
 };
 use crate::cli::shared::runtime::{block_on, serve};
-use crate::cli::shared::{CliError, GlobalArgs, error, notices, up_args};
+use crate::cli::shared::{CliError, GlobalArgs, ending, error, notices, up_args};
 use crate::hosts::process;
 
 /// Run, break, watch and judge a replicated key-value store on one machine, in one process.
@@ -129,7 +129,7 @@ pub fn main() -> ExitCode {
     CompleteEnv::with_factory(command).complete();
     let cli = match parse() {
         Ok(cli) => cli,
-        Err(error) => return error::usage(&error),
+        Err(error) => return refuse(&error),
     };
     cli.global.choose_colour();
     let result = run(&cli);
@@ -142,6 +142,17 @@ pub fn main() -> ExitCode {
             .for_target(&cli.global, cli.command.peers())
             .print(cli.global.json),
     }
+}
+
+/// Prints the help, or why the command line is wrong. A judge also says the latter in its JUnit file.
+fn refuse(error: &clap::Error) -> ExitCode {
+    let (root, words) = (command(), Vec::from_iter(std::env::args_os().skip(1)));
+    let named = words.iter().find_map(|word| root.find_subcommand(word));
+    let judge = named.filter(|it| it.get_arguments().any(|arg| arg.get_id() == "junit"));
+    if let Some(judge) = judge.filter(|_| error.use_stderr()) {
+        ending::refuse(judge.get_name(), &words, &error::clap_message(error));
+    }
+    error::usage(error, judge.is_some())
 }
 
 impl Command {
@@ -213,14 +224,14 @@ fn run(cli: &Cli) -> Result<(), CliError> {
         Command::Remove(remove) => block_on(Box::pin(members::remove(remove, global))),
         Command::Transfer(transfer) => block_on(Box::pin(members::transfer(transfer, global))),
         Command::Lost(lost) => block_on(Box::pin(lost::run(lost, global))),
-        Command::Chaos(chaos) => serve(Box::pin(chaos::run(chaos, global))),
-        Command::Crashtest(args) => serve(Box::pin(crashtest::run(args, global))),
-        Command::Sweep(args) => serve(Box::pin(sweep::run(args, global))),
-        Command::Run(args) => serve(Box::pin(judge::run::run(args, global))),
+        Command::Chaos(chaos) => chaos::run(chaos, global),
+        Command::Crashtest(args) => crashtest::run(args, global),
+        Command::Sweep(args) => sweep::run(args, global),
+        Command::Run(args) => judge::run::run(args, global),
         Command::Compare(args) => serve(Box::pin(compare::run(args, global))),
         Command::Exercise(exercise) => serve(Box::pin(exercise::run(exercise, global))),
         Command::Init(args) => init::run(args, global),
-        Command::Grade(args) => serve(Box::pin(grade::run(args, global))),
+        Command::Grade(args) => grade::run(args, global),
         Command::Check(check) => check::run(check, global),
         Command::Sim(sim) => sim::run(sim, global),
         Command::Open(open) => block_on(Box::pin(open::run(open, global))),

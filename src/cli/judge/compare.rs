@@ -288,12 +288,11 @@ fn show(
         (false, false) => 1,
         (false, true) => 0,
     };
-    report::finish(
-        global,
-        exit,
-        [],
-        (&summary, &*text_with(all, sites, out::width())),
-    )
+    let printed = match global.json {
+        true => out::print_report(&summary),
+        false => out::print(&text_with(all, sites, out::width())),
+    };
+    CliError::after_verdict(exit, global.json, [printed])
 }
 
 fn repeat_command(args: &Compare) -> String {

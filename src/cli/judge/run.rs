@@ -14,14 +14,16 @@ use crate::base::text::clean;
 use crate::check::history::Call;
 use crate::cli::shared::args::seed_or_random;
 use crate::cli::shared::command_line::CommandLine;
+use crate::cli::shared::ending::{self, Ending, JunitArg, Summary, Verdict};
 use crate::cli::shared::report::{
     broken_promise, promise, repeat_line, run_name, to_sentence, verdict_name, verdict_reason,
     write_facts,
 };
+use crate::cli::shared::runtime::serve;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::subject_args::{StoreArgs, with_needs};
 
-use crate::cli::shared::{CliError, GlobalArgs, out, report, temporary_cluster};
+use crate::cli::shared::{CliError, GlobalArgs, notices, out, report, temporary_cluster};
 use crate::front::views::chaos::RunPage;
 use crate::front::views::page::Tone;
 use crate::hosts::engines::EngineSpec;
@@ -71,7 +73,7 @@ pub(crate) struct Run {
     #[arg(value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     file: PathBuf,
     /// Only check the file, without running the scenario
-    #[arg(long, conflicts_with_all = ["sim", "seed", "html"])]
+    #[arg(long, conflicts_with_all = ["sim", "seed", "html", "junit"])]
     check: bool,
     /// Run the scenario in the simulator, in virtual time: the same seed gives the same result
     #[arg(long, conflicts_with = "own")]
@@ -84,9 +86,18 @@ pub(crate) struct Run {
     /// Write a web page with a drawing of the run: nodes, faults and operations
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     html: Option<PathBuf>,
+    #[command(flatten)]
+    junit: JunitArg,
 }
 
-pub(crate) async fn run(args: &Run, global: &GlobalArgs) -> Result<(), CliError> {
+pub(crate) fn run(args: &Run, global: &GlobalArgs) -> Result<(), CliError> {
+    let inputs = std::slice::from_ref(&args.file);
+    ending::judge("run", &args.junit, inputs, global, |ending| {
+        serve(Box::pin(play(args, global, ending)))
+    })
+}
+
+async fn play(args: &Run, global: &GlobalArgs, ending: &Ending<'_>) -> Result<(), CliError> {
     let (scenario, nodes) = read_scenario(args, global)?;
     if args.sim {
         scenario
@@ -135,7 +146,8 @@ pub(crate) async fn run(args: &Run, global: &GlobalArgs) -> Result<(), CliError>
         store: store.as_ref(),
         not_checked,
     };
-    report.write(global)
+    ending.report(report.write(global));
+    Ok(())
 }
 
 /// Reads the scenario for the store that the command line or the file chooses.
@@ -174,7 +186,7 @@ fn read_scenario(args: &Run, global: &GlobalArgs) -> Result<(Script, Nodes), Cli
         .for_store(&engine.store())
         .map_err(|it| invalid(it.error))?;
     if !ignored.is_empty() {
-        out::note(
+        notices::note(
             global,
             &format!("note: only the built-in store uses {ignored} in [cluster]"),
         );
@@ -307,20 +319,18 @@ struct ScenarioReport<'a> {
 }
 
 impl ScenarioReport<'_> {
-    /// Writes the files, prints the report, and returns the exit code of the verdict.
-    fn write(&self, global: &GlobalArgs) -> Result<(), CliError> {
+    /// Writes the page.
+    fn write(&self, global: &GlobalArgs) -> Summary {
         let html = self.args.html.as_ref();
         let drawn = html.map(|file| report::write_page(file, &self.page(), global));
-        let report = (&self.summary(), &*self.text());
-        report::finish(global, self.exit(), drawn, report)
-    }
-
-    fn exit(&self) -> u8 {
-        match self.outcome.is_as_expected() {
-            Some(true) => 0,
-            Some(false) => 1,
-            None if self.is_interrupted() => report::INTERRUPTED,
-            None => report::UNKNOWN,
+        let verdict = Verdict::of(self.outcome.is_as_expected());
+        let expects_kept = self.scenario.verdict == ExpectedVerdict::Kept;
+        let limit = report::no_power_failure(self.store, self.plan.expect);
+        Summary {
+            name: self.scenario.name.clone(),
+            not_tried: limit.filter(|_| expects_kept),
+            errors: Vec::from_iter(drawn.and_then(Result::err)),
+            ..Summary::new(verdict, self.is_interrupted(), self.text(), &self.summary())
         }
     }
 

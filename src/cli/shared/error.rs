@@ -22,6 +22,8 @@ pub(crate) struct CliError {
     message: String,
     hint: Vec<Advice>,
     exit: u8,
+    /// Whether it ends a judge, whose JSON always has a `result`.
+    is_of_judge: bool,
 }
 
 /// A part of a hint.
@@ -55,6 +57,7 @@ impl CliError {
             message: message.into(),
             hint: Vec::new(),
             exit: 1,
+            is_of_judge: false,
         }
     }
 
@@ -123,6 +126,24 @@ impl CliError {
         CliError { exit, ..self }
     }
 
+    pub(crate) fn exit(&self) -> u8 {
+        self.exit
+    }
+
+    pub(super) fn of_judge(mut self) -> CliError {
+        self.is_of_judge = true;
+        self
+    }
+
+    pub(super) fn map_message(mut self, change: impl Fn(&str) -> String) -> CliError {
+        self.message = change(&self.message);
+        self
+    }
+
+    pub(super) fn is_broken_pipe(&self) -> bool {
+        self.code == BROKEN_PIPE
+    }
+
     /// Replaces exit code 1 by [`UNKNOWN`] if the command failed before it reached a verdict. `chaos` uses exit code 1
     /// for a broken promise.
     pub(crate) fn before_verdict(self) -> CliError {
@@ -135,7 +156,7 @@ impl CliError {
     /// Ignores a closed stdout. The verdict, and so the exit code, does not depend on it.
     pub(crate) fn ignore_broken_pipe(written: Result<(), CliError>) -> Result<(), CliError> {
         match written {
-            Err(error) if error.code == BROKEN_PIPE => Ok(()),
+            Err(error) if error.is_broken_pipe() => Ok(()),
             written => written,
         }
     }
@@ -180,17 +201,17 @@ impl CliError {
     }
 
     /// Returns the message and the hint in one line.
-    pub(crate) fn into_line(self) -> String {
+    pub(crate) fn line(&self) -> String {
         match self.hint_text() {
             Some(hint) => format!("{}; {hint}", self.message),
-            None => self.message,
+            None => self.message.clone(),
         }
     }
 
     /// Prints the error to stderr and returns the exit code.
     pub(crate) fn print(self, json: bool) -> ExitCode {
         if !self.message.is_empty() {
-            print_error(json, self.code, &self.message, self.hint_text().as_deref());
+            print_error(json, &self);
         }
         ExitCode::from(self.exit)
     }
@@ -205,21 +226,23 @@ impl From<io::Error> for CliError {
     }
 }
 
-fn print_error(json: bool, code: &str, message: &str, hint: Option<&str>) {
+fn print_error(json: bool, error: &CliError) {
     use std::io::Write;
     let mut stderr = anstream::stderr().lock();
     // A URL may have slipped into any option.
-    let message = &mask_passwords(message);
+    let (message, hint) = (mask_passwords(&error.message), error.hint_text());
     // If stderr fails, there is no place left to report it.
     let _ = match json {
         true => {
-            let (code, message) = (code.to_owned(), message.to_owned());
-            let error = ErrorDetail {
-                code,
+            let detail = ErrorDetail {
+                code: error.code.to_owned(),
                 message,
-                hint: hint.map(str::to_owned),
+                hint,
             };
-            let body = serde_json::to_string(&ErrorBody { error }).unwrap_or_default();
+            let mut body = serde_json::to_string(&ErrorBody { error: detail }).unwrap_or_default();
+            if error.is_of_judge && body.pop().is_some() {
+                body += r#","result":"unknown"}"#;
+            }
             writeln!(stderr, "{}", safe_json(&body))
         }
         false => {
@@ -250,7 +273,7 @@ pub(crate) fn clap_message(error: &clap::Error) -> String {
 }
 
 /// Prints clap's text. Help and version are results; everything else is a usage error.
-pub(crate) fn usage(error: &clap::Error) -> ExitCode {
+pub(crate) fn usage(error: &clap::Error, is_of_judge: bool) -> ExitCode {
     let wants_json = std::env::args_os().any(|argument| argument == "--json");
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => {
@@ -258,8 +281,9 @@ pub(crate) fn usage(error: &clap::Error) -> ExitCode {
             ExitCode::SUCCESS
         }
         _ if wants_json => {
-            let message = clap_message(error);
-            CliError::usage(message).hint("cluster --help").print(true)
+            let mut error = CliError::usage(clap_message(error)).hint("cluster --help");
+            error.is_of_judge = is_of_judge;
+            error.print(true)
         }
         _ if mask_passwords(&clap_message(error)) != clap_message(error) => {
             let hint = "give the URL of your server with --server URL or --env NAME";
@@ -289,7 +313,7 @@ mod tests {
             .hint("nodes of a new cluster get one")
             .see_status();
         assert_eq!(
-            error.for_target(&global, &[]).into_line(),
+            error.for_target(&global, &[]).line(),
             "no; nodes of a new cluster get one; see: cluster --cluster x status"
         );
     }

@@ -4,6 +4,7 @@ pub(super) mod args;
 pub(super) mod boot_errors;
 pub(super) mod client_command;
 pub(super) mod command_line;
+pub(super) mod ending;
 pub(super) mod error;
 pub(super) mod mode_args;
 pub(super) mod notices;

@@ -1,21 +1,44 @@
-//! What the user learns about a cluster while it starts, even with `-q`.
+//! What the user learns on stderr beside a result. A judge also puts these lines into its JUnit file.
 
 use crate::base::sync::Mutex;
-use crate::cli::shared::out;
+use crate::cli::shared::{GlobalArgs, out};
 use crate::hosts::engines::Names;
 use crate::hosts::launch::Launch;
 
 /// Begins the lines that `up --detach` and `down` pass on from the log of the background process.
 const NOTICE: &str = "notice: ";
 
-/// Prints `sentence` once, however many clusters this process boots.
-pub(crate) fn notify(sentence: String) {
-    static SHOWN: Mutex<Vec<String>> = Mutex::new(Vec::new());
-    let mut shown = SHOWN.lock();
-    if !shown.contains(&sentence) {
-        out::warn(&format!("{NOTICE}{sentence}"));
-        shown.push(sentence);
+static LINES: Mutex<Vec<String>> = Mutex::new(Vec::new());
+
+/// Returns whether `line` is new.
+fn keep(line: &str) -> bool {
+    let mut lines = LINES.lock();
+    let is_new = lines.iter().all(|known| known != line);
+    lines.extend(is_new.then(|| line.to_owned()));
+    is_new
+}
+
+pub(super) fn all() -> Vec<String> {
+    LINES.lock().clone()
+}
+
+/// Prints `line` even with `-q`, and only once, however many clusters this process boots.
+pub(crate) fn warn(line: &str) {
+    if keep(line) {
+        out::warn(line);
     }
+}
+
+/// Like [`warn`], but `-q` hides the line.
+pub(crate) fn note(global: &GlobalArgs, line: &str) {
+    if keep(line) {
+        out::note(global, line);
+    }
+}
+
+/// Like [`warn`], for a line that also reaches the user of a cluster in the background.
+pub(crate) fn notify(sentence: String) {
+    warn(&format!("{NOTICE}{sentence}"));
 }
 
 /// Prints the notices in a part of a log.
@@ -29,10 +52,10 @@ pub(crate) fn announce_servers(launch: &Launch, effect: &str) {
     match (launch.servers(), Names::group(&launch.variables).as_slice()) {
         (Some(servers), _) => {
             for name in servers.names() {
-                out::warn(&format!("target: {name}; {effect}"));
+                warn(&format!("target: {name}; {effect}"));
             }
         }
-        (None, [_, _, ..]) => out::warn(&format!(
+        (None, [_, _, ..]) => warn(&format!(
             "{} all lead to node-1; for a variable that names another server, leave out --env: the command still gets it, but that server gets no faults",
             launch.variables.join(" and ")
         )),

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::Path;
 
-use serde::Serialize;
-
+use crate::base::event::event_text::{Lang, say};
 use crate::base::text::format_count;
 use crate::base::types::NodeId;
 use crate::check::Explanation;
@@ -14,6 +13,8 @@ use crate::cli::shared::command_line::name_of;
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::front::views::intervals;
 use crate::model::plan::{Expect, Plan};
+use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::Subject;
 use crate::trials::chaos::losses::Losses;
 use crate::trials::chaos::measures::Measures;
 use crate::trials::chaos::verdict::{BrokenPromise, Verdict};
@@ -29,19 +30,26 @@ pub(crate) const INTERRUPTED: u8 = 130;
 /// The text lists so many points of a group, and so many groups. JSON and JUnit have all points.
 pub(crate) const MAX_LISTED: usize = 10;
 
-/// Prints a report, and ends the command with the exit code of its verdict. `files` says whether the files of the
-/// report were written. They come first, so that they exist even if the reader closes stdout.
-pub(crate) fn finish(
-    global: &GlobalArgs,
-    exit: u8,
-    files: impl IntoIterator<Item = Result<(), CliError>>,
-    (summary, text): (&impl Serialize, &str),
-) -> Result<(), CliError> {
-    let printed = match global.json {
-        true => out::print_report(summary),
-        false => out::print(text),
+/// Begins the line with the command that repeats a run.
+pub(crate) const REPEAT: &str = "  again: ";
+
+/// Returns the limit of a pass that claims that processes of somebody else keep their writes.
+pub(crate) fn no_power_failure(store: Option<&StoreInfo>, expect: Expect) -> Option<String> {
+    let store = store.filter(|it| matches!(it.subject(), Subject::Engine | Subject::Program))?;
+    let claims_kept_writes = match expect {
+        Expect::Promised => store.promise.no_lost_acks || store.promise.linearizable,
+        Expect::NoLostAcks | Expect::Linearizable | Expect::Sequential => true,
+        _ => false,
     };
-    CliError::after_verdict(exit, global.json, files.into_iter().chain([printed]))
+    claims_kept_writes.then(|| power_failure_line(Lang::En))
+}
+
+pub(crate) fn power_failure_line(lang: Lang) -> String {
+    say!(
+        lang,
+        "no power failure was tried: a kill keeps the page cache, so a missing fsync does not show",
+        "aucune coupure de courant n'a été essayée : un kill garde le cache de pages, donc un fsync manquant ne se voit pas"
+    )
 }
 
 /// Describes a run: `raft + quorum, 5 nodes, seed 7, simulated`.
@@ -66,7 +74,7 @@ pub(crate) fn write_facts(measures: &Measures, losses: &Losses) -> [String; 3] {
 
 /// Returns the last line of a report.
 pub(crate) fn repeat_line(command: &str) -> String {
-    format!("  again: {command}")
+    format!("{REPEAT}{command}")
 }
 
 /// Like [`repeat_line`], for results that depend on the version of the program.

@@ -12,9 +12,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::Lang;
 use crate::cli::shared::boot_errors::CONTROL_SERVER;
-use crate::cli::shared::notices::notify;
+use crate::cli::shared::notices::{self, notify};
 use crate::cli::shared::serving::publish;
-use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::cli::shared::{CliError, GlobalArgs};
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::boot::{self, random_seed};
 use crate::hosts::cluster::warnings::ELECTION_HINT;
@@ -96,7 +96,7 @@ impl TemporaryCluster {
     async fn with_leader(self) -> Result<Self, StartError> {
         let store = self.cluster.store();
         for warning in store.iter().flat_map(|store| store.program_warnings()) {
-            out::warn(&format!("warning: {warning}"));
+            notices::warn(&format!("warning: {warning}"));
         }
         let failover = own_failover(store.as_ref());
         let limit = failover.map_or(BOOT_TIMEOUT, |it| (4 * it).max(BOOT_TIMEOUT / 4));

@@ -24,10 +24,10 @@ pub(crate) enum Outcome {
 }
 
 impl TestCase {
-    /// Returns a case for a doubt that belongs to no single point.
-    pub(crate) fn of_all_points(message: String) -> TestCase {
+    /// Returns a case for an error or a doubt that belongs to no single point.
+    pub(crate) fn error(name: &str, message: String) -> TestCase {
         TestCase {
-            name: "all points".to_owned(),
+            name: name.to_owned(),
             took: Duration::ZERO,
             outcome: Outcome::Error,
             message,
@@ -37,7 +37,7 @@ impl TestCase {
 }
 
 /// Returns a document with one suite. It is well-formed whatever the texts contain.
-pub(crate) fn document(suite: &str, cases: &[TestCase]) -> String {
+pub(crate) fn document(suite: &str, cases: &[TestCase], report: &str, warnings: &str) -> String {
     let count = |outcome| cases.iter().filter(|case| case.outcome == outcome).count();
     let suite = escape(suite);
     let totals = format!(
@@ -53,9 +53,10 @@ pub(crate) fn document(suite: &str, cases: &[TestCase]) -> String {
     );
     let skipped = count(Outcome::Skipped);
     let cases: String = cases.iter().map(|case| element(&suite, case)).collect();
+    let (out, err) = (output("system-out", report), output("system-err", warnings));
     format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {totals}>\n  \
-        <testsuite {totals} skipped=\"{skipped}\">\n{cases}  </testsuite>\n</testsuites>\n"
+        <testsuite {totals} skipped=\"{skipped}\">\n{cases}{out}{err}  </testsuite>\n</testsuites>\n"
     )
 }
 
@@ -63,7 +64,11 @@ fn element(suite: &str, case: &TestCase) -> String {
     let (name, time) = (escape(&case.name), case.took.as_secs_f64());
     let start = format!(r#"    <testcase classname="{suite}" name="{name}" time="{time:.3}""#);
     let tag = match case.outcome {
-        Outcome::Passed => return format!("{start}/>\n"),
+        Outcome::Passed if case.details.is_empty() => return format!("{start}/>\n"),
+        Outcome::Passed => {
+            let out = output("system-out", &case.details);
+            return format!("{start}>\n  {out}    </testcase>\n");
+        }
         Outcome::Failure => "failure",
         Outcome::Error => "error",
         Outcome::Skipped => "skipped",
@@ -71,6 +76,16 @@ fn element(suite: &str, case: &TestCase) -> String {
     let message = escape(&case.message);
     let details = join(case.details.lines().map(escape), "\n");
     format!("{start}>\n      <{tag} message=\"{message}\">{details}</{tag}>\n    </testcase>\n")
+}
+
+fn output(tag: &str, text: &str) -> String {
+    match text.trim() {
+        "" => String::new(),
+        _ => format!(
+            "    <{tag}>{}</{tag}>\n",
+            join(text.lines().map(escape), "\n")
+        ),
+    }
 }
 
 /// XML forbids two characters that HTML tolerates.

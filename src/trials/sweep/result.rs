@@ -45,6 +45,17 @@ pub(crate) enum Verdict {
     Unknown,
 }
 
+impl Verdict {
+    /// Takes whether a claim holds, or `None` if that is not decided.
+    pub(crate) fn of(holds: Option<bool>) -> Verdict {
+        match holds {
+            Some(true) => Verdict::Passed,
+            Some(false) => Verdict::Failed,
+            None => Verdict::Unknown,
+        }
+    }
+}
+
 pub(crate) struct PointResult {
     pub(crate) verdict: Verdict,
     /// How the command has failed, also if that is allowed.

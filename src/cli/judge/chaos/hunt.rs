@@ -10,9 +10,8 @@ use crate::base::text::{clean, format_count};
 use crate::cli::judge::chaos::Chaos;
 use crate::cli::shared::args::seed_or_random;
 use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
-use crate::cli::shared::report::{
-    BROKEN, INTERRUPTED, UNKNOWN, broken_promise, repeat_line, to_sentence, verdict_reason,
-};
+use crate::cli::shared::ending::{Ending, Summary, Verdict};
+use crate::cli::shared::report::{broken_promise, repeat_line, to_sentence, verdict_reason};
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::subject_args::StoreArgs;
 use crate::cli::shared::{CliError, GlobalArgs, out, report, temporary_cluster, up_option};
@@ -33,7 +32,11 @@ const MAX_NODES: usize = 9;
 /// Shorter times would drown in the time that steps take.
 const MIN_FAILOVER: Duration = Duration::from_millis(250);
 
-pub(super) async fn run(args: &Chaos, global: &GlobalArgs) -> Result<(), CliError> {
+pub(super) async fn run(
+    args: &Chaos,
+    global: &GlobalArgs,
+    ending: &Ending<'_>,
+) -> Result<(), CliError> {
     let up = up_option::parse(args.up.as_deref(), &args.subject)?.ok_or_else(|| {
         CliError::usage("the hunt starts a new cluster for each schedule, so it needs --up")
             .hint("for example: cluster chaos --hunt --up '--engine etcd'")
@@ -43,6 +46,7 @@ pub(super) async fn run(args: &Chaos, global: &GlobalArgs) -> Result<(), CliErro
         return Err(CliError::usage(message).hint("leave out --hunt"));
     }
     let launch = up.launch(global)?;
+    ending.hide_secrets_of(&launch);
     let (engine, options) = (launch.engine(), &launch.options);
     if launch.servers().is_some() {
         let message =
@@ -104,7 +108,6 @@ pub(super) async fn run(args: &Chaos, global: &GlobalArgs) -> Result<(), CliErro
             .filter_map(|shape| Some((shape.name, hunt.refusal(shape)?)))
             .collect(),
         args,
-        global,
         flags: &up.subject.store,
         hunt: &hunt,
     };
@@ -125,7 +128,8 @@ pub(super) async fn run(args: &Chaos, global: &GlobalArgs) -> Result<(), CliErro
     );
     let mut search = hunt.search(args.time).await;
     let Some((schedule, run)) = search.found.take() else {
-        return report.write_search(&search);
+        ending.report(report.without_violation(&search));
+        return Ok(());
     };
     // The file exists from here on, even if the user ends the command.
     let file = args.scenario.clone().unwrap_or_else(|| new_file(hunt.seed));
@@ -137,7 +141,8 @@ pub(super) async fn run(args: &Chaos, global: &GlobalArgs) -> Result<(), CliErro
     let mut found = hunt.shrink(schedule, run).await;
     let written = save(&found.schedule);
     hunt.replay(&mut found).await;
-    report.write_violation(&search, &found, &file, written)
+    ending.report(report.write_violation(&search, &found, &file, written));
+    Ok(())
 }
 
 /// Returns the keys of a scenario for this promise and this cluster.
@@ -188,7 +193,6 @@ fn new_file(seed: u64) -> PathBuf {
 
 struct HuntReport<'a> {
     args: &'a Chaos,
-    global: &'a GlobalArgs,
     flags: &'a StoreArgs,
     hunt: &'a Hunt<'a>,
     /// The name of the engine, or the mode.
@@ -201,6 +205,11 @@ struct HuntReport<'a> {
 impl HuntReport<'_> {
     fn name(&self) -> String {
         report::run_name(&self.store, self.hunt.nodes, self.hunt.seed, false)
+    }
+
+    /// Has no seed, because a CI service follows a test case by its name.
+    fn case_name(&self) -> String {
+        format!("hunt on {}", self.store)
     }
 
     fn hunt_command(&self) -> String {
@@ -278,12 +287,12 @@ impl HuntReport<'_> {
         })
     }
 
-    fn write_search(&self, search: &Search) -> Result<(), CliError> {
+    fn without_violation(&self, search: &Search) -> Summary {
         let unknown = search.why_unknown(self.hunt.expects_failover());
-        let (verdict, exit) = match &unknown {
-            _ if self.hunt.stop.is_cancelled() => ("unknown", INTERRUPTED),
-            Some(_) => ("unknown", UNKNOWN),
-            None => ("kept", 0),
+        let is_interrupted = self.hunt.stop.is_cancelled();
+        let (word, verdict) = match is_interrupted || unknown.is_some() {
+            true => ("unknown", Verdict::Unknown),
+            false => ("kept", Verdict::Passed),
         };
         let promise = match (self.args.expect, &self.hunt.store) {
             (Expect::Promised, Some(store)) => store.promise.text.clone(),
@@ -292,7 +301,7 @@ impl HuntReport<'_> {
         };
         let played = format_count(search.total(|it| it.played), "schedule", "schedules");
         let mut lines = vec![match &unknown {
-            _ if exit == INTERRUPTED => format!(
+            _ if is_interrupted => format!(
                 "{}: INTERRUPTED after {played} without a violation",
                 self.name()
             ),
@@ -344,10 +353,14 @@ impl HuntReport<'_> {
         );
         lines.extend(self.version_line());
         lines.push(repeat_line(&self.hunt_command()));
-        let mut summary = self.summary(verdict, search);
+        let mut summary = self.summary(word, search);
         summary["unknown"] = json!(unknown);
         let text: Vec<String> = lines.iter().map(|line| clean(line)).collect();
-        report::finish(self.global, exit, [], (&summary, &text.join("\n")))
+        Summary {
+            name: self.case_name(),
+            not_tried: report::no_power_failure(self.hunt.store.as_ref(), self.args.expect),
+            ..Summary::new(verdict, is_interrupted, text.join("\n"), &summary)
+        }
     }
 
     fn write_violation(
@@ -356,7 +369,7 @@ impl HuntReport<'_> {
         found: &Violation,
         file: &Path,
         written: Result<(), CliError>,
-    ) -> Result<(), CliError> {
+    ) -> Summary {
         let (run, again) = (&found.run, self.run_command(file));
         let why = clean(&verdict_reason(&run.outcome.verdict).unwrap_or_default());
         let steps = format_count(found.schedule.steps.len(), "step", "steps");
@@ -412,7 +425,11 @@ impl HuntReport<'_> {
             "again": again,
         });
         let files = [written, page.map(drop)].into_iter().chain(history);
-        report::finish(self.global, BROKEN, files, (&summary, &lines.join("\n")))
+        Summary {
+            name: self.case_name(),
+            errors: files.filter_map(Result::err).collect(),
+            ..Summary::new(Verdict::Failed, false, lines.join("\n"), &summary)
+        }
     }
 
     fn page(&self, found: &Violation, why: &str, replays: &str, again: &str) -> String {

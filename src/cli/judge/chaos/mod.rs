@@ -23,7 +23,9 @@ use crate::cli::judge::sim::search_config;
 use crate::cli::shared::args::{duration, percent};
 use crate::cli::shared::client_command::{ClientCommand, Signals};
 use crate::cli::shared::command_line::CommandLine;
+use crate::cli::shared::ending::{self, Ending, JunitArg};
 use crate::cli::shared::notices::announce_servers;
+use crate::cli::shared::runtime::serve;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::subject_args::SubjectArgs;
 use crate::cli::shared::{CliError, GlobalArgs, out, target, temporary_cluster, up_option};
@@ -125,6 +127,8 @@ pub(crate) struct Chaos {
     /// Write a web page with a drawing of the run: nodes, faults and operations
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     html: Option<PathBuf>,
+    #[command(flatten)]
+    junit: JunitArg,
     /// Test a temporary cluster that starts with these flags of `up`
     ///
     /// The cluster uses free ports, unless the flags include --port.
@@ -208,21 +212,24 @@ impl Chaos {
     }
 }
 
-pub(crate) async fn run(args: &Chaos, global: &GlobalArgs) -> Result<(), CliError> {
-    let result = match args.hunt {
-        true => hunt::run(args, global).await,
-        false => run_chaos(args, global).await,
-    };
-    result.map_err(CliError::before_verdict)
+pub(crate) fn run(args: &Chaos, global: &GlobalArgs) -> Result<(), CliError> {
+    ending::judge("chaos", &args.junit, &[], global, |ending| {
+        let result = match args.hunt {
+            true => serve(Box::pin(hunt::run(args, global, ending))),
+            false => serve(Box::pin(run_chaos(args, global, ending))),
+        };
+        result.map_err(CliError::before_verdict)
+    })
 }
 
-async fn run_chaos(args: &Chaos, global: &GlobalArgs) -> Result<(), CliError> {
+async fn run_chaos(args: &Chaos, global: &GlobalArgs, ending: &Ending<'_>) -> Result<(), CliError> {
     args.check_clients()?;
     let command = ClientCommand::new(&args.command)?;
     out::check_writable(args.history.as_ref())?;
     out::check_writable(args.html.as_ref())?;
     let up = up_option::parse(args.up.as_deref(), &args.subject)?;
     let launch = up.map(|up| up.launch(global)).transpose()?;
+    launch.iter().for_each(|it| ending.hide_secrets_of(it));
     let config = match &launch {
         Some(Launch {
             nodes: Nodes::BuiltIn,
@@ -269,7 +276,8 @@ async fn run_chaos(args: &Chaos, global: &GlobalArgs) -> Result<(), CliError> {
         result: &result,
         recorded,
     };
-    report.write()
+    ending.report(report.write());
+    Ok(())
 }
 
 fn why_not_simulated(subject: Subject) -> Option<&'static str> {

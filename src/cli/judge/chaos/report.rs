@@ -15,9 +15,10 @@ use crate::cli::judge::chaos::demands::{self, Demand};
 use crate::cli::judge::sim::search_config::format_kinds;
 use crate::cli::shared::client_command::exit_code;
 use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
+use crate::cli::shared::ending::{self, Summary};
 use crate::cli::shared::report::{
-    BROKEN, INTERRUPTED, UNKNOWN, broken_promise, explanation_text, repeat_line, to_sentence,
-    verdict_name, verdict_reason, write_facts,
+    broken_promise, explanation_text, repeat_line, to_sentence, verdict_name, verdict_reason,
+    write_facts,
 };
 use crate::cli::shared::{CliError, GlobalArgs, out, report};
 use crate::front::views::chaos::RunPage;
@@ -106,8 +107,8 @@ pub(super) fn announce(global: &GlobalArgs, planned: &PlannedRun, args: &Chaos) 
 }
 
 impl ChaosReport<'_> {
-    /// Writes the files, prints the report, and returns the exit code of the verdict.
-    pub(super) fn write(&self) -> Result<(), CliError> {
+    /// Writes the history and the page.
+    pub(super) fn write(&self) -> Summary {
         let files = [
             self.args
                 .history
@@ -115,13 +116,20 @@ impl ChaosReport<'_> {
                 .map(|file| self.write_history(file)),
             self.args.html.as_ref().map(|file| self.draw(file)),
         ];
-        let report = (&self.summary(), &*self.text());
-        report::finish(
-            self.global,
-            self.exit(),
-            files.into_iter().flatten(),
-            report,
-        )
+        let is_interrupted = self.result.run.final_state.is_interrupted;
+        let verdict = match self.result.is_kept() {
+            // An interrupted run can have broken its promise, too.
+            _ if self.result.is_broken() => ending::Verdict::Failed,
+            true if !is_interrupted => ending::Verdict::Passed,
+            _ => ending::Verdict::Unknown,
+        };
+        let limit = report::no_power_failure(self.planned.store.as_ref(), self.planned.plan.expect);
+        Summary {
+            name: self.planned.store_name(),
+            not_tried: limit.filter(|_| self.planned.has_clients),
+            errors: Vec::from_iter(files.into_iter().flatten().filter_map(Result::err)),
+            ..Summary::new(verdict, is_interrupted, self.text(), &self.summary())
+        }
     }
 
     fn write_history(&self, file: &Path) -> Result<(), CliError> {
@@ -133,16 +141,6 @@ impl ChaosReport<'_> {
             &format!("the operations of all clients are in {file}; to check them again: {check}"),
         );
         Ok(())
-    }
-
-    fn exit(&self) -> u8 {
-        match self.result.is_kept() {
-            // An interrupted run can have broken its promise, too.
-            _ if self.result.is_broken() => BROKEN,
-            _ if self.result.run.final_state.is_interrupted => INTERRUPTED,
-            true => 0,
-            false => UNKNOWN,
-        }
     }
 
     fn verdict(&self) -> &'static str {

@@ -5,7 +5,7 @@ mod page;
 mod report;
 mod watchdog;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::builder::BoolishValueParser;
@@ -16,8 +16,9 @@ use crate::check::history::{Call, Completion, JsonText};
 use crate::check::initial::set_initial;
 use crate::check::read::{self, HistoryFile, ReadOptions};
 use crate::cli::shared::args::duration;
-use crate::cli::shared::report::{BROKEN, UNKNOWN, write_page};
-use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::cli::shared::ending::{self, Ending, JunitArg, Summary, Verdict};
+use crate::cli::shared::report::write_page;
+use crate::cli::shared::{CliError, GlobalArgs, notices};
 use crate::front::views::intervals;
 use report::{CheckReport, Printed};
 use watchdog::Progress;
@@ -74,6 +75,8 @@ pub(crate) struct Check {
     /// Write a page with a drawing of the history, for a browser
     #[arg(long, value_name = "OUT", value_hint = clap::ValueHint::FilePath)]
     html: Option<String>,
+    #[command(flatten)]
+    junit: JunitArg,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -107,29 +110,29 @@ impl Model {
 const UNUSABLE: u8 = 2;
 
 pub(crate) fn run(args: &Check, global: &GlobalArgs) -> Result<(), CliError> {
+    let inputs = Vec::from_iter(args.files.iter().map(PathBuf::from));
+    ending::judge("check", &args.junit, &inputs, global, |ending| {
+        check_all(args, global, ending)
+    })
+}
+
+fn check_all(args: &Check, global: &GlobalArgs, ending: &Ending) -> Result<(), CliError> {
     if args.html.is_some() && args.files.len() > 1 {
         return Err(
             CliError::usage("--html draws one history, but several are given")
                 .hint("draw one after the other: cluster check FILE --html OUT"),
         );
     }
-    let mut exits = Vec::new();
     for file in &args.files {
         match input::read(file).and_then(|bytes| judge_in_time(args, global, file, bytes)) {
-            Ok(printed) => exits.push(print(args, global, file, printed)?),
-            Err(why) => {
+            Ok(printed) => ending.report(summary(args, global, file, printed)),
+            Err(why) => ending.fail(
                 CliError::usage(format!("{file}: {why}"))
-                    .hint("see what a history looks like: cluster check --help")
-                    .print(global.json);
-                exits.push(UNUSABLE);
-            }
+                    .hint("see what a history looks like: cluster check --help"),
+            ),
         }
     }
-    let worst = [UNUSABLE, BROKEN, UNKNOWN];
-    match worst.into_iter().find(|exit| exits.contains(exit)) {
-        Some(exit) => Err(CliError::silent(exit)),
-        None => Ok(()),
-    }
+    Ok(())
 }
 
 fn judge_in_time(
@@ -224,32 +227,27 @@ fn judge(
     }
 }
 
-fn print(args: &Check, global: &GlobalArgs, file: &str, report: Printed) -> Result<u8, CliError> {
+fn summary(args: &Check, global: &GlobalArgs, file: &str, report: Printed) -> Summary {
     for warning in &report.warnings {
-        out::warn(&clean(&format!("warning: {file}: {warning}")));
+        notices::warn(&clean(&format!("warning: {file}: {warning}")));
     }
-    // The file comes first: it is written even if the reader closes stdout.
     let drawn = match (&args.html, &report.page) {
         (Some(path), Some(page)) => write_page(Path::new(path), page, global),
         (Some(_), None) => {
-            out::warn(
+            notices::warn(
                 "warning: there was no time to draw the page; to allow more time: --budget 10m",
             );
             Ok(())
         }
         (None, _) => Ok(()),
     };
-    CliError::ignore_broken_pipe(if global.json {
-        out::print_json(&report.json)
-    } else {
-        out::print(&report.text)
-    })?;
-    drawn.map_err(|error| error.with_exit(UNUSABLE))?;
-    Ok(match report.holds {
-        Some(true) => 0,
-        Some(false) => BROKEN,
-        None => UNKNOWN,
-    })
+    let summary = Summary::new(Verdict::of(report.holds), false, report.text, &report.json);
+    Summary {
+        name: file.to_owned(),
+        exit: drawn.as_ref().map_or(UNUSABLE, |()| summary.exit),
+        errors: Vec::from_iter(drawn.err()),
+        ..summary
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]

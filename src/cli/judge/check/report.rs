@@ -4,7 +4,6 @@ use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
-use serde_json::value::{RawValue, to_raw_value};
 
 use super::{Check, PropertyName};
 use crate::base::text::{clean, format_count};
@@ -23,7 +22,7 @@ use crate::front::views::intervals;
 pub(super) struct Printed {
     pub(super) holds: Option<bool>,
     pub(super) text: String,
-    pub(super) json: Box<RawValue>,
+    pub(super) json: serde_json::Value,
     pub(super) warnings: Vec<String>,
     pub(super) page: Option<String>,
 }
@@ -274,7 +273,7 @@ impl<'a> CheckReport<'a> {
         Printed {
             holds: self.holds,
             text: self.text(),
-            json: to_raw_value(&self.summary()).expect("a summary has only texts and numbers"),
+            json: serde_json::json!(self.summary()),
             warnings: self.file.warnings.clone(),
             page: None,
         }

@@ -4,11 +4,10 @@ mod report;
 mod text;
 
 use std::ffi::OsString;
-use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use clap::builder::NonEmptyStringValueParser;
-use clap::{Args, ValueEnum, ValueHint};
+use clap::{Args, ValueEnum};
 use futures_util::FutureExt;
 
 use crate::base::text::format_count;
@@ -16,8 +15,10 @@ use crate::cli::judge::crashtest::report::Report;
 use crate::cli::shared::args::duration;
 use crate::cli::shared::client_command::{ClientCommand, client_of_all};
 use crate::cli::shared::command_line::{CommandLine, format_duration};
+use crate::cli::shared::ending::{self, Ending, JunitArg};
 use crate::cli::shared::progress::ProgressLine;
 use crate::cli::shared::report::INTERRUPTED;
+use crate::cli::shared::runtime::serve;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::subject_list::SubjectList;
 use crate::cli::shared::{CliError, GlobalArgs, out, up_option};
@@ -116,24 +117,29 @@ pub(crate) struct Crashtest {
     /// With --settle or --stop-when-idle, the default is 4 for each core.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=64))]
     jobs: Option<u8>,
-    /// Also write the results as JUnit XML
-    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
-    junit: Option<PathBuf>,
+    #[command(flatten)]
+    junit: JunitArg,
     /// The migration, script or worker, with its arguments
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<OsString>,
 }
 
-pub(crate) async fn run(args: &Crashtest, global: &GlobalArgs) -> Result<(), CliError> {
-    crashtest(args, global)
-        .await
-        .map_err(CliError::before_verdict)
+pub(crate) fn run(args: &Crashtest, global: &GlobalArgs) -> Result<(), CliError> {
+    ending::judge("crashtest", &args.junit, &[], global, |ending| {
+        serve(Box::pin(crashtest(args, global, ending))).map_err(CliError::before_verdict)
+    })
 }
 
-async fn crashtest(args: &Crashtest, global: &GlobalArgs) -> Result<(), CliError> {
+async fn crashtest(
+    args: &Crashtest,
+    global: &GlobalArgs,
+    ending: &Ending<'_>,
+) -> Result<(), CliError> {
     let subjects = args.subjects(global)?;
     ClientCommand::new(&args.command)?;
-    out::check_writable(args.junit.as_ref())?;
+    subjects
+        .iter()
+        .for_each(|it| ending.hide_secrets_of(&it.launch));
     let setup = args.setup(&subjects);
     let mut pool = ServerPool::new(&setup, ShutdownSignal::new()?.into_token())?;
     let (progress, began) = (ProgressLine::new(global), Instant::now());
@@ -153,14 +159,15 @@ async fn crashtest(args: &Crashtest, global: &GlobalArgs) -> Result<(), CliError
     };
     pool.stop().await;
     let (result, baseline) = played?;
-    Report {
+    let report = Report {
         args,
         setup: &setup,
         baseline: &baseline,
         result,
         took: began.elapsed(),
-    }
-    .finish(global)
+    };
+    ending.report(report.summary());
+    Ok(())
 }
 
 fn announce(baseline: &Baseline, jobs: usize, global: &GlobalArgs) {

@@ -8,9 +8,9 @@ use serde::Serialize;
 use crate::base::shell;
 use crate::base::text::join;
 use crate::cli::judge::crashtest::Crashtest;
-use crate::cli::shared::report::{self, BROKEN, INTERRUPTED, UNKNOWN, repeat_line};
-use crate::cli::shared::{CliError, GlobalArgs, out};
-use crate::front::views::junit::{self, TestCase};
+use crate::cli::shared::ending::{self, outcome_of};
+use crate::cli::shared::report::repeat_line;
+use crate::front::views::junit::TestCase;
 use crate::model::wire::triggers::ClientRequest;
 use crate::trials::crashtest::Setup;
 use crate::trials::crashtest::baseline::Baseline;
@@ -72,19 +72,8 @@ pub(super) struct Summary<'a> {
 }
 
 impl Report<'_> {
-    pub(super) fn finish(self, global: &GlobalArgs) -> Result<(), CliError> {
+    pub(super) fn summary(&self) -> ending::Summary {
         let (result, groups) = (&self.result, self.result.groups());
-        let written = self
-            .args
-            .junit
-            .as_ref()
-            .map(|file| out::write(file, &self.junit()));
-        let exit = match result.verdict() {
-            Verdict::Passed => 0,
-            Verdict::Failed => BROKEN,
-            Verdict::Unknown if result.is_interrupted => INTERRUPTED,
-            Verdict::Unknown => UNKNOWN,
-        };
         let summary = Summary {
             verdict: result.verdict(),
             interrupted: result.is_interrupted,
@@ -112,7 +101,11 @@ impl Report<'_> {
                 .collect(),
             hints: self.hints(),
         };
-        report::finish(global, exit, written, (&summary, &self.text(&summary)))
+        let text = self.text(&summary);
+        ending::Summary {
+            cases: self.cases(),
+            ..ending::Summary::new(result.verdict(), result.is_interrupted, text, &summary)
+        }
     }
 
     fn fault(&self, point: Point) -> String {
@@ -120,15 +113,8 @@ impl Report<'_> {
             Fault::Crash => "the command was killed",
             Fault::Overlap => "a second copy ran",
         };
-        let request = self.baseline.trace.steps[point.request - 1]
-            .logged
-            .request
-            .to_string();
-        format!(
-            "{what} after request {}, {}",
-            point.request,
-            self.setup.mask(&request)
-        )
+        let request = &self.baseline.trace.steps[point.request - 1].logged.request;
+        format!("{what} after request {}, {request}", point.request)
     }
 
     fn point(&self, point: Point, outcome: &Outcome, took: Duration) -> PointSummary {
@@ -231,7 +217,7 @@ impl Report<'_> {
             .collect()
     }
 
-    fn junit(&self) -> String {
+    fn cases(&self) -> Vec<TestCase> {
         let case = |(point, (outcome, took)): (&Point, &(Outcome, Duration))| {
             let mut details = match outcome {
                 Outcome::Found(story, finding) => {
@@ -239,15 +225,13 @@ impl Report<'_> {
                 }
                 Outcome::Passed(_) | Outcome::Unknown(_) => Vec::new(),
             };
-            details.push(repeat_line(&self.args.repeat_command(self.setup, *point)));
+            if outcome.verdict() != Verdict::Passed {
+                details.push(repeat_line(&self.args.repeat_command(self.setup, *point)));
+            }
             TestCase {
                 name: format!("{point} {}", self.fault(*point)),
                 took: *took,
-                outcome: match outcome.verdict() {
-                    Verdict::Passed => junit::Outcome::Passed,
-                    Verdict::Failed => junit::Outcome::Failure,
-                    Verdict::Unknown => junit::Outcome::Error,
-                },
+                outcome: outcome_of(outcome.verdict()),
                 message: self.point(*point, outcome, *took).what,
                 details: details.join("\n"),
             }
@@ -265,7 +249,7 @@ impl Report<'_> {
             .points
             .iter()
             .map(case)
-            .chain(doubts.map(TestCase::of_all_points));
-        junit::document("cluster crashtest", &Vec::from_iter(cases))
+            .chain(doubts.map(|it| TestCase::error("all points", it)));
+        cases.collect()
     }
 }

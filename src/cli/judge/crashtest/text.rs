@@ -100,10 +100,13 @@ impl Report<'_> {
         } else {
             ""
         };
-        format!(
-            "{what} of {} ({facts}){interrupted}",
-            format_count(result.planned, "point", "points")
-        )
+        let points = |count| format_count(count, "point", "points");
+        let untried = match result.planned - result.points.len() {
+            0 => String::new(),
+            count => format!("; {} not tried", points(count)),
+        };
+        let tried = points(result.points.len());
+        format!("{what} of {tried} ({facts}){untried}{interrupted}")
     }
 
     fn unknown_lines(&self) -> Vec<String> {

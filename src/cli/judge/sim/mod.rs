@@ -19,6 +19,7 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 use crate::cli::judge::sim::report::SearchReport;
 use crate::cli::judge::sim::search_config::SearchConfig;
 use crate::cli::shared::args::duration;
+use crate::cli::shared::ending::{self, JunitArg, Summary};
 use crate::cli::shared::mode_args::ModeFlags;
 use crate::cli::shared::{CliError, GlobalArgs};
 use crate::model::plan::{Expect, Plan};
@@ -105,10 +106,19 @@ pub(crate) struct Sim {
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     keep: Option<PathBuf>,
     #[command(flatten)]
+    junit: JunitArg,
+    #[command(flatten)]
     exhaustive: model_check::ModelCheckArgs,
 }
 
 pub(crate) fn run(args: &Sim, global: &GlobalArgs) -> Result<(), CliError> {
+    let inputs = Vec::from_iter(args.replay.iter().chain(&args.resume).cloned());
+    ending::judge("sim", &args.junit, &inputs, global, |ending| {
+        simulate(args, global).map(|summary| ending.report(summary))
+    })
+}
+
+fn simulate(args: &Sim, global: &GlobalArgs) -> Result<Summary, CliError> {
     if args.exhaustive.is_enabled() {
         return model_check::run(args, global);
     }
@@ -134,17 +144,10 @@ fn run_one(
     global: &GlobalArgs,
     plan: &Arc<Plan>,
     config: Option<&SearchConfig>,
-) -> Result<(), CliError> {
+) -> Result<Summary, CliError> {
     let is_closed = Arc::new(AtomicBool::new(false));
     let sink = args.trace.then(|| trace_printer(is_closed.clone()));
     let outcome = crate::sim::run(plan, sink);
-    if args.trace {
-        // The trace is the whole output.
-        return match outcome.violation.is_some() && !is_closed.load(Ordering::Relaxed) {
-            true => Err(CliError::silent(1)),
-            false => Ok(()),
-        };
-    }
     let mut tally = Tally::from(plan.seed);
     tally.add(plan, &outcome);
     let report = SearchReport {
@@ -154,7 +157,11 @@ fn run_one(
         tally: &tally,
         is_complete: true,
     };
-    report.print_one(plan)
+    if args.trace {
+        let is_broken = outcome.violation.is_some() && !is_closed.load(Ordering::Relaxed);
+        return Ok(report.after_trace(plan, is_broken));
+    }
+    report.write(Some(plan))
 }
 
 /// Returns a function that prints each event. It sets `is_closed` when the reader closes stdout, which is no failure.
@@ -180,7 +187,7 @@ fn stop_flag() -> Result<Arc<AtomicBool>, CliError> {
 }
 
 /// Runs a search over many seeds. The report sums them up, and shows the first failing run.
-fn run_many(args: &Sim, global: &GlobalArgs, config: &SearchConfig) -> Result<(), CliError> {
+fn run_many(args: &Sim, global: &GlobalArgs, config: &SearchConfig) -> Result<Summary, CliError> {
     let stop = stop_flag()?;
     let seeds = args.seeds.0.clone();
     let mut tally = match &args.resume {
@@ -228,8 +235,14 @@ fn run_many(args: &Sim, global: &GlobalArgs, config: &SearchConfig) -> Result<()
         is_complete: tally.next >= seeds.end || is_found,
     };
     // The report is printed even if the progress could not be saved.
-    let printed = report.print_many();
-    saved.and(printed)
+    Ok(with_error(report.write(None)?, saved.err()))
+}
+
+/// Unlike the other judges, `sim` exits with the code of an error, whatever its verdict is.
+fn with_error(mut summary: Summary, error: Option<CliError>) -> Summary {
+    summary.exit = error.as_ref().map_or(summary.exit, CliError::exit);
+    summary.errors.extend(error);
+    summary
 }
 
 /// Formats the progress of a search. `at_start` has the number of seeds and the virtual time of earlier, resumed

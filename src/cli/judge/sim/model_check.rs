@@ -10,9 +10,10 @@ use serde::Serialize;
 use crate::base::text::{format_count, format_number};
 use crate::cli::judge::sim::{Progress, Sim, stop_flag};
 use crate::cli::shared::command_line::{CommandLine, name_of};
+use crate::cli::shared::ending::{Summary, Verdict};
 use crate::cli::shared::mode_args::ModeFlags;
-use crate::cli::shared::report::{BROKEN, INTERRUPTED, repeat_line_with_version};
-use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::cli::shared::report::{BROKEN, repeat_line_with_version};
+use crate::cli::shared::{CliError, GlobalArgs};
 use crate::sim::model_check::{Bounds, Explored, Invariant, SearchEnd, explore};
 
 const DEFAULT_NODES: u8 = 3;
@@ -63,7 +64,7 @@ impl ModelCheckArgs {
     }
 }
 
-pub(super) fn run(args: &Sim, global: &GlobalArgs) -> Result<(), CliError> {
+pub(super) fn run(args: &Sim, global: &GlobalArgs) -> Result<Summary, CliError> {
     let bounds = bounds(args)?;
     let stop = stop_flag()?;
     let mut progress = Progress::new(global);
@@ -89,15 +90,23 @@ pub(super) fn run(args: &Sim, global: &GlobalArgs) -> Result<(), CliError> {
         bounds: &bounds,
         found: &found,
     };
-    match global.json {
-        true => out::print_report(&report.summary())?,
-        false => report.print()?,
-    }
-    match found.end {
-        SearchEnd::Exhausted | SearchEnd::Depth => Ok(()),
-        SearchEnd::Violated | SearchEnd::Full => Err(CliError::silent(BROKEN)),
-        SearchEnd::Stopped => Err(CliError::silent(INTERRUPTED)),
-    }
+    let verdict = match found.end {
+        SearchEnd::Exhausted | SearchEnd::Depth => Verdict::Passed,
+        SearchEnd::Violated => Verdict::Failed,
+        SearchEnd::Full | SearchEnd::Stopped => Verdict::Unknown,
+    };
+    let is_interrupted = matches!(found.end, SearchEnd::Stopped);
+    let mut lines = Vec::new();
+    report.describe(&mut lines);
+    let summary = Summary::new(verdict, is_interrupted, lines.join("\n"), &report.summary());
+    Ok(Summary {
+        name: "exhaustive search".to_owned(),
+        exit: match found.end {
+            SearchEnd::Full => BROKEN,
+            _ => summary.exit,
+        },
+        ..summary
+    })
 }
 
 fn bounds(args: &Sim) -> Result<Bounds, CliError> {
@@ -258,16 +267,16 @@ impl ModelCheckReport<'_> {
         command.to_string()
     }
 
-    fn print(&self) -> Result<(), CliError> {
+    fn describe(&self, lines: &mut Vec<String>) {
         let (bounds, found) = (self.bounds, self.found);
-        out::print(&format!(
+        lines.push(format!(
             "{}, {} nodes, exhaustive search: {}",
             bounds.mode,
             bounds.nodes,
             self.verdict()
-        ))?;
-        out::print(&format!("  {}", self.allowed()))?;
-        out::print(&format!(
+        ));
+        lines.push(format!("  {}", self.allowed()));
+        lines.push(format!(
             "  {} states{}; {} different ones if messages on the way are ignored; {} transitions",
             format_number(found.states),
             match found.represented == found.states {
@@ -279,8 +288,8 @@ impl ModelCheckReport<'_> {
             },
             format_number(found.configurations),
             format_number(found.transitions)
-        ))?;
-        out::print(&format!(
+        ));
+        lines.push(format!(
             "  the deepest is {} steps away{}; the highest term is {}",
             found.depth,
             match found.end {
@@ -289,28 +298,28 @@ impl ModelCheckReport<'_> {
                 _ => "",
             },
             found.term
-        ))?;
-        self.print_outcome()
+        ));
+        self.describe_outcome(lines)
     }
 
-    fn print_outcome(&self) -> Result<(), CliError> {
+    fn describe_outcome(&self, lines: &mut Vec<String>) {
         let names = self.names().join(", ");
         let Some(violation) = &self.found.violation else {
             return match self.found.end.is_whole() {
-                true => out::print(&format!("  no state breaks {names}")),
-                false => out::print(&format!("  no state that was looked at breaks {names}")),
+                true => lines.push(format!("  no state breaks {names}")),
+                false => lines.push(format!("  no state that was looked at breaks {names}")),
             };
         };
-        out::print(&format!(
+        lines.push(format!(
             "\nUNSAFE: {}\n  {}\n  no shorter path leads to a violation than these {} steps:",
             violation.invariant,
             violation.why,
             violation.steps.len()
-        ))?;
+        ));
         for (at, step) in (1..).zip(&violation.steps) {
-            out::print(&format!("    {at:>2}. {step}"))?;
+            lines.push(format!("    {at:>2}. {step}"));
         }
-        out::print(&repeat_line_with_version(&self.command()))
+        lines.push(repeat_line_with_version(&self.command()))
     }
 
     fn summary(&self) -> ModelCheckSummary<'_> {

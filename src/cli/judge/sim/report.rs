@@ -2,18 +2,19 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::Serialize;
 
 use crate::base::text::{format_count, format_number};
 use crate::cli::judge::sim::inspected_run::InspectedRun;
 use crate::cli::judge::sim::search_config::SearchConfig;
-use crate::cli::judge::sim::{Sim, resume, stop_flag};
+use crate::cli::judge::sim::{Sim, resume, stop_flag, with_error};
 use crate::cli::shared::command_line::CommandLine;
-use crate::cli::shared::report::{
-    BROKEN, INTERRUPTED, UNKNOWN, repeat_line_with_version, run_name,
-};
+use crate::cli::shared::ending::{Summary, Verdict, outcome_of};
+use crate::cli::shared::report::{BROKEN, repeat_line_with_version, run_name};
 use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::front::views::junit::TestCase;
 use crate::model::plan::Plan;
 use crate::sim::{Coverage, SeedViolation, Tally, generate_plan, words};
 
@@ -47,66 +48,63 @@ pub(super) struct SearchReport<'a> {
 }
 
 impl SearchReport<'_> {
-    pub(super) fn print_one(&self, plan: &Arc<Plan>) -> Result<(), CliError> {
-        if !self.global.json {
-            out::print(&format!(
-                "{}: {}",
-                run_name(&plan.mode, plan.nodes, plan.seed, false),
-                self.verdict()
-            ))?;
-            out::print(&format!("  {}", words::drawn(plan)))?;
-        }
-        self.print_all(Some(plan))
-    }
-
-    pub(super) fn print_many(&self) -> Result<(), CliError> {
-        if !self.global.json {
-            let tally = self.tally;
-            let seconds = tally.virtual_time as f64 / 1e6;
-            let time = humantime::format_duration(std::time::Duration::from_secs(seconds as u64));
-            let flags = self.config.map_or("", |config| &config.flags);
-            out::print(&format!(
-                "{}, {time} of virtual time: {}\n  {flags}",
-                format_count(tally.seeds, "seed", "seeds"),
-                self.verdict()
-            ))?;
-        }
-        self.print_all(None)
-    }
-
-    fn print_all(&self, plan: Option<&Arc<Plan>>) -> Result<(), CliError> {
+    /// Writes the files of a search, or of the single run of `plan`.
+    pub(super) fn write(&self, plan: Option<&Arc<Plan>>) -> Result<Summary, CliError> {
         let first = self.tally.violations.first();
         let inspected = self.inspected_run(first, plan)?;
-        // Files come first: they are written even if the reader closes stdout. A file that cannot be written does not
-        // suppress the report.
-        let written = inspected
-            .as_ref()
-            .map_or(Ok(()), |run| self.write_files(first, run));
-        let printed = match self.global.json {
-            true => out::print_report(&self.summary(inspected.as_ref())),
-            false => self.print(inspected.as_ref()),
-        };
-        CliError::ignore_broken_pipe(printed)?;
-        written?;
-        self.exit()
+        let written = inspected.as_ref().map(|run| self.write_files(first, run));
+        let mut lines = vec![self.headline(plan)];
+        self.describe(inspected.as_ref(), &mut lines);
+        let json = self.summary(inspected.as_ref());
+        let mut summary = Summary::new(self.result(), !self.is_complete, lines.join("\n"), &json);
+        summary.name = "random faults".to_owned();
+        if let Some(why) = self.why_inconclusive().filter(|_| self.is_kept()) {
+            let error = CliError::new("too-little", why);
+            let hint = "so the good result proves nothing; to see what happened: --stats";
+            summary.errors.push(if self.global.json {
+                error
+            } else {
+                error.hint(hint)
+            });
+            summary.exit = BROKEN;
+        }
+        Ok(with_error(summary, written.and_then(Result::err)))
     }
 
-    fn exit(&self) -> Result<(), CliError> {
-        if !self.tally.violations.is_empty() {
-            return Err(CliError::silent(BROKEN));
+    /// The trace is the whole output, and only a violation changes its exit code.
+    pub(super) fn after_trace(&self, plan: &Arc<Plan>, is_broken: bool) -> Summary {
+        let mut case = TestCase::error("random faults", self.headline(Some(plan)));
+        case.outcome = outcome_of(self.result());
+        Summary {
+            exit: if is_broken { BROKEN } else { 0 },
+            cases: vec![case],
+            ..Summary::new(self.result(), false, String::new(), &self.summary(None))
         }
-        if !self.is_complete {
-            return Err(CliError::silent(INTERRUPTED));
+    }
+
+    fn is_kept(&self) -> bool {
+        self.tally.violations.is_empty() && self.is_complete && self.tally.stats.undecided == 0
+    }
+
+    fn result(&self) -> Verdict {
+        match self.is_kept() && self.why_inconclusive().is_none() {
+            true => Verdict::Passed,
+            false if self.tally.violations.is_empty() => Verdict::Unknown,
+            false => Verdict::Failed,
         }
-        if self.tally.stats.undecided > 0 {
-            return Err(CliError::silent(UNKNOWN));
+    }
+
+    fn headline(&self, plan: Option<&Arc<Plan>>) -> String {
+        let (tally, verdict) = (self.tally, self.verdict());
+        if let Some(plan) = plan {
+            let name = run_name(&plan.mode, plan.nodes, plan.seed, false);
+            return format!("{name}: {verdict}\n  {}", words::drawn(plan));
         }
-        match self.why_inconclusive() {
-            Some(why) if self.global.json => Err(CliError::new("too-little", why)),
-            Some(why) => Err(CliError::new("too-little", why)
-                .hint("so the good result proves nothing; to see what happened: --stats")),
-            None => Ok(()),
-        }
+        let time = Duration::from_secs(tally.virtual_time / 1_000_000);
+        let time = humantime::format_duration(time);
+        let flags = self.config.map_or("", |config| &config.flags);
+        let seeds = format_count(tally.seeds, "seed", "seeds");
+        format!("{seeds}, {time} of virtual time: {verdict}\n  {flags}")
     }
 
     fn verdict(&self) -> String {
@@ -184,9 +182,9 @@ impl SearchReport<'_> {
         }
     }
 
-    fn print(&self, run: Option<&InspectedRun>) -> Result<(), CliError> {
+    fn describe(&self, run: Option<&InspectedRun>, lines: &mut Vec<String>) {
         let stats = &self.tally.stats;
-        out::print(&format!(
+        lines.push(format!(
             "  {}; {} of {} were acknowledged writes, {} without a known outcome; {}, {}",
             format_count(stats.events, "event", "events"),
             format_number(stats.acknowledged),
@@ -198,117 +196,111 @@ impl SearchReport<'_> {
                 "changes of leader"
             ),
             format_count(stats.snapshots, "snapshot", "snapshots")
-        ))?;
+        ));
         if stats.undecided > 0 {
-            out::print(&format!(
+            lines.push(format!(
                 "  {} not decided: the clients' operations are too many to check, so the promise may be kept or broken",
                 format_count(stats.undecided, "run is", "runs are")
-            ))?;
+            ));
         }
         if self.global.verbose && self.tally.seeds > 1 {
             let (acknowledged, changes, kinds) = self.tally.median();
-            out::print(&format!(
+            lines.push(format!(
                 "  medians over all seeds: {acknowledged} acknowledged writes, \
                 {changes} changes of leader, {kinds} kinds of faults that took effect"
-            ))?;
+            ));
         }
         if self.args.stats {
-            self.print_stats()?;
+            self.describe_stats(lines);
         }
-        self.print_violations(run)
+        self.describe_violations(run, lines)
     }
 
-    fn print_stats(&self) -> Result<(), CliError> {
+    fn describe_stats(&self, lines: &mut Vec<String>) {
         let stats = &self.tally.stats;
         for coverage in Coverage::ALL {
-            out::print(&format!(
+            lines.push(format!(
                 "  {:>12}  {}",
                 format_number(stats.count(*coverage)),
                 coverage.text()
-            ))?;
+            ));
         }
         for (kind, count) in stats.all_messages() {
-            out::print(&format!(
+            lines.push(format!(
                 "  {:>12}  {} messages",
                 format_number(count),
                 words::kind(kind)
-            ))?;
+            ));
         }
         if let Some(config) = self.config {
             for coverage in self.tally.missing_coverage(&config.options) {
-                out::print(&format!(
+                lines.push(format!(
                     "  never happened, although these faults can cause it: {}",
                     coverage.text()
-                ))?;
+                ));
             }
         }
-        Ok(())
     }
 
-    fn print_violations(&self, run: Option<&InspectedRun>) -> Result<(), CliError> {
+    fn describe_violations(&self, run: Option<&InspectedRun>, lines: &mut Vec<String>) {
         let all = &self.tally.violations;
         let Some(first) = all.first() else {
-            return self.print_unbroken(run);
+            return self.describe_unbroken(run, lines);
         };
         let what = verdict_of(first).to_uppercase();
-        out::print(&format!(
+        lines.push(format!(
             "\n{what}: {} (seed {}, after {:.3} s)",
             first.invariant,
             first.seed,
             first.at as f64 / 1e6
-        ))?;
-        out::print(&format!("  {}", first.what))?;
+        ));
+        lines.push(format!("  {}", first.what));
         if let Some(run) = run {
             let first = match all.len() {
                 2.. if self.needs_inspected_run() => "the first of those that fail, ",
                 _ => "",
             };
-            out::print(&format!(
+            lines.push(format!(
                 "  {first}shrunk to {} of {} events, on {} nodes:",
                 run.events(),
                 format_number(run.original_events as u64),
                 run.plan.nodes
-            ))?;
-            self.print_story(run)?;
+            ));
+            self.describe_story(run, lines);
         }
-        out::print(&repeat_line_with_version(&self.command(first.seed)))?;
+        lines.push(repeat_line_with_version(&self.command(first.seed)));
         if all.len() > 1 {
-            out::print(&format!(
-                "\n{} seeds fail:",
-                format_number(all.len() as u64)
-            ))?;
+            lines.push(format!("\n{} seeds fail:", format_number(all.len() as u64)));
         }
         for violation in all.iter().skip(1).take(MAX_LISTED) {
-            out::print(&format!(
+            lines.push(format!(
                 "  seed {}: {}: {}",
                 violation.seed, violation.invariant, violation.what
-            ))?;
+            ));
         }
         match all.len().saturating_sub(MAX_LISTED + 1) {
-            0 => Ok(()),
-            more => out::print(&format!("  … and {more} more")),
+            0 => {}
+            more => lines.push(format!("  … and {more} more")),
         }
     }
 
-    /// Prints the run in sentences, or the lines of its trace.
-    fn print_story(&self, run: &InspectedRun) -> Result<(), CliError> {
-        let lines = match self.args.explain {
+    /// Adds the run in sentences, or the lines of its trace.
+    fn describe_story(&self, run: &InspectedRun, lines: &mut Vec<String>) {
+        let story = match self.args.explain {
             true => run.timed_sentences(),
             false => run.lines(),
         };
-        lines
-            .iter()
-            .try_for_each(|line| out::print(&format!("    {line}")))
+        lines.extend(story.iter().map(|line| format!("    {line}")));
     }
 
-    fn print_unbroken(&self, run: Option<&InspectedRun>) -> Result<(), CliError> {
+    fn describe_unbroken(&self, run: Option<&InspectedRun>, lines: &mut Vec<String>) {
         match run {
-            Some(run) if self.args.explain => self.print_story(run),
-            None if self.needs_inspected_run() => out::print(&format!(
+            Some(run) if self.args.explain => self.describe_story(run, lines),
+            None if self.needs_inspected_run() => lines.push(format!(
                 "  no run failed, so there is none to explain or to draw; to see a single run: {}",
                 self.command(self.config.map_or(0, |config| config.first))
             )),
-            _ => Ok(()),
+            _ => {}
         }
     }
 

@@ -21,9 +21,11 @@ use crate::trials::sweep;
 use crate::cli::shared::args::{duration, one_of};
 use crate::cli::shared::client_command::ClientCommand;
 use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
+use crate::cli::shared::ending::{self, Ending, JunitArg};
 use crate::cli::shared::notices::announce_servers;
 use crate::cli::shared::progress::ProgressLine;
 use crate::cli::shared::report::INTERRUPTED;
+use crate::cli::shared::runtime::serve;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::subject_args::SubjectArgs;
 use crate::cli::shared::{CliError, GlobalArgs, out, up_option};
@@ -123,9 +125,8 @@ pub(crate) struct Sweep {
     /// --jobs 1 if your command writes files into this directory.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=64))]
     jobs: Option<u8>,
-    /// Also write the results as JUnit XML
-    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
-    junit: Option<PathBuf>,
+    #[command(flatten)]
+    junit: JunitArg,
     /// Directory for the web pages that show the failures [default: the temporary directory]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pages: Option<PathBuf>,
@@ -134,17 +135,19 @@ pub(crate) struct Sweep {
     command: Vec<OsString>,
 }
 
-pub(crate) async fn run(args: &Sweep, global: &GlobalArgs) -> Result<(), CliError> {
-    sweep(args, global).await.map_err(CliError::before_verdict)
+pub(crate) fn run(args: &Sweep, global: &GlobalArgs) -> Result<(), CliError> {
+    ending::judge("sweep", &args.junit, &[], global, |ending| {
+        serve(Box::pin(sweep(args, global, ending))).map_err(CliError::before_verdict)
+    })
 }
 
-async fn sweep(args: &Sweep, global: &GlobalArgs) -> Result<(), CliError> {
+async fn sweep(args: &Sweep, global: &GlobalArgs, ending: &Ending<'_>) -> Result<(), CliError> {
     let command = ClientCommand::new(&args.command)?.expect("clap requires a command");
     let before = args.before.iter().flat_map(|line| ["/bin/sh", "-c", line]);
     let before: Vec<OsString> = before.map(OsString::from).collect();
     let before = ClientCommand::new(&before)?;
-    out::check_writable(args.junit.as_ref())?;
     let launch = &args.launch(global)?;
+    ending.hide_secrets_of(launch);
     announce_servers(
         launch,
         "the sweep repeats the writes of the command there many times",
@@ -200,7 +203,8 @@ async fn sweep(args: &Sweep, global: &GlobalArgs) -> Result<(), CliError> {
         result,
         took: began.elapsed(),
     };
-    report.finish(global)
+    ending.report(report.summary());
+    Ok(())
 }
 
 fn announce(baseline: &Baseline, selection: &Selection, schedule: &Schedule, global: &GlobalArgs) {

@@ -5,8 +5,9 @@ use std::time::{Duration, UNIX_EPOCH};
 use serde::Serialize;
 
 use crate::cli::judge::sweep::Sweep;
-use crate::cli::shared::report::{self, BROKEN, INTERRUPTED, MAX_LISTED, UNKNOWN, repeat_line};
-use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::cli::shared::ending::{self, outcome_of};
+use crate::cli::shared::out;
+use crate::cli::shared::report::{MAX_LISTED, repeat_line};
 use crate::front::views::chaos::RunPage;
 use crate::front::views::junit::{self, TestCase};
 use crate::front::views::page::Tone;
@@ -118,9 +119,9 @@ impl Report<'_> {
         }
     }
 
-    pub(super) fn finish(self, global: &GlobalArgs) -> Result<(), CliError> {
+    pub(super) fn summary(&self) -> ending::Summary {
         let requests = &self.baseline.run.requests;
-        let mut written = Vec::new();
+        let mut errors = Vec::new();
         let mut failures = Vec::new();
         for Group { first, points, .. } in &self.result.failures {
             let name = format!("sweep-{}", first.point).replace(':', "-");
@@ -138,23 +139,11 @@ impl Report<'_> {
                 error: first.run.error.line.clone(),
                 points: points.iter().map(Point::to_string).collect(),
                 output: first.run.error.excerpt.clone(),
-                page: page.and_then(|page| page.map_err(|error| written.push(Err(error))).ok()),
+                page: page.and_then(|page| page.map_err(|error| errors.push(error)).ok()),
                 repeat: self.args.repeat_command(self.launch, first.point),
             });
         }
-        written.extend(
-            self.args
-                .junit
-                .as_ref()
-                .map(|file| out::write(file, &self.junit())),
-        );
         let verdict = self.result.verdict();
-        let exit = match verdict {
-            Verdict::Passed => 0,
-            Verdict::Failed => BROKEN,
-            Verdict::Unknown if self.result.is_interrupted() => INTERRUPTED,
-            Verdict::Unknown => UNKNOWN,
-        };
         // Points that may give up are no failures. Their entry is the last one.
         let gave_up = self.result.count_kind(FailureKind::GaveUp);
         let failed = failures.len() - usize::from(self.result.allows_giving_up && gave_up > 0);
@@ -174,7 +163,11 @@ impl Report<'_> {
             failures: &failures[..failed],
             warnings: Vec::from_iter(self.result.warnings.values().map(|it| self.warning(it))),
         };
-        report::finish(global, exit, written, (&summary, &self.text(&failures)))
+        ending::Summary {
+            cases: self.cases(),
+            errors,
+            ..ending::Summary::new(verdict, summary.interrupted, self.text(&failures), &summary)
+        }
     }
 
     /// Returns a page that opens at the fault.
@@ -202,25 +195,25 @@ impl Report<'_> {
         Some(page.saved_at(faulted.run.recording.clone()?, Some(0)))
     }
 
-    fn junit(&self) -> String {
-        let case = |(point, report): (&Point, &PointResult)| TestCase {
-            name: format!("{point} {}", point.planned(&self.baseline.run.requests)),
-            took: report.took,
-            outcome: match report.verdict {
-                Verdict::Passed if report.failure.is_some() => junit::Outcome::Skipped,
-                Verdict::Passed => junit::Outcome::Passed,
-                Verdict::Failed => junit::Outcome::Failure,
-                Verdict::Unknown => junit::Outcome::Error,
-            },
-            message: report.what.clone(),
-            details: format!(
-                "{}\n{}",
-                report
-                    .failure
-                    .as_ref()
-                    .map_or(String::new(), |(_, error)| error.excerpt.join("\n")),
-                repeat_line(&self.args.repeat_command(self.launch, *point))
-            ),
+    fn cases(&self) -> Vec<TestCase> {
+        let case = |(point, report): (&Point, &PointResult)| {
+            let is_warned = self.result.warnings.values().any(|it| it.contains(point));
+            let again = || repeat_line(&self.args.repeat_command(self.launch, *point));
+            TestCase {
+                name: format!("{point} {}", point.planned(&self.baseline.run.requests)),
+                took: report.took,
+                outcome: match report.verdict {
+                    Verdict::Passed if report.failure.is_some() => junit::Outcome::Skipped,
+                    verdict => outcome_of(verdict),
+                },
+                message: report.what.clone(),
+                details: match &report.failure {
+                    Some((_, error)) => format!("{}\n{}", error.excerpt.join("\n"), again()),
+                    None if is_warned => format!("warning: {}\n{}", report.what, again()),
+                    None if report.verdict == Verdict::Passed => String::new(),
+                    None => again(),
+                },
+            }
         };
         let mut cases: Vec<TestCase> = self.result.points.iter().map(case).collect();
         // A CI service would otherwise show a sweep that was cut short as a success.
@@ -231,7 +224,7 @@ impl Report<'_> {
         let doubts = interrupted
             .into_iter()
             .chain(self.result.limits.doubts.iter().cloned());
-        cases.extend(doubts.map(TestCase::of_all_points));
-        junit::document("cluster sweep", &cases)
+        cases.extend(doubts.map(|it| TestCase::error("all points", it)));
+        cases
     }
 }

@@ -44,6 +44,7 @@ impl Report<'_> {
     fn headline(&self) -> String {
         let result = &self.result;
         let (succeeded, all) = (result.succeeded(), result.planned() + result.left_out);
+        let tried = result.points.len();
         let what = match result.verdict() {
             Verdict::Passed if result.left_out > 0 => format!(
                 "PASSED: in a sample of {} of {}, the command succeeded at {succeeded}",
@@ -56,12 +57,12 @@ impl Report<'_> {
             ),
             Verdict::Unknown => format!(
                 "UNKNOWN: the command succeeded at {succeeded} of {}",
-                points(result.planned())
+                points(tried)
             ),
             Verdict::Failed => format!(
                 "FAILED: the command failed at {} of {}",
                 result.count(Verdict::Failed),
-                points(result.planned())
+                points(tried)
             ),
         };
         let gave_up = match result.allows_giving_up {
@@ -79,7 +80,7 @@ impl Report<'_> {
             true => "; the sweep was interrupted",
             false => "",
         };
-        let untried = match result.left_out {
+        let untried = match all - tried {
             count @ 1.. if result.verdict() != Verdict::Passed => {
                 format!("; {} not tried", points(count))
             }

@@ -12,11 +12,13 @@ use futures_util::FutureExt;
 use crate::base::event::event_text::Lang;
 use crate::cli::learn::grade::report::Report;
 use crate::cli::shared::command_line::{CommandLine, name_of};
+use crate::cli::shared::ending::{self, Ending, JunitArg};
 use crate::cli::shared::progress::ProgressLine;
 use crate::cli::shared::report::INTERRUPTED;
+use crate::cli::shared::runtime::serve;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::subject_args::{ProgramArgs, with_needs};
-use crate::cli::shared::{CliError, GlobalArgs, out, temporary_cluster};
+use crate::cli::shared::{CliError, GlobalArgs, notices, out, temporary_cluster};
 use crate::hosts::engines::EngineSpec;
 use crate::trials::grade::grader::{GradeSetup, Grader};
 use crate::trials::grade::minimum::Demand;
@@ -83,26 +85,26 @@ pub(crate) struct Grade {
     /// Language of the report
     #[arg(long, value_enum, default_value_t)]
     lang: Lang,
-    /// Also write the results as JUnit XML
-    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
-    junit: Option<PathBuf>,
+    #[command(flatten)]
+    junit: JunitArg,
     /// Directory for the web pages that show failed checks [default: the temporary directory]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pages: Option<PathBuf>,
 }
 
-pub(crate) async fn run(args: &Grade, global: &GlobalArgs) -> Result<(), CliError> {
+pub(crate) fn run(args: &Grade, global: &GlobalArgs) -> Result<(), CliError> {
     match &args.write_checks {
         Some(directory) => folder::write_built_in(directory, global),
-        None => grade(args, global).await.map_err(CliError::before_verdict),
+        None => ending::judge("grade", &args.junit, &[], global, |ending| {
+            serve(Box::pin(grade(args, global, ending))).map_err(CliError::before_verdict)
+        }),
     }
 }
 
-async fn grade(args: &Grade, global: &GlobalArgs) -> Result<(), CliError> {
+async fn grade(args: &Grade, global: &GlobalArgs, ending: &Ending<'_>) -> Result<(), CliError> {
     let program = args.program(global)?;
     let checks = folder::load(args.checks.as_deref(), &program, args.level, args.seed)?;
     let checks = args.select(checks)?;
-    out::check_writable(args.junit.as_ref())?;
     let stop = ShutdownSignal::new()?.into_token();
     let progress = ProgressLine::new(global);
     let start = |setup: &Setup, engine: EngineSpec, recorder| {
@@ -135,9 +137,9 @@ async fn grade(args: &Grade, global: &GlobalArgs) -> Result<(), CliError> {
         log: &log,
         draw: &draw,
     });
-    let mut report = Report::begin(args, global, &checks, demands);
+    let mut report = Report::begin(args, global, ending, &checks, demands);
     if args.program.routes.is_some() && args.level < Level::Raft && args.check.is_none() {
-        out::note(
+        notices::note(
             global,
             "note: only --level raft looks for lost writes and stale reads",
         );
@@ -158,7 +160,8 @@ async fn grade(args: &Grade, global: &GlobalArgs) -> Result<(), CliError> {
         },
     );
     progress.show_during(playing).await;
-    report.finish(&grader.warnings())
+    ending.report(report.finish(&grader.warnings()));
+    Ok(())
 }
 
 impl Grade {

@@ -10,9 +10,9 @@ use crate::base::event::event_text::{Lang, say};
 use crate::base::text::{clean, for_terminal, join};
 use crate::cli::learn::grade::Grade;
 use crate::cli::shared::command_line::name_of;
-use crate::cli::shared::report::{BROKEN, INTERRUPTED, UNKNOWN};
-use crate::cli::shared::{CliError, GlobalArgs, out, report};
-use crate::front::views::junit::{self, Outcome, TestCase};
+use crate::cli::shared::ending::{self, Ending, Summary};
+use crate::cli::shared::{CliError, GlobalArgs, notices, out, report};
+use crate::front::views::junit::{Outcome, TestCase};
 use crate::trials::grade::finding::Finding;
 use crate::trials::grade::grader::interrupted;
 use crate::trials::grade::minimum::Demand;
@@ -25,6 +25,7 @@ const MARGIN: usize = 15;
 pub(super) struct Report<'a> {
     args: &'a Grade,
     global: &'a GlobalArgs,
+    ending: &'a Ending<'a>,
     checks: &'a [Check],
     /// What the checks must show together. Empty if the user chose them.
     demands: &'a [Demand],
@@ -57,12 +58,14 @@ impl<'a> Report<'a> {
     pub(super) fn begin(
         args: &'a Grade,
         global: &'a GlobalArgs,
+        ending: &'a Ending<'a>,
         checks: &'a [Check],
         demands: &'a [Demand],
     ) -> Report<'a> {
         let report = Report {
             args,
             global,
+            ending,
             checks,
             demands,
             began: Instant::now(),
@@ -71,6 +74,7 @@ impl<'a> Report<'a> {
             errors: Vec::new(),
         };
         let (level, count) = (report.level(), checks.len());
+        ending.name_suite(format!("grade.{level}"));
         let s = if count == 1 { "" } else { "s" };
         out::note(
             global,
@@ -99,7 +103,7 @@ impl<'a> Report<'a> {
     }
 
     fn print(&mut self, entry: Entry<'a>, is_ruled_out: bool) {
-        let headline = self.headline(&entry);
+        let headline = self.ending.mask(&self.headline(&entry));
         if is_ruled_out {
             // They may be most of the checks, so each reason gets one line at the end.
             self.ruled_out
@@ -109,7 +113,9 @@ impl<'a> Report<'a> {
         } else if self.global.json {
             out::note(self.global, &headline);
         } else {
-            let details = entry.details(self.args.lang, out::width());
+            let details = self
+                .ending
+                .mask(&entry.details(self.args.lang, out::width()));
             self.errors.extend(out::print_fitted(&headline).err());
             if !details.is_empty() && entry.verdict != Verdict::Skipped {
                 self.errors.extend(out::print(&details).err());
@@ -212,8 +218,8 @@ impl<'a> Report<'a> {
             .count()
     }
 
-    /// Returns the exit code of the verdict. Checks without a result count as interrupted.
-    pub(super) fn finish(mut self, warnings: &[String]) -> Result<(), CliError> {
+    /// Checks without a result count as interrupted.
+    pub(super) fn finish(mut self, warnings: &[String]) -> Summary {
         let unfinished = &self.checks[self.entries.len()..];
         for check in unfinished {
             let entry = self.entry(interrupted(check, self.args.lang));
@@ -228,14 +234,13 @@ impl<'a> Report<'a> {
             self.print(entry, false);
         }
         for warning in warnings {
-            out::warn(&format!("! {}", clean(warning)));
+            notices::warn(&format!("! {}", clean(warning)));
         }
         let verdict = Verdict::overall(|verdict| self.count(verdict));
-        let exit = match verdict {
-            Verdict::Passed => 0,
-            Verdict::Failed => BROKEN,
-            _ if unfinished.is_empty() => UNKNOWN,
-            _ => INTERRUPTED,
+        let result = match verdict {
+            Verdict::Passed => ending::Verdict::Passed,
+            Verdict::Failed => ending::Verdict::Failed,
+            Verdict::Unknown | Verdict::Skipped => ending::Verdict::Unknown,
         };
         let summary = json!({
             "verdict": verdict,
@@ -246,14 +251,21 @@ impl<'a> Report<'a> {
             "notTried": self.not_tried(verdict),
             "checks": self.entries,
         });
-        let text = self.last_line(verdict);
-        let junit = self
-            .args
-            .junit
-            .as_ref()
-            .map(|file| out::write(file, &self.junit()));
-        let files = self.errors.into_iter().map(Err).chain(junit);
-        report::finish(self.global, exit, files, (&summary, &text))
+        let (lang, text) = (self.args.lang, self.last_line(verdict));
+        Summary {
+            cases: Vec::from_iter(self.entries.iter().map(|it| it.test_case(lang))),
+            not_tried: self
+                .claims_kept_writes()
+                .then(|| report::power_failure_line(lang)),
+            errors: self.errors,
+            ..Summary::new(result, !unfinished.is_empty(), text, &summary)
+        }
+    }
+
+    /// Only the level `raft` demands that writes outlive the restart of their nodes.
+    fn claims_kept_writes(&self) -> bool {
+        let is_durable = |it: &Entry| it.level == Level::Raft && it.verdict == Verdict::Passed;
+        self.entries.iter().any(is_durable)
     }
 
     fn last_line(&self, verdict: Verdict) -> String {
@@ -283,15 +295,6 @@ impl<'a> Report<'a> {
             "{word}: {counts} in {seconds:.1} s{rest}",
             "{word} : {counts} en {seconds:.1} s{rest}"
         )
-    }
-
-    fn junit(&self) -> String {
-        let cases: Vec<TestCase> = self
-            .entries
-            .iter()
-            .map(|entry| entry.test_case(self.args.lang))
-            .collect();
-        junit::document(&format!("grade.{}", self.level()), &cases)
     }
 }
 

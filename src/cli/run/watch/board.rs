@@ -207,7 +207,7 @@ impl LiveBoard<'_> {
         task::spawn(async move {
             let answer = match action.perform(&running).await {
                 Ok(done) => format!("{done}   ({command})"),
-                Err(error) => error.for_target(&global, &[]).into_line(),
+                Err(error) => error.for_target(&global, &[]).line(),
             };
             let _ = inputs.send(Input::Answer(answer)).await;
         });
@@ -330,7 +330,7 @@ async fn follow(mut running: Arc<RunningCluster>, inputs: Sender<Input>) {
                 }
                 None
             }
-            Err(error) => Some(error.into_line()),
+            Err(error) => Some(error.line()),
         };
         let name = &running.state.name;
         let why = match registry::is_running(&running.state) {
