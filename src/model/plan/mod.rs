@@ -452,6 +452,16 @@ const RATES: std::ops::RangeInclusive<u32> = 10_000..=100_000_000;
 type Validation = Result<(), String>;
 
 impl Plan {
+    /// Whether `timed` is a kill that ends at once.
+    pub(crate) fn is_quick_restart(&self, timed: &TimedStep) -> bool {
+        let PlanStep::Fault { number, fault, .. } = &timed.step else {
+            return false;
+        };
+        let ends =
+            |other: &TimedStep| other.at == timed.at && other.step == PlanStep::Heal(*number);
+        fault.kills() && self.steps.iter().any(ends)
+    }
+
     /// Returns an error if the plan cannot be run: it names something that does not exist, or a value is out of range.
     pub fn validate(&self) -> Result<(), String> {
         within("nodes", self.nodes, 1, MAX_NODES)?;

@@ -1,5 +1,10 @@
 //! Generates the plan of a chaos run before it starts. Faults are milder than in the simulator's
 //! plans, and mostly one at a time, so that the effect of each is visible.
+//!
+//! A long kill always lets another node take over, and a single kill always leaves a majority that remembers everything.
+//! Both can hide what a node forgets in a restart. So the crashes of an external store take two forms in turn: a quick
+//! restart before a long kill, and a staggered restart of all nodes. A form that does not fit into the remaining time
+//! gives way to the long kill alone.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -62,14 +67,29 @@ pub(crate) fn for_store(
     options
         .faults
         .retain(|kind| left_out.iter().all(|(other, _)| other != kind));
-    let notes = store
+    let mut notes = store
         .store
-        .map(|store| store_plan::adapt(&mut options, store));
+        .map_or_else(Vec::new, |store| store_plan::adapt(&mut options, store));
+    store.remove_absent_roles(&mut options)?;
+    let plan = generate_for(&options, seed, store);
+    if restarts_processes(Subject::of(store.store))
+        && options.faults.contains(&FaultKind::Crash)
+        && !plan.steps.iter().any(|it| plan.is_quick_restart(it))
+    {
+        notes.push(
+            "this run has no time to restart a node at once after a kill; to try that, give a longer --for"
+                .to_owned(),
+        );
+    }
     Ok(StorePlan {
-        plan: generate_for(&options, seed, store),
+        plan,
         left_out,
-        notes: notes.unwrap_or_default(),
+        notes,
     })
+}
+
+fn restarts_processes(subject: Subject) -> bool {
+    !subject.is_in_process() && !subject.faults_only_connections()
 }
 
 fn generate_for(options: &ChaosOptions, seed: u64, store: StoreOptions) -> Plan {
@@ -81,6 +101,7 @@ fn generate_for(options: &ChaosOptions, seed: u64, store: StoreOptions) -> Plan 
         subject,
         duplicates: store.duplicates(),
         schedule: Schedule::default(),
+        crashes: 0,
         rng: Rng::new(mix(seed ^ 0xc4a0)),
     };
     generator.schedule_faults();
@@ -125,6 +146,8 @@ struct ChaosPlanGenerator<'a> {
     subject: Subject,
     duplicates: Duplicates,
     schedule: Schedule,
+    /// How many crashes of an external store are scheduled.
+    crashes: usize,
     rng: Rng,
 }
 
@@ -156,19 +179,78 @@ impl ChaosPlanGenerator<'_> {
             remaining.retain(|kind| *kind != FaultKind::Partition);
             at = self.isolate_leader(at, end) + self.pause();
         }
+        // From this time on, the store has recovered from all scheduled faults.
+        let mut recovered = at;
         while at < end && !self.options.faults.is_empty() {
             if remaining.is_empty() {
                 remaining = self.shuffled();
             }
             let Some(kind) = remaining.pop() else { return };
+            if kind == FaultKind::Crash && restarts_processes(self.subject) {
+                let free = recovered.max(at)..end;
+                self.crashes += 1;
+                if let Some(until) = self.staggered_restart(&free) {
+                    at = until + self.pause();
+                    continue;
+                }
+                at = self.quick_restart(&free).unwrap_or(at);
+            }
             let duration = self.duration();
             self.episode(kind, at, (at + duration).min(end));
             let pause = self.pause();
+            recovered = recovered.max(at + duration + pause);
             at += match self.rng.chance(200) {
                 true => duration / 2,
                 false => duration + pause,
             };
         }
+    }
+
+    /// Kills nodes, and starts them again before the others can notice. Returns when the store has recovered, or `None`
+    /// if `free` would have no room for a long kill after that.
+    fn quick_restart(&mut self, free: &Range<Micros>) -> Option<Micros> {
+        let recovery = 2 * self.timeout();
+        if free.start + 2 * recovery > free.end {
+            return None;
+        }
+        // A leader that returns before a failover can pass on what it has forgotten.
+        let target = match self.crashes == 1 && self.options.targets.contains(&Target::Leader) {
+            true => Target::Leader,
+            false => self.choose_target(),
+        };
+        self.kill(target, free.start..free.start);
+        Some(free.start + recovery)
+    }
+
+    /// Kills all nodes, and lets a majority return and write. The others return only after the new leader is killed,
+    /// so that nodes from before and after the restart must elect a leader together. Returns when all run again, or
+    /// `None` if this crash takes the other form.
+    fn staggered_restart(&mut self, free: &Range<Micros>) -> Option<Micros> {
+        let (options, timeout) = (self.options, self.timeout());
+        // Only `random` allows a fault on any node. A user's command alone may count on a majority.
+        let is_allowed =
+            options.nodes >= 3 && options.clients > 0 && options.targets.contains(&Target::Random);
+        let (gap, phase) = (timeout / 4, 3 * timeout);
+        let restart = free.start + gap;
+        let (change, until) = (restart + phase, restart + 2 * phase);
+        if self.crashes % 2 == 1 || !is_allowed || until > free.end {
+            return None;
+        }
+        let last = match options.targets.contains(&Target::Leader) {
+            true => Target::Leader,
+            false => Target::Random,
+        };
+        self.kill(Target::Minority, free.start..change + gap);
+        self.kill(Target::Majority, restart..restart + gap);
+        self.kill(last, change..until);
+        Some(until)
+    }
+
+    fn kill(&mut self, target: Target, time: Range<Micros>) {
+        let (nodes, disk) = (vec![target], DiskDamage::None);
+        let seed = self.rng.draw() >> 11;
+        self.schedule
+            .inject(Fault::Kill { nodes, disk }, seed, time.start, time.end);
     }
 
     /// A slow engine has time for few faults, so the one that shows the most comes first.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::base::text::name_of;
+use crate::base::text::{format_count, name_of};
 use crate::model::faults::target::Target;
 use crate::model::faults::{DiskDamage, Fault, LinkExtras, LinkFault};
 use crate::model::plan::{FaultKind, Plan};
@@ -47,7 +47,53 @@ impl StoreOptions<'_> {
         Duplicates::of(self.store, self.names_faults)
     }
 
-    fn refusal(&self, kind: FaultKind) -> Option<&str> {
+    fn refusal(&self, kind: FaultKind, options: &ChaosOptions) -> Option<&str> {
+        use FaultKind::{Delay, Drop, Duplicate, Membership, Partition, Reorder};
+        let needs_peer = matches!(
+            kind,
+            Partition | Delay | Drop | Duplicate | Reorder | Membership
+        );
+        let is_alone =
+            self.most_nodes(options) == 1 && !Subject::of(self.store).faults_only_connections();
+        self.refusal_of_store(kind)
+            .or((needs_peer && is_alone).then_some("the cluster has only one node"))
+    }
+
+    /// Only the built-in store can get more nodes during a run.
+    fn most_nodes(&self, options: &ChaosOptions) -> usize {
+        match self.store.is_none() && options.faults.contains(&FaultKind::Membership) {
+            true => usize::MAX,
+            false => options.nodes,
+        }
+    }
+
+    /// Removes the targets that no node of this cluster can be. Fails if none remains.
+    pub(super) fn remove_absent_roles(
+        &self,
+        options: &mut ChaosOptions,
+    ) -> Result<(), PlanRefusal> {
+        let nodes = self.most_nodes(options);
+        let leaders = self.store.map_or(1, |store| store.sites.len().max(1));
+        let is_absent = |target: &Target| match target {
+            Target::Follower => nodes <= leaders,
+            Target::Minority => nodes < 3,
+            _ => false,
+        };
+        let (absent, present): (Vec<_>, _) = options.targets.drain(..).partition(is_absent);
+        options.targets = present;
+        match absent.first() {
+            Some(role) if options.targets.is_empty() && !options.faults.is_empty() => {
+                let nodes = format_count(nodes, "node", "nodes");
+                Err(PlanRefusal {
+                    message: format!("this cluster of {nodes} has no {role}"),
+                    hint: "give --target random, or start more nodes".to_owned(),
+                })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn refusal_of_store(&self, kind: FaultKind) -> Option<&str> {
         let store = self.store?;
         let needs_roles =
             kind == FaultKind::Duplicate && self.duplicates() == Duplicates::FromLeader;
@@ -113,7 +159,7 @@ impl StoreOptions<'_> {
         &self,
         options: &ChaosOptions,
     ) -> Result<Vec<(FaultKind, String)>, PlanRefusal> {
-        let refusal = |kind| self.refusal(kind);
+        let refusal = |kind| self.refusal(kind, options);
         let refused = |kind: &FaultKind| Some((*kind, refusal(*kind)?.to_owned()));
         let left_out: Vec<_> = options.faults.iter().filter_map(refused).collect();
         let is_refused = self.names_faults && left_out.len() == options.faults.len();
@@ -288,6 +334,118 @@ mod tests {
                 }
             }
         }
+    }
+
+    /// Returns the target, the start and the end of each kill.
+    fn kills(plan: &Plan) -> Vec<(Target, u64, u64)> {
+        let end = |number| {
+            plan.steps
+                .iter()
+                .find(|it| it.step == PlanStep::Heal(number))
+        };
+        let kills = plan.steps.iter().filter_map(|timed| match &timed.step {
+            PlanStep::Fault {
+                number,
+                fault: Fault::Kill { nodes, .. },
+                ..
+            } => Some((nodes[0].clone(), timed.at, end(*number)?.at)),
+            _ => None,
+        });
+        kills.collect()
+    }
+
+    const DEFAULT_TARGETS: [Target; 3] = [Target::Leader, Target::Follower, Target::Random];
+
+    #[test]
+    fn first_crash_restarts_the_leader_at_once_and_a_long_kill_follows() {
+        let store = plain_store();
+        for faults in [&[FaultKind::Crash][..], &FaultKind::ALL] {
+            for (targets, seed) in [&DEFAULT_TARGETS[..], &[Target::Leader]]
+                .into_iter()
+                .flat_map(|targets| (0..100).map(move |seed| (targets, seed)))
+            {
+                let options = ChaosOptions {
+                    time: 60_000_000,
+                    rate: 1,
+                    ..options(faults, targets)
+                };
+                let kills = kills(&for_store(&options, seed, on(&store)).unwrap().plan);
+                assert_eq!(kills[0], (Target::Leader, kills[0].1, kills[0].1));
+                assert!(kills[1].2 - kills[1].1 >= 4_000_000, "{kills:?}");
+                assert!(targets.len() > 1 || kills.iter().all(|it| it.0 == Target::Leader));
+            }
+        }
+    }
+
+    #[test]
+    fn second_crash_lets_a_minority_return_only_after_the_next_leader_is_killed() {
+        let options = ChaosOptions {
+            time: 60_000_000,
+            rate: 1,
+            ..options(&[FaultKind::Crash], &DEFAULT_TARGETS)
+        };
+        for seed in 0..100 {
+            let kills = kills(&for_store(&options, seed, on(&plain_store())).unwrap().plan);
+            let [_, before, late, early, last, ..] = &kills[..] else {
+                panic!("{kills:?}");
+            };
+            let targets = [&late.0, &early.0, &last.0].map(Target::as_str);
+            assert_eq!(targets, ["minority", "majority", "leader"]);
+            let times = [before.2, late.1, early.1, early.2, last.1, late.2, last.2];
+            assert!(times.is_sorted_by(|a, b| a < b), "{kills:?}");
+        }
+    }
+
+    #[test]
+    fn short_run_keeps_its_long_kill_and_says_what_it_lacks() {
+        let options = ChaosOptions {
+            time: 8_000_000,
+            ..options(&[FaultKind::Crash], &[Target::Leader])
+        };
+        let StorePlan { plan, notes, .. } = for_store(&options, 1, on(&plain_store())).unwrap();
+        assert!(kills(&plan)[0].2 >= 5_000_000);
+        assert!(notes[0].contains("no time to restart"), "{notes:?}");
+    }
+
+    #[test]
+    fn no_fault_aims_at_a_role_or_a_link_that_does_not_exist() {
+        let (plain, mut leaderless, mut sites) = (plain_store(), plain_store(), plain_store());
+        leaderless.capabilities.client.as_mut().unwrap().leaders = false;
+        sites.sites = vec![Vec::new(); 3];
+        for (store, nodes, absent) in [
+            (None, 1, &["follower", "minority"][..]),
+            (Some(&plain), 1, &["follower", "minority"]),
+            (Some(&plain), 2, &["minority"]),
+            (Some(&leaderless), 3, &["leader", "follower"]),
+            (Some(&sites), 3, &["follower"]),
+        ] {
+            let options = ChaosOptions {
+                nodes,
+                rate: 1,
+                ..options(&FaultKind::ALL[..9], &Target::ROLES)
+            };
+            let store = StoreOptions {
+                store,
+                ..StoreOptions::default()
+            };
+            for seed in 0..50 {
+                for fault in faults(&for_store(&options, seed, store).unwrap().plan) {
+                    let text = serde_json::to_string(fault).unwrap();
+                    assert!(!absent.iter().any(|role| text.contains(role)), "{text}");
+                    let is_on_links = matches!(
+                        fault,
+                        Fault::Links { .. } | Fault::Isolate { .. } | Fault::Partition { .. }
+                    );
+                    assert!(nodes > 1 || !is_on_links, "{text}");
+                }
+            }
+        }
+        let options = ChaosOptions {
+            nodes: 1,
+            ..options(&[FaultKind::Crash], &[Target::Follower])
+        };
+        let refusal = for_store(&options, 1, on(&plain)).unwrap_err();
+        assert_eq!(refusal.message, "this cluster of 1 node has no follower");
     }
 
     #[test]

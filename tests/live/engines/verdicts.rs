@@ -104,6 +104,26 @@ fn isolated_redis_master_loses_acknowledged_writes() {
 }
 
 #[test]
+fn redis_master_without_persistence_loses_writes_in_a_quick_restart() {
+    // On a busy machine, even a quick restart can take the second after which the sentinels begin a failover.
+    let timers = [
+        ("milliseconds mymaster 1000", "milliseconds mymaster 30000"),
+        (r#"failover = "2500ms""#, r#"failover = "1s""#),
+    ];
+    let home = Home::new();
+    let (report, _) = chaos(
+        &format!("{} --set appendonly=no", with_timers(&home, REDIS, &timers)),
+        "--for 6s --faults crash --target leader --expect no-lost-acks",
+        1,
+    );
+    let mut groups = report["losses"].as_array().unwrap().iter();
+    assert!(
+        groups.any(|group| group["fault"]["number"] == 1),
+        "{report:#}"
+    );
+}
+
+#[test]
 fn engine_is_not_simulated() {
     let home = Home::new();
     let refused = cluster_in(home.path(), &["chaos", "--sim", "--up", "--engine etcd"])
