@@ -319,6 +319,23 @@ fn cluster_that_cannot_start_gives_an_unknown_verdict() {
 }
 
 #[test]
+fn kept_counts_its_faults_and_none_aims_at_a_peer_of_a_single_node() {
+    let home = TempDir::new().expect("a directory");
+    let flags = words("--sim --up '--raft --nodes 1' --for 20s --seed 1 --faults crash,partition");
+    let report = report(&home, &flags);
+    assert_eq!(report["faultsLeftOut"][0]["kind"], "partition");
+    let planned = planned(&report);
+    assert!(planned.iter().all(|fault| !fault.contains("follower")));
+    let faults = report["faults"].as_array().expect("faults");
+    let count = faults.iter().filter(|it| it["tookEffect"] == true).count();
+    let headline = format!("KEPT: what raft + quorum promises; {count} faults took effect");
+    chaos(&home, &flags)
+        .assert()
+        .success()
+        .stdout(predicate::str::contains(headline));
+}
+
+#[test]
 fn temporary_cluster_leaves_no_files() {
     let home = TempDir::new().expect("a directory");
     let flags = words("--up '--nodes 3' --for 1s --seed 1 --faults none");

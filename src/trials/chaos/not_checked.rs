@@ -268,5 +268,10 @@ fn why_not_compared(store: &StoreInfo, nodes: usize, run: &RecordedRun) -> Optio
         .not_converged
         .clone()
         .filter(|_| store.subject().has_operator());
-    excused.or_else(|| state.not_observed.clone())
+    // The report quotes the last lines of a node only once.
+    let unobserved = state
+        .not_observed
+        .as_deref()
+        .and_then(|why| why.split("; ").next());
+    excused.or(unobserved.map(str::to_owned))
 }

@@ -1,5 +1,8 @@
 //! The state of a cluster as seen from outside, and the one definition of a settled cluster.
 
+use std::collections::BTreeMap;
+
+use crate::base::text::join;
 use crate::base::types::{EntryId, NodeId, Role, Term};
 use crate::hosts::client::cluster_status::is_unobserved;
 use crate::model::wire::control::{ClusterStatus, NodeRow, NodeState};
@@ -11,6 +14,10 @@ pub(crate) struct ClusterObservation {
     pub(crate) nodes: Vec<NodeObservation>,
     /// The running nodes that give no status although no fault has paused them, so that their state is unknown.
     pub(crate) silent: Vec<NodeId>,
+    /// The nodes that stand for election.
+    pub(crate) candidates: Vec<NodeId>,
+    /// Why nodes have crashed or cannot start, with the exit code and the last lines of a process.
+    pub(crate) failures: BTreeMap<NodeId, String>,
     /// Number of acknowledged writes that were lost.
     pub(crate) lost: u64,
     pub(crate) agreement: Agreement,
@@ -102,7 +109,16 @@ impl ClusterObservation {
         let is_users = Subject::of(store).is_users_program();
         let has_terms = store.and_then(StoreInfo::client).is_some_and(|it| it.terms);
         let shares_term = is_users && has_terms;
+        let is_candidate =
+            |row: &&NodeRow| (row.answer.as_ref()).is_some_and(|it| it.role == Role::Candidate);
+        let candidates = status.members().filter(is_candidate);
+        let failure = |row: &NodeRow| {
+            let why = row.crash.as_ref().or(row.cannot_start.as_ref())?;
+            Some((row.id.clone(), why.clone()))
+        };
         ClusterObservation {
+            candidates: candidates.map(|row| row.id.clone()).collect(),
+            failures: status.members().filter_map(failure).collect(),
             nodes: status.members().map(NodeObservation::from).collect(),
             silent: silent.map(|row| row.id.clone()).collect(),
             lost: status.lost.count,
@@ -177,7 +193,36 @@ impl ClusterObservation {
     /// Names a node that does not answer.
     pub(crate) fn why_incomplete(&self) -> Option<String> {
         let missing = self.nodes.iter().find(|node| node.state != Liveness::Up)?;
-        Some(format!("{} does not answer", missing.id))
+        let why = format!("{} does not answer", missing.id);
+        Some(match self.why_no_leader() {
+            Some(roles) if self.leader().is_none() => format!("{why}, and {roles}"),
+            _ => why,
+        })
+    }
+
+    /// Lists the role of each node, if the running nodes do not agree on a leader.
+    pub(crate) fn why_no_leader(&self) -> Option<String> {
+        let role = |node: &NodeObservation| {
+            let role = match (node.state, &node.leader) {
+                (Liveness::Dead | Liveness::Crashed, _) => "is dead".to_owned(),
+                (Liveness::Unresponsive, _) => "is silent".to_owned(),
+                _ if node.is_leader => "leads".to_owned(),
+                _ if self.candidates.contains(&node.id) => "is a candidate".to_owned(),
+                (_, Some(leader)) => format!("follows {leader}"),
+                (_, None) => "is a follower without a leader".to_owned(),
+            };
+            match node.state == Liveness::Up && self.agreement == Agreement::LeaderAndTerm {
+                true => format!("{} {role} in term {}", node.id, node.term),
+                false => format!("{} {role}", node.id),
+            }
+        };
+        let finding = match self.leader() {
+            _ if self.agrees_on_leader() => return None,
+            Some(_) => "the nodes do not agree on a leader",
+            None => "no node leads",
+        };
+        let roles = join(self.nodes.iter().map(role), ", ");
+        Some(format!("{finding}: {roles}"))
     }
 
     /// Returns why the cluster has not settled although all faults are healed. Says nothing about the data of nodes
@@ -189,8 +234,8 @@ impl ClusterObservation {
         if let Some(failed) = self.nodes.iter().find(|node| node.has_failed) {
             return Some(format!("the disk of {} failed", failed.id));
         }
-        if !self.agrees_on_leader() {
-            return Some("the nodes do not agree on a leader".to_owned());
+        if let Some(why) = self.why_no_leader() {
+            return Some(why);
         }
         if self.nodes.iter().any(|node| node.is_recovering) {
             return Some("a node that lost its disk may not vote yet".to_owned());

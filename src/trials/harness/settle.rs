@@ -1,8 +1,11 @@
 //! The end of a run: revives dead nodes, waits until the cluster has settled, and reads every key.
+//!
+//! Nothing revives a node that has crashed or has failed to start, so such a node ends the wait at once.
 
 use futures_util::future::join_all;
 
-use crate::base::text::{clean, cut};
+use crate::base::event::Event;
+use crate::base::text::{clean, clean_lines, cut};
 use crate::base::types::Mode;
 use crate::base::value::{Key, Value};
 use crate::model::faults::DiskDamage;
@@ -58,8 +61,14 @@ async fn settle_with<D: ClusterDriver>(
             return Err(SettleError::NotConverged(format!("{name}: {description}")));
         }
         let uncompared = keys.len();
-        let error = match poll(driver, &mut keys).await {
-            Ok(observed) => return Ok(observed),
+        let error = match observe(driver).await {
+            Ok(observed) => {
+                restart_all(driver, &observed).await?;
+                match check(driver, &observed, &mut keys).await {
+                    Ok(()) => return Ok(observed),
+                    Err(error) => error,
+                }
+            }
             Err(error) => error,
         };
         if driver.is_gone() {
@@ -74,22 +83,59 @@ async fn settle_with<D: ClusterDriver>(
     }
 }
 
-/// Observes the cluster once. Removes from `keys` those on which the nodes agree.
-async fn poll<D: ClusterDriver>(
+/// Restarts the dead nodes. Fails if a node will not return.
+async fn restart_all<D: ClusterDriver>(
     driver: &D,
+    observed: &ClusterObservation,
+) -> Result<(), SettleError> {
+    if driver.subject().has_operator() {
+        return Ok(());
+    }
+    // One node may wait for another. If a start fails, the next poll shows whether the node is the cause.
+    let started = join_all(observed.nodes.iter().map(|node| restart(driver, node))).await;
+    for (node, started) in observed.nodes.iter().zip(started) {
+        let has_crashed = node.state == Liveness::Crashed;
+        let failure = observed.failures.get(&node.id);
+        let Some(failure) = failure.filter(|_| has_crashed || started.is_err()) else {
+            continue;
+        };
+        let what = match has_crashed && was_running(driver, node).await {
+            true => "has crashed",
+            false => "cannot start again",
+        };
+        let why = format!("{} {what}: {}", node.id, clean_lines(failure));
+        // A process may end for reasons of the machine. A crash of our own node is a bug.
+        return Err(match has_crashed && !driver.subject().is_behind_gateway() {
+            true => SettleError::NotConverged(why),
+            false => SettleError::NotObserved(why),
+        });
+    }
+    Ok(())
+}
+
+/// Whether a crashed node was running before its crash, and not trying to start.
+async fn was_running<D: ClusterDriver>(driver: &D, node: &NodeObservation) -> bool {
+    let events = driver.events().await;
+    let own = events
+        .iter()
+        .filter(|it| it.node.as_ref() == Some(&node.id));
+    let mut runs = own.filter_map(|timed| match timed.event {
+        Event::Revived => Some(true),
+        Event::Killed | Event::Crashed { .. } => Some(false),
+        _ => None,
+    });
+    runs.nth_back(1).unwrap_or(true)
+}
+
+/// Checks that the cluster has settled. Removes from `keys` those on which the nodes agree.
+async fn check<D: ClusterDriver>(
+    driver: &D,
+    observed: &ClusterObservation,
     keys: &mut &[String],
-) -> Result<ClusterObservation, SettleError> {
-    let observed = observe(driver).await?;
+) -> Result<(), SettleError> {
     if !driver.subject().has_operator() {
-        // One node may wait for another. If a start fails, the next poll tries again.
-        join_all(observed.nodes.iter().map(|node| restart(driver, node))).await;
-        // A live node may fail to start or to answer for reasons of the machine. A crash of ours is a bug.
-        let has_crash = observed
-            .nodes
-            .iter()
-            .any(|node| node.state == Liveness::Crashed);
-        let is_excused =
-            driver.subject().is_behind_gateway() || (driver.live().is_some() && !has_crash);
+        // A live node may fail to answer for reasons of the machine.
+        let is_excused = driver.live().is_some();
         if let Some(why) = observed.why_incomplete().filter(|_| is_excused) {
             return Err(SettleError::NotObserved(why));
         }
@@ -98,11 +144,11 @@ async fn poll<D: ClusterDriver>(
         }
     }
     for batch in keys.chunks(CONCURRENT_READS) {
-        let compared = join_all(batch.iter().map(|key| compare(driver, &observed, key))).await;
+        let compared = join_all(batch.iter().map(|key| compare(driver, observed, key))).await;
         compared.into_iter().collect::<Result<(), _>>()?;
         *keys = &keys[batch.len()..];
     }
-    Ok(observed)
+    Ok(())
 }
 
 async fn observe<D: ClusterDriver>(driver: &D) -> Result<ClusterObservation, SettleError> {
@@ -333,7 +379,7 @@ mod tests {
         }
 
         async fn events(&self) -> Vec<TimedEvent> {
-            unreachable!()
+            Vec::new()
         }
     }
 
@@ -362,9 +408,25 @@ mod tests {
     fn killed_node_is_revived_and_crashed_node_is_not() {
         let settled = StaticDriver::new(Ok(observed(Liveness::Dead)), false).settle();
         assert_eq!(settled.expect("it settles"), observed(Liveness::Up));
-        let error = StaticDriver::new(Ok(observed(Liveness::Crashed)), false).settle();
-        let error = error.expect_err("a node is missing");
-        assert!(matches!(error, SettleError::NotConverged(why) if why.contains("node-2")));
+        let mut crashed = observed(Liveness::Crashed);
+        crashed.failures.insert(NodeId::nth(2), "a bug".to_owned());
+        let driver = StaticDriver::new(Ok(crashed), false);
+        let error = driver.settle().expect_err("a node is missing");
+        assert!(
+            matches!(error, SettleError::NotConverged(why) if why == "node-2 has crashed: a bug")
+        );
+        assert_eq!(driver.now(), 0);
+    }
+
+    #[test]
+    fn cluster_without_a_leader_shows_each_role() {
+        let mut observed = observed(Liveness::Up);
+        (observed.nodes[0].is_leader, observed.candidates) = (false, vec![NodeId::nth(1)]);
+        let error = StaticDriver::new(Ok(observed), false).settle();
+        assert_eq!(
+            error.expect_err("no node leads").to_string(),
+            "no node leads: node-1 is a candidate in term 1, node-2 follows node-1 in term 1"
+        );
     }
 
     #[test]

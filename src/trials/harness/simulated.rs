@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::base::event::Event;
 use crate::base::sync::Mutex;
-use crate::base::types::{EntryId, NodeId};
+use crate::base::types::{EntryId, NodeId, Role};
 use crate::base::value::{Key, Value};
 use crate::model::faults::{DiskDamage, Fault, fault_text, of_links};
 use crate::model::plan::{
@@ -189,16 +189,18 @@ impl ClusterDriver for SimulatedDriver {
         let lost = acknowledged
             .iter()
             .filter(|entry| !self.stepper().is_held(entry));
+        let is_candidate = |index: &NodeIndex| {
+            self.stepper().node(*index).0.map(Node::role) == Some(Role::Candidate)
+        };
+        let candidates = indexes.iter().copied().filter(is_candidate);
         Ok(ClusterObservation {
-            agreement: Default::default(),
-            lacks_terms: false,
-            sites: Vec::new(),
-            silent: Vec::new(),
+            candidates: candidates.map(node_id).collect(),
             nodes: indexes
                 .into_iter()
                 .map(|index| observe_node(&self.stepper(), index))
                 .collect(),
             lost: lost.count() as u64,
+            ..ClusterObservation::default()
         })
     }
 

@@ -10,6 +10,7 @@ mod postgres_engines;
 mod processes;
 mod recipes;
 mod redis;
+mod restarts;
 mod scenarios;
 mod startup;
 mod verdicts;

@@ -6,7 +6,7 @@ use std::path::Path;
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 
-use crate::base::text::{clean, format_count};
+use crate::base::text::{clean, clean_lines, format_count};
 use crate::base::types::NodeId;
 use crate::check::History;
 use crate::check::history::Operation;
@@ -90,8 +90,8 @@ pub(super) fn announce(global: &GlobalArgs, planned: &PlannedRun, args: &Chaos) 
         out::note(global, &line);
     }
     out::note(global, "planned:");
-    for TimedStep { at, step } in &plan.steps {
-        let what = match step {
+    for timed @ TimedStep { at, step } in &plan.steps {
+        let mut what = match step {
             PlanStep::Fault { fault, .. } => {
                 extras_of(planned.subject(), planned.duplicates, fault)
                     .describe(fault, &fault_text::describe(fault, plan.nodes))
@@ -101,6 +101,9 @@ pub(super) fn announce(global: &GlobalArgs, planned: &PlannedRun, args: &Chaos) 
             } => operation.describe(target.as_ref().map(Target::as_str)),
             PlanStep::Heal(_) | PlanStep::Invoke { .. } => continue,
         };
+        if plan.is_quick_restart(timed) {
+            what += ", and started again at once";
+        }
         out::note(global, &format!("  {:7.3} s  {what}", *at as f64 / 1e6));
     }
 }
@@ -159,7 +162,13 @@ impl ChaosReport<'_> {
             .result
             .losses
             .headline(&self.promise(), "--expect no-lost-acks");
-        let expected = self.expected();
+        let mut expected = self.expected();
+        if self.result.is_kept() {
+            expected += &match self.planned.subject().has_operator() {
+                true => "; chaos injected no fault".to_owned(),
+                false => format!("; {}", self.fault_count()),
+            };
+        }
         match (self.result.is_kept(), allowed, self.result.losses.counted()) {
             // The author of a program asks whether it is correct.
             (true, Some(allowed), _) if self.planned.subject().is_users_program() => {
@@ -177,6 +186,15 @@ impl ChaosReport<'_> {
             .faults
             .iter()
             .filter(|s| s.skip_reason.is_none())
+    }
+
+    fn fault_count(&self) -> String {
+        let effective = self.effective_faults().count();
+        let count = format_count(effective, "fault", "faults");
+        match self.result.run.faults.len() - effective {
+            0 => format!("{count} took effect"),
+            others => format!("{count} took effect, {others} did not"),
+        }
     }
 
     /// Describes the promise that was checked.
@@ -364,14 +382,7 @@ impl ChaosReport<'_> {
                 .command_status
                 .map(|status| format!("  the command {}", describe_exit(status))),
         );
-        let faults = format!(
-            "{} took effect{}",
-            format_count(self.effective_faults().count(), "fault", "faults"),
-            match self.result.run.faults.len() - self.effective_faults().count() {
-                0 => String::new(),
-                n => format!(", {n} did not"),
-            }
-        );
+        let faults = self.fault_count();
         if !self.planned.has_clients {
             lines.push(format!("  {faults}"));
             lines.extend(self.planned.left_out_lines());
@@ -455,11 +466,19 @@ impl ChaosReport<'_> {
             let place = report::place(&operation, node.as_ref());
             reasons.push(format!("client {}: {what}{place}", operation.process));
         }
-        if self.result.run.final_state.is_interrupted {
+        let state = &self.result.run.final_state;
+        // An earlier violation must not hide a node that cannot start, or a cluster without a leader.
+        if let Some(why) = state.not_observed.as_ref().or(state.not_converged.as_ref())
+            && !self.planned.subject().has_operator()
+            && !reasons.iter().any(|reason| reason.contains(why))
+        {
+            reasons.push(format!("at the end: {why}"));
+        }
+        if state.is_interrupted {
             reasons.push("the run was interrupted".to_owned());
         }
-        // A reason can quote values that clients read, so control characters are escaped.
-        reasons.iter().map(|why| clean(why)).collect()
+        // A reason can quote values that clients read and the last lines of a node, so control characters are escaped.
+        reasons.iter().map(|why| clean_lines(why)).collect()
     }
 
     /// Returns what was not checked, unless that is already the reason for the verdict.

@@ -1,0 +1,80 @@
+//! What the judges say about a store that does not recover from a restart.
+
+use std::fs;
+
+use crate::support::{Home, cluster_in};
+
+/// The argument says what the node does at its second start: it `fails`, or it `follows` and never leads again.
+const NODE: &str = r#"
+import json, os, sys
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+is_first = not os.path.exists("started")
+open("started", "w").close()
+if not is_first and sys.argv[1] == "fails":
+    print("loading\nstate.json is empty", file=sys.stderr)
+    sys.exit(7)
+
+class Handler(BaseHTTPRequestHandler):
+    def do_GET(self):
+        body = json.dumps({"leads": is_first}).encode()
+        self.send_response_only({"/role": 200}.get(self.path, 404 if self.command == "GET" else 503))
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+    do_PUT = do_GET
+
+ThreadingHTTPServer(("127.0.0.1", int(sys.argv[2])), Handler).serve_forever()
+"#;
+
+const ROUTES: &str = "put = { request = 'PUT /kv/{{key}}', json = '{{value}}' }
+get = { request = 'GET /kv/{{key}}' }
+status = { request = 'GET /role', role = '/leads' }";
+
+const SCENARIO: &str = "name = 'kill'\nstep = [{ after = 'leader', kill = 'leader' }]
+[cluster]\nengine = 'own.toml'";
+
+const CHAOS: &str = "chaos -q --engine own.toml --faults crash --for 1s --seed 1 --rate 10";
+
+fn output(words: &str, second_start: &str, settle: &str, exit: i32) -> String {
+    let home = Home::new();
+    let recipe = format!(
+        "name = 'own'\nnodes = 1\npromise = {{ converges = true }}
+client = {{ kind = 'routes', file = 'routes.toml' }}
+timers = {{ failover = '300ms', settle = '{settle}' }}
+[[process]]\nname = 'node'\nports = ['client']
+command = ['python3', '{{{{recipe-dir}}}}/node.py', '{second_start}', '{{{{port.client}}}}']"
+    );
+    for (name, text) in [
+        ("node.py", NODE),
+        ("routes.toml", ROUTES),
+        ("own.toml", &recipe),
+        ("kill.toml", SCENARIO),
+    ] {
+        fs::write(home.path().join(name), text).unwrap();
+    }
+    let mut command = cluster_in(home.path(), &Vec::from_iter(words.split(' ')));
+    let command = command.current_dir(home.path());
+    let ended = command.timeout(crate::support::TIMEOUT).assert().code(exit);
+    String::from_utf8_lossy(&ended.get_output().stdout).into_owned()
+}
+
+#[test]
+fn node_that_cannot_start_again_ends_the_wait_with_its_exit_code_and_last_lines() {
+    for words in [CHAOS, "run kill.toml"] {
+        let text = output(words, "fails", "1h", 4);
+        for part in [
+            "node-1 cannot start again: node exited with code 7",
+            "state.json is empty",
+        ] {
+            assert!(text.contains(part), "{text}");
+        }
+    }
+}
+
+#[test]
+fn report_shows_each_role_if_no_node_leads_at_the_end() {
+    let text = output(CHAOS, "follows", "2s", 1);
+    let roles = "no node leads: node-1 is a follower without a leader";
+    assert!(text.contains(roles), "{text}");
+}
