@@ -129,10 +129,12 @@ impl Judge<'_> {
             });
         }
 
+        // After a crash, the timers are not the likely reason why no node took over.
+        let has_crash = (run.events.iter()).any(|it| matches!(it.event, Event::Crashed { .. }));
         let mut faults = run
             .faults
             .iter()
-            .filter(|_| run.nodes.len() >= 3 && !store.has_fixed_leader());
+            .filter(|_| run.nodes.len() >= 3 && !store.has_fixed_leader() && !has_crash);
         let fault =
             faults.find(|fault| has_no_successor(fault, run, store.timers.failover_ms * 1000))?;
         let why = format!(

@@ -59,12 +59,6 @@ impl TemporaryCluster {
         &*self.cluster
     }
 
-    /// Lists the role of each node, if the nodes do not agree on a leader.
-    pub(crate) async fn why_no_leader(&self) -> Option<String> {
-        let status = self.control.status().await.ok()?;
-        ClusterObservation::of(&status, self.cluster.store().as_ref()).why_no_leader()
-    }
-
     /// Returns the text of the recording, if the run is drawn.
     pub(crate) async fn recording(&self, is_drawn: bool) -> Option<String> {
         match is_drawn {

@@ -15,14 +15,19 @@ if not is_first and sys.argv[1] == "fails":
     print("loading\nstate.json is empty", file=sys.stderr)
     sys.exit(7)
 
+data = {"/role": json.dumps({"leads": is_first}).encode()}
+
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
-        body = json.dumps({"leads": is_first}).encode()
-        self.send_response_only({"/role": 200}.get(self.path, 404 if self.command == "GET" else 503))
+        body = data.get(self.path, b"")
+        self.send_response_only(200 if body else 404)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
-    do_PUT = do_GET
+
+    def do_PUT(self):
+        data[self.path] = self.rfile.read(int(self.headers["Content-Length"]))
+        self.do_GET()
 
 ThreadingHTTPServer(("127.0.0.1", int(sys.argv[2])), Handler).serve_forever()
 "#;

@@ -399,7 +399,7 @@ impl ChaosReport<'_> {
             acknowledged; {}, {} with unknown outcome{}",
             format_count(measures.operations, "operation", "operations"),
             final_operations.count(),
-            match self.result.run.final_state.not_converged {
+            match self.why_unsettled() {
                 None => "after the cluster had settled",
                 Some(_) => "at the end",
             },
@@ -466,19 +466,23 @@ impl ChaosReport<'_> {
             let place = report::place(&operation, node.as_ref());
             reasons.push(format!("client {}: {what}{place}", operation.process));
         }
-        let state = &self.result.run.final_state;
         // An earlier violation must not hide a node that cannot start, or a cluster without a leader.
-        if let Some(why) = state.not_observed.as_ref().or(state.not_converged.as_ref())
+        if let Some(why) = self.why_unsettled()
             && !self.planned.subject().has_operator()
             && !reasons.iter().any(|reason| reason.contains(why))
         {
             reasons.push(format!("at the end: {why}"));
         }
-        if state.is_interrupted {
+        if self.result.run.final_state.is_interrupted {
             reasons.push("the run was interrupted".to_owned());
         }
         // A reason can quote values that clients read and the last lines of a node, so control characters are escaped.
         reasons.iter().map(|why| clean_lines(why)).collect()
+    }
+
+    fn why_unsettled(&self) -> Option<&String> {
+        let state = &self.result.run.final_state;
+        state.not_observed.as_ref().or(state.not_converged.as_ref())
     }
 
     /// Returns what was not checked, unless that is already the reason for the verdict.
