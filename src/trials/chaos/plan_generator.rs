@@ -62,7 +62,7 @@ pub(crate) fn for_store(
     store: StoreOptions,
 ) -> Result<StorePlan, PlanRefusal> {
     store.check_workload(options)?;
-    let left_out = store.left_out(options)?;
+    let mut left_out = store.left_out(options)?;
     let mut options = options.clone();
     options
         .faults
@@ -70,7 +70,9 @@ pub(crate) fn for_store(
     let mut notes = store
         .store
         .map_or_else(Vec::new, |store| store_plan::adapt(&mut options, store));
-    store.remove_absent_roles(&mut options)?;
+    if let Some(why) = store.remove_absent_roles(&mut options) {
+        left_out.extend(options.faults.drain(..).map(|kind| (kind, why.clone())));
+    }
     let plan = generate_for(&options, seed, store);
     if restarts_processes(Subject::of(store.store))
         && options.faults.contains(&FaultKind::Crash)

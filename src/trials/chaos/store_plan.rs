@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::base::text::{format_count, name_of};
+use crate::base::text::name_of;
 use crate::model::faults::target::Target;
 use crate::model::faults::{DiskDamage, Fault, LinkExtras, LinkFault};
 use crate::model::plan::{FaultKind, Plan};
@@ -67,11 +67,8 @@ impl StoreOptions<'_> {
         }
     }
 
-    /// Removes the targets that no node of this cluster can be. Fails if none remains.
-    pub(super) fn remove_absent_roles(
-        &self,
-        options: &mut ChaosOptions,
-    ) -> Result<(), PlanRefusal> {
+    /// Removes the targets that no node of this cluster can be. If none remains, returns why no fault is possible.
+    pub(super) fn remove_absent_roles(&self, options: &mut ChaosOptions) -> Option<String> {
         let nodes = self.most_nodes(options);
         let leaders = self.store.map_or(1, |store| store.sites.len().max(1));
         let is_absent = |target: &Target| match target {
@@ -81,16 +78,8 @@ impl StoreOptions<'_> {
         };
         let (absent, present): (Vec<_>, _) = options.targets.drain(..).partition(is_absent);
         options.targets = present;
-        match absent.first() {
-            Some(role) if options.targets.is_empty() && !options.faults.is_empty() => {
-                let nodes = format_count(nodes, "node", "nodes");
-                Err(PlanRefusal {
-                    message: format!("this cluster of {nodes} has no {role}"),
-                    hint: "give --target random, or start more nodes".to_owned(),
-                })
-            }
-            _ => Ok(()),
-        }
+        let role = absent.first().filter(|_| options.targets.is_empty())?;
+        Some(format!("the cluster has no {role}; give --target random"))
     }
 
     fn refusal_of_store(&self, kind: FaultKind) -> Option<&str> {
@@ -162,7 +151,9 @@ impl StoreOptions<'_> {
         let refusal = |kind| self.refusal(kind, options);
         let refused = |kind: &FaultKind| Some((*kind, refusal(*kind)?.to_owned()));
         let left_out: Vec<_> = options.faults.iter().filter_map(refused).collect();
-        let is_refused = self.names_faults && left_out.len() == options.faults.len();
+        // A cluster that is only too small gets the verdict that no fault took effect.
+        let is_impossible = |kind: &FaultKind| self.refusal_of_store(*kind).is_some();
+        let is_refused = self.names_faults && options.faults.iter().all(is_impossible);
         let Some((kind, reason)) = left_out.first().filter(|_| is_refused) else {
             return Ok(left_out);
         };
@@ -444,8 +435,8 @@ mod tests {
             nodes: 1,
             ..options(&[FaultKind::Crash], &[Target::Follower])
         };
-        let refusal = for_store(&options, 1, on(&plain)).unwrap_err();
-        assert_eq!(refusal.message, "this cluster of 1 node has no follower");
+        let StorePlan { plan, left_out, .. } = for_store(&options, 1, on(&plain)).unwrap();
+        assert!(faults(&plan).is_empty() && left_out[0].1.contains("has no follower"));
     }
 
     #[test]

@@ -37,7 +37,7 @@ get = { request = 'GET /kv/{{key}}' }
 status = { request = 'GET /role', role = '/leads' }";
 
 const SCENARIO: &str = "name = 'kill'\nstep = [{ after = 'leader', kill = 'leader' }]
-[cluster]\nengine = 'own.toml'";
+[cluster]\nengine = 'own.toml'\nnodes = 1";
 
 const CHAOS: &str = "chaos -q --engine own.toml --faults crash --for 1s --seed 1 --rate 10";
 
