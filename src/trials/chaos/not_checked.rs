@@ -129,10 +129,12 @@ impl Judge<'_> {
             });
         }
 
+        // After a crash, the timers are not the likely reason why no node took over.
+        let has_crash = (run.events.iter()).any(|it| matches!(it.event, Event::Crashed { .. }));
         let mut faults = run
             .faults
             .iter()
-            .filter(|_| run.nodes.len() >= 3 && !store.has_fixed_leader());
+            .filter(|_| run.nodes.len() >= 3 && !store.has_fixed_leader() && !has_crash);
         let fault =
             faults.find(|fault| has_no_successor(fault, run, store.timers.failover_ms * 1000))?;
         let why = format!(
@@ -268,5 +270,10 @@ fn why_not_compared(store: &StoreInfo, nodes: usize, run: &RecordedRun) -> Optio
         .not_converged
         .clone()
         .filter(|_| store.subject().has_operator());
-    excused.or_else(|| state.not_observed.clone())
+    // The report quotes the last lines of a node only once.
+    let unobserved = state
+        .not_observed
+        .as_deref()
+        .and_then(|why| why.split("; ").next());
+    excused.or(unobserved.map(str::to_owned))
 }
