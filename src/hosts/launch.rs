@@ -11,7 +11,7 @@ use std::time::Duration;
 use crate::base::secrets::{Secrets, mask_passwords};
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::host::NodeHost;
-use crate::hosts::engines::{self, EngineSpec, Environment, Names, Servers, StartError};
+use crate::hosts::engines::{self, EngineSpec, Environment, Servers, StartError};
 use crate::hosts::sites::{self, SitesError};
 use crate::hosts::tasks::Cluster;
 use crate::model::wire::control::NodeAddress;
@@ -83,13 +83,9 @@ impl Launch {
 
     /// Returns the variables of a command besides those that every cluster sets.
     pub(crate) fn variables(&self, nodes: &[NodeAddress]) -> Vec<(String, String)> {
-        let to_first = |names: &Names| names.leading_to(&nodes[0].url);
         match self.servers() {
             Some(servers) => servers.variables(nodes),
-            None => Names::group(&self.variables)
-                .iter()
-                .flat_map(to_first)
-                .collect(),
+            None => self.environment.leading_to(&self.variables, &nodes[0].url),
         }
     }
 

@@ -15,6 +15,7 @@ use crate::base::secrets::mask_passwords;
 use crate::base::text::clean_lines;
 use crate::cli::shared::args::duration;
 use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
+use crate::cli::shared::notices::notify;
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::hosts::engines::{EngineSpec, Environment, compose, mask_addresses};
 
@@ -129,6 +130,36 @@ pub(crate) struct SubjectArgs {
     pub(super) remote: bool,
 }
 
+/// The flag of the judges that keep a command away from the user's servers.
+#[derive(Args)]
+pub(crate) struct KeepEnvArgs {
+    /// Give your command this variable unchanged, although it leads to your own server (can be repeated)
+    ///
+    /// Without this option, a connection to a database or a broker of --env-file stops the run. With it, each run may
+    /// write to that server.
+    #[arg(long = "keep-env", value_name = "NAME")]
+    kept: Vec<String>,
+}
+
+impl KeepEnvArgs {
+    pub(crate) fn names(&self) -> Result<&[String], CliError> {
+        let error = CliError::usage("--keep-env takes the name of a variable");
+        match self
+            .kept
+            .iter()
+            .any(|it| it.is_empty() || it.contains(['=', ':', '$', ',']))
+        {
+            true => Err(error
+                .hint("write --keep-env REDIS_URL, without $ or a value, once for each variable")),
+            false => Ok(&self.kept),
+        }
+    }
+
+    pub(crate) fn given(&self) -> Given {
+        Vec::from_iter(self.kept.iter().map(|it| ("keep-env", it.clone())))
+    }
+}
+
 /// Options with their values, for a command that repeats a run.
 type Given = Vec<(&'static str, String)>;
 
@@ -239,7 +270,16 @@ impl SubjectArgs {
                 CliError::usage("--env-file does not say which variable leads to the server");
             return Err(error.hint("name that too, such as: --env DATABASE_URL"));
         }
-        Ok(Environment::read(&self.files)?)
+        let environment = Environment::read(&self.files)?;
+        let incomplete = environment.incomplete.iter();
+        for (name, _) in incomplete.filter(|(name, unset)| {
+            environment.added.contains_key(name) && !self.variables.contains(unset)
+        }) {
+            notify(format!(
+                "in --env-file, the value of {name} has a $ before a name that is not set, so the command gets the value without that part; for a dollar sign, put the value in single quotes"
+            ));
+        }
+        Ok(environment)
     }
 
     /// Fails if a variable of `--env` is only in `./.env`. That file may name a real database, so the user must ask for it.

@@ -108,9 +108,14 @@ impl SubjectList {
 
     /// Refuses to run while the usual variable of an engine still leads to the user's own server.
     pub(crate) fn check_usual_variables(&self) -> Result<(), CliError> {
-        for (engine, name) in [("postgres", "DATABASE_URL"), ("redis", "REDIS_URL")] {
+        for (engine, name, schemes) in [
+            ("postgres", "DATABASE_URL", &["postgres"][..]),
+            ("redis", "REDIS_URL", &["redis", "valkey"]),
+            ("valkey", "REDIS_URL", &["redis", "valkey"]),
+            ("valkey", "VALKEY_URL", &["redis", "valkey"]),
+        ] {
             let mut subjects = self.0.iter();
-            if std::env::var(name).is_ok_and(|url| url.starts_with(engine))
+            if std::env::var(name).is_ok_and(|url| schemes.iter().any(|it| url.starts_with(it)))
                 && (subjects.clone()).any(|it| it.store.engine.as_deref() == Some(engine))
                 && !subjects.any(|it| it.variables.iter().any(|it| it == name))
             {

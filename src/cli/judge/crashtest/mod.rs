@@ -16,11 +16,14 @@ use crate::cli::judge::crashtest::report::Report;
 use crate::cli::shared::args::duration;
 use crate::cli::shared::client_command::{ClientCommand, client_of_all};
 use crate::cli::shared::command_line::{CommandLine, format_duration};
+use crate::cli::shared::notices::notify;
 use crate::cli::shared::progress::ProgressLine;
 use crate::cli::shared::report::INTERRUPTED;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
+use crate::cli::shared::subject_args::KeepEnvArgs;
 use crate::cli::shared::subject_list::SubjectList;
 use crate::cli::shared::{CliError, GlobalArgs, out, up_option};
+use crate::hosts::launch::Launch;
 use crate::trials::crashtest::baseline::Baseline;
 use crate::trials::crashtest::comparison::filter::Filter;
 use crate::trials::crashtest::point::{Fault, Point};
@@ -60,6 +63,8 @@ If you also copy rows, their values can appear in reports, and copied jobs repea
 pub(crate) struct Crashtest {
     #[command(flatten)]
     subjects: SubjectList,
+    #[command(flatten)]
+    keep_env: KeepEnvArgs,
     /// Start the cluster with these flags of `up`
     ///
     /// The crash test can read the data of a single node of postgres, redis or valkey. For any other store, add
@@ -131,11 +136,13 @@ pub(crate) async fn run(args: &Crashtest, global: &GlobalArgs) -> Result<(), Cli
 }
 
 async fn crashtest(args: &Crashtest, global: &GlobalArgs) -> Result<(), CliError> {
-    let subjects = args.subjects(global)?;
+    let mut subjects = args.subjects(global)?;
+    let launches = subjects.iter_mut().map(|it| &mut it.launch).collect();
+    let guard = Launch::guard(launches, args.keep_env.names()?, notify)?;
     ClientCommand::new(&args.command)?;
     out::check_writable(args.junit.as_ref())?;
     let setup = args.setup(&subjects);
-    let mut pool = ServerPool::new(&setup, ShutdownSignal::new()?.into_token())?;
+    let mut pool = ServerPool::new(&setup, guard.watch(ShutdownSignal::new()?.into_token()))?;
     let (progress, began) = (ProgressLine::new(global), Instant::now());
     progress.summarize("running the command without faults".to_owned());
     let played = match progress.show_during(pool.baseline(&progress)).await {
@@ -152,6 +159,7 @@ async fn crashtest(args: &Crashtest, global: &GlobalArgs) -> Result<(), CliError
         Err(error) => Err(error.into()),
     };
     pool.stop().await;
+    guard.check()?;
     let (result, baseline) = played?;
     Report {
         args,
@@ -271,6 +279,7 @@ impl Crashtest {
         let times = times.filter_map(|(name, time)| Some((name, format_duration(time?))));
         self.subjects
             .repeat(self.up.as_deref(), CommandLine::new("crashtest"))
+            .options(self.keep_env.given())
             .options(lines.chain(patterns).chain(times).collect())
             .option("point", point)
             .then_command(&setup.subjects[0].launch.mask_words(&self.command))

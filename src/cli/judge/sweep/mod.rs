@@ -21,11 +21,11 @@ use crate::trials::sweep;
 use crate::cli::shared::args::{duration, one_of};
 use crate::cli::shared::client_command::ClientCommand;
 use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
-use crate::cli::shared::notices::announce_servers;
+use crate::cli::shared::notices::{announce_servers, notify};
 use crate::cli::shared::progress::ProgressLine;
 use crate::cli::shared::report::INTERRUPTED;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
-use crate::cli::shared::subject_args::SubjectArgs;
+use crate::cli::shared::subject_args::{KeepEnvArgs, SubjectArgs};
 use crate::cli::shared::{CliError, GlobalArgs, out, up_option};
 use crate::hosts::launch::Launch;
 use crate::model::wire::triggers::{Moment, RequestFault};
@@ -67,6 +67,8 @@ pub(crate) struct Sweep {
     up: Option<String>,
     #[command(flatten)]
     subject: SubjectArgs,
+    #[command(flatten)]
+    keep_env: KeepEnvArgs,
     /// Run this shell command before each run, to reset the data
     ///
     /// It gets the same environment variables as your COMMAND.
@@ -144,7 +146,9 @@ async fn sweep(args: &Sweep, global: &GlobalArgs) -> Result<(), CliError> {
     let before: Vec<OsString> = before.map(OsString::from).collect();
     let before = ClientCommand::new(&before)?;
     out::check_writable(args.junit.as_ref())?;
-    let launch = &args.launch(global)?;
+    let mut launch = args.launch(global)?;
+    let guard = Launch::guard(vec![&mut launch], args.keep_env.names()?, notify)?;
+    let launch = &launch;
     announce_servers(
         launch,
         "the sweep repeats the writes of the command there many times",
@@ -171,15 +175,16 @@ async fn sweep(args: &Sweep, global: &GlobalArgs) -> Result<(), CliError> {
         budget,
         is_one_point: args.point.is_some(),
     };
-    let runner = Runner::new(setup, ShutdownSignal::new()?.into_token())?;
+    let runner = Runner::new(setup, guard.watch(ShutdownSignal::new()?.into_token()))?;
     let schedule = Schedule {
         jobs: args.jobs.map_or(default_jobs(launch), usize::from),
         budget,
     };
     let progress = ProgressLine::new(global);
     progress.summarize("running the command without faults".to_owned());
-    let baseline = progress.show_during(runner.baseline()).await?;
-    let baseline = &baseline.ok_or(CliError::silent(INTERRUPTED))?;
+    let baseline = progress.show_during(runner.baseline()).await;
+    guard.check()?;
+    let baseline = &baseline?.ok_or(CliError::silent(INTERRUPTED))?;
     let selection = Selection::new(&wanted, launch, baseline)?;
     announce(baseline, &selection, &schedule, global);
     let began = Instant::now();
@@ -193,6 +198,7 @@ async fn sweep(args: &Sweep, global: &GlobalArgs) -> Result<(), CliError> {
     );
     let result = progress.show_during(playing).await;
     runner.stop().await;
+    guard.check()?;
     let report = Report {
         args,
         launch,
@@ -268,6 +274,7 @@ impl Sweep {
 
     fn repeat_command(&self, launch: &Launch, point: Point) -> String {
         let mut command = self.subject.repeat(self.up(), CommandLine::new("sweep"));
+        command = command.options(self.keep_env.given());
         if let Some(before) = &self.before {
             command = command.option("before", launch.mask(before));
         }

@@ -5,6 +5,9 @@ use std::path::Path;
 use super::variables::Interpolator;
 use super::{Env, read};
 
+/// Each variable that uses a name without a value, with that name.
+type Incomplete = Vec<(String, String)>;
+
 /// Adds the variables of a file to `env`. A value may use those of the scopes `outer`, then those of `env`.
 pub(super) fn load(
     path: &Path,
@@ -13,7 +16,9 @@ pub(super) fn load(
     interpolator: &mut Interpolator,
 ) -> Result<(), String> {
     let loaded = parse(&read(path)?, outer, env, interpolator);
-    loaded.map_err(|(line, why)| format!("{}, line {line}: {why}", path.display()))
+    loaded
+        .map(drop)
+        .map_err(|(line, why)| format!("{}, line {line}: {why}", path.display()))
 }
 
 /// Like [`load`], for a file with passwords: an error quotes nothing of it.
@@ -21,7 +26,7 @@ pub(in crate::hosts::engines) fn load_private(
     path: &Path,
     shell: &Env,
     env: &mut Env,
-) -> Result<(), String> {
+) -> Result<Incomplete, String> {
     let loaded = parse(&read(path)?, &[shell], env, &mut Interpolator::default());
     loaded.map_err(|(line, _)| {
         format!(
@@ -37,15 +42,25 @@ fn parse(
     outer: &[&Env],
     env: &mut Env,
     interpolator: &mut Interpolator,
-) -> Result<(), (usize, String)> {
-    let mut rest = text.trim_start();
+) -> Result<Incomplete, (usize, String)> {
+    let (mut rest, mut incomplete) = (text.trim_start(), Vec::new());
     while !rest.is_empty() {
         let before = &text[..text.len() - rest.len()];
+        let earlier = std::mem::take(&mut interpolator.unset);
         let entry = take_entry(&mut rest, &[outer, &[env]].concat(), interpolator);
-        env.extend(entry.map_err(|why| (before.split('\n').count(), why))?);
+        if let Some((name, value)) = entry.map_err(|why| (before.split('\n').count(), why))? {
+            incomplete.extend(
+                interpolator
+                    .unset
+                    .iter()
+                    .map(|it| (name.clone(), it.clone())),
+            );
+            env.insert(name, value);
+        }
+        interpolator.unset.extend(earlier);
         rest = rest.trim_start();
     }
-    Ok(())
+    Ok(incomplete)
 }
 
 /// Reads `format: raw`, in which quotes and dollar signs mean nothing.

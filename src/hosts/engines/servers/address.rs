@@ -10,7 +10,7 @@ use super::{keywords, url};
 use crate::base::secrets::{Secrets, is_secret_name};
 
 /// With one of these settings, a client connects to another place than the host and the port.
-const OTHER_WAYS: [&str; 16] = [
+pub(super) const OTHER_WAYS: [&str; 16] = [
     "host",
     "hostaddr",
     "port",
@@ -141,6 +141,12 @@ pub(super) fn protocol(name: &str) -> &str {
 pub(super) fn default_port(protocol: &str) -> Option<u16> {
     let found = DEFAULT_PORTS.iter().find(|(name, _)| *name == protocol);
     found.map(|(_, port)| *port)
+}
+
+/// Whether `port` is the usual one of a protocol that is `wanted`. Many web servers use 9000 too.
+pub(super) fn is_usual_port_of(port: u16, wanted: fn(&str) -> bool) -> bool {
+    let is_usual = |(name, usual): &(&str, u16)| *usual == port && wanted(name);
+    port != 9000 && DEFAULT_PORTS.iter().any(is_usual)
 }
 
 impl Parts {

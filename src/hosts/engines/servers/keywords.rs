@@ -9,7 +9,9 @@ use std::ops::Range;
 use super::address::{self, FORM, ONE_WAY, Parts, Piece, Refusal, UNKNOWN, plain, refuse};
 use crate::base::secrets::is_secret_name;
 
-const HOST_KEYS: [&str; 4] = ["host", "server", "datasource", "address"];
+pub(super) const HOST_KEYS: [&str; 4] = ["host", "server", "datasource", "address"];
+pub(super) const USER_KEYS: [&str; 4] = ["user", "username", "userid", "uid"];
+pub(super) const DATABASE_KEYS: [&str; 3] = ["dbname", "database", "initialcatalog"];
 
 struct Entry {
     key: String,
@@ -28,10 +30,14 @@ impl Entry {
     }
 }
 
+/// A key and its value.
+type Setting = (String, String);
+
 /// Removes a value from the start of a text.
 type TakeValue = fn(&mut &str) -> Option<String>;
 
-pub(super) fn read(text: &str) -> Result<Parts, Refusal> {
+/// Returns where the keys begin, whether semicolons separate them, and the reading that counts before the other one.
+fn readings(text: &str) -> (usize, bool, [Option<Vec<Entry>>; 2]) {
     // PHP begins with the driver: `pgsql:host=…`.
     let first_key = text.split('=').next().unwrap_or_default();
     let start = first_key.find(':').map_or(0, |colon| colon + 1);
@@ -40,10 +46,27 @@ pub(super) fn read(text: &str) -> Result<Parts, Refusal> {
     let is_valid = |host: &Entry| host.is_host() && !host.value.contains([' ', '\t', '\n', '=']);
     let has_semicolons = (text.contains(';') || start > 0 || text.starts_with(char::is_uppercase))
         && (spaced.is_none() || by_semicolons.iter().flatten().any(is_valid));
-    let (chosen, other) = match has_semicolons {
-        true => (by_semicolons, spaced),
-        false => (spaced, by_semicolons),
-    };
+    match has_semicolons {
+        true => (start, true, [by_semicolons, spaced]),
+        false => (start, false, [spaced, by_semicolons]),
+    }
+}
+
+/// Returns the text before the keys, the keys and values as they are written, and whether semicolons separate them.
+pub(super) fn as_written(text: &str) -> Option<(&str, Vec<Setting>, bool)> {
+    let (start, has_semicolons, [chosen, _]) = readings(text);
+    let mut end = start;
+    let written = chosen?.into_iter().map(|Entry { place, .. }| {
+        let key =
+            text[end..place.start].trim_matches(|c: char| c.is_whitespace() || ";=".contains(c));
+        end = place.end;
+        (key.to_owned(), text[place].to_owned())
+    });
+    Some((&text[..start], written.collect(), has_semicolons))
+}
+
+pub(super) fn read(text: &str) -> Result<Parts, Refusal> {
+    let (start, has_semicolons, [chosen, other]) = readings(text);
     let Some(chosen) = chosen else {
         return refuse("is no URL and no list of keys and values", FORM);
     };
@@ -107,8 +130,8 @@ fn parts(text: &str, driver: &str, entries: &[Entry], has_semicolons: bool) -> P
         protocol,
         host: value(&HOST_KEYS),
         port: port.map(|it| it.value.clone()).filter(|it| !it.is_empty()),
-        user: value(&["user", "username", "userid", "uid"]),
-        database: value(&["dbname", "database"]),
+        user: value(&USER_KEYS),
+        database: value(&DATABASE_KEYS),
         secrets: written.collect(),
         settings: Vec::from_iter(others.map(|it| (it.key.clone(), it.value.clone()))),
         pieces,

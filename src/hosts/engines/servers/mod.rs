@@ -3,9 +3,13 @@
 //! They hold the user's data. So the proxy passes on what clients send, and nothing else ever sends them a byte.
 //! `environment` has the user's variables, and `names` says which of them make one server. `address` decides which
 //! servers the proxy may stand in front of, and `host` runs their fronts.
+//!
+//! If we start the servers instead, `guard` keeps the command away from those of the user. `ways` finds the variables that
+//! lead to them, and `written` changes their values.
 
 mod address;
 mod environment;
+mod guard;
 mod host;
 mod keywords;
 mod names;
@@ -13,6 +17,8 @@ mod names;
 mod tests;
 mod url;
 mod variables;
+mod ways;
+mod written;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;

@@ -40,6 +40,18 @@ pub(super) fn partner(name: &str) -> Option<String> {
     port.or(around_host(name).map(|(before, after)| format!("{before}PORT{after}")))
 }
 
+/// Returns the variable with the host for the variable `port`. It may be one that is not among `all`.
+pub(super) fn host_of(port: &str, all: &[&String]) -> Option<String> {
+    let around = Some(around_port(port)?);
+    let found = all.iter().find(|it| around_host(it) == around);
+    found.map(|it| it.to_string()).or(partner(port))
+}
+
+/// Returns `name` up to its word for a host, such as the `PG` of `PGHOST`.
+pub(super) fn stem(name: &str) -> &str {
+    around_host(name).map_or(name, |(before, _)| before)
+}
+
 /// Returns the variable with which a client would prefer a Unix socket to the variable `host`.
 pub(super) fn socket(host: &str) -> String {
     let (before, after) = around_host(host).unwrap_or_default();
@@ -55,6 +67,13 @@ pub(super) fn protocol(host: &str) -> String {
 }
 
 impl Names {
+    pub(super) fn each(&self) -> Vec<&str> {
+        match self {
+            Names::Whole(name) => vec![name],
+            Names::Pair { host, port } => vec![host, port],
+        }
+    }
+
     /// Keeps the order in which each server is first named.
     pub(crate) fn group(names: &[String]) -> Vec<Names> {
         let mut ports = Vec::from_iter(names.iter().filter(|it| around_port(it).is_some()));
@@ -90,7 +109,7 @@ impl Names {
     }
 
     /// Returns these variables for a node that `cluster` has started at `url`.
-    pub(crate) fn leading_to(&self, url: &str) -> Vec<(String, String)> {
+    pub(super) fn leading_to(&self, url: &str) -> Vec<(String, String)> {
         let (host, port) = match self {
             Names::Whole(name) => return vec![(name.clone(), url.to_owned())],
             Names::Pair { host, port } => (host, port),

@@ -147,7 +147,7 @@ fn may_end_password(parameter: &str) -> bool {
     around.is_some_and(|(before, after)| !before.contains('=') || after.contains('/'))
 }
 
-fn spellings(secret: &str) -> [String; 5] {
+pub(super) fn spellings(secret: &str) -> [String; 5] {
     let decoded = decode(secret);
     let encoded = utf8_percent_encode(&decoded, RESERVED).to_string();
     let in_query = secret.replace('@', "%40");
