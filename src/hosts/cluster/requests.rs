@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, SystemTime};
 
 use tokio::sync::{mpsc, oneshot, watch};
@@ -14,6 +14,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::base::sync::Mutex;
 use crate::base::task;
 use crate::base::types::NodeId;
+use crate::hosts::client::store::routes::Routes;
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::wire::effect::{Access, Effect, Shown};
 use crate::model::wire::key;
@@ -34,6 +35,8 @@ pub(crate) struct RequestWatch {
     contacts: AtomicU64,
     last_connection: AtomicU64,
     state: Mutex<State>,
+    /// A user's routes, from the first trigger on. Only they say where a request has its key.
+    pub(super) routes: OnceLock<Arc<Routes>>,
     /// How many triggers wait for a term, or are injecting their fault.
     pub(super) term_watches: AtomicUsize,
     /// Held while a new term fires triggers.
@@ -265,6 +268,17 @@ impl RequestWatch {
         }))
     }
 
+    /// Adds what the routes say about `request`. `target` is its path with the query.
+    pub(crate) fn recognize(&self, request: &mut ClientRequest, target: &str, body: &[u8]) {
+        let routes = self.routes.get();
+        request.routed = routes.and_then(|it| it.recognize(&request.method, target, body));
+        match request.routed {
+            Some(("GET", _)) => request.access = Access::Reads,
+            Some(_) if request.is_read() => request.access = Access::Any,
+            _ => {}
+        }
+    }
+
     /// Begins the log, and counts the turns from here on.
     pub(crate) fn begin_log(&self) {
         self.change(|state| {
@@ -475,15 +489,23 @@ impl State {
     /// Returns the triggers that fire.
     fn count(&mut self, moment: Moment, request: &ClientRequest) -> Vec<Fired> {
         let mut fired = Vec::new();
+        let shown = || ClientRequest {
+            key: request
+                .routed
+                .clone()
+                .map(|it| it.1)
+                .or(request.key.clone()),
+            ..request.clone()
+        };
         for armed in self.triggers.iter_mut().filter(|armed| armed.waits()) {
             let trigger = &armed.state.trigger;
             armed.matched += u64::from(trigger.at == moment && trigger.matches(request));
             if armed.matched == trigger.nth {
-                armed.state.fired = Some(request.clone());
+                armed.state.fired = Some(shown());
                 fired.push((armed.state.clone(), armed.host.clone()));
             } else if !moment.is_between_nodes() && !trigger.at.is_between_nodes() {
                 armed.state.passed = Some(PassedRequest {
-                    request: request.clone(),
+                    request: shown(),
                     at: moment,
                 });
             }

@@ -11,6 +11,7 @@ use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::hosts::client::data::{RequestError, WriteOptions, WriteOutcome};
 use crate::hosts::client::store::digest::Digest;
+use crate::hosts::client::store::routes::RoutesClient;
 use crate::hosts::client::store::{Page, RawEntry, ReadResult, Scan, StoreClient, WriteResult};
 use crate::hosts::monitor::Shared;
 use crate::model::recording::{EndedOperation, WriteCounters};
@@ -145,6 +146,10 @@ fn error_status(error: &RequestError) -> StatusCode {
 impl StoreClient for WatchedClient {
     fn capabilities(&self) -> ClientCapabilities {
         self.inner.capabilities()
+    }
+
+    fn as_routes(&self) -> Option<&RoutesClient> {
+        self.inner.as_routes()
     }
 
     /// The monitor learns from each answer, so the events never lag behind what a command has seen.

@@ -210,6 +210,9 @@ pub(crate) struct ClientRequest {
     pub(crate) likeness: Likeness,
     #[serde(skip)]
     pub(crate) access: Access,
+    /// The operation (`PUT`, `DELETE` or `GET`) and the key, as a user's routes give them.
+    #[serde(skip)]
+    pub(crate) routed: Option<(&'static str, String)>,
 }
 
 /// A statement without its values.
@@ -384,10 +387,14 @@ impl Trigger {
         if let Some(same) = &self.same_as {
             return same.is_same(request);
         }
-        let has_method = |method: &String| method.eq_ignore_ascii_case(&request.method);
+        let (routed_method, routed_key) = request.routed.as_ref().map(|it| (it.0, &it.1)).unzip();
+        let has_method = |method: &String| {
+            let mut methods = routed_method.into_iter().chain([&*request.method]);
+            methods.any(|it| method.eq_ignore_ascii_case(it))
+        };
         match &self.key {
             Some(key) => {
-                let names = [request.key.as_ref(), request.script.as_ref()];
+                let names = [request.key.as_ref(), request.script.as_ref(), routed_key];
                 let mut operations = request.operation.iter().flat_map(|it| it.split('+'));
                 // A path is known without its query.
                 let is_path =
@@ -397,7 +404,7 @@ impl Trigger {
             }
             // Clients ask for the status, or greet, before they get to their keys.
             None => {
-                let counts = request.key.is_some()
+                let counts = request.key.as_ref().or(routed_key).is_some()
                     || request.is_turn()
                     || self.at == Moment::Acknowledged
                     || request.is_statement();
@@ -541,6 +548,7 @@ impl ClientRequest {
             from: None,
             term: None,
             sql: None,
+            routed: None,
             likeness: Likeness::default(),
             access: match method {
                 "GET" | "HEAD" | "OPTIONS" | MESSAGE => Access::Reads,
@@ -702,10 +710,9 @@ impl fmt::Display for ClientRequest {
             return f.write_str(if self.key.is_some() { " …" } else { "" });
         }
         f.write_str(&cut(&self.method, QUOTED_CHARACTERS))?;
-        let mut words = self
-            .path
-            .iter()
-            .chain(self.script.as_ref().or(self.key.as_ref()));
+        let end = self.path.as_ref().and_then(|it| it.rsplit('/').next());
+        let key = self.key.as_ref().filter(|key| end != Some(key));
+        let mut words = self.path.iter().chain(self.script.as_ref().or(key));
         words.try_for_each(|word| write!(f, " {}", cut(word, QUOTED_CHARACTERS)))?;
         let mut operation = self.operation.iter();
         operation.try_for_each(|name| write!(f, " ({name})"))

@@ -220,6 +220,7 @@ impl<'a> Grader<'a> {
         let playing = play_check(
             &check.script,
             control.clone(),
+            cluster.host().store_clients(),
             self.setup.seed,
             lang,
             &log,

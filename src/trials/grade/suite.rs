@@ -166,8 +166,8 @@ fn offer_of_routes(program: &EngineSpec, level: Level, check: &CheckTable) -> St
     store
 }
 
-/// Keeps the check with the id `only`, or else those that `level` demands.
-pub(crate) fn select(checks: &mut Vec<Check>, only: Option<&str>, level: Level) {
+/// Keeps the checks with the ids in `only`, or without any, those that `level` demands.
+pub(crate) fn select(checks: &mut Vec<Check>, only: &[String], level: Level) {
     let reason = |check: &Check| {
         check.exclusion.as_ref().map(|exclusion| match exclusion {
             Exclusion::ChapterApi => None,
@@ -177,15 +177,15 @@ pub(crate) fn select(checks: &mut Vec<Check>, only: Option<&str>, level: Level) 
     let lacking = (checks.iter()).filter_map(|it| Some((it.table.id.clone(), reason(it)?)));
     let lacking = BTreeMap::from_iter(lacking);
     checks.retain(|check| match only {
-        Some(id) => check.table.id == id,
-        None => {
+        [_, ..] => only.contains(&check.table.id),
+        [] => {
             // A substitute that is ruled out for the same reason would only repeat that reason.
             let may_replace = |id| lacking.get(id).is_some_and(|it| Some(*it) != reason(check));
             check.table.level <= level && check.table.instead_of.iter().all(may_replace)
         }
     });
     for check in checks {
-        check.is_demanded |= only.is_some();
+        check.is_demanded |= !only.is_empty();
     }
 }
 
@@ -259,7 +259,7 @@ mod tests {
         let program = EngineSpec::exec("node").with_routes(file.path()).unwrap();
         let files = BUILT_IN.iter().map(|(a, b)| (a.to_string(), b.to_string()));
         let mut checks = parse(&Vec::from_iter(files), &program, Level::Raft, 1).unwrap();
-        select(&mut checks, None, Level::Raft);
+        select(&mut checks, &[], Level::Raft);
         let (skipped, played): (Vec<_>, Vec<_>) =
             checks.into_iter().partition(|it| it.exclusion.is_some());
         (ids(&skipped), ids(&played))

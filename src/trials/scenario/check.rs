@@ -5,6 +5,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::Lang;
 use crate::hosts::client::control::ControlClient;
+use crate::hosts::client::store::StoreClients;
 use crate::trials::chaos::duplicates;
 use crate::trials::chaos::reach::{describe_bypasses, store_after};
 use crate::trials::chaos::verdict::Verdict;
@@ -14,7 +15,7 @@ use crate::trials::scenario::failure::{Concern, Failure, Mismatch, both};
 use crate::trials::scenario::findings::{Findings, PlayedSchedule, ScheduleOutcome};
 use crate::trials::scenario::script::Narration;
 use crate::trials::scenario::verdict::{ScenarioOutcome, judge_on_store};
-use crate::trials::scenario::{LogFn, PlayedScenario, plan, play_script};
+use crate::trials::scenario::{LogFn, PlayedScenario, plan, play_with_clients};
 
 /// Each level includes those before it.
 #[derive(
@@ -97,12 +98,14 @@ pub(crate) struct PlayedCheck {
 pub(crate) async fn play_check(
     script: &Script,
     control: ControlClient,
+    clients: Option<StoreClients>,
     seed: u64,
     lang: Lang,
     log: LogFn<'_>,
     stop: &CancellationToken,
 ) -> Result<PlayedCheck, String> {
-    let (played, mut findings) = play_script(script, control.clone(), seed, log, stop).await?;
+    let (played, mut findings) =
+        play_with_clients(script, control.clone(), clients, seed, log, stop).await?;
     let store = store_after(&control, &played.run, lang)
         .await
         .map_err(describe_error)?;

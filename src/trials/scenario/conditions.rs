@@ -182,6 +182,7 @@ async fn find_unmet_key<D: ClusterDriver>(
         if actual.as_ref() != Ok(&expected) {
             return Some(Mismatch {
                 is_unobserved: is_up && actual.is_err() && driver.live().is_some(),
+                unread: actual.is_err().then(|| node.clone()),
                 ..wrong_value(node, name, expected.as_deref(), actual)
             });
         }

@@ -42,6 +42,8 @@ pub(crate) struct Mismatch {
     pub(super) is_missed: bool,
     /// A status or a read failed, so what was expected may be true. Only a check demands those answers.
     pub(super) is_unobserved: bool,
+    /// The node that gave no value for the key of a condition.
+    pub(super) unread: Option<NodeId>,
     /// A cause that the roles show, and that the hint of the step would miss.
     pub(crate) cause: Option<Narration>,
 }
@@ -142,6 +144,7 @@ impl Mismatch {
             is_timeout: false,
             is_missed: false,
             is_unobserved: false,
+            unread: None,
             cause: None,
             expected,
             seen,
@@ -212,6 +215,13 @@ impl Mismatch {
                     .find(|read| all().all(|it| it.is_rejected || !is_source(it, read)))?,
             );
         }
+        let lost = cited.len();
+        // The last lost write is nearest to the fault. Only the final read of its key shows the loss.
+        if broken.is_loss() {
+            let write = *cited.iter().max_by_key(|it| it.returned)?;
+            let read = all().find(|it| it.is_final && it.key == write.key && it.is_answered());
+            cited = [write].into_iter().chain(read).collect();
+        }
         // The history leaves refused writes out, although one of them may be the source of a value.
         let shown = all().filter(|it| {
             cited
@@ -219,24 +229,34 @@ impl Mismatch {
                 .any(|other| other.invoked == it.invoked || is_source(it, other))
         });
         let mut shown: Vec<Narration> = shown
-            .take(8)
-            .map(|it| operation(run, it, asked.get(&it.invoked)))
+            .map(|it| match operation(run, it, asked.get(&it.invoked)) {
+                text if it.is_final => {
+                    Narration::join(&[both("in the end,", "à la fin,"), text], " ")
+                }
+                text => text,
+            })
             .collect();
+        // The wrong answer comes last.
+        shown.drain(..shown.len().saturating_sub(8));
         if matches!(cited[..], [only] if matches!(only.call, Call::Write(_) | Call::Delete)) {
             shown.push(both(
                 "in the end, that is undone",
                 "à la fin, cela est annulé",
             ));
         }
+        let mut seen = Narration::join(&shown, "; ");
+        if broken.is_loss() && lost > 1 {
+            let count = words!(
+                "{lost} acknowledged writes are lost. For example:",
+                "{lost} écritures confirmées sont perdues. Par exemple :"
+            );
+            seen = Narration::join(&[count, seen], " ");
+        }
         let expected = both(
             "each read to return the latest acknowledged write, and never a refused one",
             "chaque lecture renvoie la dernière écriture confirmée, et jamais une écriture refusée",
         );
-        Some(Mismatch::new(
-            Concern::History,
-            expected,
-            Narration::join(&shown, "; "),
-        ))
+        Some(Mismatch::new(Concern::History, expected, seen))
     }
 }
 

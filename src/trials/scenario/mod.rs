@@ -31,6 +31,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::base::event::Event;
 use crate::hosts::client::control::ControlClient;
+use crate::hosts::client::store::StoreClients;
 use crate::model::plan::{Expect, Plan, Scale};
 use crate::trials::harness::live::LiveDriver;
 use crate::trials::harness::simulated::SimulatedDriver;
@@ -67,11 +68,24 @@ pub(crate) async fn play_script(
     log: LogFn<'_>,
     stop: &CancellationToken,
 ) -> Result<(PlayedScenario, Findings), String> {
+    play_with_clients(script, control, None, seed, log, stop).await
+}
+
+/// The store clients of the cluster show which answers are wrong, so that no step waits in vain.
+async fn play_with_clients(
+    script: &Script,
+    control: ControlClient,
+    clients: Option<StoreClients>,
+    seed: u64,
+    log: LogFn<'_>,
+    stop: &CancellationToken,
+) -> Result<(PlayedScenario, Findings), String> {
     let mut driver = connect(control, &script.setup).await?;
     if script.check.is_some() {
         driver = driver.with_linearizable_reads_only();
     }
-    let (mut played, findings, driver) = player::play(script, driver, seed, log, stop).await;
+    let (mut played, findings, driver) =
+        player::play(script, driver, clients, seed, log, stop).await;
     played.run.started_at = driver.observer.clock.started_at();
     Ok((played, findings))
 }
@@ -114,7 +128,7 @@ fn play_on(
     log: LogFn<'_>,
 ) -> (PlayedScenario, SimulatedDriver) {
     let never = CancellationToken::new();
-    let played = player::play(&scenario.into(), driver, seed, log, &never).now_or_never();
+    let played = player::play(&scenario.into(), driver, None, seed, log, &never).now_or_never();
     let (played, _, driver) = played.expect("a future in virtual time is ready at once");
     (played, driver)
 }

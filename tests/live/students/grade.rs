@@ -620,3 +620,148 @@ fn boot_that_fails_because_of_the_machine_is_unknown() {
     let report = serde_json::from_str(&printed(command.output().unwrap(), 4).0).unwrap();
     assert_eq!(ids(&report, "unknown"), ["starts"]);
 }
+
+/// Plays `steps` on one node of `scripted.py`, and returns the result and the log.
+fn grade_scripted(words: &str, steps: &str, has_routes: bool, exit: i32) -> (Value, String) {
+    let student = Student::new();
+    student.write_check("a", &[], &format!("{steps}\n[cluster]\nnodes = 1"));
+    let program = format!(r#"python3 -B "$NODES/scripted.py" {words}"#);
+    let routes = format!("--routes={ROOT}/tests/live/students/nodes/replica.toml");
+    let mut arguments = vec!["--exec", &program, "--checks=.", "--json", "-v"];
+    arguments.extend(has_routes.then_some(&*routes));
+    let (report, log) = student.run(&arguments, exit);
+    let report: Value = serde_json::from_str(&report).unwrap();
+    (report["checks"][0].clone(), log)
+}
+
+const OPERATIONS: &str = "put = { key = 'basket', value = [] }
+    [[step]]\neventually = { key = 'basket', value = [] }
+    [[step]]\ndelete = { key = 'basket' }";
+const READ: &str = "get = { key = 'basket', expect = 404 }";
+
+#[test]
+fn wrong_answer_fails_without_a_second_request_or_run() {
+    for (words, steps) in [
+        ("PUT 400", OPERATIONS),
+        ("PUT 422", OPERATIONS),
+        ("PUT 200", OPERATIONS),
+        ("GET 405", OPERATIONS),
+        ("DELETE 501", OPERATIONS),
+        ("GET 200", READ),
+    ] {
+        // A second request would succeed.
+        let (check, log) = grade_scripted(&format!("{words} 1"), steps, false, 1);
+        let status = &words[words.len() - 3..];
+        assert_has(
+            check["seen"].as_str().unwrap(),
+            &[&format!("it answered {status}")],
+        );
+        assert!(!log.contains("runs again"), "{log}");
+    }
+}
+
+#[test]
+fn lasting_wrong_answer_behind_routes_fails_before_the_step_ends() {
+    let steps = format!("{READ}\nwithin = '10m'");
+    let (check, log) = grade_scripted("GET 422", &steps, true, 1);
+    assert_has(check["seen"].as_str().unwrap(), &["it answered 422"]);
+    assert!(!log.contains("runs again"), "{log}");
+}
+
+#[test]
+fn answer_that_can_mean_no_leader_is_no_failure() {
+    for (words, has_routes) in [
+        ("PUT 503 6", false),
+        ("GET 307 6", false),
+        ("PUT 400 1", true),
+    ] {
+        grade_scripted(words, OPERATIONS, has_routes, 0);
+    }
+}
+
+#[test]
+fn example_of_the_manual_finds_the_bug_that_it_names() {
+    let manual = include_str!("../../../src/manual/grade.md");
+    let example = manual
+        .split_once("empty-list.toml -->\n```toml\n")
+        .unwrap()
+        .1;
+    let student = Student::new();
+    student.write("a.toml", example.split_once("```").unwrap().0);
+    let program = r#"python3 -B "$NODES/scripted.py" hides"#;
+    let (text, _) = student.run(&["--exec", program, "--checks=."], 1);
+    assert_has(&text, &["404, no such key", "compare with None"]);
+}
+
+#[test]
+fn lost_writes_are_shown_with_the_read_that_misses_one() {
+    let student = Student::new();
+    let puts = (0..9).map(|n| format!("put = {{ key = 'k{n}', value = {n} }}\n[[step]]\n"));
+    let restart = "kill = 'all'\n[[step]]\nrevive = 'all'\n[cluster]\nnodes = 1";
+    student.write_check("a", &[], &(puts.collect::<String>() + restart));
+    student.write(
+        "a.toml",
+        &format!("promise = 'no-lost-acks'\n{}", student.read("a.toml")),
+    );
+    let report = student.grade(
+        &["--exec", r#"python3 -B "$NODES/scripted.py""#, "--checks=."],
+        1,
+    );
+    assert_has(
+        report["checks"][0]["seen"].as_str().unwrap(),
+        &[
+            "9 acknowledged writes are lost",
+            "PUT k8 = 8",
+            "in the end, GET k8",
+            "found no key",
+        ],
+    );
+}
+
+#[test]
+fn checks_are_listed_without_a_program_and_chosen_by_several_names() {
+    let student = Student::new();
+    let listed = |arguments: &[&str]| student.run(&[&["--list"], arguments].concat(), 0).0;
+    assert!(listed(&[]).contains("rejoin") && !listed(&[]).contains("kept-writes"));
+    assert_has(
+        &listed(&["--level=raft", "--lang=fr"]),
+        &["kept-writes", "Seule une requête"],
+    );
+    for id in ["a", "b", "c"] {
+        student.write_check(id, &[], "eventually = { up = 3 }");
+    }
+    let chosen = [
+        "--checks=.",
+        "--check=c",
+        "--check=a",
+        "--exec=cluster node",
+    ];
+    let list = student.grade(&[&chosen[..], &["--list"]].concat(), 0);
+    assert_eq!(
+        [&list["checks"][0]["id"], &list["checks"][1]["id"]],
+        ["a", "c"]
+    );
+    assert_eq!(ids(&student.grade(&chosen, 0), "passed"), ["a", "c"]);
+    let (_, error) = student.run(&[&chosen[..], &["--check=z"]].concat(), 2);
+    assert_has(&error, &["unknown check \"z\""]);
+}
+
+#[test]
+fn late_confirmation_happens_behind_routes_with_another_path() {
+    let student = Student::new();
+    let moved = |file: &str| {
+        let text = fs::read_to_string(format!("{ROOT}/tests/live/students/nodes/{file}"));
+        student.write(file, &text.unwrap().replace("/key/", "/box/"));
+    };
+    ["replica.py", "replica.toml"].into_iter().for_each(moved);
+    let program = "--exec=python3 -B replica.py";
+    student.run(
+        &[
+            program,
+            "--routes=replica.toml",
+            "--level=raft",
+            "--check=late-confirmation",
+        ],
+        0,
+    );
+}

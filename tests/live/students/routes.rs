@@ -272,3 +272,18 @@ fn built_in_nodes_take_the_names_of_the_chapter_on_consistency() {
         assert_eq!(text.contains("--raft"), values == 2, "{text}");
     }
 }
+
+#[test]
+fn trigger_finds_its_key_in_a_body_and_in_a_query() {
+    let scenario = "name = 'own'
+        [[step]]\ntrigger = { at = 'before', key = 'n', method = 'PUT' }\nname = 'write'
+        [[step]]\ntrigger = { at = 'before', key = 'n', method = 'GET' }\nname = 'read'
+        [[step]]\nput = { key = 'other', value = 'n' }
+        [[step]]\nput = { key = 'n', value = 'a' }
+        [[step]]\nawait = 'write'\nget = { key = 'n' }
+        [[step]]\nawait = 'read'";
+    let project = Project::new(PEERS, "", &format!("{ROUTES}{STATUS}"));
+    fs::write(project.0.path().join("own.toml"), scenario).unwrap();
+    let text = project.cluster("run own.toml --routes routes.toml -v", "", 0);
+    assert_has(&text, &["fired: POST /set n ", "fired: GET /get n "]);
+}

@@ -1,6 +1,7 @@
 //! `grade`: runs checks on a student's node, and says what is wrong with it.
 
 mod folder;
+mod list;
 mod page;
 mod report;
 
@@ -43,7 +44,7 @@ const MIN_NODES: usize = 3;
 /// Exit code 0: all checks passed; 1: a check failed; 2: the command line or a file is wrong; 4: the verdict is
 /// unknown; 130: interrupted.
 #[derive(Args)]
-#[command(group = ArgGroup::new("subject").args(["exec", "compose"]).required(true))]
+#[command(group = ArgGroup::new("subject").args(["exec", "compose", "write_checks", "list"]).required(true).multiple(true))]
 #[command(mut_arg("exec", |arg| arg.value_parser(clap::value_parser!(String))))]
 #[command(mut_arg("services", with_needs))]
 #[command(mut_arg("routes", |arg| arg.long_help("Use the HTTP API that this file describes, instead of the course chapter's API
@@ -54,6 +55,7 @@ the file does not describe. `cluster init routes` writes a file to start from. F
   cluster grade --exec 'python3 node.py'
   cluster grade --compose docker-compose.yml --lang fr
   cluster grade --exec 'node node.js' --level raft --junit grade.xml
+  cluster grade --list --level raft     the names of all checks, for --check
   cluster grade --write-checks mine     then edit them, and use --checks mine")]
 pub(crate) struct Grade {
     #[command(flatten)]
@@ -64,15 +66,18 @@ pub(crate) struct Grade {
     /// adds that no write is lost and no read is stale.
     #[arg(long, value_enum, default_value = "chapter")]
     level: Level,
-    /// Run only this check, whatever its level
+    /// Run only this check, whatever its level; repeat the option for several checks
     #[arg(long, value_name = "ID")]
-    check: Option<String>,
+    check: Vec<String>,
+    /// Only list the checks of the level; this needs no program
+    #[arg(long, conflicts_with_all = ["junit", "pages"])]
+    list: bool,
     /// Use the .toml files of this folder instead of the built-in checks
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     checks: Option<PathBuf>,
     /// Only copy the built-in checks into this folder, without overwriting any file
-    #[arg(long, value_name = "DIR", group = "subject", value_hint = ValueHint::DirPath)]
-    #[arg(conflicts_with_all = ["level", "check", "checks", "junit", "pages", "routes"])]
+    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
+    #[arg(conflicts_with_all = ["exec", "compose", "list", "level", "check", "checks", "junit", "pages", "routes"])]
     write_checks: Option<PathBuf>,
     /// Number of checks that run at the same time
     #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u8).range(1..=64))]
@@ -94,6 +99,7 @@ pub(crate) struct Grade {
 pub(crate) async fn run(args: &Grade, global: &GlobalArgs) -> Result<(), CliError> {
     match &args.write_checks {
         Some(directory) => folder::write_built_in(directory, global),
+        None if args.list => list::print(args, global),
         None => grade(args, global).await.map_err(CliError::before_verdict),
     }
 }
@@ -120,7 +126,7 @@ async fn grade(args: &Grade, global: &GlobalArgs) -> Result<(), CliError> {
     }
     let draw = |graded: &Graded, played: &_, recording| page::draw(args, graded, played, recording);
     let log = |line: &str| out::detail(global, line);
-    let is_whole_level = args.check.is_none() && args.checks.is_none();
+    let is_whole_level = args.check.is_empty() && args.checks.is_none();
     let demands = match is_whole_level {
         true => Demand::of(args.level, program.has_elections()),
         false => &[],
@@ -136,7 +142,7 @@ async fn grade(args: &Grade, global: &GlobalArgs) -> Result<(), CliError> {
         draw: &draw,
     });
     let mut report = Report::begin(args, global, &checks, demands);
-    if args.program.routes.is_some() && args.level < Level::Raft && args.check.is_none() {
+    if args.program.routes.is_some() && args.level < Level::Raft && args.check.is_empty() {
         out::note(
             global,
             "note: only --level raft looks for lost writes and stale reads",
@@ -189,18 +195,19 @@ impl Grade {
     }
 
     fn select(&self, mut checks: Vec<Check>) -> Result<Vec<Check>, CliError> {
-        let ids = suite::ids(&checks);
-        suite::select(&mut checks, self.check.as_deref(), self.level);
-        match &self.check {
-            _ if !checks.is_empty() => Ok(checks),
-            Some(id) => Err(CliError::usage(format!(
+        let is_unknown = |id: &&String| checks.iter().all(|it| it.table.id != **id);
+        if let Some(id) = self.check.iter().find(is_unknown) {
+            let ids = suite::ids(&checks);
+            return Err(CliError::usage(format!(
                 "unknown check {id:?} (checks: {ids})"
-            ))),
-            None => Err(
-                CliError::usage(format!("no check has the level {}", name_of(self.level)))
-                    .hint("to run them all, add --level raft"),
-            ),
+            )));
         }
+        suite::select(&mut checks, &self.check, self.level);
+        if checks.is_empty() {
+            let message = format!("no check has the level {}", name_of(self.level));
+            return Err(CliError::usage(message).hint("for all checks, add --level raft"));
+        }
+        Ok(checks)
     }
 
     fn repeat_command(&self, check: &Check) -> String {

@@ -35,6 +35,11 @@ pub(crate) type WriteResult = Result<WriteOutcome, RequestError>;
 pub(crate) trait StoreClient: Send + Sync {
     fn capabilities(&self) -> ClientCapabilities;
 
+    /// Returns the client behind this one, if it speaks HTTP by routes.
+    fn as_routes(&self) -> Option<&routes::RoutesClient> {
+        None
+    }
+
     /// Returns what `node` itself believes, without asking other nodes.
     async fn probe(&self, node: &NodeId) -> Result<NodeStatus, RequestError>;
 

@@ -67,6 +67,13 @@ impl ClusterCore {
                 "a node sends no message to itself: name another receiver",
             ));
         }
+        let clients = self.host()?.store_clients();
+        if let Some(client) = clients.as_ref().and_then(|it| it.client.as_routes())
+            && !client.routes().is_chapter()
+        {
+            let routes = &self.net.requests().routes;
+            routes.get_or_init(|| client.routes().clone());
+        }
         if trigger.at != Moment::Term {
             return self.arm_for_seen_request(trigger);
         }

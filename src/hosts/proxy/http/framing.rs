@@ -111,6 +111,7 @@ impl RequestHead {
             request.access = operation.access.unwrap_or(request.access);
             request.operation = Some(net.mask(&operation.name));
         }
+        net.requests().recognize(&mut request, &self.target, body);
         request
     }
 

@@ -1,6 +1,7 @@
 //! Plays a scenario step by step on a live or simulated cluster and records it.
 
 mod always;
+mod bad_answers;
 mod faults;
 mod operations;
 mod pace;
@@ -14,6 +15,8 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::base::types::{NodeId, Term};
+use crate::hosts::client::store::StoreClients;
+use crate::hosts::client::store::routes::Badness;
 use crate::model::faults::Fault;
 use crate::model::faults::target::{self, Target, join};
 use crate::model::plan::{AdminOperation, Micros};
@@ -78,6 +81,7 @@ pub struct StepFailure {
 
 struct Player<'l, D> {
     driver: D,
+    store_clients: Option<StoreClients>,
     recorder: SharedRecorder,
     setup: Setup,
     is_check: bool,
@@ -164,11 +168,13 @@ fn summary(failure: &Failure) -> StepFailure {
 pub(super) async fn play<D: ClusterDriver>(
     scenario: &Script,
     driver: D,
+    store_clients: Option<StoreClients>,
     seed: u64,
     mut listener: impl Listener,
     stop: &CancellationToken,
 ) -> (PlayedScenario, Findings, D) {
     let mut player = Player::new(scenario, driver, seed, &mut listener);
+    player.store_clients = store_clients;
     if let Ok(observed) = player.driver.observe().await {
         let run = &mut player.recorder.lock().run;
         // A compose file chooses its own ids.
@@ -259,6 +265,7 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
             listener,
             always: Vec::new(),
             steps: Vec::new(),
+            store_clients: None,
             driver,
         }
     }
@@ -647,16 +654,27 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
         condition: &ConditionTable,
         within: Micros,
     ) -> Result<ClusterObservation, StepError> {
-        let end = self.driver.now() + within;
+        let (end, mut suspect_since) = (self.driver.now() + within, None);
+        let key = condition.key.as_deref().unwrap_or_default();
         loop {
             let observed = self.observe().await?;
-            match self.find_unmet(condition, &observed).await {
-                None => return Ok(observed),
-                Some(unmet) if self.driver.now() >= end => {
-                    return Err(unmet.after_waiting(within).into());
+            self.take_bad_answers();
+            let Some(unmet) = self.find_unmet(condition, &observed).await else {
+                return Ok(observed);
+            };
+            let unread = unmet.unread.as_ref();
+            match unread.and_then(|node| self.take_bad_answer(node.as_str(), key)) {
+                Some(bad) if self.is_definite(&bad, &mut suspect_since, &observed, true) => {
+                    let call = format!("get {key}");
+                    return Err(StepError::of_wrong_answer(&call, unmet.expected, bad));
                 }
-                Some(_) => self.poll(Micros::MAX).await?,
+                Some(bad) if bad.badness == Badness::Suspect => {}
+                _ => suspect_since = None,
             }
+            if self.driver.now() >= end {
+                return Err(unmet.after_waiting(within).into());
+            }
+            self.poll(Micros::MAX).await?;
         }
     }
 

@@ -9,6 +9,7 @@ use crate::base::task;
 use crate::base::text::format_count;
 use crate::base::types::NodeId;
 use crate::base::value::Key;
+use crate::hosts::client::store::routes::Badness;
 use crate::model::faults::target::Target;
 use crate::model::plan::Micros;
 use crate::model::wire::data::Consistency;
@@ -28,6 +29,8 @@ use crate::trials::scenario::script::{Call, ExpectedOperation, Narration};
 
 /// How often a request without a definite answer is repeated.
 const MAX_REPEATS: usize = 4;
+/// Each unknown write makes the history harder to judge, so such writes are repeated slowly.
+const UNKNOWN_PAUSE: Micros = 200_000;
 
 impl<D: ClusterDriver> Player<'_, D> {
     /// Performs an operation and compares the result with the expected ones. An operation for the
@@ -39,7 +42,8 @@ impl<D: ClusterDriver> Player<'_, D> {
     ) -> Result<String, StepError> {
         let began = self.driver.now();
         let end = began + within;
-        let (mut repeats, mut turns) = (0, 0..);
+        let (mut repeats, mut turns, mut suspect_since) = (0, 0.., None);
+        let is_read = matches!(operation.call, Call::Read(_));
         let client = self.driver.store().and_then(|it| it.client());
         let takes_turns = operation.node == Target::Leader && client.is_some_and(|it| !it.leaders);
         loop {
@@ -56,6 +60,7 @@ impl<D: ClusterDriver> Player<'_, D> {
             let is_late = self.driver.now() >= end;
             let (node, result) = match node {
                 Ok(node) => {
+                    self.take_bad_answers();
                     let result = self.run_operation_on(&node, operation).await;
                     (node.to_string(), result)
                 }
@@ -65,6 +70,7 @@ impl<D: ClusterDriver> Player<'_, D> {
                     ("the leader".to_owned(), OperationResult::Refused(why))
                 }
                 Err(_) => {
+                    suspect_since = None;
                     self.poll(Micros::MAX).await?;
                     continue;
                 }
@@ -84,20 +90,31 @@ impl<D: ClusterDriver> Player<'_, D> {
                 self.listener.replied(operation, &node, &result, took).await;
                 return Ok(description);
             }
+            let call = describe_call(&operation.key, &operation.call);
+            let expected = describe_expected(&operation.expect);
+            let bad = self.take_bad_answer(&node, operation.key.as_str());
+            let badness = bad.as_ref().map(|it| it.badness);
+            if let Some(bad) =
+                bad.filter(|it| self.is_definite(it, &mut suspect_since, &observed, is_read))
+            {
+                return Err(StepError::of_wrong_answer(&call, expected, bad));
+            }
             let had_no_effect = matches!(
                 result,
                 OperationResult::NotLeader(_)
                     | OperationResult::Unreachable
                     | OperationResult::Refused(_)
             );
+            // Without roles, the followers refuse a write between two answers of the leader.
+            if badness != Some(Badness::Suspect) && !(takes_turns && had_no_effect && !is_read) {
+                suspect_since = None;
+            }
             // A correct leader that is deposed during a write cannot tell its outcome.
             let is_unknown = matches!(result, OperationResult::Unknown(_));
-            repeats += usize::from(is_unknown);
+            repeats += usize::from(is_unknown && badness.is_none());
             let may_repeat =
                 had_no_effect || (self.is_check && is_unknown && repeats <= MAX_REPEATS);
             if operation.node != Target::Leader || !may_repeat || is_late {
-                let call = describe_call(&operation.key, &operation.call);
-                let expected = describe_expected(&operation.expect);
                 let what = format!("{description}; expected {}", expected.english);
                 let seen = [
                     words!("{call} at {node}:", "{call} sur {node} :"),
@@ -108,6 +125,9 @@ impl<D: ClusterDriver> Player<'_, D> {
                         .worded(what);
                 mismatch.is_timeout = is_unknown || had_no_effect;
                 return Err(mismatch.into());
+            }
+            if is_unknown && badness.is_some() {
+                self.wait_until(self.driver.now() + UNKNOWN_PAUSE).await?;
             }
             self.poll(Micros::MAX).await?;
         }

@@ -82,6 +82,10 @@ impl Routes {
         self.looks_absent(answer, key) && (!self.is_tried.load(Ordering::Relaxed) || is_known())
     }
 
+    pub(super) fn is_not_done(&self, answer: &Answer, key: &Key) -> bool {
+        matches(&self.not_done, answer, key) == Some(true)
+    }
+
     pub(super) fn outcome(
         &self,
         answer: &Answer,
@@ -89,7 +93,7 @@ impl Routes {
         is_delete: bool,
     ) -> Result<WriteOutcome, RequestError> {
         let why = || answer.answered(&answer.quoted());
-        if matches(&self.not_done, answer, key) == Some(true) {
+        if self.is_not_done(answer, key) {
             Err(RequestError::Unavailable(why()))
         } else if matches(&self.done, answer, key).unwrap_or_else(|| looks_successful(answer)) {
             Ok(WriteOutcome::Applied {

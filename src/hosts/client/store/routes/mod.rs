@@ -4,11 +4,13 @@
 //! A user's description may be wrong, so `trial` tries it before any fault.
 
 mod answer;
+mod bad_answer;
 mod chapter;
 mod description;
 mod meaning;
 mod no_write;
 mod pattern;
+mod recognition;
 mod request;
 mod roles;
 #[cfg(test)]
@@ -21,6 +23,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 use crate::base::event::event_text::Lang;
+use crate::base::sync::Mutex;
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::hosts::client::data::{RequestError, WriteOptions, WriteOutcome};
@@ -31,6 +34,9 @@ use crate::hosts::client::store::{
 use crate::model::wire::data::{Consistency, NodeStatus};
 use crate::model::wire::store::ClientCapabilities;
 
+use RequestError::{OutcomeUnknown, Unavailable, UnexpectedResponse};
+use answer::Answer;
+pub(crate) use bad_answer::{BadAnswer, Badness};
 pub(crate) use description::{CHAPTER, Routes};
 use request::{Request, Route, Values};
 use roles::Roles;
@@ -43,6 +49,7 @@ pub(crate) struct RoutesClient {
     roles: Roles,
     /// Whether the nodes follow the contract `raft`.
     is_raft: bool,
+    bad_answer: Mutex<Option<BadAnswer>>,
 }
 
 impl RoutesClient {
@@ -56,6 +63,7 @@ impl RoutesClient {
             roles: Roles::default(),
             routes,
             is_raft,
+            bad_answer: Mutex::default(),
         })
     }
 
@@ -63,6 +71,17 @@ impl RoutesClient {
     pub(crate) fn speaking(mut self, lang: Lang) -> RoutesClient {
         self.transport.lang = lang;
         self
+    }
+
+    pub(crate) fn routes(&self) -> &Arc<Routes> {
+        &self.routes
+    }
+
+    async fn send(&self, node: &NodeId, request: &Request) -> Result<Answer, RequestError> {
+        match self.routes.is_chapter {
+            true => self.transport.send(node, request).await,
+            false => self.transport.send_and_follow(node, request).await,
+        }
     }
 
     fn request(
@@ -78,8 +97,7 @@ impl RoutesClient {
             None => Ok(key.as_str().to_owned()),
         };
         let request = route.fill(&text, value.filter(|_| values == Values::Json));
-        let mut request =
-            request.map_err(|why| RequestError::Unavailable(format!("the routes {why}")))?;
+        let mut request = request.map_err(|why| Unavailable(format!("the routes {why}")))?;
         if self.routes.is_chapter && request.path.starts_with("/key/") {
             request.path = chapter::key_path(key);
         }
@@ -104,7 +122,7 @@ impl RoutesClient {
 
     async fn status(&self, node: &NodeId) -> Result<NodeStatus, RequestError> {
         let status = self.examine(node).await?;
-        status.map_err(|it| RequestError::UnexpectedResponse(it.describe(self.transport.lang)))
+        status.map_err(|it| UnexpectedResponse(it.describe(self.transport.lang)))
     }
 
     /// Without a `value`, deletes the key.
@@ -125,15 +143,20 @@ impl RoutesClient {
             ));
         };
         let request = self.request(route, key, value)?;
-        if !self.routes.is_chapter {
-            let answer = self.transport.send_and_follow(node, &request).await?;
-            return self.routes.outcome(&answer, key, value.is_none());
+        let answer = self.send(node, &request).await?;
+        let outcome = if !self.routes.is_chapter {
+            self.routes.outcome(&answer, key, value.is_none())
+        } else if value.is_none() && answer.status == reqwest::StatusCode::NOT_FOUND {
+            Ok(WriteOutcome::NoSuchKey)
+        } else {
+            answer.outcome(self.chapter_leader(&answer), self.is_raft)
+        };
+        if let Ok(WriteOutcome::Rejected(_, why)) | Err(OutcomeUnknown(why) | Unavailable(why)) =
+            &outcome
+        {
+            self.note_bad_answer(node, key, &answer, why);
         }
-        let answer = self.transport.send(node, &request).await?;
-        if value.is_none() && answer.status == reqwest::StatusCode::NOT_FOUND {
-            return Ok(WriteOutcome::NoSuchKey);
-        }
-        answer.outcome(self.chapter_leader(&answer), self.is_raft)
+        outcome
     }
 }
 
@@ -141,6 +164,10 @@ impl RoutesClient {
 impl StoreClient for RoutesClient {
     fn capabilities(&self) -> ClientCapabilities {
         self.routes.capabilities(self.is_raft)
+    }
+
+    fn as_routes(&self) -> Option<&RoutesClient> {
+        Some(self)
     }
 
     async fn probe(&self, node: &NodeId) -> Result<NodeStatus, RequestError> {
@@ -152,16 +179,18 @@ impl StoreClient for RoutesClient {
 
     async fn get(&self, node: &NodeId, key: &Key, consistency: Consistency) -> ReadResult {
         let mut request = self.request(&self.routes.get, key, None)?;
-        let value = if self.routes.is_chapter {
-            if consistency != Consistency::Local {
-                request.path += "?consistency=linearizable";
-            }
-            self.transport.send(node, &request).await?.value()?
-        } else {
-            let answer = self.transport.send_and_follow(node, &request).await?;
-            self.routes.value(&answer, key)?
+        if self.routes.is_chapter && consistency != Consistency::Local {
+            request.path += "?consistency=linearizable";
+        }
+        let answer = self.send(node, &request).await?;
+        let value = match self.routes.is_chapter {
+            true => answer.value(),
+            false => self.routes.value(&answer, key),
         };
-        Ok(value.map(|value| (compact(&value), None)))
+        if let Err(Unavailable(why) | UnexpectedResponse(why)) = &value {
+            self.note_bad_answer(node, key, &answer, why);
+        }
+        Ok(value?.map(|value| (compact(&value), None)))
     }
 
     async fn put(&self, node: &NodeId, key: &Key, value: &Value, _: &WriteOptions) -> WriteResult {

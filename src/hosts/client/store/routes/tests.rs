@@ -2,7 +2,6 @@ use std::sync::atomic::Ordering;
 
 use reqwest::StatusCode;
 
-use super::answer::Answer;
 use super::*;
 
 const GET: &str = "[get]\nrequest = 'GET /g?k={{key}}'\n";
@@ -37,6 +36,45 @@ fn key_and_value_stay_text_in_each_place() {
         let client = RoutesClient::new(routes.clone(), Vec::new(), false).unwrap();
         let request = client.request(&routes.put, &key, Some(&value)).unwrap();
         assert_eq!(request.to_string(), sent);
+    }
+}
+
+#[test]
+fn request_shows_its_operation_and_its_key_in_each_place() {
+    let (key, value) = (Key::new("a/b ?\"é"), Value::string("x&y=z"));
+    for (put, get) in [
+        ("'PUT /{{key}}'\ntext = '{{value}}'", "'GET /{{key}}'"),
+        ("'PUT /{{key}}/{{value}}'", "'GET /b/{{key}}.json?c=strong'"),
+        (
+            "'GET /?op=put&k={{key}}&v={{value}}'",
+            "'GET /?op=get&k={{key}}'",
+        ),
+        ("'POST /?{{key}}={{value}}'", "'GET /?{{key}}'"),
+        (
+            "'POST /'\ntext = 'set {{key}}:{{value}}'",
+            "'POST /'\ntext = 'get {{key}}'",
+        ),
+        (
+            "'POST /'\nform = { k = '{{key}}', v = '{{value}}' }",
+            "'POST /'\nform = { k = '{{key}}' }",
+        ),
+        (
+            "'POST /'\njson = { a = 1, '{{key}}' = '{{value}}' }",
+            "'POST /'\njson = ['get', { k = '{{key}}' }]",
+        ),
+    ] {
+        let status = "[status]\nrequest = 'GET /status'";
+        let routes = Arc::new(parse(&format!(
+            "[put]\nrequest = {put}\n[get]\nrequest = {get}\n{status}"
+        )));
+        let client = RoutesClient::new(routes.clone(), Vec::new(), false).unwrap();
+        for (operation, route) in [("PUT", &routes.put), ("GET", &routes.get)] {
+            let sent = client.request(route, &key, Some(&value)).unwrap();
+            let body = sent.body.clone().unwrap_or_default().1;
+            let found = routes.recognize(sent.method.as_str(), &sent.path, body.as_bytes());
+            assert_eq!(found, Some((operation, key.as_str().to_owned())), "{sent}");
+        }
+        assert_eq!(routes.recognize("GET", "/status", b""), None, "{get}");
     }
 }
 

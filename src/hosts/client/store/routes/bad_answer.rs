@@ -1,0 +1,54 @@
+//! Tells a grader whether an answer that is no success can mean "no leader yet".
+//!
+//! The result of an operation says only whether it took effect. So the client also keeps its latest bad answer, and
+//! the grader takes it after an operation has failed.
+
+use super::RoutesClient;
+use super::answer::Answer;
+use crate::base::types::NodeId;
+use crate::base::value::Key;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Badness {
+    /// A correct node may answer so until a leader is ready.
+    Temporary,
+    /// It looks wrong, but a user's routes need not list every refusal of a new leader.
+    Suspect,
+    /// The chapter's contract forbids it at any time.
+    Wrong,
+}
+
+pub(crate) struct BadAnswer {
+    pub(crate) badness: Badness,
+    /// Such as `it answered 400 Bad Request`.
+    pub(crate) text: String,
+    pub(crate) node: NodeId,
+    pub(crate) key: Key,
+}
+
+impl RoutesClient {
+    /// Returns `None` for a status such as 500 or 429, which may or may not pass with time.
+    fn badness(&self, answer: &Answer, key: &Key) -> Option<Badness> {
+        match answer.status.as_u16() {
+            _ if self.routes.is_not_done(answer, key) => Some(Badness::Temporary),
+            301 | 302 | 307 | 308 | 503 => Some(Badness::Temporary),
+            202 | 408 | 409 | 421 | 423 | 425 | 429 => None,
+            200..300 | 400..500 | 501 if self.routes.is_chapter => Some(Badness::Wrong),
+            200..300 | 400..500 | 501 => Some(Badness::Suspect),
+            _ => None,
+        }
+    }
+
+    pub(super) fn note_bad_answer(&self, node: &NodeId, key: &Key, answer: &Answer, text: &str) {
+        *self.bad_answer.lock() = self.badness(answer, key).map(|badness| BadAnswer {
+            badness,
+            text: text.to_owned(),
+            node: node.clone(),
+            key: key.clone(),
+        });
+    }
+
+    pub(crate) fn take_bad_answer(&self) -> Option<BadAnswer> {
+        self.bad_answer.lock().take()
+    }
+}
