@@ -85,7 +85,12 @@ impl Environment {
         let public =
             Vec::from_iter(all.filter_map(|(name, value)| is_public(name).then_some(&**value)));
         let mut secrets = Secrets::default();
-        let passwords = own.iter().filter(|(name, _)| is_password_name(name));
+        // A shell has many other variables with such words, such as PWD and KEYTIMEOUT.
+        let is_secret = |name: &str| {
+            let last = name.rsplit('_').next().unwrap_or(name).to_ascii_uppercase();
+            is_password_name(name) || ["SECRET", "TOKEN", "KEY", "APIKEY"].contains(&&*last)
+        };
+        let passwords = own.iter().filter(|(name, _)| is_secret(name));
         for (_, value) in passwords.chain(added.iter().filter(|(name, _)| is_secret_name(name))) {
             secrets.add(value, &public);
         }

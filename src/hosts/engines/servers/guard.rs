@@ -149,7 +149,7 @@ impl Guard {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         listener.set_nonblocking(true)?;
         let port = listener.local_addr()?.port();
-        self.0.push((names, Arc::new(AsyncFd::new(listener)?)));
+        self.0.push((names, Arc::new(AsyncFd::register(listener)?)));
         Ok(port)
     }
 
