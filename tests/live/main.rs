@@ -18,6 +18,7 @@ mod conditional_writes;
 mod control;
 mod dump;
 mod durability;
+mod endings;
 mod engines;
 mod exercise;
 mod faults;

@@ -3,6 +3,7 @@
 mod command;
 mod crashtest;
 mod findings;
+mod guard;
 mod interfaces;
 mod library;
 mod protocols;

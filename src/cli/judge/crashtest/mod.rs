@@ -135,7 +135,11 @@ pub(crate) fn run(args: &Crashtest, global: &GlobalArgs) -> Result<(), CliError>
     })
 }
 
-async fn crashtest(args: &Crashtest, global: &GlobalArgs, ending: &Ending<'_>) -> Result<(), CliError> {
+async fn crashtest(
+    args: &Crashtest,
+    global: &GlobalArgs,
+    ending: &Ending<'_>,
+) -> Result<(), CliError> {
     let mut subjects = args.subjects(global)?;
     let launches = subjects.iter_mut().map(|it| &mut it.launch).collect();
     let guard = Launch::guard(launches, args.keep_env.names()?, notify)?;

@@ -145,11 +145,15 @@ impl Environment {
 }
 
 impl Guard {
+    #[expect(
+        deprecated,
+        reason = "it is unsound only for types that do not own their descriptor"
+    )]
     fn listen(&mut self, names: Vec<String>) -> std::io::Result<u16> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         listener.set_nonblocking(true)?;
         let port = listener.local_addr()?.port();
-        self.0.push((names, Arc::new(AsyncFd::register(listener)?)));
+        self.0.push((names, Arc::new(AsyncFd::new(listener)?)));
         Ok(port)
     }
 

@@ -33,8 +33,8 @@ impl RoutesClient {
             _ if self.routes.is_not_done(answer, key) => Some(Badness::Temporary),
             301 | 302 | 307 | 308 | 503 => Some(Badness::Temporary),
             202 | 408 | 409 | 421 | 423 | 425 | 429 => None,
-            200..300 | 400..500 | 501 if self.routes.is_chapter => Some(Badness::Wrong),
-            200..300 | 400..500 | 501 => Some(Badness::Suspect),
+            200..=299 | 400..=499 | 501 if self.routes.is_chapter => Some(Badness::Wrong),
+            200..=299 | 400..=499 | 501 => Some(Badness::Suspect),
             _ => None,
         }
     }

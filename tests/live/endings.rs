@@ -1,0 +1,172 @@
+//! All judges end in one way: an exit code, a `result` in the JSON, and a JUnit file that is never an old one.
+
+use std::process::{Command, Stdio};
+
+use serde_json::Value;
+
+use crate::support::{BINARY, Home, await_that, clean, cluster_in, signal};
+
+const GREEN: &str = r#"<testsuite tests="1" failures="0" errors="0"/>"#;
+const PUT: &str =
+    "name = 'own'\n[[step]]\nafter = 'leader'\nput = { key = 'a', value = 1 }\n[[step]]";
+const WRITE: &str = "{:process 0, :type :invoke, :f :write, :value 1}
+{:process 0, :type :ok, :f :write, :value 1}
+{:process 0, :type :invoke, :f :read, :value nil}
+{:process 0, :type :ok, :f :read, :value";
+
+/// Each judge has the words for a pass, a failure, and an error before its first run.
+const JUDGES: [(&str, [&str; 3]); 8] = [
+    (
+        "chaos --seed 1",
+        [
+            "--sim --up --raft --for 10s",
+            "--sim --up '' --expect linearizable",
+            "--up '--nodes 0'",
+        ],
+    ),
+    (
+        "chaos --hunt --seed 1",
+        [
+            "--up --raft --for 8s",
+            "--up '' --expect linearizable",
+            "--up '--nodes 0'",
+        ],
+    ),
+    ("run", ["right.toml", "wrong.toml", "missing.toml"]),
+    (
+        "grade",
+        [
+            "--exec 'cluster node' --check starts",
+            "--exec 'exit 1' --check starts",
+            "--compose missing.yml",
+        ],
+    ),
+    (
+        "sweep --engine redis --env R --faults reset --at applied",
+        [
+            "-- sh -c 'until redis-cli -u $R set a 1; do :; done'",
+            "-- sh -c 'redis-cli -u $R set a 1'",
+            "-- ./missing",
+        ],
+    ),
+    (
+        "crashtest --engine redis --env R --faults crash",
+        [
+            "-- sh -c 'redis-cli -u $R set a 1'",
+            "-- sh -c '[ $(redis-cli -u $R setnx a 1) = 0 ] || redis-cli -u $R set b 1'",
+            "-- ./missing",
+        ],
+    ),
+    ("check", ["right.edn", "wrong.edn", "missing.edn"]),
+    (
+        "sim",
+        [
+            "--raft --seeds 2",
+            "--expect linearizable --seeds 50",
+            "--no-such-flag",
+        ],
+    ),
+];
+
+fn project() -> Home {
+    let home = Home::new();
+    let write = |file: &str, text: &str| std::fs::write(home.path().join(file), text).unwrap();
+    for (name, value) in [("right", 1), ("wrong", 2)] {
+        let read = format!("get = {{ key = 'a', expect = {{ value = {value} }} }}");
+        write(&format!("{name}.toml"), &format!("{PUT}\n{read}"));
+        write(&format!("{name}.edn"), &format!("{WRITE} {value}}}"));
+    }
+    write("j.xml", GREEN);
+    home
+}
+
+fn junit(home: &Home) -> String {
+    std::fs::read_to_string(home.path().join("j.xml")).unwrap()
+}
+
+/// Returns the exit code, the JSON and the JUnit file.
+fn judge(command: &str, rest: &str) -> (i32, Value, String) {
+    let (home, line) = (project(), format!("{command} --json --junit j.xml {rest}"));
+    let words = shlex::split(&line).unwrap();
+    let words = Vec::from_iter(words.iter().map(String::as_str));
+    let mut command = cluster_in(home.path(), &words);
+    let output = command.current_dir(home.path()).output().unwrap();
+    let errors = String::from_utf8(output.stderr).unwrap();
+    let json = serde_json::from_slice(&output.stdout)
+        .or_else(|_| serde_json::from_str(errors.lines().last().unwrap_or_default()))
+        .unwrap_or_else(|_| panic!("{line}: {errors}"));
+    (output.status.code().unwrap(), json, junit(&home))
+}
+
+#[test]
+fn each_judge_reports_a_pass_a_failure_and_an_error() {
+    let results = [
+        (&[0][..], "passed", (false, false)),
+        (&[1], "failed", (true, false)),
+        (&[2, 4], "unknown", (false, true)),
+    ];
+    for (command, lines) in JUDGES {
+        for (rest, (exits, result, marks)) in lines.into_iter().zip(results) {
+            let (exit, json, xml) = judge(command, rest);
+            let context = format!("{command} {rest}: exit {exit}\n{json}\n{xml}");
+            assert!(exits.contains(&exit), "{context}");
+            assert_eq!(json["result"], result, "{context}");
+            assert!(xml.contains("<testcase"), "{context}");
+            let found = (xml.contains("<failure"), xml.contains("<error"));
+            assert_eq!(found, marks, "{context}");
+        }
+    }
+}
+
+#[test]
+fn search_that_ends_early_is_unknown_with_its_released_exit_code() {
+    let (exit, json, xml) = judge("sim", "--exhaustive --raft --most-states 50");
+    assert_eq!((exit, &json["result"]), (1, &"unknown".into()));
+    assert!(xml.contains("<error"), "{xml}");
+}
+
+#[test]
+fn pass_on_a_process_says_that_no_power_failure_was_tried() {
+    let exec = "--exec 'cluster node --raft' --level raft --check kept-writes";
+    let (_, json, xml) = judge("grade", exec);
+    let limit = json["notTried"]
+        .as_str()
+        .unwrap_or_else(|| panic!("{json}"));
+    assert!(
+        limit.contains("power failure") && xml.contains(limit),
+        "{xml}"
+    );
+}
+
+#[test]
+fn old_result_survives_no_signal() {
+    for name in ["INT", "KILL"] {
+        let (home, mut command) = (project(), Command::new(BINARY));
+        clean(&mut command, home.path());
+        let words = "chaos --up --raft --for 1h --junit j.xml".split(' ');
+        let command = command.args(words).current_dir(home.path());
+        let mut child = (command.stdout(Stdio::null()).stderr(Stdio::null()).spawn()).unwrap();
+        await_that("the cluster runs", || {
+            let mut status = cluster_in(home.path(), &["ps", "--json"]);
+            String::from_utf8_lossy(&status.output().unwrap().stdout).contains("node-1")
+        });
+        signal(child.id(), name);
+        child.wait().unwrap();
+        assert!(junit(&home).contains("<error"), "{}", junit(&home));
+    }
+}
+
+#[test]
+fn junit_file_never_replaces_an_input() {
+    let home = project();
+    for words in [
+        &["run", "--junit", "right.toml"][..],
+        &["check", "--junit", "right.edn", "right.edn"],
+    ] {
+        let file = home.path().join(words[2]);
+        let before = std::fs::read(&file).unwrap();
+        let mut command = cluster_in(home.path(), words);
+        command.current_dir(home.path()).assert().code(2);
+        assert_eq!(std::fs::read(&file).unwrap(), before);
+    }
+}
