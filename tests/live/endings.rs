@@ -1,10 +1,11 @@
 //! All judges end in one way: an exit code, a `result` in the JSON, and a JUnit file that is never an old one.
 
+use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use crate::support::{BINARY, Home, await_that, clean, cluster_in, signal};
+use crate::support::{BINARY, Home, TIMEOUT, clean, cluster_in, signal};
 
 const GREEN: &str = r#"<testsuite tests="1" failures="0" errors="0"/>"#;
 const PUT: &str =
@@ -90,7 +91,11 @@ fn judge(command: &str, rest: &str) -> (i32, Value, String) {
     let words = shlex::split(&line).unwrap();
     let words = Vec::from_iter(words.iter().map(String::as_str));
     let mut command = cluster_in(home.path(), &words);
-    let output = command.current_dir(home.path()).output().unwrap();
+    let output = command
+        .current_dir(home.path())
+        .timeout(5 * TIMEOUT)
+        .output()
+        .unwrap();
     let errors = String::from_utf8(output.stderr).unwrap();
     let json = serde_json::from_slice(&output.stdout)
         .or_else(|_| serde_json::from_str(errors.lines().last().unwrap_or_default()))
@@ -127,8 +132,8 @@ fn search_that_ends_early_is_unknown_with_its_released_exit_code() {
 
 #[test]
 fn pass_on_a_process_says_that_no_power_failure_was_tried() {
-    let exec = "--exec 'cluster node --raft' --level raft --check kept-writes";
-    let (_, json, xml) = judge("grade", exec);
+    let exec = "--exec 'cluster node --raft --data-dir $DATA_DIR' --contract raft";
+    let (_, json, xml) = judge("chaos --seed 1 --faults crash --for 6s --rate 50", exec);
     let limit = json["notTried"]
         .as_str()
         .unwrap_or_else(|| panic!("{json}"));
@@ -143,13 +148,11 @@ fn old_result_survives_no_signal() {
     for name in ["INT", "KILL"] {
         let (home, mut command) = (project(), Command::new(BINARY));
         clean(&mut command, home.path());
-        let words = "chaos --up --raft --for 1h --junit j.xml".split(' ');
+        let words = "chaos --up --raft --for 1m --junit j.xml".split(' ');
         let command = command.args(words).current_dir(home.path());
-        let mut child = (command.stdout(Stdio::null()).stderr(Stdio::null()).spawn()).unwrap();
-        await_that("the cluster runs", || {
-            let mut status = cluster_in(home.path(), &["ps", "--json"]);
-            String::from_utf8_lossy(&status.output().unwrap().stdout).contains("node-1")
-        });
+        let mut child = (command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn()).unwrap();
+        let mut notes = BufReader::new(child.stderr.take().unwrap()).lines();
+        assert!(notes.next().is_some(), "the run begins with a note");
         signal(child.id(), name);
         child.wait().unwrap();
         assert!(junit(&home).contains("<error"), "{}", junit(&home));

@@ -626,9 +626,13 @@ fn grade_scripted(words: &str, steps: &str, has_routes: bool, exit: i32) -> (Val
     let student = Student::new();
     student.write_check("a", &[], &format!("{steps}\n[cluster]\nnodes = 1"));
     let program = format!(r#"python3 -B "$NODES/scripted.py" {words}"#);
-    let routes = format!("--routes={ROOT}/tests/live/students/nodes/replica.toml");
+    let routes = "[put]\nrequest = 'PUT /key/{{key}}'\njson = '{{value}}'
+        [get]\nrequest = 'GET /key/{{key}}'\nvalue = '/value'
+        [delete]\nrequest = 'DELETE /key/{{key}}'
+        [status]\nrequest = 'GET /status'\nrole = '/role'";
+    student.write("routes", routes);
     let mut arguments = vec!["--exec", &program, "--checks=.", "--json", "-v"];
-    arguments.extend(has_routes.then_some(&*routes));
+    arguments.extend(has_routes.then_some("--routes=routes"));
     let (report, log) = student.run(&arguments, exit);
     let report: Value = serde_json::from_str(&report).unwrap();
     (report["checks"][0].clone(), log)
