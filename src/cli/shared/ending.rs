@@ -23,6 +23,7 @@ use crate::hosts::launch::Launch;
 use crate::hosts::process;
 pub(crate) use crate::trials::sweep::result::Verdict;
 
+const INTERRUPTION: &str = "the command was interrupted";
 const UNFINISHED: &str =
     "the command has no result: it still runs, or it was interrupted or killed";
 
@@ -260,10 +261,15 @@ impl Ending<'_> {
 
     /// Prints an error, and keeps it like a summary. The judge may go on with its next input.
     pub(crate) fn fail(&self, error: CliError) {
+        let is_interrupted = error.exit() == INTERRUPTED;
         let error = error.for_target(self.global, &[]).of_judge();
-        let error = error.map_message(|text| self.mask(text));
+        let error = error.map_message(|text| match text {
+            // A person has seen the Ctrl-C, but a program needs a result.
+            "" if self.global.json && is_interrupted => INTERRUPTION.to_owned(),
+            text => self.mask(text),
+        });
         let message = match error.exit() {
-            INTERRUPTED if error.line().is_empty() => "the command was interrupted".to_owned(),
+            INTERRUPTED if error.line().is_empty() => INTERRUPTION.to_owned(),
             _ => error.line(),
         };
         let mut results = self.results.borrow_mut();

@@ -135,8 +135,8 @@ pub(crate) struct SubjectArgs {
 pub(crate) struct KeepEnvArgs {
     /// Give your command this variable unchanged, although it leads to your own server (can be repeated)
     ///
-    /// Without this option, a connection to a database or a broker of --env-file stops the run. With it, each run may
-    /// write to that server.
+    /// If cluster starts the server (--engine), a connection to another database or broker of --env-file stops the run.
+    /// With this option, each run may write to that server.
     #[arg(long = "keep-env", value_name = "NAME")]
     kept: Vec<String>,
 }

@@ -30,8 +30,8 @@ impl TestCase {
             name: name.to_owned(),
             took: Duration::ZERO,
             outcome: Outcome::Error,
-            message,
-            details: String::new(),
+            message: message.lines().next().unwrap_or_default().to_owned(),
+            details: message,
         }
     }
 }

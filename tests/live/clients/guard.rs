@@ -96,6 +96,27 @@ NPGSQL='Host=localhost;Port={1};Database=shop;Username=app;Pooling=false'",
 }
 
 #[test]
+fn other_forms_of_addresses_are_replaced_or_named_and_other_values_stay() {
+    let project = Project::new(
+        "ODBC='Driver={ODBC Driver 18 for SQL Server};Server=tcp:127.0.0.1,{2};Database=shop'
+GO='app:pw@unix(/run/shop.sock)/shop'\nKAFKA_BROKERS=localhost\nRDS_HOSTNAME=localhost\nRDS_PORT={2}
+DB_PASSWORD=Winter:2024\nCACHE_PREFIX=shop:2024\nDB_SERVER_VERSION=16.2",
+    );
+    let script = format!(
+        r#"{WRITE}; echo "$ODBC $GO $KAFKA_BROKERS $DB_PASSWORD $CACHE_PREFIX $DB_SERVER_VERSION" >seen"#
+    );
+    let text = project.run(REDIS, &script, 0);
+    assert_has(&text, "the addresses in RDS_HOSTNAME unchanged");
+    for part in [
+        ";Server=127.0.0.1,",
+        ";Database=shop app:pw@tcp(127.0.0.1:",
+        ")/shop cluster.invalid Winter:2024 shop:2024 16.2",
+    ] {
+        assert_has(&project.read("seen"), part);
+    }
+}
+
+#[test]
 fn address_of_the_shell_stays_with_a_warning_and_the_usual_one_is_refused() {
     let mut project = Project::new("SECRET_KEY=abc$def9-xyz");
     let source = project.fill("postgres://localhost:{2}/shop");

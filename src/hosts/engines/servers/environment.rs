@@ -34,7 +34,7 @@ fn passwords_in(value: &str) -> impl Iterator<Item = &str> {
         .rsplit_once("@tcp(")
         .and_then(|it| it.0.split_once(':'));
     let found = settings
-        .filter(|(key, _)| is_password_name(key))
+        .filter(|(key, _)| is_password_name(key) || key.eq_ignore_ascii_case("pwd"))
         .chain(account);
     found.map(|(_, password)| password.trim_matches(['\'', '"']))
 }
@@ -109,7 +109,11 @@ impl Environment {
                 .iter()
                 .for_each(|it| secrets.add(it, &public));
         }
-        for password in added.values().flat_map(|it| passwords_in(it)) {
+        for password in own
+            .values()
+            .chain(added.values())
+            .flat_map(|it| passwords_in(it))
+        {
             secrets.add(password, &public);
         }
         added.retain(|name, _| !own.contains_key(name));

@@ -58,6 +58,7 @@ impl Launch {
             launch.environment = original.clone();
         }
         let (mut fixed, mut seen) = (original.added.clone(), Vec::new());
+        let mut unclear = Vec::new();
         fixed.retain(|name, _| kept.contains(name));
         for mut way in Way::all(&original) {
             let mut names = Vec::from_iter(way.names.each().into_iter().map(str::to_owned));
@@ -75,10 +76,15 @@ impl Launch {
                 let best = same.min_by_key(|(_, (_, it))| it.database != address.database);
                 best.map(|(at, _)| at)
             };
+            let is_unclear =
+                is_in_file && !is_chosen && way.is_unclear() && !original.follows(&way, &named);
             let all = std::mem::take(&mut way.addresses).into_iter();
             way.addresses = all
                 .filter(|it| way.leads_to_store(it) || owner(it).is_some())
                 .collect();
+            if is_unclear && way.addresses.is_empty() {
+                unclear.extend(names.first().cloned());
+            }
             if is_chosen
                 || way.addresses.is_empty() && !is_without_port
                 || original.follows(&way, &named)
@@ -114,6 +120,10 @@ impl Launch {
                     notify(format!(
                         "{listed} leads to the new server too, but names another database; if the command uses that database, let --before create it"
                     ));
+                } else if is_postgres && names.len() == 2 && names[0] != "PGHOST" {
+                    notify(format!(
+                        "{listed} lead to the new server too; it lacks your user and your database, so let --before create them if the command needs them"
+                    ));
                 }
                 launches[*launch].environment.second_ways.push(way);
             } else {
@@ -122,6 +132,12 @@ impl Launch {
                     .map_err(|error| StartError::system("cannot open a port", &error))?;
                 fixed.extend(way.leading_to(&format!("tcp://127.0.0.1:{port}")));
             }
+        }
+        if !unclear.is_empty() {
+            notify(format!(
+                "the command gets the addresses in {} unchanged, because we cannot tell what is behind them; if it writes there, each run does. To hide this warning, add --keep-env for each",
+                unclear.join(", ")
+            ));
         }
         launches[0].environment.fixed = fixed;
         Ok(guard)

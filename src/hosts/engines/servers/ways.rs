@@ -3,12 +3,14 @@
 //! Mostly the value tells that. A plain host and port, or a URL of HTTP, may be anything, so there the name of the
 //! variable and the usual ports help.
 
+use std::net::IpAddr;
 use std::os::unix::fs::FileTypeExt;
 
 use super::address::{UNKNOWN, default_port, is_usual_port_of};
 use super::keywords::{DATABASE_KEYS, USER_KEYS};
 use super::written::{self, Form, Written, family};
 use super::{Environment, Names, names};
+use crate::base::secrets::is_password_name;
 
 /// These protocols lead to other things than a database or a broker.
 const NO_STORES: &str =
@@ -39,11 +41,21 @@ fn names_store(name: &str) -> bool {
     })
 }
 
+fn names_text(name: &str) -> bool {
+    let last = name.rsplit('_').next().unwrap_or(name).to_ascii_uppercase();
+    is_password_name(name) || ["KEY", "NAME", "PREFIX", "SECRET", "TOKEN"].contains(&&*last)
+}
+
 impl Way {
     pub(super) fn of(names: Names, environment: &Environment) -> Way {
         let value = |name: &str| environment.get(name).unwrap_or_default().trim().to_owned();
         let (text, addresses) = match &names {
-            Names::Whole(name) => (value(name), written::find(&value(name))),
+            Names::Whole(name) => {
+                let mut found = written::find(&value(name));
+                // `shop:2024` may be a password or a prefix.
+                found.retain(|it| it.form != Form::Bare || !names_text(name));
+                (value(name), found)
+            }
             Names::Pair { host, port } => {
                 let is_set = environment.get(host).or(environment.get(port)).is_some();
                 let mut address = Written::bare(
@@ -113,6 +125,11 @@ impl Way {
         }
     }
 
+    /// Whether nothing tells what is behind an address, as with a host and a port.
+    pub(super) fn is_unclear(&self) -> bool {
+        (self.addresses.iter()).any(|it| GENERAL.contains(&&*it.protocol))
+    }
+
     /// Whether the variable has only the host of a store, or the path of its socket. It then has no room for a port.
     pub(super) fn is_without_port(&self) -> bool {
         let (Names::Whole(name), []) = (&self.names, &*self.addresses) else {
@@ -121,12 +138,16 @@ impl Way {
         let file = std::fs::metadata(&self.text)
             .ok()
             .filter(|_| self.text.len() > 1);
-        // `POSTGRES_HOST_AUTH_METHOD=trust` has no host.
+        let first = self.text.split(',').next().unwrap_or_default();
+        let is_surely_host = !names_text(name)
+            && (first == "localhost"
+                || first.parse::<IpAddr>().is_ok()
+                || self.text.contains(",password="));
+        // `POSTGRES_HOST_AUTH_METHOD=trust` and `DB_SERVER_VERSION=16.2` have no host.
         let is_host = match self.text.starts_with('/') {
             true => file.as_ref().is_some_and(|it| it.is_dir()),
             false => {
-                self.text == "localhost"
-                    || self.text.contains(['.', ':'])
+                self.text.contains(['.', ':']) && self.text.contains(char::is_alphabetic)
                     || name.ends_with("HOST") && !self.text.is_empty()
             }
         };
@@ -134,7 +155,9 @@ impl Way {
         let holds_host = stem != name
             && (stem.ends_with('_') || names_store(stem.rsplit('_').next().unwrap_or(stem)));
         names_store(stem)
-            && (holds_host && is_host || file.is_some_and(|it| it.file_type().is_socket()))
+            && (is_surely_host
+                || holds_host && is_host
+                || file.is_some_and(|it| it.file_type().is_socket()))
     }
 
     /// Returns the variables for the server at `url`, in the user's form.

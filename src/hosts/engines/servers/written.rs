@@ -13,6 +13,9 @@ use super::keywords::{self, DATABASE_KEYS, HOST_KEYS, USER_KEYS};
 /// With one of these parts in its scheme, a URL has no plain host and port.
 const INDIRECT: [&str; 3] = ["srv", "socket", "unix"];
 
+/// Its lists of keys have no `Port`: the port follows the host, after a comma.
+const SQL_SERVER: &str = "sqlserver";
+
 /// One address, as the user wrote it.
 #[derive(Clone, Default)]
 pub(super) struct Written {
@@ -36,6 +39,8 @@ pub(super) enum Form {
     Url,
     /// A URL that has the path of a Unix socket in place of a database.
     Socket,
+    /// The `tcp(HOST:PORT)` or `unix(PATH)` of Go's driver for MySQL.
+    Go,
     /// Keys and values, with this separator.
     Keywords(&'static str),
 }
@@ -52,7 +57,23 @@ pub(super) fn family(name: &str) -> &str {
 
 pub(super) fn find(text: &str) -> Vec<Written> {
     let found = keywords(text).map_or_else(|| urls(text), |it| vec![it]);
-    if found.is_empty() { bare(text) } else { found }
+    match go(text) {
+        _ if !found.is_empty() => found,
+        Some(address) => vec![address],
+        None => bare(text),
+    }
+}
+
+fn go(text: &str) -> Option<Written> {
+    let start = 1 + text.rfind("@tcp(").or(text.rfind("@unix("))?;
+    let end = start + text[start..].find(')')?;
+    Some(Written {
+        place: start..end + 1,
+        form: Form::Go,
+        protocol: "mysql".to_owned(),
+        hosts: hosts(text[start..end].split_once('(')?.1)?,
+        ..Written::default()
+    })
 }
 
 /// Returns `None` if a port is no number.
@@ -117,7 +138,7 @@ pub(super) fn read_url(url: &str) -> Option<Written> {
 
 fn keywords(text: &str) -> Option<Written> {
     let (scheme, settings, has_semicolons) = keywords::as_written(text)?;
-    let list = Written {
+    let mut list = Written {
         place: 0..text.len(),
         form: Form::Keywords(if has_semicolons { ";" } else { " " }),
         scheme: scheme.to_owned(),
@@ -126,13 +147,24 @@ fn keywords(text: &str) -> Option<Written> {
         settings,
         ..Written::default()
     };
+    let host = list.setting(&HOST_KEYS).unwrap_or_default();
+    let has_port = |(_, port): (_, &str)| port.trim().parse::<u16>().is_ok();
+    if list.setting(&["initialcatalog", "encrypt"]).is_some()
+        || list
+            .setting(&["driver"])
+            .is_some_and(|it| it.contains("SQL Server"))
+        || host.starts_with("tcp:")
+        || host.split_once(',').is_some_and(has_port)
+    {
+        SQL_SERVER.clone_into(&mut list.protocol);
+    }
     // `Data Source` alone may be a file of SQLite.
     let has = |keys: &[&str]| list.setting(keys).is_some();
     let is_address = has(&DATABASE_KEYS) || has(&["host", "hostaddr", "server"]);
     is_address.then(|| list.with_settings_applied())
 }
 
-/// Finds each `HOST:PORT`, also in a list, or in Go's `user:password@tcp(HOST:PORT)/shop`.
+/// Finds each `HOST:PORT`, also in a list.
 fn bare(text: &str) -> Vec<Written> {
     let read = |(colon, _): (usize, &str)| {
         let (before, after) = (&text[..colon], &text[colon + 1..]);
@@ -243,7 +275,9 @@ impl Written {
             true => ["Host", "Port", "Database", "Username", "Password"],
             false => ["host", "port", "dbname", "user", "password"],
         };
-        if !is_url {
+        if !is_url && self.protocol == SQL_SERVER {
+            new.set(&HOST_KEYS, "Server", &format!("{host},{port}"));
+        } else if !is_url {
             new.set(&HOST_KEYS, names[0], host);
             new.set(&["port"], names[1], &port);
         }
@@ -277,6 +311,7 @@ impl Written {
         );
         match self.form {
             Form::Bare => return address.to_owned(),
+            Form::Go => return format!("tcp({address})"),
             Form::Keywords(separator) => {
                 return format!("{}{}", self.scheme, settings.join(separator));
             }
@@ -289,7 +324,7 @@ impl Written {
         });
         // Only the clients of Redis write `unix://`.
         let scheme = Some(Vec::from_iter(parts).join("+")).filter(|it| !it.is_empty());
-        let (start, separator) = if self.protocol == "sqlserver" && self.account.is_empty() {
+        let (start, separator) = if self.protocol == SQL_SERVER && self.account.is_empty() {
             (";", ";")
         } else {
             ("?", "&")
@@ -302,8 +337,9 @@ impl Written {
             scheme.as_deref().unwrap_or("redis"),
             around("", &self.account, "@"),
         );
+        let in_path = Some(&*self.database).filter(|_| self.setting(&DATABASE_KEYS).is_none());
         let (path, query) = (
-            around("/", &self.database, ""),
+            around("/", in_path.unwrap_or_default(), ""),
             around(start, &settings.join(separator), ""),
         );
         format!("{scheme}://{account}{address}{path}{query}")

@@ -1,4 +1,4 @@
-"""node-1 always leads, and copies nothing. The words in its arguments say what goes wrong for the key `basket`.
+"""node-1 always leads, and the other nodes redirect to it. The words in its arguments say what goes wrong for the key `basket`.
 
 METHOD STATUS [TIMES]: the first TIMES requests with this method, or all, get this status and the body {"success": false}.
 hides:                 a read misses an empty value.
@@ -23,6 +23,10 @@ class Handler(BaseHTTPRequestHandler):
         key, body = self.path.split("?")[0][5:], self.rfile.read(int(self.headers["Content-Length"] or 0))
         if self.path == "/status":
             self.answer(200, nodeId=NODE, role="leader" if NODE == "node-1" else "follower", term=1, leaderId="node-1")
+        elif NODE != "node-1":
+            self.send_response_only(307)
+            self.send_header("Location", os.environ["PEERS"].split(",")[0] + self.path)
+            self.end_headers()
         elif (self.command, key) == (METHOD, "basket") and str(len(wrong)) != TIMES:
             wrong.append(key)
             self.answer(int(STATUS), success=False)
