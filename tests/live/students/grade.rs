@@ -629,7 +629,7 @@ fn grade_scripted(words: &str, steps: &str, has_routes: bool, exit: i32) -> (Val
     let routes = "[put]\nrequest = 'PUT /key/{{key}}'\njson = '{{value}}'
         [get]\nrequest = 'GET /key/{{key}}'\nvalue = '/value'
         [delete]\nrequest = 'DELETE /key/{{key}}'
-        [status]\nrequest = 'GET /status'\nrole = '/role'";
+        [status]\nrequest = 'GET /status'\nrole = '/role'\nelections = true";
     student.write("routes", routes);
     let mut arguments = vec!["--exec", &program, "--checks=.", "--json", "-v"];
     arguments.extend(has_routes.then_some("--routes=routes"));
