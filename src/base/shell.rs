@@ -7,6 +7,9 @@ use std::path::Path;
 
 use crate::base::text::is_hidden;
 
+/// The value of a flag that takes none, in a list of options. No argument can have this character.
+pub(crate) const NO_VALUE: &str = "\0";
+
 /// A command of this program that can be pasted into a shell.
 #[derive(Debug, Clone)]
 pub(crate) struct CommandLine {
@@ -89,7 +92,10 @@ impl CommandLine {
     }
 
     pub(crate) fn options(self, options: Vec<(&str, String)>) -> CommandLine {
-        let add = |command: CommandLine, (name, value)| command.option(name, value);
+        let add = |command: CommandLine, (name, value): (_, String)| match value == NO_VALUE {
+            true => command.flag(name, true),
+            false => command.option(name, value),
+        };
         options.into_iter().fold(self, add)
     }
 

@@ -1,31 +1,39 @@
-//! Replaces the second names of nodes in a command line by their ids, so that the commands know only ids.
+//! Replaces the second names of nodes in a command line by their ids, so that the commands know only ids. A second name
+//! is the name of a service, or `node1` for `node-1`.
 
 use std::any::TypeId;
 use std::collections::BTreeMap;
 use std::error::Error;
+use std::ffi::OsString;
 use std::str::FromStr;
 
 use clap::{Arg, ArgMatches, Command, FromArgMatches};
 use clap_complete::engine::ArgValueCandidates;
 
 use crate::base::types::NodeId;
-use crate::cli::shared::runtime::block_on;
 use crate::cli::shared::{GlobalArgs, target};
+use crate::cli::up_flags;
+use crate::hosts::registry;
 use crate::model::faults::target::Target;
 use crate::trials::harness::condition::Condition;
 
 type Aliases = BTreeMap<String, NodeId>;
 
 /// Parses the command line, and parses it again if it names nodes of a cluster that has aliases.
-pub(super) fn parse(command: impl Fn() -> Command) -> Result<ArgMatches, clap::Error> {
+pub(super) fn parse(
+    command: impl Fn() -> Command,
+    words: Vec<OsString>,
+) -> Result<ArgMatches, clap::Error> {
     let mut plain = command();
-    let matches = plain.try_get_matches_from_mut(std::env::args_os())?;
-    let Some(aliases) = needed(&plain, &matches) else {
+    let words = up_flags::gather(&plain, words)?;
+    let matches = plain.try_get_matches_from_mut(&words)?;
+    let is_used = |name: &String| words.iter().any(|it| it.to_string_lossy().contains(name));
+    let Some(aliases) = needed(&plain, &matches).filter(|it| it.keys().any(is_used)) else {
         return Ok(matches);
     };
     command()
         .mut_subcommands(|command| command.mut_args(|arg| with_aliases(arg, &aliases)))
-        .try_get_matches()
+        .try_get_matches_from(words)
 }
 
 fn needed(command: &Command, matches: &ArgMatches) -> Option<Aliases> {
@@ -40,12 +48,16 @@ fn needed(command: &Command, matches: &ArgMatches) -> Option<Aliases> {
         ..GlobalArgs::from_arg_matches(matches).ok()?
     };
     // The command itself reports a cluster that is missing or does not answer.
-    let (running, mut store) = (target::find_running(&global).ok()?, None);
-    block_on(Box::pin(async {
-        running.store().await.map(|found| store = found)
-    }))
-    .ok()?;
-    Some(store?.programs?.aliases)
+    let mut aliases = target::aliases(&target::find_running(&global).ok()?);
+    if name == "stop" {
+        // `stop` also takes the name of a cluster, which comes first.
+        aliases.retain(|name, _| {
+            !name
+                .parse()
+                .is_ok_and(|it| registry::find(Some(&it)).is_ok())
+        });
+    }
+    Some(aliases)
 }
 
 fn names_nodes(arg: &Arg) -> bool {

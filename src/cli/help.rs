@@ -8,23 +8,27 @@ use crate::cli::shared::args::GLOBAL;
 const LAST: usize = 1000;
 
 /// Every command, in the order in which `cluster --help` lists them.
-const GROUPS: [(&str, &[&str]); 5] = [
+const GROUPS: [(&str, &[&str]); 6] = [
+    (
+        "The first hour",
+        &[
+            "up", "put", "get", "kill", "status", "revive", "watch", "open", "down", "compose",
+            "exercise", "manual",
+        ],
+    ),
     (
         "Run a cluster",
         &[
-            "up", "attach", "engines", "down", "ls", "status", "wait", "open", "save", "watch",
-            "logs", "add", "remove", "transfer", "node",
+            "ls", "wait", "logs", "save", "engines", "attach", "add", "remove", "transfer", "node",
         ],
     ),
     (
         "Read and write data",
-        &["put", "get", "delete", "keys", "export", "import"],
+        &["delete", "keys", "export", "import"],
     ),
     (
         "Inject faults",
         &[
-            "kill",
-            "revive",
             "pause",
             "resume",
             "partition",
@@ -52,11 +56,69 @@ const GROUPS: [(&str, &[&str]); 5] = [
             "sim",
         ],
     ),
-    (
-        "Learn",
-        &["manual", "exercise", "init", "grade", "completions"],
-    ),
+    ("Learn", &["init", "grade", "completions"]),
 ];
+
+/// The flags of `up` by their ids, under the headings of `up --help`. A new flag needs a place here.
+const FLAGS_OF_UP: [(&str, &str); 8] = [
+    ("Options", "nodes detach raft data_dir port course"),
+    (
+        "Your own program",
+        "exec compose build last_build services routes contract failover",
+    ),
+    ("A real database", "engine settings"),
+    ("A server that already runs", "urls variables files remote"),
+    (
+        "Elections and replication",
+        "election replication fixed_timeout no_pre_vote no_check_quorum leaders conflicts",
+    ),
+    (
+        "Timing and limits",
+        "heartbeat election_timeout write_timeout snapshot_every max_value",
+    ),
+    ("Addresses", "host control_host control_port"),
+    ("Log and recording", "lang record record_inputs html"),
+];
+
+/// `up -h` shows only these, each with a text that fits one line.
+const SHORT_HELP_OF_UP: [(&str, &str); 8] = [
+    ("nodes", "Number of nodes [default: 3]"),
+    ("detach", "Run in the background; return once a node leads"),
+    ("raft", "Elect by votes, and write to a majority"),
+    (
+        "data_dir",
+        "Store the data in this directory, not in memory",
+    ),
+    ("port", "Port of the first node [default: 4001]"),
+    ("exec", "Run your own program as each node"),
+    (
+        "compose",
+        "Run the services of a Compose file, without Docker",
+    ),
+    ("engine", "Run a real database: etcd, redis, postgres, …"),
+];
+
+/// Clap lists the headings in the order of their first flags, and `mut_arg` makes a flag the last one.
+fn grouped(up: Command) -> Command {
+    let flags = FLAGS_OF_UP
+        .iter()
+        .flat_map(|(heading, ids)| ids.split(' ').map(move |id| (*heading, id)));
+    flags.enumerate().fold(up, |up, (order, (heading, id))| {
+        let heading = Some(heading).filter(|it| *it != "Options");
+        up.mut_arg(id, |arg| arg.help_heading(heading).display_order(order))
+    })
+}
+
+/// Returns `command` for `up -h`, which must fit one screen.
+pub(super) fn with_short_up(command: Command) -> Command {
+    let shorten = |arg: Arg| match SHORT_HELP_OF_UP.iter().find(|(id, _)| arg.get_id() == id) {
+        Some((_, help)) => arg.help(help).help_heading(None),
+        None => arg.hide_short_help(true),
+    };
+    command
+        .mut_args(shorten)
+        .mut_subcommand("up", |up| up.mut_args(shorten))
+}
 
 pub(super) fn arranged(command: Command) -> Command {
     let template = format!(
@@ -64,7 +126,7 @@ pub(super) fn arranged(command: Command) -> Command {
         groups(&command),
         heading(&command, GLOBAL)
     );
-    with_global_options_last(command).help_template(template)
+    with_global_options_last(command.mut_subcommand("up", grouped)).help_template(template)
 }
 
 fn groups(command: &Command) -> String {
@@ -129,12 +191,30 @@ mod tests {
             .copied()
             .collect();
         let once: BTreeSet<&str> = grouped.iter().copied().collect();
-        let all: BTreeSet<&str> = command.get_subcommands().map(Command::get_name).collect();
+        let shown = command.get_subcommands().filter(|it| !it.is_hide_set());
+        let all: BTreeSet<&str> = shown.map(Command::get_name).collect();
         assert_eq!((once, grouped.len()), (all.clone(), all.len()));
         for subcommand in command.get_subcommands() {
             let about = subcommand.get_about().map(ToString::to_string);
             let about = about.expect("a description");
             assert!(about.len() <= 65, "too long for 80 columns: {about}");
+        }
+    }
+
+    #[test]
+    fn every_flag_of_up_has_a_heading() {
+        let command = Cli::command();
+        let ids = Vec::from_iter(FLAGS_OF_UP.iter().flat_map(|(_, ids)| ids.split(' ')));
+        for flag in command
+            .find_subcommand("up")
+            .expect("a command")
+            .get_arguments()
+        {
+            assert!(
+                flag.is_positional() || ids.contains(&flag.get_id().as_str()),
+                "{}",
+                flag.get_id()
+            );
         }
     }
 

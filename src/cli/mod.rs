@@ -6,6 +6,8 @@
 //! |---|---|
 //! | `help` | arranges `cluster --help` |
 //! | `aliases` | replaces the second names of nodes in a command line |
+//! | `up_flags` | moves the flags of `up` beside a judge into its `--up` |
+//! | `docker` | `compose`, and the words of Docker Compose such as `stop` and `start` |
 //! | `learn` | `manual`, `exercise`, `init`, `grade`, `completions` |
 //! | `judge` | `lost`, `chaos`, `crashtest`, `sweep`, `run`, `compare`, `check`, `sim` |
 //! | `faults` | `kill`, `partition`, `trigger`, `heal` and the other faults |
@@ -15,14 +17,16 @@
 
 mod aliases;
 mod data;
+mod docker;
 mod faults;
 mod help;
 mod judge;
 mod learn;
 mod run;
 mod shared;
+mod up_flags;
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::process::ExitCode;
 
 use clap::builder::Resettable;
@@ -55,7 +59,7 @@ use crate::hosts::process;
   cluster kill leader && cluster status
   cluster manual                lists the pages of the manual
 
-Exit codes: 0 done; 1 it failed, or the key does not exist; 2 the command line is wrong; 3 no such cluster is running.")]
+Exit codes: 0 done; 1 it failed, or the key does not exist; 2 the command line is wrong; 3 no such cluster is running; 4 the verdict is unknown; 130 interrupted.")]
 struct Cli {
     #[command(flatten)]
     global: GlobalArgs,
@@ -66,6 +70,7 @@ struct Cli {
 #[derive(Subcommand)]
 enum Command {
     Up(up_args::Up),
+    Compose(docker::Compose),
     Attach(attach::Attach),
     Node(node::Node),
     Status(status::Status),
@@ -73,11 +78,12 @@ enum Command {
     #[command(alias = "set")]
     Put(kv::Put),
     Get(kv::Get),
-    #[command(alias = "rm")]
+    #[command(aliases = ["rm", "del"])]
     Delete(kv::Delete),
     Keys(kv::Keys),
     Export(dump::export::Export),
     Import(dump::import::Import),
+    #[command(alias = "crash")]
     Kill(kill::Kill),
     Revive(kill::Revive),
     Partition(inject::Partition),
@@ -110,13 +116,14 @@ enum Command {
     Save(save::Save),
     Watch(watch::Watch),
     Logs(watch::Logs),
-    #[command(alias = "stop")]
     Down(down::Down),
     #[command(alias = "ps")]
     Ls(ls::Ls),
     Engines(engines::Engines),
     Manual(manual::Manual),
     Completions(completions::Completions),
+    #[command(flatten)]
+    Docker(docker::Word),
 }
 
 /// Runs the command line and returns its exit code.
@@ -127,7 +134,7 @@ pub fn main() -> ExitCode {
         return code;
     }
     CompleteEnv::with_factory(command).complete();
-    let cli = match parse() {
+    let cli = match parse(std::env::args_os().collect()) {
         Ok(cli) => cli,
         Err(error) => return refuse(&error),
     };
@@ -171,9 +178,34 @@ impl Command {
     }
 }
 
-fn parse() -> Result<Cli, clap::Error> {
-    let matches = aliases::parse(|| without_empty_variables(command()))?;
+fn parse(words: Vec<OsString>) -> Result<Cli, clap::Error> {
+    let is_short_help_of_up = words.windows(2).any(|it| it == ["up", "-h"]);
+    let command = || match is_short_help_of_up {
+        true => help::with_short_up(command()),
+        false => without_empty_variables(command()),
+    };
+    let matches = aliases::parse(command, words)?;
     Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command()))
+}
+
+/// Runs a command line that this program has written.
+fn dispatch(global: &GlobalArgs, words: Vec<OsString>) -> Result<(), CliError> {
+    let cluster = global
+        .cluster_name()
+        .map(|name| format!("--cluster={name}"));
+    let start = ["cluster".to_owned()]
+        .into_iter()
+        .chain(cluster)
+        .map(OsString::from);
+    let parsed = parse(start.chain(words).collect());
+    let Cli { command, .. } =
+        parsed.map_err(|error| CliError::usage(error::clap_message(&error)))?;
+    let global = global.clone();
+    run(&Cli {
+        global: global.clone(),
+        command,
+    })
+    .map_err(|error| error.for_target(&global, &[]))
 }
 
 fn command() -> clap::Command {
@@ -193,9 +225,13 @@ fn without_empty_variables(command: clap::Command) -> clap::Command {
 fn run(cli: &Cli) -> Result<(), CliError> {
     let global = &cli.global;
     match &cli.command {
-        Command::Up(up) if up.detach => block_on(Box::pin(detach::run(up, global))),
+        Command::Up(up) if up.detach && !detach::is_in_background() => {
+            block_on(Box::pin(detach::run(up, global)))
+        }
         Command::Up(up) if !up.command.is_empty() => serve(Box::pin(up_command::run(up, global))),
         Command::Up(up) => serve(Box::pin(up::run(up, global))),
+        Command::Compose(args) => docker::compose(args, global, dispatch),
+        Command::Docker(word) => docker::run(word, global, dispatch),
         Command::Attach(args) => serve(Box::pin(attach::run(args, global))),
         Command::Node(node) => serve(Box::pin(node::run(node, global))),
         Command::Status(status) => block_on(Box::pin(status::run(status, global))),

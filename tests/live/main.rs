@@ -16,6 +16,7 @@ mod commands;
 mod compare;
 mod conditional_writes;
 mod control;
+mod docker;
 mod dump;
 mod durability;
 mod endings;

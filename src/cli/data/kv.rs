@@ -8,10 +8,11 @@ use std::time::Duration;
 use clap::Args;
 use clap_complete::engine::ArgValueCandidates;
 use serde::Serialize;
+use serde_json::json;
 use tokio::time::Instant;
 
 use crate::base::server::{BODY_PIECE, READ_TIMEOUT};
-use crate::base::text::{clean, clean_lines, format_number, safe_json};
+use crate::base::text::{clean, clean_lines, format_number, join, safe_json};
 use crate::base::types::NodeId;
 use crate::base::value::{InvalidValue, Key, MAX_KEY, Value};
 use crate::cli::data::leader_finder::{self, LeaderFinder, NodeAnswers};
@@ -462,12 +463,13 @@ fn no_such_key(key: &Key, node: &NodeId) -> CliError {
   cluster get name
   cluster get name --from node-3       node-3's copy, which may be old
   cluster get name --from follower     the copy of any follower
+  cluster get name --from all          one line for each node
   cluster get name --consistency linearizable")]
 pub(crate) struct Get {
     /// Name of the key
     #[arg(allow_hyphen_values = true)]
     key: String,
-    /// Read the copy of this node: its name, leader, follower or random
+    /// Read the copy of this node: its name, leader, follower or random; or of all
     #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(target::candidates))]
     from: Option<String>,
     /// How up to date the value must be
@@ -495,6 +497,9 @@ pub(crate) async fn get(args: &Get, global: &GlobalArgs) -> Result<(), CliError>
     let nodes = target::nodes(global, &args.peers).await?;
     let client = target::data_client(NODE_TIMEOUT)?;
     let consistency = args.consistency;
+    if args.from.as_deref() == Some("all") {
+        return get_from_all(args, &key, &nodes, global).await;
+    }
     // With `leader` and `linearizable`, a node refuses to return old data, so a note about it would be wrong.
     let quiet = GlobalArgs {
         quiet: true,
@@ -546,6 +551,73 @@ pub(crate) async fn get(args: &Get, global: &GlobalArgs) -> Result<(), CliError>
         );
     }
     values.iter().try_for_each(print_value)
+}
+
+/// Fails only if no node has the key.
+async fn get_from_all(
+    args: &Get,
+    key: &Key,
+    nodes: &[NodeAddress],
+    global: &GlobalArgs,
+) -> Result<(), CliError> {
+    // A paused node must not keep the user waiting.
+    let client = target::data_client(Duration::from_secs(1))?;
+    let reads = nodes
+        .iter()
+        .map(|node| client.get_siblings(&node.url, key, args.consistency));
+    let (mut rows, mut is_found) = (Vec::new(), false);
+    for (node, found) in nodes
+        .iter()
+        .zip(futures_util::future::join_all(reads).await)
+    {
+        let (node, found) = (
+            &node.id,
+            found.map_err(|error| request_failed(&node.id, &error, args.consistency)),
+        );
+        let (text, row) = match found {
+            Ok((values, _)) if values.is_empty() => (
+                "(no such key)".to_owned(),
+                json!({"node": node, "key": key}),
+            ),
+            Ok((values, version)) => {
+                is_found = true;
+                let text = match args.only_version {
+                    true => version.clone().unwrap_or("unknown".to_owned()),
+                    false => join(values.iter().map(Value::as_str), ", "),
+                };
+                let siblings = (values.len() > 1).then_some(&values[..]);
+                (
+                    text,
+                    json!(GetOutput {
+                        key,
+                        value: &values[values.len() - 1],
+                        node,
+                        version: version.as_deref(),
+                        siblings
+                    }),
+                )
+            }
+            Err(error) => {
+                let why = error.into_message();
+                (
+                    format!("({why})"),
+                    json!({"node": node, "key": key, "error": why}),
+                )
+            }
+        };
+        match global.json {
+            true => rows.push(row),
+            false => out::print(&clean(&format!("{node}  {text}")))?,
+        }
+    }
+    if global.json {
+        out::print_json(&rows)?;
+    }
+    if is_found {
+        Ok(())
+    } else {
+        Err(CliError::silent(1))
+    }
 }
 
 fn print_value(value: &Value) -> Result<(), CliError> {
@@ -654,6 +726,14 @@ pub(crate) async fn keys(args: &Keys, global: &GlobalArgs) -> Result<(), CliErro
         .iter()
         .filter(|key| key.as_str().starts_with(&args.prefix))
         .collect();
+    if let Some(at) = args.prefix.find(['*', '?']).filter(|_| matching.is_empty()) {
+        let prefix = Some(&args.prefix[..at]).filter(|it| !it.is_empty());
+        let line = CommandLine::for_cluster(global, "keys").operands(prefix);
+        out::note(
+            global,
+            &format!("note: `keys` takes a prefix, not a pattern; type: {line}"),
+        );
+    }
     match global.json {
         true => out::print_json(&matching),
         false => matching

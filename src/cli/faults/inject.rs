@@ -562,7 +562,7 @@ fn print_hold(hold: &HoldState) -> Result<(), CliError> {
 /// Heal faults: all, by name, or between two nodes
 ///
 /// Dead nodes stay dead; `cluster revive` starts them again. If a name is unknown, no fault is healed.
-#[derive(Args)]
+#[derive(Args, Clone)]
 #[command(after_help = "Examples:
   cluster heal --wait                       returns once all nodes have the same leader and data
   cluster heal delay-1 pause-2              heals these faults
@@ -606,6 +606,11 @@ impl Heal {
 
 pub(crate) async fn heal(args: &Heal, global: &GlobalArgs) -> Result<(), CliError> {
     let running = target::find_running(global)?;
+    let mut args = args.clone();
+    if args.names == ["all"] && !args.keep_held {
+        args.names.clear();
+    }
+    let args = &args;
     if args.keep_held {
         let mut holds = Vec::new();
         for name in &args.names {
@@ -670,13 +675,13 @@ impl NodeArgs {
 #[derive(Args)]
 struct DurationArgs {
     /// Heal the fault automatically after this time [default: it lasts until it is healed]
-    #[arg(long = "for", value_name = "DURATION", value_parser = duration)]
+    #[arg(long = "for", alias = "time", value_name = "DURATION", value_parser = duration)]
     time: Option<Duration>,
     #[command(flatten)]
     waiting: WaitArgs,
 }
 
-#[derive(Args)]
+#[derive(Args, Clone)]
 struct WaitArgs {
     /// Return once the cluster has settled
     ///

@@ -18,8 +18,8 @@ use crate::cli::shared::target::{Peers, RunningCluster, find_node};
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::front::views::table;
 use crate::hosts::client::cluster_status;
-use crate::model::faults::DiskDamage;
 use crate::model::faults::target::{Resolver, Target, parse_targets};
+use crate::model::faults::{DiskDamage, Fault};
 use crate::model::wire::control::{ClusterStatus, NodeChanged, NodeRow, NodeState};
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::visible::Visible;
@@ -48,6 +48,9 @@ pub(crate) struct Kill {
     /// The disks are also destroyed; writes that only they held are reported as lost
     #[arg(long)]
     wipe: bool,
+    /// Send SIGTERM to the processes of a node first, and kill them after this time
+    #[arg(long, value_name = "DURATION", value_parser = duration, conflicts_with_all = ["wipe", "lose_unsynced"])]
+    grace: Option<Duration>,
 }
 
 /// Start killed nodes again, with the disks they had
@@ -80,19 +83,23 @@ struct Nodes {
 #[derive(Clone, Copy, PartialEq)]
 enum NodeChange {
     Kill(DiskDamage),
-    Revive { force_voter: bool },
+    /// A kill that begins with SIGTERM.
+    Stop(Duration),
+    Revive {
+        force_voter: bool,
+    },
 }
 
 impl NodeChange {
     fn kills(self) -> bool {
-        matches!(self, NodeChange::Kill(_))
+        matches!(self, NodeChange::Kill(_) | NodeChange::Stop(_))
     }
 
     /// Whether roles such as `random` may select a node in this state.
     fn is_possible(self, state: NodeState) -> bool {
         let is_up = matches!(state, NodeState::Up | NodeState::Silent);
         match self {
-            NodeChange::Kill(_) => is_up,
+            NodeChange::Kill(_) | NodeChange::Stop(_) => is_up,
             // Also nodes that run, because they may have lost their disks, too.
             NodeChange::Revive { force_voter: true } => true,
             NodeChange::Revive { force_voter: false } => !is_up && state != NodeState::Paused,
@@ -106,7 +113,10 @@ pub(crate) async fn kill(args: &Kill, global: &GlobalArgs) -> Result<(), CliErro
         (false, true) => DiskDamage::LoseUnsynced,
         (false, false) => DiskDamage::None,
     };
-    run(&args.nodes, global, NodeChange::Kill(damage)).await
+    let change = args
+        .grace
+        .map_or(NodeChange::Kill(damage), NodeChange::Stop);
+    run(&args.nodes, global, change).await
 }
 
 pub(crate) async fn revive(args: &Revive, global: &GlobalArgs) -> Result<(), CliError> {
@@ -122,6 +132,7 @@ async fn run(args: &Nodes, global: &GlobalArgs, change: NodeChange) -> Result<()
         let changing = running.ask(async {
             match change {
                 NodeChange::Kill(damage) => running.control.kill(node, damage).await,
+                NodeChange::Stop(grace) => running.control.stop(node, grace).await,
                 NodeChange::Revive { force_voter } => {
                     running.control.revive(node, force_voter).await
                 }
@@ -142,13 +153,26 @@ async fn run(args: &Nodes, global: &GlobalArgs, change: NodeChange) -> Result<()
     // The processes of one node may wait for those of another.
     let is_engine = !running.subject().await?.is_in_process();
     let at_once = if is_engine { chosen.len().max(1) } else { 1 };
-    let mut done = Vec::new();
+    let (mut done, mut paused) = (Vec::new(), Vec::new());
+    if !change.kills() {
+        let faults = running.ask(running.control.faults()).await?.into_iter();
+        let pauses = faults.filter(|it| matches!(it.fault, Fault::Pause { .. }));
+        paused.extend(pauses.flat_map(|it| it.affected_nodes));
+    }
     for nodes in chosen.chunks(at_once) {
         let mut changes: FuturesOrdered<_> = nodes.iter().map(&change_node).collect();
         let mut failure = Ok(());
         while let Some(changed) = changes.next().await {
             match changed {
                 Ok(changed) if global.json => done.push(changed),
+                Ok(changed) if paused.contains(&changed.node) => {
+                    let resume = CommandLine::for_cluster(global, "resume").operand(&changed.node);
+                    out::print(&format!(
+                        "{} is paused, not dead; type: {resume}",
+                        changed.node
+                    ))?;
+                    done.push(changed);
+                }
                 Ok(changed) => {
                     out::print(&describe(&changed, change, is_engine))?;
                     done.push(changed);
@@ -168,6 +192,10 @@ async fn run(args: &Nodes, global: &GlobalArgs, change: NodeChange) -> Result<()
     if done.is_empty() && !global.json {
         let state = if change.kills() { "up" } else { "dead" };
         out::print(&format!("no node is {state}"))?;
+        if !paused.is_empty() {
+            let resume = CommandLine::for_cluster(global, "resume").arg("all");
+            out::note(global, &format!("note: a node is paused; type: {resume}"));
+        }
     }
     let settled = match args.wait {
         true => wait_until_settled(&running, global, limit, !change.kills()).await,
@@ -198,7 +226,8 @@ fn describe(changed: &NodeChanged, change: NodeChange, is_engine: bool) -> Strin
         (NodeChange::Kill(DiskDamage::LoseUnsynced), false) => {
             format!("{node} was dead already, and its disk lost what was not synced")
         }
-        (NodeChange::Kill(_), false) => format!("{node} was dead already"),
+        (NodeChange::Stop(_), true) => format!("{node} stopped"),
+        (NodeChange::Kill(_) | NodeChange::Stop(_), false) => format!("{node} was dead already"),
         (NodeChange::Revive { .. }, true) => format!("{node} revived"),
         (NodeChange::Revive { .. }, false) => format!("{node} was up already"),
     };
@@ -259,7 +288,9 @@ async fn choose(
     if targets.contains(&Target::All) {
         return Ok(match change {
             // This includes paused nodes and nodes that could not start.
-            NodeChange::Kill(DiskDamage::None) => ids(&|row| row.state != NodeState::Killed),
+            NodeChange::Kill(DiskDamage::None) | NodeChange::Stop(_) => {
+                ids(&|row| row.state != NodeState::Killed)
+            }
             NodeChange::Kill(_) => ids(&|_| true),
             NodeChange::Revive { .. } => candidates,
         });

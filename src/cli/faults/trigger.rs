@@ -74,7 +74,7 @@ pub(crate) struct Trigger {
     ///
     /// A killed, paused or isolated node then returns, and a delay ends. After `drop`, the connection of the client is
     /// then reset.
-    #[arg(long = "for", value_name = "DURATION", value_parser = duration, requires = "fault")]
+    #[arg(long = "for", alias = "time", value_name = "DURATION", value_parser = duration, requires = "fault")]
     time: Option<Duration>,
     /// Return once the trigger has fired
     #[arg(long, requires = "fault")]

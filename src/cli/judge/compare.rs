@@ -55,7 +55,7 @@ pub(crate) struct Compare {
     #[arg(long, value_name = "PAIR", value_parser = pair)]
     only: Vec<Choice>,
     /// How long to measure the speed
-    #[arg(long = "for", value_name = "DURATION", default_value = "1s", value_parser = duration, conflicts_with = "sim")]
+    #[arg(long = "for", alias = "time", value_name = "DURATION", default_value = "1s", value_parser = duration, conflicts_with = "sim")]
     time: Duration,
     /// Write the table as a page with drawings
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]

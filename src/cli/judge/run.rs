@@ -43,8 +43,7 @@ use crate::trials::scenario::format::ExpectedVerdict;
 use crate::trials::scenario::verdict::{ScenarioOutcome, judge, judge_on_store};
 use crate::trials::scenario::{self, ParseError, PlayedScenario, Scenario};
 
-const ENGINE_HELP: &str =
-    "Use this database instead of the scenario's store: etcd, redis, valkey, or FILE.toml";
+const ENGINE_HELP: &str = "Use this database instead of the scenario's store: etcd, redis, valkey, postgres, patroni, or FILE.toml";
 
 /// Run a scenario file, and check the results that it expects
 ///
@@ -69,9 +68,9 @@ const ENGINE_HELP: &str =
 FILE.toml is a recipe: a file that says how to start a database. For a guide: cluster manual database."))))]
 #[command(mut_arg("settings", |arg| arg.requires(Resettable::Reset).help("Pass a setting to the database, after the settings in the scenario").long_help(Resettable::Reset)))]
 pub(crate) struct Run {
-    /// The scenario file
-    #[arg(value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
-    file: PathBuf,
+    /// The scenario files, which run one after the other
+    #[arg(required = true, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
+    files: Vec<PathBuf>,
     /// Only check the file, without running the scenario
     #[arg(long, conflicts_with_all = ["sim", "seed", "html", "junit"])]
     check: bool,
@@ -91,21 +90,39 @@ pub(crate) struct Run {
 }
 
 pub(crate) fn run(args: &Run, global: &GlobalArgs) -> Result<(), CliError> {
-    let inputs = std::slice::from_ref(&args.file);
-    ending::judge("run", &args.junit, inputs, global, |ending| {
-        serve(Box::pin(play(args, global, ending)))
+    ending::judge("run", &args.junit, &args.files, global, |ending| {
+        if args.html.is_some() && args.files.len() > 1 {
+            return Err(
+                CliError::usage("--html draws one scenario, but several are given")
+                    .hint("draw one after the other: cluster run FILE --html OUT"),
+            );
+        }
+        // One runtime keeps listening for Ctrl-C between two files.
+        serve(Box::pin(async {
+            for file in args.files.iter().take_while(|_| !ending.is_interrupted()) {
+                if let Err(error) = play(args, file, global, ending).await {
+                    ending.fail(error);
+                }
+            }
+            Ok(())
+        }))
     })
 }
 
-async fn play(args: &Run, global: &GlobalArgs, ending: &Ending<'_>) -> Result<(), CliError> {
-    let (scenario, nodes) = read_scenario(args, global)?;
+async fn play(
+    args: &Run,
+    file: &Path,
+    global: &GlobalArgs,
+    ending: &Ending<'_>,
+) -> Result<(), CliError> {
+    let (scenario, nodes) = read_scenario(args, file, global)?;
     if args.sim {
         scenario
             .plain()
-            .map_err(|mistake| invalid(&args.file, &mistake))?;
+            .map_err(|mistake| invalid(file, &mistake))?;
     }
     if args.check {
-        return print_checked(&args.file, &scenario, global);
+        return print_checked(file, &scenario, global);
     }
     out::check_writable(args.html.as_ref())?;
     let seed = seed_or_random(args.seed.or(args.sim.then_some(1)))?;
@@ -136,6 +153,7 @@ async fn play(args: &Run, global: &GlobalArgs, ending: &Ending<'_>) -> Result<()
     }
     let report = ScenarioReport {
         args,
+        file,
         scenario: &scenario,
         plan: &plan,
         played: &played,
@@ -151,12 +169,16 @@ async fn play(args: &Run, global: &GlobalArgs, ending: &Ending<'_>) -> Result<()
 }
 
 /// Reads the scenario for the store that the command line or the file chooses.
-fn read_scenario(args: &Run, global: &GlobalArgs) -> Result<(Script, Nodes), CliError> {
-    let invalid = |mistake| invalid(&args.file, &mistake);
-    let text = read_file(&args.file)?;
+fn read_scenario(
+    args: &Run,
+    file: &Path,
+    global: &GlobalArgs,
+) -> Result<(Script, Nodes), CliError> {
+    let invalid = |mistake| invalid(file, &mistake);
+    let text = read_file(file)?;
     let mut source = ScenarioSource::parse(&text).map_err(invalid)?;
     let engine = match args.store.program(false, global)? {
-        None => load_engine(args, &source)?,
+        None => load_engine(args, file, &source)?,
         program => program,
     };
     if let Some(sites) = source.take_topology().map_err(invalid)? {
@@ -194,11 +216,15 @@ fn read_scenario(args: &Run, global: &GlobalArgs) -> Result<(Script, Nodes), Cli
     Ok((scenario, engine.into()))
 }
 
-fn load_engine(args: &Run, source: &ScenarioSource) -> Result<Option<EngineSpec>, CliError> {
+fn load_engine(
+    args: &Run,
+    file: &Path,
+    source: &ScenarioSource,
+) -> Result<Option<EngineSpec>, CliError> {
     let name = match (&args.store.engine, source.engine()) {
         (Some(name), _) => name.clone(),
         (None, Some(path)) if path.contains(['/', '.']) => {
-            args.file.with_file_name(path).display().to_string()
+            file.with_file_name(path).display().to_string()
         }
         (None, Some(name)) => name.to_owned(),
         (None, None) if args.store.settings.is_empty() => return Ok(None),
@@ -305,6 +331,7 @@ async fn play_live(
 
 struct ScenarioReport<'a> {
     args: &'a Run,
+    file: &'a Path,
     scenario: &'a Scenario,
     plan: &'a Arc<Plan>,
     played: &'a PlayedScenario,
@@ -411,7 +438,7 @@ impl ScenarioReport<'_> {
                 ]
             }
             (Some(failed), _) => {
-                let file = self.args.file.display();
+                let file = self.file.display();
                 let what = format!("  {file}:{}: {}", failed.line, failed.what);
                 vec![format!("NOT AS WRITTEN: {name}"), what]
             }
@@ -479,7 +506,7 @@ impl ScenarioReport<'_> {
     }
 
     fn repeat_command(&self) -> String {
-        let command = CommandLine::new("run").path(&self.args.file);
+        let command = CommandLine::new("run").path(self.file);
         let command = command.flag("sim", self.args.sim);
         let command = command.options(self.args.store.given());
         command.option("seed", self.seed).to_string()

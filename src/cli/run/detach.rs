@@ -1,5 +1,6 @@
 //! `up --detach`: starts the same command again in the background, and returns once the cluster has a leader.
 
+use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -19,6 +20,7 @@ use crate::cli::shared::up_args::Up;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::front::views::table::site_leaders;
 use crate::hosts::cluster::warnings::ELECTION_HINT;
+use crate::hosts::launch::Launch;
 use crate::hosts::registry::NewLog;
 use crate::model::wire::control::{ClusterStatus, ErrorBody, NodeRow, NodeState};
 use crate::model::wire::store::StoreInfo;
@@ -31,10 +33,36 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// After this time the user learns what the command waits for.
 const NOTE_DELAY: Duration = Duration::from_secs(3);
 
+/// How to start the background process.
+pub(crate) struct Start {
+    pub(crate) words: Vec<OsString>,
+    pub(crate) awaits_leader: bool,
+    /// Whether the user has typed `cluster compose`, which has its own words for the next steps.
+    pub(crate) is_compose: bool,
+}
+
+/// Whether this is the background process, which has the same command line.
+pub(crate) fn is_in_background() -> bool {
+    std::env::var_os(DETACHED).is_some()
+}
+
 pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
+    let how = Start {
+        words: std::env::args_os().skip(1).collect(),
+        awaits_leader: true,
+        is_compose: false,
+    };
     // This checks the options before anything starts.
-    let launch = up.launch(global)?;
-    announce_servers(&launch, CLIENTS_REACH);
+    start(up, &up.launch(global)?, global, how).await
+}
+
+pub(crate) async fn start(
+    up: &Up,
+    launch: &Launch,
+    global: &GlobalArgs,
+    how: Start,
+) -> Result<(), CliError> {
+    announce_servers(launch, CLIENTS_REACH);
     let subject = launch.subject();
     // The boot of an engine has limits of its own, and its error names what it waited for.
     let longest_boot = launch.engine().map(|spec| spec.recipe.longest_boot());
@@ -45,11 +73,8 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     }
     let name = global.cluster.clone().unwrap_or_default();
     let log = NewLog::create(&name)?;
-    let arguments = std::env::args_os()
-        .skip(1)
-        .filter(|argument| argument != "--detach");
     let mut child = background_command(&log)
-        .and_then(|mut command| command.args(arguments).stdin(Stdio::null()).spawn())
+        .and_then(|mut command| command.args(&how.words).stdin(Stdio::null()).spawn())
         .map_err(|error| CliError::system("cannot start in the background", &error))?;
     let named = GlobalArgs {
         cluster: Some(name),
@@ -75,7 +100,9 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
             }
         };
         match observed {
-            Some((running, store, status)) if has_started(&status, store.as_ref()) => {
+            Some((running, store, status))
+                if !how.awaits_leader || has_started(&status, store.as_ref()) =>
+            {
                 break (running, store, status);
             }
             Some((running, store, status)) => {
@@ -143,9 +170,19 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
         }
     }
     for node in &state.nodes {
-        out::print(&format!("  {}", addresses(node, store.as_ref())))?;
+        let name = Some(format!("  ({})", node.id)).filter(|_| how.is_compose);
+        out::print(&format!(
+            "  {}{}",
+            addresses(node, store.as_ref()),
+            name.unwrap_or_default()
+        ))?;
     }
     out::print(&format!("  {}", control_address(state)))?;
+    if how.is_compose {
+        return out::print(
+            "to see its output: cluster compose logs -f; to stop it: cluster compose down",
+        );
+    }
     let data = match &up.data_dir {
         Some(directory) => format!("its data is in {}", directory.display()),
         None if subject.faults_only_connections() => USE_PROXY.to_owned(),

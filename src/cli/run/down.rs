@@ -20,7 +20,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Stop the cluster; data in memory is lost
 ///
 /// Processes of nodes get SIGTERM, and SIGKILL a few seconds later. An attached cluster is only detached: its nodes keep running.
-#[derive(Args)]
+#[derive(Args, Default)]
 #[command(after_help = "Examples:
   cluster down
   cluster down second")]

@@ -1,5 +1,7 @@
 //! `ls`: lists the running clusters.
 
+use std::collections::BTreeMap;
+
 use clap::Args;
 use serde::Serialize;
 
@@ -8,14 +10,18 @@ use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::front::views::table;
 use crate::hosts::client::control::ControlClient;
 use crate::hosts::registry::{self, StateFile};
-use crate::model::wire::control::NodeAddress;
+use crate::model::wire::control::{NodeAddress, NodeState};
 
-/// List the running clusters and the URLs of their nodes
+/// List the running clusters and their nodes
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster ls
   cluster ls --json | jq -r '.[0].nodes[].url'")]
-pub(crate) struct Ls {}
+pub(crate) struct Ls {
+    /// Docker needs this to list what is stopped, and we always list it.
+    #[arg(short, long, hide = true)]
+    all: bool,
+}
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -27,6 +33,8 @@ struct Row {
     control: String,
     leader: Option<NodeId>,
     nodes: Vec<NodeAddress>,
+    /// Empty if the cluster does not answer.
+    states: BTreeMap<NodeId, NodeState>,
 }
 
 pub(crate) async fn run(_: &Ls, global: &GlobalArgs) -> Result<(), CliError> {
@@ -63,7 +71,9 @@ pub(crate) async fn run(_: &Ls, global: &GlobalArgs) -> Result<(), CliError> {
     out::print(&table::fitted(list, out::width(), [4, 3]))?;
     for row in &rows {
         for node in &row.nodes {
-            out::print(&format!("{}  {}  {}", row.name, node.id, node.url))?;
+            let state = row.states.get(&node.id).filter(|it| **it != NodeState::Up);
+            let state = state.map_or(String::new(), |it| format!("  {}", table::state_name(*it)));
+            out::print(&format!("{}  {}  {}{state}", row.name, node.id, node.url))?;
         }
     }
     Ok(())
@@ -71,17 +81,19 @@ pub(crate) async fn run(_: &Ls, global: &GlobalArgs) -> Result<(), CliError> {
 
 async fn row(state: StateFile) -> Row {
     // A running cluster is listed even if it does not answer.
-    let leader = match ControlClient::new(&state.control, &state.token) {
-        Ok(control) => control.status().await.ok().and_then(|status| status.leader),
+    let status = match ControlClient::new(&state.control, &state.token) {
+        Ok(control) => control.status().await.ok(),
         Err(_) => None,
     };
+    let rows = status.iter().flat_map(|it| &it.nodes);
     Row {
         name: state.name,
         pid: state.pid,
         version: state.version,
         started_at: state.started_at,
         control: state.control,
-        leader,
+        states: rows.map(|row| (row.id.clone(), row.state)).collect(),
+        leader: status.and_then(|it| it.leader),
         nodes: state.nodes,
     }
 }

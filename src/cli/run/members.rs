@@ -3,10 +3,8 @@
 use clap::Args;
 use clap_complete::engine::ArgValueCandidates;
 
-use crate::base::types::NodeId;
-use crate::cli::shared::target::{ROLES_HINT, RunningCluster, find_node};
+use crate::cli::shared::target::resolve_node;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
-use crate::model::faults::target::Target;
 
 /// Add a node (raft)
 ///
@@ -69,14 +67,4 @@ pub(crate) async fn transfer(args: &Transfer, global: &GlobalArgs) -> Result<(),
     let transferred = running.ask(running.control.transfer(to.as_ref())).await?;
     let text = format!("{} leads", transferred.leader);
     out::print_result(global, &transferred, &text)
-}
-
-/// Returns the node that a name or a role means now.
-pub(crate) async fn resolve_node(name: &str, running: &RunningCluster) -> Result<NodeId, CliError> {
-    let Some(role) = Target::role(name) else {
-        return find_node(name, &running.state.nodes).map_err(|error| error.hint(ROLES_HINT));
-    };
-    let seed = getrandom::u64().unwrap_or_default();
-    let node = running.status().await?.resolve(&role, seed);
-    node.map_err(|error| CliError::new("no-such-node", error.to_string()).see_status())
 }

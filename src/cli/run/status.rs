@@ -64,6 +64,7 @@ pub(crate) fn status_table(
     global: &GlobalArgs,
 ) -> String {
     let mut status = status.clone();
+    status.recording.take_if(|_| !global.verbose);
     let cluster = global.cluster_name();
     // The server leaves out the name `default`, which a user of several clusters needs.
     if cluster.is_some() && status.info.pid.is_some() {

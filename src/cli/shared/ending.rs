@@ -194,6 +194,10 @@ impl Ending<'_> {
         self.launches.borrow_mut().push(launch.clone());
     }
 
+    pub(crate) fn is_interrupted(&self) -> bool {
+        self.results.borrow().exits.contains(&INTERRUPTED)
+    }
+
     pub(crate) fn name_suite(&self, name: String) {
         self.results.borrow_mut().suite = name;
     }

@@ -183,6 +183,10 @@ impl CliError {
 
     /// Directs the suggested commands to the cluster or to the `peers` that the user named.
     pub(crate) fn for_target(self, global: &GlobalArgs, peers: &[String]) -> CliError {
+        // `compose` has directed its commands to its project.
+        if global.cluster.is_none() && peers.is_empty() {
+            return self;
+        }
         let direct = |advice: Advice| advice.for_target(global.cluster_name(), peers);
         let hint = self.hint.into_iter().map(direct).collect();
         CliError { hint, ..self }

@@ -21,8 +21,14 @@ pub(crate) fn print(text: &str) -> Result<(), CliError> {
     Ok(())
 }
 
+/// With this variable, an exercise says how wide the output of its commands may be.
+pub(crate) const COLUMNS: &str = "CLUSTER_COLUMNS";
+
 /// Returns how many columns the terminal has; `None` if stdout is no terminal.
 pub(crate) fn width() -> Option<usize> {
+    if let Some(columns) = std::env::var(COLUMNS).ok().and_then(|it| it.parse().ok()) {
+        return Some(columns);
+    }
     let is_terminal = std::io::stdout().is_terminal();
     let size = is_terminal.then(crossterm::terminal::size)?.ok()?;
     Some(size.0.into()).filter(|width| *width > 0)

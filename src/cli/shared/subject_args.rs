@@ -12,11 +12,13 @@ use clap::builder::NonEmptyStringValueParser;
 use clap::{Arg, Args, ValueEnum, ValueHint};
 
 use crate::base::secrets::mask_passwords;
+use crate::base::shell::NO_VALUE;
 use crate::base::text::clean_lines;
 use crate::cli::shared::args::duration;
 use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
 use crate::cli::shared::notices::notify;
 use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::hosts::engines::compose::Building;
 use crate::hosts::engines::{EngineSpec, Environment, compose, mask_addresses};
 
 const USUAL_FILE: &str = ".env";
@@ -41,17 +43,26 @@ pub(crate) fn with_needs(arg: Arg) -> Arg {
 
 #[derive(Args, Clone)]
 pub(crate) struct ProgramArgs {
-    /// Run your own program as each node, with this shell command
+    /// Run this shell command as each node
     ///
     /// Each node gets the environment variables NODE_ID, PORT, PEERS, PEER_IDS and DATA_DIR. Your program runs with
     /// your rights, without a sandbox.
     #[arg(long, value_name = "COMMAND", group = "own", conflicts_with = "compose", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) exec: Option<String>,
-    /// Run the services of a Compose file as the nodes, without Docker
+    /// Run the services of a Compose file, without Docker
     ///
-    /// The services run as local processes, with your rights.
+    /// The nodes are local processes, with your rights.
     #[arg(long, value_name = "FILE", group = "own", value_hint = ValueHint::FilePath)]
     pub(crate) compose: Option<PathBuf>,
+    /// Build the project of --compose first, in a copy
+    ///
+    /// This shows and runs the RUN lines of the Dockerfile, under .cluster-build and with a Python environment of its
+    /// own. They run with your rights, without a sandbox. Other nodes need no build.
+    #[arg(long)]
+    build: bool,
+    /// For `cluster compose`: use the copy of the last --build, if there is one.
+    #[arg(long, hide = true)]
+    last_build: bool,
     /// Run only these services of the Compose file
     ///
     /// By default, all services run, except those whose program exists only in a Docker image.
@@ -178,7 +189,12 @@ impl ProgramArgs {
         let spec = match (&self.exec, &self.compose) {
             (Some(command), _) => EngineSpec::exec(command),
             (None, Some(file)) => {
-                let compose = compose::load(file, &self.services)?;
+                let building = match (self.build, self.last_build) {
+                    (true, _) => Building::Now(out::warn),
+                    (false, true) => Building::Last,
+                    (false, false) => Building::No,
+                };
+                let compose = compose::load(file, &self.services, building)?;
                 for note in &compose.notes {
                     out::note(global, &clean_lines(note));
                 }
@@ -198,6 +214,7 @@ impl ProgramArgs {
         given([
             ("exec", self.exec.clone()),
             ("compose", path(&self.compose)),
+            ("build", self.build.then(|| NO_VALUE.to_owned())),
             ("services", services),
             ("routes", path(&self.routes)),
         ])
@@ -356,6 +373,7 @@ impl SubjectArgs {
         store.settings.extend(settings);
         store.program.exec = store.program.exec.take().or(program.exec);
         store.program.compose = store.program.compose.take().or(program.compose);
+        store.program.build |= program.build;
         store.program.services.extend(program.services);
         store.program.routes = store.program.routes.take().or(program.routes);
         (store.contract, store.failover) =

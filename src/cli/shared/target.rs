@@ -1,5 +1,6 @@
 //! Finds the cluster that a command is for, and its nodes.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
@@ -8,6 +9,7 @@ use clap_complete::engine::CompletionCandidate;
 use crate::base::shell;
 use crate::base::types::NodeId;
 use crate::cli::shared::command_line::CommandLine;
+use crate::cli::shared::runtime::block_on;
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::hosts::client::cluster_status::Remedy;
 use crate::hosts::client::control::{ControlClient, ControlError};
@@ -15,6 +17,7 @@ use crate::hosts::client::data::DataClient;
 use crate::hosts::client::{cluster_status, peer_status};
 use crate::hosts::registry::{self, FindError, StateFile};
 use crate::model::engine::DesiredState;
+use crate::model::faults::target::Target;
 use crate::model::wire::control::{ClusterInfoBrief, ClusterStatus, NodeAddress, NodeRow};
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
@@ -192,6 +195,50 @@ impl RunningCluster {
     pub(crate) async fn status(&self) -> Result<ClusterStatus, CliError> {
         self.ask(self.control.status()).await
     }
+}
+
+/// Returns the second names of the nodes. If the cluster does not answer, the command itself reports that.
+pub(crate) fn aliases(running: &RunningCluster) -> BTreeMap<String, NodeId> {
+    let mut store = None;
+    if registry::engine(&running.state).is_some() {
+        let _ = block_on(Box::pin(async {
+            running.store().await.map(|found| store = found)
+        }));
+    }
+    let ids = || running.state.nodes.iter().map(|node| &node.id);
+    let short = |id: &NodeId| {
+        Some((
+            format!("node{}", id.as_str().strip_prefix("node-")?),
+            id.clone(),
+        ))
+    };
+    let mut aliases = BTreeMap::from_iter(ids().filter_map(short));
+    aliases.retain(|name, _| ids().all(|id| id.as_str() != name));
+    aliases.extend(store.and_then(|it| it.programs).unwrap_or_default().aliases);
+    aliases
+}
+
+/// Returns the ids for names, second names and single roles. No names stand for all nodes, as `all` does.
+pub(crate) fn named_nodes(global: &GlobalArgs, names: &[String]) -> Result<Vec<String>, CliError> {
+    let running = find_running(global)?;
+    let (aliases, mut ids) = (aliases(&running), Vec::new());
+    block_on(Box::pin(async {
+        for name in names.iter().filter(|_| names != ["all"]) {
+            let name = aliases.get(name).map_or(name.as_str(), NodeId::as_str);
+            ids.push(resolve_node(name, &running).await?.to_string());
+        }
+        Ok(())
+    }))?;
+    Ok(ids)
+}
+
+pub(crate) async fn resolve_node(name: &str, running: &RunningCluster) -> Result<NodeId, CliError> {
+    let Some(role) = Target::role(name) else {
+        return find_node(name, &running.state.nodes).map_err(|error| error.hint(ROLES_HINT));
+    };
+    let seed = getrandom::u64().unwrap_or_default();
+    let node = running.status().await?.resolve(&role, seed);
+    node.map_err(|error| CliError::new("no-such-node", error.to_string()).see_status())
 }
 
 /// Returns the error for a cluster without any node that answers. Its process may be suspended.

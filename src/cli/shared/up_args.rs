@@ -54,6 +54,11 @@ const BUILT_IN_ONLY: [&str; 14] = [
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster up --nodes 3
+  cluster up -d --raft          in the background; stop it with: cluster down
+
+For all options: cluster up --help")]
+#[command(after_long_help = "Examples:
+  cluster up --nodes 3
   cluster up --raft --nodes 5          linearizable: raft elections, writes on a majority
   cluster up --nodes 5 --port 4201 --control-port 4200 --cluster second
   cluster up --raft --data-dir data    data on disk: the same command continues with it
@@ -64,7 +69,7 @@ const BUILT_IN_ONLY: [&str; 14] = [
   cluster up --compose compose.yml     the services of a Compose file, without Docker
   cluster up --env DATABASE_URL        a proxy for your own server, to inject faults by hand
   cluster up --raft -- pytest tests/   runs only as long as pytest does, on free ports
-  cluster up --detach                  in the background; stop it with: cluster down")]
+  cluster up -d                        in the background; stop it with: cluster down")]
 #[command(mut_args(with_needs))]
 #[command(mut_arg("engine", |arg| arg.conflicts_with_all(BUILT_IN_ONLY)))]
 #[command(mut_arg("exec", |arg| arg.conflicts_with_all(BUILT_IN_ONLY)))]
@@ -72,13 +77,17 @@ const BUILT_IN_ONLY: [&str; 14] = [
 #[command(mut_arg("urls", |arg| arg.conflicts_with_all(BUILT_IN_ONLY).conflicts_with_all(["engine", "exec", "compose"])))]
 #[command(mut_arg("variables", |arg| arg.conflicts_with_all(BUILT_IN_ONLY)))]
 pub(crate) struct Up {
-    /// Number of nodes, 1 to 1000 [default: the nodes found in --data-dir, or 3]
+    /// Number of nodes, 1 to 1000 [default: 3]
+    ///
+    /// With --data-dir, the default is the nodes that it holds.
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1000))]
     pub(crate) nodes: Option<u16>,
-    /// Store the data in this directory [default: in memory]
+    /// Store the data in this directory, not in memory
     #[arg(long, value_name = "DIR", value_hint = clap::ValueHint::DirPath)]
     pub(crate) data_dir: Option<PathBuf>,
-    /// Port of the first node; the other nodes take the next ports (0: any free ports) [default: 4001]
+    /// Port of the first node [default: 4001]
+    ///
+    /// The other nodes take the next ports. With 0, all take any free ports.
     #[arg(long, value_name = "PORT")]
     port: Option<u16>,
     /// Port of the control server, which the other commands use (0: any free port)
@@ -103,7 +112,7 @@ pub(crate) struct Up {
     max_value: usize,
     /// Memory for the recording of recent events (0: record nothing)
     ///
-    /// `cluster open` and `cluster save` show this recording. `cluster status` says how far back it reaches.
+    /// `cluster open` and `cluster save` show this recording. `cluster status -v` says how far back it reaches.
     #[arg(long, value_name = "SIZE", default_value = "64MiB", value_parser = recording_size)]
     record: usize,
     /// Also record every input of every node, which makes writes slower
@@ -111,13 +120,13 @@ pub(crate) struct Up {
     /// This works only for the built-in store with one leader.
     #[arg(long)]
     record_inputs: bool,
-    /// Run the cluster in the background, and return once it has a leader
-    #[arg(long)]
+    /// Run in the background; return once a node leads
+    #[arg(short, long, alias = "wait", overrides_with = "detach")]
     pub(crate) detach: bool,
     /// When your COMMAND ends, save what happened in the cluster as a web page
     #[arg(long, value_name = "FILE", requires = "command", value_hint = clap::ValueHint::FilePath)]
     pub(crate) html: Option<PathBuf>,
-    /// Run this command with its arguments, and stop the cluster when it ends
+    /// Run this command, and stop the cluster when it ends
     #[arg(last = true, value_name = "COMMAND", conflicts_with_all = ["detach", "control_port", "control_host"])]
     pub(crate) command: Vec<OsString>,
 }

@@ -3,6 +3,8 @@
 //! The flags that say what is under test may also stand beside `--up`, where they need no quotes within quotes. Clap
 //! reads each part once. This module then checks the two parts against each other, with the relations that `up` declares.
 
+use std::ffi::OsString;
+
 use clap::builder::Resettable;
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
@@ -67,6 +69,12 @@ pub(crate) fn parse(flags: Option<&str>, beside: &SubjectArgs) -> Result<Option<
     }
     up.subject.merge(beside.clone());
     Ok(Some(up.on_free_ports()))
+}
+
+/// Reads flags of `up` that this program has written.
+pub(crate) fn of_words(words: &[OsString]) -> Result<Up, CliError> {
+    let parsed = Flags::try_parse_from(words).map(|flags| flags.up);
+    parsed.map_err(|error| CliError::usage(clap_message(&error)))
 }
 
 /// Does for the `given` flags of both parts what clap does for one command line, in its words.

@@ -50,6 +50,7 @@ use crate::hosts::cluster::descriptors::CONTROL_CLIENTS;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::hosted::HostedCluster;
 use crate::model::engine::{Caller, Engine, EngineError};
+use crate::model::faults::DiskDamage;
 use crate::model::recording::Recorder;
 use crate::model::wire::control::{
     ClusterInfoBrief, ClusterStatus, ErrorBody, ErrorDetail, NodeChanged, NodeState,
@@ -208,6 +209,7 @@ fn router<E: Engine>(shared: Arc<ControlState<E>>) -> Router {
         .route("/api/lost/{key}", get(lost_writes_of_key::<E>))
         .route("/api/events", get(stream::events::<E>))
         .route("/api/nodes/{id}/kill", post(kill::<E>))
+        .route("/api/nodes/{id}/stop", post(stop::<E>))
         .route("/api/nodes/{id}/revive", post(revive::<E>))
         .route("/api/nodes/{id}/pause", post(faults::pause::<E>))
         .route("/api/nodes/{id}/resume", post(faults::resume::<E>))
@@ -319,6 +321,30 @@ async fn kill<E: Engine>(
         move |engine, caller, id| async move {
             let changed = engine.kill(&caller, &id, damage).await?;
             Ok((changed, crate::hosts::process::left_behind()))
+        },
+    )
+    .await
+}
+
+async fn stop<E: Engine>(
+    State(shared): Shared<E>,
+    Path(name): Path<String>,
+    RawQuery(query): RawQuery,
+) -> Response {
+    let grace = Duration::from_millis(query_number(query.as_deref(), "grace").unwrap_or(10_000));
+    let host = shared.host.clone();
+    change_node(
+        &shared,
+        "stop",
+        roles::running(&shared, &name).await,
+        NodeState::Killed,
+        move |engine, caller, id| async move {
+            let terminated = match host {
+                Some(host) => host.terminate(&caller, &id, grace).await?,
+                None => false,
+            };
+            let killed = engine.kill(&caller, &id, DiskDamage::None).await?;
+            Ok((terminated || killed, crate::hosts::process::left_behind()))
         },
     )
     .await

@@ -350,6 +350,16 @@ fn fault_routes(api: &mut Document) {
     .query("disk", "lose-unsynced, tear-tail or wipe")
     .ok::<NodeChanged>();
     api.control(
+        "stop",
+        "POST /api/nodes/{id}/stop",
+        "Kill a node, but send SIGTERM to its processes first",
+    )
+    .number(
+        "grace",
+        "The time between SIGTERM and SIGKILL, in milliseconds; by default 10000",
+    )
+    .ok::<NodeChanged>();
+    api.control(
         "revive",
         "POST /api/nodes/{id}/revive",
         "Start a killed node again",
@@ -430,6 +440,7 @@ fn observation_routes(api: &mut Document) {
     )
     .number("from", "Begin at this time, in microseconds")
     .number("after", "Continue after the record with this time")
+    .query("traffic", "no: leave out the past messages and operations")
     .number("last", "Begin so many seconds ago")
     .query("follow", "no: end after the known records")
     .text(

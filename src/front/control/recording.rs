@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::base::event::{Event, Loss};
 use crate::base::sync::Mutex;
 use crate::base::types::NodeId;
-use crate::front::control::{ControlState, Shared, error_response, query_number};
+use crate::front::control::{ControlState, Shared, error_response, query_number, query_text};
 use crate::model::engine::{DesiredState, Engine};
 use crate::model::recording::{
     self, COLLECTION_INTERVAL, ClusterView, NodeEntry, Recorder, Recording, Records,
@@ -260,6 +260,10 @@ pub(super) async fn stream<E: Engine>(
             (_, _, from) => recording.from(from.unwrap_or(0)),
         }
     });
+    let lines = match query_text(query, "traffic") {
+        Some("no") => lines.without_traffic(),
+        _ => lines,
+    };
     // Nodes run on the same threads, and must not wait until all messages are in words.
     let lines = tokio::task::spawn_blocking(|| lines.into_lines()).await;
     let store = shared.other_store().and_then(|host| host.store());

@@ -129,10 +129,13 @@ pub(super) fn time_of_day(timestamp: &str) -> Option<&str> {
     timestamp.split_once('T').map(|(_, time)| time)
 }
 
-/// Formats a line that a process printed. Its colours are escaped like all other control characters.
+/// Formats a line that a process printed, or one without a process. Its colours are escaped like all other control characters.
 pub(crate) fn output_line(line: &OutputLine) -> String {
     let time = time_of_day(&line.time).unwrap_or_default();
-    let text = clean(&format!("{} | {}", line.process, line.text));
+    let text = match line.process.as_str() {
+        "" => clean(&line.text),
+        process => clean(&format!("{process} | {}", line.text)),
+    };
     format!("{time} {} {text}", label(&line.node))
 }
 

@@ -13,3 +13,4 @@ pub mod page;
 pub mod spacetime;
 pub mod story;
 pub mod table;
+pub(crate) mod write_lines;

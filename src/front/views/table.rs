@@ -141,7 +141,7 @@ fn headline(status: &ClusterStatus, store: Option<&StoreInfo>) -> String {
     let (storage, promise) = (clean(storage), clean(&mode.promise));
     let recorded = status.recording.as_ref().map(recorded);
     let recorded = recorded.unwrap_or_default();
-    format!("{head}, {mode_name}, in {storage}\n{promise}{recorded}")
+    format!("{head}, {mode_name}, in {storage}\npromised: {promise}{recorded}")
 }
 
 fn claims_to_lead(row: &NodeRow) -> bool {
@@ -165,7 +165,9 @@ fn describe_engine(store: &StoreInfo, reach: Option<&RecordingReach>) -> String 
     } else {
         ""
     };
-    let mut lines = vec![clean(&store.engine) + attached, clean(&store.promise.text)];
+    let mut lines = vec![clean(&store.engine) + attached];
+    let promise = Some(&store.promise.text).filter(|it| !it.is_empty());
+    lines.extend(promise.map(|it| format!("promised: {}", clean(it))));
     if subject.has_sites() {
         lines.push(describe_sites(store));
     }
@@ -267,7 +269,7 @@ fn format_id(id: Option<&NodeId>) -> String {
     id.map_or_else(|| "-".to_owned(), |id| clean(id.as_str()))
 }
 
-fn state_name(state: NodeState) -> &'static str {
+pub(crate) fn state_name(state: NodeState) -> &'static str {
     match state {
         NodeState::Up => "up",
         NodeState::Killed => "killed",

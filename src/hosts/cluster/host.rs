@@ -1,6 +1,7 @@
 //! The seam between a cluster and whatever runs its nodes: tasks, processes, or someone else.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 
@@ -39,6 +40,16 @@ pub(crate) trait NodeHost: Send + Sync + 'static {
         node: &NodeId,
         damage: DiskDamage,
     ) -> Result<bool, EngineError>;
+
+    /// Lets the processes of a node end by themselves within `grace`, and then kills it. Returns whether it had any.
+    async fn terminate(
+        &self,
+        _caller: &Caller,
+        _node: &NodeId,
+        _grace: Duration,
+    ) -> Result<bool, EngineError> {
+        Ok(false)
+    }
 
     async fn revive(
         &self,

@@ -346,6 +346,27 @@ impl NodeHost for ProcessHost {
         Ok(was_running || wipes)
     }
 
+    async fn terminate(
+        &self,
+        caller: &Caller,
+        id: &NodeId,
+        grace: Duration,
+    ) -> Result<bool, EngineError> {
+        let slot = self.slot(id)?;
+        let mut processes = slot.take_turn(caller).await?;
+        if processes.running.is_empty() {
+            return Ok(false);
+        }
+        slot.set_desired(false, None);
+        self.core.end_pause_of_killed(id);
+        // The fronts stay open, so that a leader can hand over to its peers.
+        let ending = join_all(processes.running.iter().map(|it| it.stop(grace)));
+        self.stopping.run_until_cancelled(ending).await;
+        processes.kill().await;
+        self.core.report(Some(id.clone()), Event::Killed);
+        Ok(true)
+    }
+
     async fn revive(
         &self,
         caller: &Caller,

@@ -151,6 +151,17 @@ impl Layout {
             root,
         };
         if !layout.nodes.is_empty() {
+            // Only clients use a published port, and the Compose file may have changed it.
+            for (ports, node) in layout
+                .nodes
+                .iter_mut()
+                .zip(spec.listed_nodes().unwrap_or_default())
+            {
+                if let (Some(pair), Some(port)) = (ports.get_mut(CLIENT_PORT), node.published_port)
+                {
+                    pair.front = port;
+                }
+            }
             let mut fronts = layout.reserve_stored(spec)?;
             layout.add_ports_of_containers(spec, &mut fronts)?;
             return Ok((layout, fronts));

@@ -318,6 +318,7 @@ pub struct MessageDelivery {
 #[serde(rename_all = "kebab-case")]
 pub enum FaultKind {
     /// Nodes are killed or lose power, and start again
+    #[value(alias = "kill")]
     Crash,
     /// The network splits, or isolates a node, in both directions or in one
     Partition,

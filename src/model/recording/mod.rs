@@ -388,6 +388,14 @@ pub struct Records {
 }
 
 impl Records {
+    pub(crate) fn without_traffic(self) -> Records {
+        Records {
+            messages: Vec::new(),
+            operations: Vec::new(),
+            ..self
+        }
+    }
+
     /// Returns the records as lines of JSON.
     pub fn into_lines(self) -> Vec<u8> {
         let mut lines = self.lines.to_vec();

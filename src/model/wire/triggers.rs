@@ -80,6 +80,7 @@ pub(crate) enum RequestFault {
     /// The connection of the client is reset
     Reset,
     /// The node is killed
+    #[value(alias = "crash")]
     Kill,
     /// The node is paused
     Pause,

@@ -25,6 +25,7 @@ use crate::trials::points::run::RunError;
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Fault {
     /// Kill the command, and run it again
+    #[value(alias = "kill")]
     Crash,
     /// Hold the command while a second copy runs
     Overlap,

@@ -32,6 +32,7 @@ use crate::cli::shared::{CliError, GlobalArgs, out, target, temporary_cluster, u
 use crate::hosts::client::control::ControlClient;
 use crate::hosts::cluster::boot::random_seed;
 use crate::hosts::launch::{Launch, Nodes};
+use crate::hosts::registry;
 use crate::model::faults::target::Target;
 use crate::model::plan::Expect;
 use crate::model::wire::data::Consistency;
@@ -73,7 +74,7 @@ fn role(name: &str) -> Result<Target, String> {
 #[derive(Args, Clone)]
 #[command(after_help = "Examples:
   cluster chaos                                               tests the running cluster for a minute
-  cluster chaos --up '--raft --nodes 5' --for 20s --seed 7    tests a temporary cluster
+  cluster chaos --raft --nodes 5 --for 20s --seed 7           tests a temporary cluster
   cluster chaos --up '--nodes 3' --faults crash --target leader --expect no-lost-acks
   cluster chaos --hunt --up '--engine etcd' --for 2m          looks for a bug, saves it as a file
   cluster chaos --up '--raft' --history out.jsonl; cluster check out.jsonl
@@ -83,7 +84,7 @@ fn role(name: &str) -> Result<Target, String> {
   cluster chaos --sim --up '--raft --nodes 5' --seed 7        the same schedule in the simulator")]
 pub(crate) struct Chaos {
     /// How long the clients read and write
-    #[arg(long = "for", value_name = "DURATION", default_value = "60s", value_parser = duration)]
+    #[arg(long = "for", alias = "time", value_name = "DURATION", default_value = "60s", value_parser = duration)]
     time: Duration,
     /// Number that decides the random schedule [default: random]
     #[arg(long, value_name = "SEED")]
@@ -131,7 +132,8 @@ pub(crate) struct Chaos {
     junit: JunitArg,
     /// Test a temporary cluster that starts with these flags of `up`
     ///
-    /// The cluster uses free ports, unless the flags include --port.
+    /// The cluster uses free ports, unless the flags include --port. --nodes, --raft, --election, --replication and
+    /// --leaders also work without --up.
     #[arg(long, value_name = "FLAGS", allow_hyphen_values = true)]
     up: Option<String>,
     #[command(flatten)]
@@ -142,7 +144,7 @@ pub(crate) struct Chaos {
     /// Search for bugs that need late messages or exactly timed faults
     ///
     /// Random faults seldom find such bugs. The hunt runs short schedules instead, each on a new cluster, so it needs
-    /// --up. Each schedule comes from a pattern (a template), such as: pause the leader until another node replaces it.
+    /// flags for that. Each schedule comes from a pattern (a template), such as: pause the leader until another node replaces it.
     /// The hunt ends when a schedule breaks the promise, or when --for is over. It saves that schedule as a scenario
     /// file, which `cluster run` repeats.
     ///
@@ -227,6 +229,11 @@ async fn run_chaos(args: &Chaos, global: &GlobalArgs, ending: &Ending<'_>) -> Re
     let command = ClientCommand::new(&args.command)?;
     out::check_writable(args.history.as_ref())?;
     out::check_writable(args.html.as_ref())?;
+    let has_cluster = global.cluster.is_some() || registry::list().is_ok_and(|it| !it.is_empty());
+    let mut args = args.clone();
+    if args.sim && args.subject.is_empty() && !has_cluster {
+        args.up.get_or_insert_default();
+    }
     let up = up_option::parse(args.up.as_deref(), &args.subject)?;
     let launch = up.map(|up| up.launch(global)).transpose()?;
     launch.iter().for_each(|it| ending.hide_secrets_of(it));

@@ -39,7 +39,7 @@ use crate::sim::{Tally, TraceEvent, generate_plan, run_seeds, trace_lines};
 /// promise was broken, but some runs could not be decided; 130: interrupted.
 #[derive(Args)]
 #[command(after_help = "Examples:
-  cluster sim --raft --seeds 1000 --time 1m
+  cluster sim --raft --seeds 1000 --for 1m
   cluster sim --seed 7 --raft --trace | less
   cluster sim --expect no-lost-acks --until-found --explain   shows why lowest-id loses writes
   cluster sim --expect linearizable --election bully --replication quorum --until-found \\
@@ -53,7 +53,7 @@ pub(crate) struct Sim {
     #[arg(long, value_name = "SEED", conflicts_with = "seeds")]
     seed: Option<u64>,
     /// How long faults are injected, in virtual time
-    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = duration)]
+    #[arg(long = "for", alias = "time", value_name = "DURATION", default_value = "5m", value_parser = duration)]
     time: Duration,
     /// Number of nodes [default: random, from 1 to 7; with --exhaustive 3, and at most 5]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=9))]

@@ -41,7 +41,10 @@ pub(super) fn read(
         return Ok(Tally::from(seeds.start));
     }
     let state: SavedSearch = parse(file)?;
-    if state.command != config.flags || state.version != env!("CARGO_PKG_VERSION") {
+    // A file of an earlier build has the other name of the flag.
+    if state.command.replace("--time ", "--for ") != config.flags
+        || state.version != env!("CARGO_PKG_VERSION")
+    {
         return Err(CliError::usage(format!(
             "{} belongs to another search: {} (version {})",
             file.display(),

@@ -87,7 +87,7 @@ impl SearchConfig {
         };
         let mut flags = vec![ModeFlags::command_line(mode, raft_options)];
         flags.extend(options.nodes.map(|nodes| format!("--nodes {nodes}")));
-        flags.push(format!("--time {}", format_duration(args.time)));
+        flags.push(format!("--for {}", format_duration(args.time)));
         flags.push(format!("--faults {}", format_kinds(&options.faults)));
         flags.extend(args.clients.map(|clients| format!("--clients {clients}")));
         flags.extend(args.ops.map(|ops| format!("--ops {ops}")));

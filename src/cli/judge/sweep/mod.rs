@@ -116,7 +116,7 @@ pub(crate) struct Sweep {
     ///
     /// After this time, a killed, paused or isolated node returns, and a delay or an outage ends. A failover is the
     /// time that the store needs to replace its leader.
-    #[arg(long = "for", value_name = "DURATION", value_parser = duration)]
+    #[arg(long = "for", alias = "time", value_name = "DURATION", value_parser = duration)]
     absence: Option<Duration>,
     /// Time limit of each run [default: 30s, plus --for, plus ten times the run without faults]
     #[arg(long, value_name = "DURATION", value_parser = duration)]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tokio_util::sync::CancellationToken;
 
-use crate::cli::shared::{CliError, GlobalArgs, temporary_cluster};
+use crate::cli::shared::{CliError, GlobalArgs, out, temporary_cluster};
 use crate::hosts::client::control::{ControlClient, ControlError};
 use crate::hosts::launch::Nodes;
 use crate::hosts::registry::{self, ClusterName, StateFileLock};
@@ -83,7 +83,10 @@ impl ExerciseCluster {
         let running = tokio::task::spawn_blocking(move || {
             let program = std::env::current_exe()?;
             let mut command = std::process::Command::new(program);
-            command.args(words).env("CLUSTER_NAME", NAME);
+            command
+                .args(words)
+                .env("CLUSTER_NAME", NAME)
+                .env(out::COLUMNS, "76");
             command.stdin(Stdio::null()).output()
         });
         let output = running.await.map_err(std::io::Error::other);

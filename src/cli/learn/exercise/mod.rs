@@ -14,10 +14,11 @@ use tokio::sync::mpsc::channel;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::Lang;
+use crate::base::text::for_terminal;
 use crate::base::types::Mode;
 use crate::cli::judge::run::{invalid, read_file};
 use crate::cli::learn::exercise::cluster::ExerciseCluster;
-use crate::cli::learn::exercise::narrator::{Narrator, PlayedMode, paragraphs};
+use crate::cli::learn::exercise::narrator::{Narrator, PlayedMode, WIDTH, paragraphs};
 use crate::cli::learn::exercise::prompt::Prompt;
 use crate::cli::learn::exercise::words::Words;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
@@ -256,7 +257,7 @@ async fn play(
         }
     }
     cluster.down().await;
-    out::print(&farewell(words, selection))
+    out::print(&for_terminal(&farewell(words, selection), WIDTH))
 }
 
 /// Plays a scenario on a new cluster, and explains its steps to the user.

@@ -4,7 +4,7 @@ use anstyle::Style;
 use tokio::sync::mpsc::Sender;
 
 use crate::base::event::event_text::Lang;
-use crate::base::text::{clean_lines, fill_lines};
+use crate::base::text::{clean_lines, fill_lines, wrap};
 use crate::base::types::{RaftOptions, Term};
 use crate::cli::learn::exercise::cluster::ExerciseCluster;
 use crate::cli::learn::exercise::commands;
@@ -19,6 +19,8 @@ use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::scenario::Scenario;
 use crate::trials::scenario::listener::Listener;
 use crate::trials::scenario::script::{Call, ExpectedOperation, Step, StepAction};
+
+pub(super) const WIDTH: usize = 80;
 
 /// What became of the cluster of a scenario.
 pub(super) struct PlayedMode {
@@ -187,8 +189,11 @@ fn type_command(command: &CommandLine) -> Result<(), CliError> {
 }
 
 fn print_output(text: &str) -> Result<(), CliError> {
-    text.lines()
-        .try_for_each(|line| out::print(&format!("    {line}")))
+    let lines = text.lines().map(|line| wrap(line, WIDTH - 4));
+    let lines = Vec::from_iter(lines).join("\n");
+    lines
+        .lines()
+        .try_for_each(|line| out::print(format!("    {line}").trim_end()))
 }
 
 /// Describes a result as the command would print it.
@@ -232,7 +237,7 @@ pub(super) fn paragraphs(text: &str) -> String {
         text.trim()
             .split("\n\n")
             .map(|paragraph| match paragraph.trim().strip_prefix("# ") {
-                Some(title) => format!("\n{bold}== {title}{bold:#}"),
+                Some(title) => format!("\n{bold}{}{bold:#}", wrap(&format!("== {title}"), WIDTH)),
                 None => fold(paragraph),
             });
     paragraphs.collect::<Vec<_>>().join("\n")
@@ -240,7 +245,6 @@ pub(super) fn paragraphs(text: &str) -> String {
 
 /// Breaks a paragraph into lines that fit a terminal.
 fn fold(text: &str) -> String {
-    const WIDTH: usize = 92;
     // French puts a space before these marks. A line must not break there.
     let marks = [" ;", " :", " ?", " !", " »"];
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");

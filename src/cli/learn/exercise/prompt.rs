@@ -34,16 +34,19 @@ fn is_refused(words: &[String]) -> bool {
     let line = program.chain(words.iter().map(String::as_str));
     // A wrong command line is allowed: the command itself prints the error.
     Cli::try_parse_from(line).is_ok_and(|cli| {
-        matches!(
-            cli.command,
-            Command::Up(_)
-                | Command::Node(_)
-                | Command::Down(_)
-                | Command::Watch(_)
-                | Command::Exercise(_)
-                | Command::Chaos(_)
-                | Command::Sim(_)
-        )
+        words == ["stop"]
+            || words == ["stop", "exercise"]
+            || matches!(
+                cli.command,
+                Command::Up(_)
+                    | Command::Compose(_)
+                    | Command::Node(_)
+                    | Command::Down(_)
+                    | Command::Watch(_)
+                    | Command::Exercise(_)
+                    | Command::Chaos(_)
+                    | Command::Sim(_)
+            )
     })
 }
 

@@ -3,6 +3,7 @@
 mod board;
 mod output;
 mod screen;
+mod writes;
 
 use std::cell::RefCell;
 use std::future::Future;
@@ -15,11 +16,11 @@ use clap_complete::engine::ArgValueCandidates;
 use crate::base::event::Event;
 use crate::base::event::event_text::Lang;
 use crate::base::types::NodeId;
-use crate::cli::run::members::resolve_node;
 use crate::cli::run::status::status_table;
 use crate::cli::run::watch::output::OutputReader;
+use crate::cli::run::watch::writes::WriteReader;
 use crate::cli::shared::args::duration;
-use crate::cli::shared::target::RunningCluster;
+use crate::cli::shared::target::{RunningCluster, resolve_node};
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::front::views::lines::{EventFormatter, output_line};
 use crate::hosts::client::control::{ControlError, Start};
@@ -29,6 +30,8 @@ use crate::model::wire::store::OutputLine;
 
 /// Pause before reconnecting to a control server that closed the connection.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
+/// How far `logs -v` goes back in the recording.
+const PAST_WRITES: Duration = Duration::from_secs(600);
 const OUTPUT_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Show nodes, faults, writes and events as they happen
@@ -36,7 +39,7 @@ const OUTPUT_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// In a terminal, the command fills the screen with a board, whose keys kill, revive, pause and isolate nodes: press ?
 /// for help.
 ///
-/// Into a pipe or a file, and with --plain, it prints the status and then a line for each event. It then ends when the
+/// Into a pipe or a file, and with --plain, it prints the status and then a line for each event and write. It then ends when the
 /// cluster stops; the exit code is 1 if the cluster crashed, otherwise 0. With --json, the first line is the status,
 /// and each following line is an event.
 #[derive(Args)]
@@ -67,7 +70,11 @@ pub(crate) async fn watch(args: &Watch, global: &GlobalArgs) -> Result<(), CliEr
             Err(error) => return Err(running.to_error(error)),
         }
     }
-    let printer = LogPrinter::new(&running, None, global).await?;
+    let printer = LogPrinter::new(&running, Vec::new(), global).await?;
+    let mut source = Source::choose(&running, false, true, global).await?;
+    running
+        .ask(source.read(&running, Duration::ZERO, global))
+        .await?;
     let status = running.status().await?;
     match global.json {
         true => out::print_json(&status)?,
@@ -76,7 +83,54 @@ pub(crate) async fn watch(args: &Watch, global: &GlobalArgs) -> Result<(), CliEr
             status_table(&status, running.store().await?.as_ref(), global)
         ))?,
     }
-    printer.print_events(&running, status.last_event).await
+    source.follow(&running, status.last_event, printer).await
+}
+
+/// Where the lines between the events come from.
+enum Source {
+    Nowhere,
+    Processes(OutputReader),
+    Writes(Box<WriteReader>),
+}
+
+impl Source {
+    async fn choose(
+        running: &RunningCluster,
+        output: bool,
+        writes: bool,
+        global: &GlobalArgs,
+    ) -> Result<Source, CliError> {
+        Ok(match running.ask(running.control.store()).await? {
+            Some(_) if output => Source::Processes(OutputReader::default()),
+            None if writes && !global.json => Source::Writes(Box::default()),
+            _ => Source::Nowhere,
+        })
+    }
+
+    async fn read(
+        &mut self,
+        running: &RunningCluster,
+        past: Duration,
+        global: &GlobalArgs,
+    ) -> Result<Vec<OutputLine>, ControlError> {
+        match self {
+            Source::Nowhere => Ok(Vec::new()),
+            Source::Processes(reader) => reader.read(&running.control, global).await,
+            Source::Writes(reader) => reader.read(&running.control, past).await,
+        }
+    }
+
+    async fn follow(
+        self,
+        running: &RunningCluster,
+        seq: u64,
+        printer: LogPrinter<'_>,
+    ) -> Result<(), CliError> {
+        match self {
+            Source::Nowhere => printer.print_events(running, seq).await,
+            _ => follow_while_read(follow_with_output(running, seq, self, printer)).await,
+        }
+    }
 }
 
 /// Returns whether the user sees the output in a terminal that can show more than lines, and can press keys.
@@ -165,21 +219,23 @@ async fn follow(
 /// If the nodes are separate processes (--engine, --exec, --compose), their output appears between the events. The
 /// cluster keeps the latest 262,144 bytes for each node, and 4,096 bytes of a line. With --json, such a line is the
 /// event "output", with time, node, process and text.
-#[derive(Args)]
+///
+/// With -v, the built-in store also shows the writes of the last ten minutes, and the nodes that have them.
+#[derive(Args, Clone, Default)]
 #[command(after_help = "Examples:
   cluster logs
   cluster logs --tail 5
   cluster logs --since 10s
   cluster logs -f node-2")]
 pub(crate) struct Logs {
-    /// Show only the lines of this node: its name, leader, follower or random
+    /// Show only the lines of these nodes: their names, leader, follower or random
     #[arg(value_name = "NODE", add = ArgValueCandidates::new(target::candidates))]
-    node: Option<String>,
+    nodes: Vec<String>,
     /// Keep running, and show new lines as they come
     #[arg(short, long)]
     follow: bool,
     /// Show only the last N past lines
-    #[arg(short = 'n', long, value_name = "N")]
+    #[arg(short = 'n', long, value_name = "N", value_parser = tail)]
     tail: Option<usize>,
     /// Show only past lines that are not older than this
     #[arg(long, value_name = "DURATION", value_parser = duration)]
@@ -187,30 +243,61 @@ pub(crate) struct Logs {
     /// Leave out what the processes of the nodes printed
     #[arg(long)]
     events: bool,
+    /// Docker needs this for the times, which we always show.
+    #[arg(short, long, hide = true)]
+    timestamps: bool,
+}
+
+fn tail(text: &str) -> Result<usize, std::num::ParseIntError> {
+    if text == "all" {
+        Ok(usize::MAX)
+    } else {
+        text.parse()
+    }
+}
+
+impl Logs {
+    pub(crate) fn following() -> Logs {
+        Logs {
+            follow: true,
+            ..Logs::default()
+        }
+    }
+
+    pub(crate) fn with_nodes(
+        &self,
+        ids: impl FnOnce(&[String]) -> Result<Vec<String>, CliError>,
+    ) -> Result<Logs, CliError> {
+        Ok(Logs {
+            nodes: ids(&self.nodes)?,
+            ..self.clone()
+        })
+    }
 }
 
 pub(crate) async fn logs(args: &Logs, global: &GlobalArgs) -> Result<(), CliError> {
     let running = target::find_running(global)?;
-    let node = match &args.node {
-        Some(name) => Some(resolve_node(name, &running).await?),
-        None => None,
-    };
-    let mut printer = LogPrinter::new(&running, node, global).await?;
-    let control = &running.control;
-    let has_output = !args.events && running.ask(control.store()).await?.is_some();
-    let past = running.ask(control.events(0, false)).await?.collect().await;
-    let (mut reader, mut output) = (OutputReader::default(), Vec::new());
-    if has_output {
-        output = running.ask(reader.read(control, global)).await?;
+    let mut nodes = Vec::new();
+    for name in &args.nodes {
+        nodes.push(resolve_node(name, &running).await?);
     }
+    let mut printer = LogPrinter::new(&running, nodes, global).await?;
+    let mut source = Source::choose(&running, !args.events, global.verbose, global).await?;
+    let past = running
+        .ask(running.control.events(0, false))
+        .await?
+        .collect()
+        .await;
+    let output = source.read(&running, args.since.unwrap_or(PAST_WRITES), global);
+    let output = running.ask(output).await?;
     print_past(args, printer.merge(&past, &output))?;
-    let seq = past.last().map_or(0, |record| record.seq);
-    if !args.follow {
-        Ok(())
-    } else if has_output {
-        follow_while_read(follow_with_output(&running, seq, reader, printer)).await
-    } else {
-        printer.print_events(&running, seq).await
+    match args.follow {
+        true => {
+            source
+                .follow(&running, past.last().map_or(0, |it| it.seq), printer)
+                .await
+        }
+        false => Ok(()),
     }
 }
 
@@ -231,7 +318,7 @@ fn print_past(args: &Logs, mut lines: Vec<(&str, Shown)>) -> Result<(), CliError
 async fn follow_with_output(
     running: &RunningCluster,
     seq: u64,
-    mut reader: OutputReader,
+    mut source: Source,
     mut printer: LogPrinter<'_>,
 ) -> Result<(), CliError> {
     let events = RefCell::new(Vec::new());
@@ -242,7 +329,7 @@ async fn follow_with_output(
     loop {
         let ended = tokio::time::timeout(OUTPUT_POLL_INTERVAL, &mut following).await;
         // The next poll repeats a failed one, and `follow` notices a cluster that is gone.
-        let output = reader.read(&running.control, printer.global).await;
+        let output = source.read(running, Duration::ZERO, printer.global).await;
         printer.print(&events.take(), &output.unwrap_or_default())?;
         if let Ok(result) = ended {
             return result;
@@ -251,8 +338,8 @@ async fn follow_with_output(
 }
 
 struct LogPrinter<'a> {
-    /// `None`: all nodes.
-    node: Option<NodeId>,
+    /// Empty for all nodes.
+    nodes: Vec<NodeId>,
     formatter: EventFormatter,
     global: &'a GlobalArgs,
 }
@@ -261,7 +348,7 @@ impl LogPrinter<'_> {
     /// Returns a printer with the wording and the language that the cluster itself uses.
     async fn new<'a>(
         running: &RunningCluster,
-        node: Option<NodeId>,
+        nodes: Vec<NodeId>,
         global: &'a GlobalArgs,
     ) -> Result<LogPrinter<'a>, CliError> {
         let info = running.ask(running.control.info()).await?;
@@ -271,7 +358,7 @@ impl LogPrinter<'_> {
             Lang::En
         };
         Ok(LogPrinter {
-            node,
+            nodes,
             formatter: EventFormatter::new(lang, info.course),
             global,
         })
@@ -289,7 +376,9 @@ impl LogPrinter<'_> {
         events: &'a [EventRecord],
         output: &'a [OutputLine],
     ) -> Vec<(&'a str, Shown<'a>)> {
-        let is_selected = |node: Option<&NodeId>| self.node.is_none() || node == self.node.as_ref();
+        let is_selected = |node: Option<&NodeId>| {
+            self.nodes.is_empty() || node.is_some_and(|it| self.nodes.contains(it))
+        };
         let show = |line: &'a OutputLine| match self.global.json {
             true => (&*line.time, Shown::OutputJson(line)),
             false => (&*line.time, Shown::Line(output_line(line))),

@@ -14,6 +14,7 @@ use crate::base::types::{NodeId, Role};
 use crate::front::views::board::log::{Kind, Log};
 use crate::front::views::board::writes::Writes;
 use crate::front::views::faults::{LinkState, affected_links};
+use crate::front::views::write_lines::WriteLines;
 use crate::model::faults::Link;
 use crate::model::recording::{Content, Header, NodeEntry, Record, State};
 use crate::model::wire::control::NodeState;
@@ -34,8 +35,11 @@ pub struct Board {
     links: BTreeMap<Link, LinkState>,
     log: Log,
     writes: Writes,
+    write_lines: WriteLines,
     /// The time of the last record, in microseconds since the start of the recording.
     last: u64,
+    /// What `last` was at the previous frame.
+    last_seen: u64,
     /// The present time in the same unit.
     now: u64,
     selected: Option<NodeId>,
@@ -97,10 +101,12 @@ impl Board {
                 let before = view.map_or((0, 0), |view| (view.votes.len(), view.asked.len()));
                 self.state.apply(&record.content);
                 self.add_step(record.t, node, before);
+                self.add_writes(record.t);
             }
             Content::State { .. } | Content::Cluster(_) => {
                 self.state.apply(&record.content);
                 self.links = affected_links(&self.state.cluster.faults);
+                self.add_writes(record.t);
             }
             Content::Writes { node, counts } => self.writes.add(record.t, node, *counts),
             Content::Event { record, text } => self.log.add_event(record, text),
@@ -134,6 +140,23 @@ impl Board {
     pub fn advance(&mut self, now: u64) {
         self.now = now;
         self.writes.advance(now);
+        // Past records may still be arriving.
+        if self.last == self.last_seen {
+            self.add_writes(now);
+        }
+        self.last_seen = self.last;
+    }
+
+    fn add_writes(&mut self, now: u64) {
+        let started_at = self.header.as_ref().map_or(0, |header| header.started_at);
+        for line in self.write_lines.advance(now, &self.state) {
+            self.log.add(
+                started_at + line.at / 1000,
+                Kind::Plain,
+                Some(line.leader),
+                &line.text,
+            );
+        }
     }
 
     fn selected_index(&self) -> usize {

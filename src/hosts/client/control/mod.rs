@@ -134,6 +134,19 @@ impl ControlClient {
             .await
     }
 
+    /// Like [`kill`](Self::kill), but the processes of the node get SIGTERM, and the time `grace` to end.
+    pub(crate) async fn stop(
+        &self,
+        node: &NodeId,
+        grace: Duration,
+    ) -> Result<NodeChanged, ControlError> {
+        self.post_long(&format!(
+            "/api/nodes/{node}/stop?grace={}",
+            grace.as_millis()
+        ))
+        .await
+    }
+
     /// Revives a node. With `force_voter` the node votes even if its disk was lost.
     pub async fn revive(
         &self,
@@ -299,6 +312,12 @@ impl ControlClient {
         let path = format!("/api/recording?follow=no&last={}", last.as_secs());
         let response = client.send(Method::GET, &path).await?;
         client.text(response).await
+    }
+
+    /// Returns the recording from `start` on, such as `after=12`, without its messages and operations.
+    pub(crate) async fn recorded_views(&self, start: &str) -> Result<String, ControlError> {
+        let path = format!("/api/recording?follow=no&traffic=no&{start}");
+        self.text(self.send(Method::GET, &path).await?).await
     }
 
     async fn call<T: DeserializeOwned>(

@@ -117,7 +117,9 @@ impl Container {
                 {
                     layers.add(&container.workdir, &build.context, 0, true)?;
                 }
-                container.build_lines = BuildLines::new(&build.context, image.build_lines());
+                if build.tools.is_none() {
+                    container.build_lines = BuildLines::new(&build.context, image.build_lines());
+                }
                 container.note_missing(&layers.missing, project);
                 project.ignored.extend(image.ignored);
             }
@@ -129,6 +131,7 @@ impl Container {
         }
         container.mount(&service.volumes, layers, project)?;
         container.link_outer_modules(build.map_or(&project.directory, |build| &build.context));
+        container.files.tools = build.and_then(|build| build.tools.clone());
         container.add_home(project);
         container.place_data(project);
         Ok(container)
@@ -222,12 +225,13 @@ impl Container {
         let data_dir = self.data_dir();
         let named = volumes.iter().filter(|volume| volume.source.is_none());
         let named = Vec::from_iter(named.map(|volume| &*volume.target));
-        let mut volumes = Vec::from_iter(volumes);
+        let (mut volumes, mut lasting) = (Vec::from_iter(volumes), Vec::new());
         // An inner mount lies over an outer one.
         volumes.sort_by_key(|volume| &volume.target);
         for volume in volumes {
             let Some(source) = &volume.source else {
                 self.volumes.push(volume.target.clone());
+                lasting.extend((!volume.name.is_empty()).then(|| volume.target.clone()));
                 continue;
             };
             let contents = patterns::expand(&source.join("*"));
@@ -252,9 +256,11 @@ impl Container {
                 ));
             }
             layers.files.empty(&volume.target);
+            lasting.push(volume.target.clone());
             self.volumes.push(volume.target.clone());
         }
         self.files = layers.finish(project);
+        self.files.lasting = lasting;
         self.files.insert(&self.workdir, Entry::Directory);
         self.files.insert(Path::new("/tmp"), Entry::Directory);
         Ok(())

@@ -107,6 +107,24 @@ impl Layers {
         Ok(())
     }
 
+    /// Returns the files that Docker would send to a build.
+    pub(super) fn of_context(build: &Build) -> Result<Files, String> {
+        let mut layers = Layers {
+            ignore: Ignore::load(&build.context, &build.file_name)?,
+            context: build.context.clone(),
+            ..Layers::default()
+        };
+        layers.add(Path::new("/"), &build.context, 0, true)?;
+        // A build would write through a link to dependencies that are too large to copy.
+        for origin in &layers.linked {
+            let inside = origin.strip_prefix(&build.context).unwrap_or(origin);
+            layers
+                .files
+                .insert(&paths::join("/", inside), Entry::Directory);
+        }
+        Ok(layers.files)
+    }
+
     /// `volumes` are the targets that keep the files of the image.
     pub(super) fn mount(
         &mut self,

@@ -1,11 +1,13 @@
 //! Turns the services of a Compose file into nodes that run as local processes.
 
+mod building;
 mod container;
 mod dockerfile;
 mod env_file;
 mod hosts;
 mod layers;
 mod literals;
+mod located;
 mod paths;
 mod patterns;
 mod ports;
@@ -28,8 +30,10 @@ use serde_json::Value;
 
 use crate::hosts::engines::layout::MAX_NODES;
 use crate::hosts::engines::{EngineSpec, StartError, StudentNode};
+pub(crate) use building::Building;
 use container::Container;
 pub(super) use env_file::load_private as load_private_variables;
+pub(crate) use located::Located;
 use service::Service;
 use variables::Interpolator;
 
@@ -41,6 +45,8 @@ const FILE_NAMES: [&str; 4] = [
     "docker-compose.yml",
     "docker-compose.yaml",
 ];
+
+const PROJECT_NAME: &str = "COMPOSE_PROJECT_NAME";
 
 type Env = BTreeMap<String, String>;
 
@@ -68,9 +74,13 @@ pub(super) fn shell_variables() -> Env {
         .collect()
 }
 
-/// Reads a Compose file, or the one in a directory. Runs and writes nothing. Without `chosen` services, each one that
-/// can run becomes a node.
-pub(crate) fn load(path: &Path, chosen: &[String]) -> Result<Compose, StartError> {
+/// Reads a Compose file, or the one in a directory. Without `chosen` services, each one that can run becomes a node.
+/// Only a build runs or writes anything.
+pub(crate) fn load(
+    path: &Path,
+    chosen: &[String],
+    building: Building,
+) -> Result<Compose, StartError> {
     let inside = FILE_NAMES
         .iter()
         .map(|name| path.join(name))
@@ -86,10 +96,19 @@ pub(crate) fn load(path: &Path, chosen: &[String]) -> Result<Compose, StartError
             others.unwrap_or("name the file, or the directory that has it".to_owned()),
         ));
     }
-    let mut compose = load_with(file, shell_variables(), chosen).map_err(|why| {
+    let invalid = |why| {
         let hint = "correct that, choose the nodes with --services, or name the program instead of the file: --exec 'python3 node.py'";
-        StartError::invalid(why, Vec::from_iter([hint].into_iter().chain(others.as_deref())).join("; "))
-    })?;
+        StartError::invalid(
+            why,
+            Vec::from_iter([hint].into_iter().chain(others.as_deref())).join("; "),
+        )
+    };
+    let (mut project, mut services) =
+        read_services(file, shell_variables(), chosen).map_err(invalid)?;
+    for build in services.iter_mut().filter_map(|it| it.build.as_mut()) {
+        building::apply(building, build, &mut project)?;
+    }
+    let mut compose = project.finish(file, &services).map_err(invalid)?;
     // A user who names a file with several nodes needs no other one.
     let others = others.filter(|_| inside.is_some() || compose.nodes.len() == 1);
     compose
@@ -98,21 +117,17 @@ pub(crate) fn load(path: &Path, chosen: &[String]) -> Result<Compose, StartError
     Ok(compose)
 }
 
-fn load_with(path: &Path, shell: Env, chosen: &[String]) -> Result<Compose, String> {
+fn read_services(
+    path: &Path,
+    shell: Env,
+    chosen: &[String],
+) -> Result<(Project, Vec<Service>), String> {
     let text = read(path)?;
     let mut project = Project::open(path, shell)?;
-    project.chosen = chosen.to_vec();
-    let nodes = project.nodes(&text).map_err(|why| {
-        format!(
-            "{}: {why}{}",
-            path.display(),
-            pasting_mistake(&text).unwrap_or_default()
-        )
-    })?;
-    Ok(Compose {
-        nodes,
-        notes: project.into_notes(),
-    })
+    (project.chosen, project.pasting_mistake) = (chosen.to_vec(), pasting_mistake(&text));
+    let services = project.services(&text);
+    let services = services.map_err(|why| project.in_file(path, &why))?;
+    Ok((project, services))
 }
 
 /// What the services of one file share.
@@ -128,6 +143,8 @@ struct Project {
     chosen: Vec<String>,
     /// The names under which nodes would reach the services that are left out.
     omitted: Vec<String>,
+    /// It may be the cause of any error.
+    pasting_mistake: Option<String>,
 }
 
 impl Project {
@@ -159,17 +176,34 @@ impl Project {
         Ok(project)
     }
 
-    fn nodes(&mut self, text: &str) -> Result<Vec<StudentNode>, String> {
-        let services = self.services(text)?;
+    fn in_file(&self, path: &Path, why: &str) -> String {
+        format!(
+            "{}: {why}{}",
+            path.display(),
+            self.pasting_mistake.as_deref().unwrap_or_default()
+        )
+    }
+
+    fn finish(mut self, path: &Path, services: &[Service]) -> Result<Compose, String> {
+        let nodes = self
+            .nodes(services)
+            .map_err(|why| self.in_file(path, &why))?;
+        Ok(Compose {
+            nodes,
+            notes: self.into_notes(),
+        })
+    }
+
+    fn nodes(&mut self, services: &[Service]) -> Result<Vec<StudentNode>, String> {
         let mut containers = Vec::new();
-        for service in &services {
+        for service in services {
             let container = Container::new(service, self).map_err(|why| why.to_string());
             containers.push(container.map_err(in_service(&service.name))?);
         }
         containers.sort_by(|a, b| a.id.cmp(&b.id));
         container::check_distinct(&containers)?;
         ports::find_further(&mut containers)?;
-        service::warn_of_shared_volumes(&services, self);
+        service::warn_of_shared_volumes(services, self);
         let mut rewritten = Vec::new();
         for own in &containers {
             rewritten.push(rewrite::node(own, &containers, self).map_err(in_service(&own.name))?);
@@ -199,22 +233,8 @@ impl Project {
         let Some(Value::Object(entries)) = file.get_mut("services").map(Value::take) else {
             return Err("it has no map of `services`".to_owned());
         };
-        let name = match file.get("name").and_then(Value::as_str) {
-            Some(name) => self.interpolator.fill(name, &[&self.variables])?,
-            None => self
-                .directory
-                .file_name()
-                .unwrap_or_default()
-                .to_string_lossy()
-                .to_lowercase(),
-        };
-        let name = name.replace(
-            |c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_',
-            "",
-        );
-        self.variables
-            .entry("COMPOSE_PROJECT_NAME".to_owned())
-            .or_insert(name);
+        let name = self.name(&file)?;
+        self.variables.insert(PROJECT_NAME.to_owned(), name);
         self.ignore_others(&file, "", &["name", "services", "version", "volumes"]);
         let services = self.select(entries)?;
         match services.len() {
@@ -223,6 +243,23 @@ impl Project {
                 "it starts {count} services, and a cluster of processes has 1 to {MAX_NODES} nodes"
             )),
         }
+    }
+
+    fn name(&mut self, file: &Value) -> Result<String, String> {
+        if let Some(name) = self.variables.get(PROJECT_NAME).filter(|it| !it.is_empty()) {
+            return Ok(name.clone());
+        }
+        let name = match file.get("name").and_then(Value::as_str) {
+            Some(name) => self.interpolator.fill(name, &[&self.variables])?,
+            None => (self.directory.file_name().unwrap_or_default())
+                .to_string_lossy()
+                .to_lowercase(),
+        };
+        let name = name.replace(
+            |c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_',
+            "",
+        );
+        Ok(name.trim_start_matches(['-', '_']).to_owned())
     }
 
     fn interpolate(&mut self, value: &mut Value) -> Result<(), String> {

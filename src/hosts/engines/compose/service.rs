@@ -62,6 +62,8 @@ pub(super) struct Build {
     pub(super) text: String,
     pub(super) target: Option<String>,
     pub(super) args: Env,
+    /// Where `--build` has installed packages and programs. `context` is then its copy.
+    pub(super) tools: Option<PathBuf>,
 }
 
 pub(super) struct Port {
@@ -73,7 +75,7 @@ pub(super) struct Volume {
     /// The path on this machine, for a bind mount.
     pub(super) source: Option<PathBuf>,
     /// The name of the volume or the path of the mount, as written. Empty for an anonymous volume.
-    name: String,
+    pub(super) name: String,
     pub(super) target: PathBuf,
     pub(super) is_read_only: bool,
 }
@@ -247,6 +249,7 @@ fn build(entry: &Value, project: &mut Project) -> Result<Option<Build>, String> 
         context,
         file_name,
         args,
+        tools: None,
     }))
 }
 

@@ -37,8 +37,8 @@ impl BuildLines {
         let lines = join(lines.map(|line| format!("{VERBATIM}{line}")), "\n");
         say!(
             lang,
-            "cluster builds nothing; if you have not run these lines from the Dockerfile yet, run them:\n{lines}",
-            "cluster ne construit rien ; si vous n'avez pas encore lancé ces lignes du Dockerfile, lancez-les :\n{lines}"
+            "if you have not built the project yet, add --build, or run these lines from the Dockerfile yourself:\n{lines}",
+            "si vous n'avez pas encore construit le projet, ajoutez --build, ou lancez vous-même ces lignes du Dockerfile :\n{lines}"
         )
     }
 }

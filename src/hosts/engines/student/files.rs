@@ -15,6 +15,8 @@ use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use crate::base::types::NodeId;
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Entry {
     Directory,
@@ -32,6 +34,10 @@ pub(crate) struct Files {
     entries: BTreeMap<PathBuf, Entry>,
     /// Where the settings tell the program to write, each with whether it is a directory.
     pub(crate) outputs: Vec<(PathBuf, bool)>,
+    /// The volumes that Docker would keep when it removes the container.
+    pub(crate) lasting: Vec<PathBuf>,
+    /// A directory of the machine, with the packages and programs that `--build` has installed.
+    pub(crate) tools: Option<PathBuf>,
 }
 
 /// Returns where the copy at `root` has a path of the container.
@@ -99,9 +105,26 @@ impl Files {
         })
     }
 
+    /// Returns where a cluster's data directory has the lasting volumes of the node at `position`.
+    pub(crate) fn lasting_paths(&self, position: usize) -> Vec<PathBuf> {
+        let data = PathBuf::from(NodeId::nth(position + 1).as_str());
+        let root = data.with_extension("files");
+        let mut paths = Vec::from_iter(self.lasting.iter().map(|it| within(&root, it)));
+        for (path, _) in self.entries.iter().filter(|(_, it)| **it == Entry::Data) {
+            for volume in &self.lasting {
+                match volume.strip_prefix(path) {
+                    _ if path.starts_with(volume) => paths.push(data.clone()),
+                    Ok(inner) => paths.push(data.join(inner)),
+                    Err(_) => {}
+                }
+            }
+        }
+        paths
+    }
+
     /// Makes the copy at `root`. If `data` has outlived an earlier cluster, the copy keeps what the node has written, and
     /// gets the files that the user has changed since.
-    pub(super) fn copy(&self, root: &Path, data: &Path) -> io::Result<()> {
+    pub(in crate::hosts::engines) fn copy(&self, root: &Path, data: &Path) -> io::Result<()> {
         if !data.exists() && root.exists() {
             fs::remove_dir_all(root)?;
         }

@@ -41,8 +41,25 @@ const USERS_PLACES: [&str; 7] = [
     "XDG_STATE_HOME",
 ];
 
+/// Puts what a build has installed into `tools` before the user's own programs and packages.
+pub(in crate::hosts::engines) fn use_tools(command: &mut Command, tools: &Path) {
+    let given = command
+        .as_std()
+        .get_envs()
+        .find(|(name, _)| *name == "PATH");
+    let rest = given
+        .and_then(|(_, path)| Some(path?.to_owned()))
+        .or(std::env::var_os("PATH"));
+    let mut path = tools.join("bin").into_os_string();
+    path.extend([":".into(), rest.unwrap_or_default()]);
+    command
+        .env("PATH", path)
+        .env("VIRTUAL_ENV", tools)
+        .env("GEM_HOME", tools);
+}
+
 /// `root` is the node's copy.
-pub(super) fn confine(command: &mut Command, root: &Path) {
+pub(in crate::hosts::engines) fn confine(command: &mut Command, root: &Path) {
     let home = std::env::home_dir().unwrap_or_default();
     for (name, default) in TOOLS {
         let is_wanted = match name {

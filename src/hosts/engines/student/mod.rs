@@ -26,6 +26,7 @@ pub(crate) use build_lines::BuildLines;
 pub(super) use files::has_changed;
 pub(crate) use files::{Entry, Files};
 pub(super) use further_ports::{further_port, is_further_port};
+pub(super) use home::{confine, use_tools};
 
 pub(super) const START_HINT: &str = "the program must keep running, listen on 127.0.0.1 at the port in the variable PORT, and answer \
     GET /status with JSON (a store with other routes needs --routes FILE, and any other service --contract none); for a node to start from, type: cluster init python";

@@ -209,6 +209,9 @@ impl NodeProcesses {
             )
             .env("PORT", port.to_string())
             .env("DATA_DIR", self.directory());
+        if let Some(tools) = node.files.as_ref().and_then(|it| it.tools.as_ref()) {
+            home::use_tools(&mut command, tools);
+        }
         Ok(command)
     }
 

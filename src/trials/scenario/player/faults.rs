@@ -270,7 +270,12 @@ impl<D: ClusterDriver> Player<'_, D> {
                     self.end_fault(number, now);
                 }
             }
-            descriptions.push(format!("{node} is revived"));
+            if !observed.up().any(|it| it.id == node) {
+                descriptions.push(format!("{node} is revived"));
+            }
+        }
+        if descriptions.is_empty() {
+            return Ok("no node was dead".to_owned());
         }
         Ok(descriptions.join("; "))
     }

@@ -1,4 +1,4 @@
-//! Turns a `RUN` line into build lines: the commands that a person runs in the build context. We run none of them.
+//! Turns a `RUN` line into build lines: the commands that a person runs in the build context. `--build` runs them too.
 //!
 //! ```text
 //! RUN apk add git && GOOS=linux go build -o /out/kv /src/cmd

@@ -799,3 +799,8 @@ fn only_chosen_services_run_and_the_other_files_are_named() {
             .contains("(services: a, b, ui)")
     );
 }
+
+fn load_with(path: &Path, shell: Env, chosen: &[String]) -> Result<Compose, String> {
+    let (project, services) = read_services(path, shell, chosen)?;
+    project.finish(path, &services)
+}

@@ -1,0 +1,266 @@
+//! `compose`: the commands of Docker Compose, for the project in the current folder.
+//!
+//! The cluster always runs in the background, as Docker's containers do. `up` without `-d` then follows its log, and
+//! stops it at Ctrl-C.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use clap::error::ErrorKind;
+use clap::{Args, Parser, Subcommand};
+
+use super::{Dispatch, Nodes, Stop, refusals, words};
+use crate::cli::run::{detach, down, watch};
+use crate::cli::shared::runtime::block_on;
+use crate::cli::shared::shutdown_signal::ShutdownSignal;
+use crate::cli::shared::{CliError, GlobalArgs, out, target, up_option};
+use crate::hosts::engines::compose::Located;
+use crate::hosts::registry::{self, ClusterName};
+
+/// Run the project in this folder with Docker Compose's commands
+///
+/// The services run as local processes, with your rights and without a sandbox. The project is a cluster with the name
+/// of its folder, so status, partition, watch and open work on it too.
+#[derive(Args)]
+#[command(
+    override_usage = "cluster compose [-f FILE] [-p NAME] up [-d] [--build] [--wait] [SERVICE…]
+       cluster compose stop | start | restart | kill | pause | unpause [SERVICE…]
+       cluster compose ps | logs [-f] [--tail N] [SERVICE…] | down [-v]"
+)]
+#[command(after_help = "Examples:
+  alias docker-compose='cluster compose'
+  docker-compose up --build      builds and starts the project, and shows its output
+  docker-compose stop node1      in a second terminal
+  docker-compose down -v         also removes the named volumes")]
+pub(in crate::cli) struct Compose {
+    #[arg(trailing_var_arg = true, allow_hyphen_values = true, hide = true)]
+    words: Vec<OsString>,
+}
+
+#[derive(Parser)]
+#[command(name = "cluster compose", bin_name = "cluster compose", no_binary_name = true, about = None)]
+struct Line {
+    /// The Compose file [default: the one in this folder, or in the nearest folder above]
+    #[arg(short, long, value_name = "FILE")]
+    file: Vec<PathBuf>,
+    /// Name of the project [default: the name of its folder]
+    #[arg(short, long, value_name = "NAME")]
+    project_name: Option<ClusterName>,
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Start the services
+    Up(Up),
+    /// Show the state of each service
+    Ps {
+        #[arg(short, long, hide = true)]
+        all: bool,
+    },
+    /// Show the output of the services
+    Logs(watch::Logs),
+    /// Stop services: SIGTERM first, then SIGKILL. They keep their data
+    Stop(Stop),
+    /// Start stopped services again
+    Start(Nodes),
+    /// Stop services, and start them again
+    Restart(Stop),
+    /// Kill services with SIGKILL
+    Kill(Nodes),
+    /// Pause services with SIGSTOP
+    Pause(Nodes),
+    /// Resume paused services
+    Unpause(Nodes),
+    /// Stop the project, and remove its files apart from the named volumes
+    Down {
+        /// Also remove the volumes
+        #[arg(short, long)]
+        volumes: bool,
+        #[arg(long, hide = true)]
+        remove_orphans: bool,
+    },
+}
+
+#[derive(Args, Default)]
+struct Up {
+    /// Return once the services run
+    #[arg(short, long)]
+    detach: bool,
+    /// First run the RUN lines of the Dockerfile, in a copy of the project
+    #[arg(long)]
+    build: bool,
+    /// Like -d, but also wait for a leader
+    #[arg(long)]
+    wait: bool,
+    #[arg(long, hide = true)]
+    remove_orphans: bool,
+    /// Start only these services
+    #[arg(value_name = "SERVICE")]
+    services: Vec<String>,
+}
+
+struct Project {
+    located: Located,
+    /// Names the cluster of the project.
+    global: GlobalArgs,
+    dispatch: Dispatch,
+}
+
+pub(in crate::cli) fn run(
+    args: &Compose,
+    global: &GlobalArgs,
+    dispatch: Dispatch,
+) -> Result<(), CliError> {
+    let line = match Line::try_parse_from(&args.words) {
+        Ok(line) => line,
+        Err(error)
+            if error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
+                || !error.use_stderr() =>
+        {
+            return out::print(error.render().to_string().trim_end());
+        }
+        Err(error) => return Err(refusals::explain(&error)),
+    };
+    let located = Located::find(&line.file, line.project_name)?;
+    let global = GlobalArgs {
+        cluster: Some(located.name.clone()),
+        ..global.clone()
+    };
+    let project = Project {
+        located,
+        global,
+        dispatch,
+    };
+    project.run(&line.command)
+}
+
+impl Project {
+    fn is_running(&self) -> bool {
+        registry::find(Some(&self.located.name)).is_ok()
+    }
+
+    fn call(&self, line: Vec<OsString>) -> Result<(), CliError> {
+        (self.dispatch)(&self.global, line)
+    }
+
+    fn run(&self, command: &Command) -> Result<(), CliError> {
+        let name = self.located.name.as_str();
+        match command {
+            Command::Up(up) => self.up(up),
+            Command::Down { volumes, .. } => self.down(*volumes),
+            Command::Ps { .. } | Command::Stop(_) if !self.is_running() => {
+                out::note(
+                    &self.global,
+                    &format!("{name} does not run; to start it: cluster compose up"),
+                );
+                Ok(())
+            }
+            // Docker still has the containers after Ctrl-C.
+            Command::Start(nodes) | Command::Restart(Stop { nodes, .. })
+                if !self.is_running() && nodes.names.is_empty() && self.located.has_data() =>
+            {
+                self.start(&Up::default())
+            }
+            _ if !self.is_running() => Err(CliError::no_cluster(format!("{name} does not run"))
+                .hint("to start it: cluster compose up")),
+            Command::Ps { .. } => self.call(words(["status"])),
+            Command::Logs(logs) => {
+                let logs = logs.with_nodes(|names| target::named_nodes(&self.global, names))?;
+                block_on(Box::pin(watch::logs(&logs, &self.global)))
+            }
+            Command::Stop(stop) => self.call(stop.line()),
+            Command::Start(nodes) => self.call(nodes.line("revive")),
+            Command::Restart(stop) => stop.restart(&self.global, self.dispatch),
+            Command::Kill(nodes) => self.call(nodes.line("kill")),
+            Command::Pause(nodes) => self.call(nodes.line("pause")),
+            Command::Unpause(nodes) => self.call(nodes.line("resume")),
+        }
+    }
+
+    fn down(&self, with_volumes: bool) -> Result<(), CliError> {
+        match self.is_running() {
+            true => self.call(words(["down"]))?,
+            false => out::note(
+                &self.global,
+                &format!("{} does not run", self.located.name.as_str()),
+            ),
+        }
+        if self.located.remove_data(with_volumes)? {
+            out::note(
+                &self.global,
+                "its volumes stay; to remove them: cluster compose down -v",
+            );
+        }
+        Ok(())
+    }
+
+    fn up(&self, args: &Up) -> Result<(), CliError> {
+        self.located.refuse_override()?;
+        if self.is_running() && !args.build {
+            let note = "note: the project already runs; after a change of its files, add --build";
+            out::note(&self.global, note);
+            let nodes = Nodes {
+                names: args.services.clone(),
+                wait: args.wait,
+            };
+            let hint = "to start other services, first type: cluster compose down";
+            target::named_nodes(&self.global, &nodes.names).map_err(|it| it.hint(hint))?;
+            self.call(nodes.line("revive"))?;
+        } else {
+            self.start(args)?;
+        }
+        match args.detach || args.wait {
+            true => Ok(()),
+            false => block_on(Box::pin(self.follow())),
+        }
+    }
+
+    fn start(&self, args: &Up) -> Result<(), CliError> {
+        let Located { file, name, .. } = &self.located;
+        let mut line = words(["--detach", "--control-port=0", "--compose"]);
+        line.extend([file.into(), "--data-dir".into(), self.located.data().into()]);
+        line.push(
+            if args.build {
+                "--build"
+            } else {
+                "--last-build"
+            }
+            .into(),
+        );
+        line.extend(
+            args.services
+                .iter()
+                .map(|it| format!("--services={it}").into()),
+        );
+        let up = up_option::of_words(&line)?;
+        // A build that fails leaves the running project alone.
+        let launch = up.launch(&self.global)?;
+        if self.is_running() {
+            self.call(words(["down"]))?;
+        }
+        let nodes = launch.engine().and_then(|it| it.listed_nodes());
+        self.located
+            .prepare_data(nodes.unwrap_or_default(), args.build)?;
+        let line = [words(["up", &format!("--cluster={}", name.as_str())]), line].concat();
+        let start = detach::Start {
+            words: line,
+            awaits_leader: args.wait,
+            is_compose: true,
+        };
+        block_on(Box::pin(detach::start(&up, &launch, &self.global, start)))
+    }
+
+    async fn follow(&self) -> Result<(), CliError> {
+        let (mut shutdown, logs) = (ShutdownSignal::new()?, watch::Logs::following());
+        if !shutdown.is_received() {
+            tokio::select! {
+                followed = watch::logs(&logs, &self.global) => return followed,
+                () = shutdown.wait() => {}
+            }
+        }
+        shutdown.exit_on_next_signal();
+        down::run(&down::Down::default(), &self.global).await
+    }
+}

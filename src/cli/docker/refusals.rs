@@ -1,0 +1,81 @@
+//! Answers a command or a flag of Compose that `cluster compose` lacks, with one line that names the nearest thing.
+
+use clap::error::{ContextKind, ErrorKind};
+
+use crate::cli::shared::CliError;
+use crate::cli::shared::error::clap_message;
+
+/// The words of Compose, and what to do instead.
+const NEAREST: [(&str, &str); 19] = [
+    ("build", "type: cluster compose up --build"),
+    ("create watch", "type: cluster compose up -d --build"),
+    ("rm", "type: cluster compose down"),
+    ("ls", "type: cluster ls"),
+    ("top stats port images", "type: cluster compose ps"),
+    ("attach events", "type: cluster compose logs -f"),
+    ("wait", "type: cluster wait leader"),
+    ("version", "type: cluster --version"),
+    (
+        "exec run cp",
+        "the nodes are local processes, so use your own shell; to read a key: cluster get KEY",
+    ),
+    (
+        "config convert",
+        "`cluster compose up` checks the file, and says what it ignores",
+    ),
+    (
+        "volumes",
+        "they are in .cluster-build; to remove them: cluster compose down -v",
+    ),
+    (
+        "pull push publish commit export --pull --rmi --no-cache",
+        "there are no images; to build the project: cluster compose up --build",
+    ),
+    (
+        "scale --scale",
+        "write one service for each node in the Compose file",
+    ),
+    ("--profile", "set the variable COMPOSE_PROFILES instead"),
+    (
+        "--env-file",
+        "put the variables into .env, or into your shell",
+    ),
+    (
+        "--project-directory",
+        "name the Compose file instead: cluster compose -f FILE",
+    ),
+    (
+        "--force-recreate --renew-anon-volumes -V",
+        "type: cluster compose down; then: cluster compose up",
+    ),
+    (
+        "--signal -s",
+        "`kill` sends SIGKILL, `stop` sends SIGTERM first, and `pause` sends SIGSTOP",
+    ),
+    (
+        "--format --services --quiet -q --filter --status",
+        "for a program, type: cluster status --json",
+    ),
+];
+
+pub(super) fn explain(error: &clap::Error) -> CliError {
+    let (what, word) = match error.kind() {
+        ErrorKind::InvalidSubcommand => ("command", error.get(ContextKind::InvalidSubcommand)),
+        ErrorKind::UnknownArgument => ("option", error.get(ContextKind::InvalidArg)),
+        _ => ("", None),
+    };
+    let Some(word) = word.map(ToString::to_string) else {
+        return CliError::usage(clap_message(error)).hint("see: cluster compose --help");
+    };
+    let mut all = NEAREST.iter();
+    let found = all.find(|(words, _)| words.split(' ').any(|it| it == word));
+    let nearest = match (found, word.as_str()) {
+        (Some((_, nearest)), _) => nearest,
+        (None, "-f" | "--file" | "-p" | "--project-name") => {
+            "write it before the command: cluster compose -f FILE -p NAME up"
+        }
+        (None, _) if what == "option" => "leave it out, or see: cluster compose --help",
+        (None, _) => "see: cluster compose --help",
+    };
+    CliError::usage(format!("compose has no {what} {word} here; {nearest}"))
+}
