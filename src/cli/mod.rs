@@ -154,6 +154,9 @@ pub fn main() -> ExitCode {
 /// Prints the help, or why the command line is wrong. A judge also says the latter in its JUnit file.
 fn refuse(error: &clap::Error) -> ExitCode {
     let (root, words) = (command(), Vec::from_iter(std::env::args_os().skip(1)));
+    if let Some(error) = docker::explain_command(error) {
+        return error.print(words.iter().any(|word| word == "--json"));
+    }
     let named = words.iter().find_map(|word| root.find_subcommand(word));
     let judge = named.filter(|it| it.get_arguments().any(|arg| arg.get_id() == "junit"));
     if let Some(judge) = judge.filter(|_| error.use_stderr()) {

@@ -218,6 +218,12 @@ cluster node & wait"#;
     shell.exits(0, "compose kill");
     shell.says("compose down", "its volumes stay");
     starts_with("compose up --wait", "saw x and .");
+    // A volume outlasts a start without it, and a further service.
+    shell.exits(0, "compose down");
+    shell.project(2, script, "");
+    shell.exits(0, "compose up -d --build node2");
+    shell.says("compose ps", "1 of 2 up");
+    starts_with("compose up -d node1", "saw x");
     shell.exits(0, "compose down -v");
     starts_with("compose up -d", "saw  and .");
 }
@@ -251,8 +257,13 @@ with zipfile.ZipFile("shop_tool-1-py3-none-any.whl", "w") as wheel:
         .args(["-c", "import shop_tool"])
         .output();
     assert!(!imported.unwrap().status.success());
-    shell.write("Dockerfile", &file.replace("CMD", "RUN false\nCMD"));
-    assert_has(&shell.exits(1, up), "the build of Dockerfile failed");
+    let fails = "ENV MODE=prod\nRUN printenv MODE && false\nCMD";
+    shell.write("Dockerfile", &file.replace("CMD", fails));
+    assert_has(
+        &shell.exits(1, up),
+        "\nprod\n$ false\ncluster: the build of Dockerfile failed",
+    );
+    shell.says("compose up --wait", "the nodes run the last build");
 }
 
 #[test]

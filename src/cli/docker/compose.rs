@@ -188,10 +188,14 @@ impl Project {
             ),
         }
         if self.located.remove_data(with_volumes)? {
-            out::note(
-                &self.global,
-                "its volumes stay; to remove them: cluster compose down -v",
-            );
+            let note = match with_volumes {
+                true => format!(
+                    "the data of its bind mounts and external volumes stays in {}",
+                    self.located.data().display()
+                ),
+                false => "its volumes stay; to remove them: cluster compose down -v".to_owned(),
+            };
+            out::note(&self.global, &note);
         }
         Ok(())
     }
@@ -205,8 +209,6 @@ impl Project {
                 names: args.services.clone(),
                 wait: args.wait,
             };
-            let hint = "to start other services, first type: cluster compose down";
-            target::named_nodes(&self.global, &nodes.names).map_err(|it| it.hint(hint))?;
             self.call(nodes.line("revive"))?;
         } else {
             self.start(args)?;
@@ -229,20 +231,20 @@ impl Project {
             }
             .into(),
         );
-        line.extend(
-            args.services
-                .iter()
-                .map(|it| format!("--services={it}").into()),
-        );
+        let only = args.services.iter().filter(|_| !self.is_running());
+        line.extend(only.map(|it| format!("--start-only={it}").into()));
         let up = up_option::of_words(&line)?;
         // A build that fails leaves the running project alone.
         let launch = up.launch(&self.global)?;
+        let nodes = launch
+            .engine()
+            .and_then(|it| it.listed_nodes())
+            .unwrap_or_default();
+        self.located.check_services(nodes)?;
         if self.is_running() {
             self.call(words(["down"]))?;
         }
-        let nodes = launch.engine().and_then(|it| it.listed_nodes());
-        self.located
-            .prepare_data(nodes.unwrap_or_default(), args.build)?;
+        self.located.prepare_data(nodes, args.build)?;
         let line = [words(["up", &format!("--cluster={}", name.as_str())]), line].concat();
         let start = detach::Start {
             words: line,

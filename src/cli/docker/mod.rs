@@ -17,6 +17,7 @@ use crate::hosts::registry;
 use crate::model::faults::target::Target;
 
 pub(super) use compose::{Compose, run as compose};
+pub(super) use refusals::explain_command;
 
 /// Parses and runs a command line of this program.
 pub(super) type Dispatch = fn(&GlobalArgs, Vec<OsString>) -> Result<(), CliError>;

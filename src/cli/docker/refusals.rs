@@ -17,7 +17,7 @@ const NEAREST: [(&str, &str); 19] = [
     ("version", "type: cluster --version"),
     (
         "exec run cp",
-        "the nodes are local processes, so use your own shell; to read a key: cluster get KEY",
+        "the nodes are local processes, so use your own shell; to see their files: ls .cluster-build/projects/*/data",
     ),
     (
         "config convert",
@@ -57,6 +57,39 @@ const NEAREST: [(&str, &str); 19] = [
         "for a program, type: cluster status --json",
     ),
 ];
+
+/// The same for the words that somebody types after `cluster`, out of the habit of `docker`.
+const NEAREST_ON_TOP: [(&str, &str); 6] = [
+    (
+        "network",
+        "to cut a node off: cluster isolate node-2; to connect it again: cluster heal",
+    ),
+    ("inspect stats top port", "type: cluster status --json"),
+    (
+        "exec cp",
+        "to read the data of a node: cluster get KEY --from node-1",
+    ),
+    (
+        "volume",
+        "to keep the data on disk: cluster up --data-dir DIR",
+    ),
+    (
+        "build pull images",
+        "the built-in store needs no image; for your own project: cluster compose up --build",
+    ),
+    (
+        "scale",
+        "type: cluster up --nodes 5; with --raft, a running cluster also grows by: cluster add",
+    ),
+];
+
+/// Returns `None` unless `error` is about a command of Docker.
+pub(in crate::cli) fn explain_command(error: &clap::Error) -> Option<CliError> {
+    let word = error.get(ContextKind::InvalidSubcommand)?.to_string();
+    let mut all = NEAREST_ON_TOP.iter();
+    let (_, nearest) = all.find(|(words, _)| words.split(' ').any(|it| it == word))?;
+    Some(CliError::usage(format!("there is no command {word}")).hint(*nearest))
+}
 
 pub(super) fn explain(error: &clap::Error) -> CliError {
     let (what, word) = match error.kind() {

@@ -15,10 +15,11 @@ impl From<RegistryError> for CliError {
         let message = error.to_string();
         match error {
         RegistryError::Running { name, .. } => {
+            let revive = CommandLine::new("start").in_cluster(crate::base::shell::unless_default(&name));
             let down = CommandLine::new("down").operand(name);
             CliError::new("name-taken", message).hint(format!(
                 "stop that one: {down}; or give this one another name and free ports: \
-                --cluster NAME --port 0 --control-port 0"
+                --cluster NAME --port 0 --control-port 0; to revive its dead nodes: {revive}"
             ))
         }
         RegistryError::Untrusted {

@@ -63,6 +63,9 @@ pub(crate) struct ProgramArgs {
     /// For `cluster compose`: use the copy of the last --build, if there is one.
     #[arg(long, hide = true)]
     last_build: bool,
+    /// For `cluster compose up SERVICE`: the other services do not start yet.
+    #[arg(long, hide = true)]
+    start_only: Vec<String>,
     /// Run only these services of the Compose file
     ///
     /// By default, all services run, except those whose program exists only in a Docker image.
@@ -194,10 +197,11 @@ impl ProgramArgs {
                     (false, true) => Building::Last,
                     (false, false) => Building::No,
                 };
-                let compose = compose::load(file, &self.services, building)?;
+                let mut compose = compose::load(file, &self.services, building)?;
                 for note in &compose.notes {
                     out::note(global, &clean_lines(note));
                 }
+                compose.start_only(&self.start_only)?;
                 compose.into_spec(keeps_ports)
             }
             (None, None) => return Ok(None),

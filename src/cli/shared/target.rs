@@ -92,7 +92,10 @@ fn not_found(error: FindError) -> CliError {
             others.join(", ")
         )),
         FindError::Several(names) => {
-            let first = names.first().cloned().unwrap_or_default();
+            // A project has the name of its folder.
+            let here = std::env::current_dir().unwrap_or_default();
+            let own = names.iter().find(|name| here.ends_with(name));
+            let first = own.or(names.first()).cloned().unwrap_or_default();
             CliError::no_cluster(format!(
                 "several clusters are running: {}",
                 names.join(", ")

@@ -1,11 +1,11 @@
-//! Puts the writes of a recording into lines: `put name = "Alice": on node-1, node-2 and node-3`.
+//! Puts the writes of a recording into lines: `put name = "Alice": on node-1, node-2, node-3`.
 //!
 //! The view of a node has the latest entries of its log. A write gets its line once all living nodes have its entry, or
 //! after a short wait, and another line if more nodes get it later. Under load, most writes are only counted.
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::base::text::{clean, format_count, join_names};
+use crate::base::text::{clean, format_count};
 use crate::base::types::{Index, NodeId, Role};
 use crate::model::recording::{EntryView, NodeView, Operation, State};
 use crate::model::wire::control::NodeState;
@@ -136,7 +136,7 @@ impl Write {
         };
         let nodes = match holders.len() {
             0 => "no living node".to_owned(),
-            1..=5 => join_names(holders),
+            1..=5 => holders.join(", "),
             count => format!("{count} of {total} nodes"),
         };
         let (at, word) = match self.told {

@@ -123,6 +123,7 @@ async fn wait_for_status(
     nodes: &[NodeProcesses],
 ) -> Result<bool, NodeFailure> {
     let observer = routes_client(environment, Side::Private, false)?;
+    let nodes = Vec::from_iter(nodes.iter().filter(|node| !node.running.is_empty()));
     let lacks = join_all(nodes.iter().map(|node| node.wait_for_status(&observer))).await;
     let lack = lacks.iter().flatten().flatten().next().cloned();
     for (node, answer) in nodes.iter().zip(lacks) {
@@ -198,7 +199,11 @@ async fn start_nodes(
         .collect::<Result<Vec<_>, _>>()
         .map_err(|error| error.to_string())?;
     for process in &environment.spec.recipe.processes {
-        try_join_all(nodes.iter_mut().map(|node| node.start(process))).await?;
+        let listed = environment.spec.listed_nodes();
+        let now = nodes
+            .iter_mut()
+            .filter(|node| listed.is_none_or(|it| !it[node.position].starts_later));
+        try_join_all(now.map(|node| node.start(process))).await?;
         if environment.spec.students.is_some() {
             continue;
         }

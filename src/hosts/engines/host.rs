@@ -155,7 +155,10 @@ impl ProcessHost {
             info,
         });
         for slot in &host.slots {
-            host.announce(slot, &*slot.processes.lock().await);
+            match slot.processes.lock().await {
+                processes if processes.running.is_empty() => slot.set_desired(false, None),
+                processes => host.announce(slot, &processes),
+            }
         }
         if let Some(clients) = clients {
             host.monitor

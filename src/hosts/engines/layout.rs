@@ -102,6 +102,15 @@ pub(crate) fn stored_engine(directory: &Path) -> Option<(String, usize)> {
     Some((manifest.engine, manifest.nodes.len()))
 }
 
+/// Lets the next cluster in `directory` have any number of nodes.
+pub(super) fn forget_ports(directory: &Path) -> io::Result<()> {
+    let manifest = Manifest {
+        nodes: Vec::new(),
+        ..read_manifest(directory)?
+    };
+    fs::write(directory.join(MANIFEST), serde_json::to_vec(&manifest)?)
+}
+
 fn read_manifest(directory: &Path) -> io::Result<Manifest> {
     Ok(serde_json::from_slice(&fs::read(
         directory.join(MANIFEST),
@@ -328,7 +337,7 @@ fn stored_ports(
         ));
     }
     match wanted {
-        Some(wanted) if wanted != nodes.len() => Err(refuse(
+        Some(wanted) if wanted != nodes.len() && !nodes.is_empty() => Err(refuse(
             "other-members",
             format!("holds the data of {} nodes, not of {wanted}", nodes.len()),
         )),

@@ -185,7 +185,17 @@ impl Narrator<'_> {
 /// Prints a command line, as if it was typed.
 fn type_command(command: &CommandLine) -> Result<(), CliError> {
     let strong = Style::new().fg_color(Some(anstyle::AnsiColor::Cyan.into()));
-    out::print(&format!("  {strong}$ {command}{strong:#}"))
+    let mut line = format!("  $ {command}");
+    // As in a shell, a backslash continues the line. A flag of ours has no quotes around it.
+    let fits = |(at, _): &(usize, &str)| *at + 2 <= WIDTH && !line[..*at].contains(['\'', '"']);
+    if let Some((at, _)) = line
+        .rmatch_indices(" --")
+        .find(fits)
+        .filter(|_| line.len() > WIDTH)
+    {
+        line.replace_range(at..at + 1, " \\\n      ");
+    }
+    out::print(&format!("{strong}{line}{strong:#}"))
 }
 
 fn print_output(text: &str) -> Result<(), CliError> {

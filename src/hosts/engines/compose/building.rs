@@ -8,7 +8,6 @@
 //!
 //! Each build begins with a new copy, because lines such as `git clone` work only once.
 
-use std::ffi::OsString;
 use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::fs::MetadataExt;
@@ -109,11 +108,23 @@ pub(super) fn apply(
         build.file_name,
         quote_path(folder.strip_prefix(&project.directory).unwrap_or(&folder))
     ));
+    // The last build stays if this one fails.
+    let last = folder.with_extension("last");
+    if folder.join("done").exists() {
+        remove(&last)
+            .and_then(|()| fs::rename(&folder, &last))
+            .map_err(system)?;
+    }
     copy(&files, &folder).map_err(system)?;
     // The lines depend on which files exist, and name those of the copy.
     let lines = dockerfile::image(build).map(|it| it.build_lines());
     let status = run(&lines.unwrap_or_default(), &folder).map_err(system)?;
     if !status.success() {
+        if last.exists() {
+            remove(&folder)
+                .and_then(|()| fs::rename(&last, &folder))
+                .map_err(system)?;
+        }
         let hint = "correct that line or your code, and install the programs that the base image has, such as npm or go";
         let why = format!(
             "the build of {} failed at the last line above ({status})",
@@ -121,27 +132,48 @@ pub(super) fn apply(
         );
         return Err(StartError::failed("build-failed", why, hint));
     }
-    fs::write(folder.join("done"), sources).map_err(system)
+    fs::write(folder.join("done"), sources)
+        .and_then(|()| remove(&last))
+        .map_err(system)
+}
+
+fn remove(folder: &Path) -> io::Result<()> {
+    if folder.exists() {
+        fs::remove_dir_all(folder)
+    } else {
+        Ok(())
+    }
 }
 
 fn copy(files: &Files, folder: &Path) -> io::Result<()> {
-    if folder.exists() {
-        fs::remove_dir_all(folder)?;
-    }
+    remove(folder)?;
     fs::create_dir_all(folder.join("root"))?;
     fs::create_dir_all(folder.join("context"))?;
     // npm installs into the nearest folder with this file, which must not be the user's.
     fs::write(folder.join("package.json"), "{}\n")?;
-    files.copy(&folder.join("context"), &folder.join("root"))
+    files.copy(&folder.join("context"), &folder.join("root"))?;
+    // Cargo would take a workspace of the user's project for that of the copy.
+    let manifest = folder.join("context/Cargo.toml");
+    match fs::read_to_string(&manifest) {
+        Ok(text) if !text.contains("[workspace") => fs::write(manifest, text + "\n[workspace]\n"),
+        _ => Ok(()),
+    }
 }
 
 /// Runs all lines in one shell, because a line may set a variable for the next ones.
 fn run(lines: &[String], folder: &Path) -> io::Result<std::process::ExitStatus> {
     let tools = folder.join("tools");
     let words = || lines.iter().flat_map(|it| it.split([' ', '(']));
-    let needs_python =
-        words().any(|it| ["pip", "pip3", "pipenv", "poetry", "python3", "uv"].contains(&it));
-    let environment = needs_python.then(|| format!("python3 -m venv {}", quote_path(&tools)));
+    let is_python = |word: &str| {
+        let name = word.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
+        ["pip", "pipenv", "poetry", "python", "uv"].contains(&name)
+    };
+    let python = words()
+        .find(|it| it.starts_with("python3.") && is_python(it))
+        .unwrap_or("python3");
+    let environment = words()
+        .any(is_python)
+        .then(|| format!("{python} -m venv {}", quote_path(&tools)));
     let (mut script, mut shown) = (String::new(), Vec::new());
     for line in environment.iter().chain(lines) {
         // These options would lead out of the environment.
@@ -171,7 +203,8 @@ fn run(lines: &[String], folder: &Path) -> io::Result<std::process::ExitStatus> 
         ("NPM_CONFIG_PREFIX", tools.clone()),
         ("PYTHONUSERBASE", tools),
     ];
-    command.envs(places.map(|(name, path)| (name, OsString::from(path))));
+    command.envs(places);
+    command.env("PIP_REQUIRE_VIRTUALENV", "1");
     for name in ["CARGO_TARGET_DIR", "PIP_PREFIX", "PIP_TARGET", "PIP_USER"] {
         command.env_remove(name);
     }

@@ -231,7 +231,10 @@ impl Container {
         for volume in volumes {
             let Some(source) = &volume.source else {
                 self.volumes.push(volume.target.clone());
-                lasting.extend((!volume.name.is_empty()).then(|| volume.target.clone()));
+                let is_removable = !project.external_volumes.contains(&volume.name);
+                lasting.extend(
+                    (!volume.name.is_empty()).then(|| (volume.target.clone(), is_removable)),
+                );
                 continue;
             };
             let contents = patterns::expand(&source.join("*"));
@@ -256,7 +259,7 @@ impl Container {
                 ));
             }
             layers.files.empty(&volume.target);
-            lasting.push(volume.target.clone());
+            lasting.push((volume.target.clone(), false));
             self.volumes.push(volume.target.clone());
         }
         self.files = layers.finish(project);

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use super::service::Build;
 use super::variables::Interpolator;
 use super::{Env, paths, patterns, runs};
+use crate::base::shell::quote_path;
 
 const MAX_INSTRUCTIONS: usize = 500;
 /// Each stage can double the copies of the one before.
@@ -318,15 +319,57 @@ impl Builder<'_> {
     fn run(&mut self, line: usize, text: &str) -> Result<(), String> {
         let joined = exec_form(text)
             .and_then(|words| shlex::try_join(words.iter().map(String::as_str)).ok());
-        let lines = runs::translate(
+        let mut lines = runs::translate(
             joined.as_deref().unwrap_or(text),
             &mut self.image,
             &self.build.context,
             &runs::results_folder(self.build, self.stages.len()),
             &mut self.interpolator,
         )?;
+        if self.build.tools.is_some() && !lines.is_empty() {
+            self.add_variables(&mut lines);
+        }
         self.image.runs.insert(line, lines);
         Ok(())
+    }
+
+    /// Gives the scripts of a `RUN` line its variables. A path of the image means nothing here, unless it is in `WORKDIR`.
+    fn add_variables(&self, lines: &mut Vec<String>) {
+        let Image {
+            args, env, workdir, ..
+        } = &self.image;
+        let is_name = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+        let all = args.iter().chain(env).filter(|(name, value)| {
+            is_name(name)
+                && !["PATH", "PIP_USER", "GOOS", "GOARCH"].contains(&name.as_str())
+                && !value.starts_with('/')
+        });
+        let (names, mut settings): (Vec<&str>, Vec<String>) = all
+            .filter_map(|(name, value)| {
+                Some((
+                    name.as_str(),
+                    format!("{name}={}", shlex::try_quote(value).ok()?),
+                ))
+            })
+            .unzip();
+        let folder = self.image.work_folder(&self.build.context);
+        for directory in env.get("PATH").into_iter().flat_map(|it| it.split(':')) {
+            let inside = Path::new(directory)
+                .strip_prefix(workdir)
+                .ok()
+                .filter(|_| workdir.parent().is_some());
+            settings.extend(
+                folder
+                    .iter()
+                    .zip(inside)
+                    .map(|(folder, it)| format!("PATH={}:\"$PATH\"", quote_path(&folder.join(it)))),
+            );
+        }
+        lines.splice(
+            ..0,
+            (!settings.is_empty()).then(|| format!("export {}", settings.join(" "))),
+        );
+        lines.extend((!names.is_empty()).then(|| format!("unset {}", names.join(" "))));
     }
 
     fn copy(&mut self, text: &str, unpacks: bool) -> Result<(), String> {

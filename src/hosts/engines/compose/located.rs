@@ -4,6 +4,7 @@
 //! Docker removes the files of a container at `down`, and keeps only its volumes. So a list beside that directory names
 //! the volumes, and everything else is removed.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -11,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{FILE_NAMES, Project, building, parse_yaml, read, shell_variables};
 use crate::base::shell::quote_path;
+use crate::hosts::engines::layout::forget_ports;
 use crate::hosts::engines::{StartError, StudentNode};
 use crate::hosts::registry::ClusterName;
 
@@ -20,7 +22,7 @@ const OVERRIDES: [&str; 4] = [
     "docker-compose.override.yml",
     "docker-compose.override.yaml",
 ];
-const ONE_FILE: &str = "put all settings into one file; `docker compose config` prints such a file";
+const ONE_FILE: &str = "put all settings into one file";
 
 pub(crate) struct Located {
     pub(crate) file: PathBuf,
@@ -34,8 +36,8 @@ pub(crate) struct Located {
 struct Volumes {
     /// In the order of the nodes, which decides where a node has its files.
     services: Vec<String>,
-    /// Relative to the data directory.
-    paths: Vec<PathBuf>,
+    /// Relative to the data directory, each with whether `down -v` removes it.
+    paths: BTreeMap<PathBuf, bool>,
 }
 
 impl Located {
@@ -139,9 +141,28 @@ impl Located {
             StartError::failed(
                 "disk",
                 why,
-                "to remove it with its volumes: cluster compose down -v",
+                "stop the project, and check that you may write there",
             )
         }
+    }
+
+    /// Fails if `nodes` would get the volumes of other services.
+    pub(crate) fn check_services(&self, nodes: &[StudentNode]) -> Result<(), StartError> {
+        let stored = self.stored().map_err(self.failed())?;
+        if stored.paths.is_empty() || services(nodes).starts_with(&stored.services) {
+            return Ok(());
+        }
+        Err(StartError::failed(
+            "other-members",
+            format!(
+                "the stored volumes are those of the services {}, in this order",
+                stored.services.join(", ")
+            ),
+            format!(
+                "name another project: cluster compose -p NAME up; or remove the volumes: rm -r {}",
+                quote_path(&self.folder())
+            ),
+        ))
     }
 
     /// Notes the volumes of `nodes`. With `is_new`, as after a build, the nodes keep no other file of their last start.
@@ -150,27 +171,22 @@ impl Located {
         nodes: &[StudentNode],
         is_new: bool,
     ) -> Result<(), StartError> {
-        let of_node = |(position, node): (usize, &StudentNode)| {
-            node.files
-                .iter()
-                .flat_map(|it| it.lasting_paths(position))
-                .collect::<Vec<_>>()
-        };
-        let volumes = Volumes {
-            services: Vec::from_iter(nodes.iter().filter_map(|it| it.alias.clone())),
-            paths: nodes.iter().enumerate().flat_map(of_node).collect(),
-        };
         let stored = self.stored().map_err(self.failed())?;
-        let has_volumes = (is_new || stored != volumes) && self.remove_data(false)?;
-        if has_volumes && stored.services != volumes.services {
-            return Err(StartError::failed(
-                "other-members",
-                format!(
-                    "the stored volumes are those of the services {}",
-                    stored.services.join(", ")
-                ),
-                "start exactly those services, or remove their volumes: cluster compose down -v",
-            ));
+        // A volume stays even if the file no longer names it.
+        let mut volumes = Volumes {
+            services: services(nodes),
+            paths: stored.paths.clone(),
+        };
+        for (position, node) in nodes.iter().enumerate() {
+            volumes
+                .paths
+                .extend(node.files.iter().flat_map(|it| it.lasting_paths(position)));
+        }
+        if (is_new || stored != volumes)
+            && self.remove_data(false)?
+            && stored.services != volumes.services
+        {
+            forget_ports(&self.data()).map_err(self.failed())?;
         }
         let write = || {
             building::make_folder(&self.directory)?;
@@ -190,19 +206,23 @@ impl Located {
             let lock = fs::File::open(self.data())?;
             lock.try_lock()
                 .map_err(|_| io::Error::other("a running cluster uses it"))?;
-            let kept = if with_volumes {
-                Vec::new()
-            } else {
-                self.stored()?.paths
-            };
-            if kept.is_empty() {
+            let mut stored = self.stored()?;
+            stored
+                .paths
+                .retain(|_, is_removable| !(with_volumes && *is_removable));
+            if stored.paths.is_empty() {
                 return fs::remove_dir_all(self.folder()).map(|()| false);
             }
-            let kept = Vec::from_iter(kept.iter().map(|it| self.data().join(it)));
-            prune(&self.data(), &kept, true).map(|()| true)
+            let kept = Vec::from_iter(stored.paths.keys().map(|it| self.data().join(it)));
+            prune(&self.data(), &kept, true)?;
+            fs::write(self.list(), serde_json::to_vec(&stored)?).map(|()| true)
         };
         remove().map_err(self.failed())
     }
+}
+
+fn services(nodes: &[StudentNode]) -> Vec<String> {
+    Vec::from_iter(nodes.iter().filter_map(|it| it.alias.clone()))
 }
 
 /// Removes all but `kept`. At the top, directories only become empty: a node without its directory counts as wiped.

@@ -59,6 +59,21 @@ pub(crate) struct Compose {
 }
 
 impl Compose {
+    /// Without any `names`, all services start.
+    pub(crate) fn start_only(&mut self, names: &[String]) -> Result<(), StartError> {
+        let all = Vec::from_iter(self.nodes.iter().filter_map(|it| it.alias.clone()));
+        if let Some(name) = names.iter().find(|it| !all.contains(it)) {
+            return Err(StartError::invalid(
+                format!("no such service: {name}"),
+                format!("the services are {}", all.join(", ")),
+            ));
+        }
+        for (node, name) in self.nodes.iter_mut().zip(&all) {
+            node.starts_later = !names.is_empty() && !names.contains(name);
+        }
+        Ok(())
+    }
+
     /// Without `keeps_ports`, the options of the cluster choose the ports for clients.
     pub(crate) fn into_spec(mut self, keeps_ports: bool) -> EngineSpec {
         for node in &mut self.nodes {
@@ -143,6 +158,7 @@ struct Project {
     chosen: Vec<String>,
     /// The names under which nodes would reach the services that are left out.
     omitted: Vec<String>,
+    external_volumes: Vec<String>,
     /// It may be the cause of any error.
     pasting_mistake: Option<String>,
 }
@@ -233,6 +249,11 @@ impl Project {
         let Some(Value::Object(entries)) = file.get_mut("services").map(Value::take) else {
             return Err("it has no map of `services`".to_owned());
         };
+        let volumes = file["volumes"].as_object().into_iter().flatten();
+        self.external_volumes = volumes
+            .filter(|it| it.1["external"] == true)
+            .map(|it| it.0.clone())
+            .collect();
         let name = self.name(&file)?;
         self.variables.insert(PROJECT_NAME.to_owned(), name);
         self.ignore_others(&file, "", &["name", "services", "version", "volumes"]);

@@ -100,6 +100,7 @@ pub(super) fn node(
         further_ports: own.further_ports.clone(),
         fixed_paths: Vec::new(),
         build_lines: own.build_lines.clone(),
+        starts_later: false,
     };
     Ok((node, rewriter.alone))
 }

@@ -34,8 +34,8 @@ pub(crate) struct Files {
     entries: BTreeMap<PathBuf, Entry>,
     /// Where the settings tell the program to write, each with whether it is a directory.
     pub(crate) outputs: Vec<(PathBuf, bool)>,
-    /// The volumes that Docker would keep when it removes the container.
-    pub(crate) lasting: Vec<PathBuf>,
+    /// The volumes that Docker would keep when it removes the container, each with whether `down -v` removes it.
+    pub(crate) lasting: Vec<(PathBuf, bool)>,
     /// A directory of the machine, with the packages and programs that `--build` has installed.
     pub(crate) tools: Option<PathBuf>,
 }
@@ -106,15 +106,19 @@ impl Files {
     }
 
     /// Returns where a cluster's data directory has the lasting volumes of the node at `position`.
-    pub(crate) fn lasting_paths(&self, position: usize) -> Vec<PathBuf> {
+    pub(crate) fn lasting_paths(&self, position: usize) -> Vec<(PathBuf, bool)> {
         let data = PathBuf::from(NodeId::nth(position + 1).as_str());
         let root = data.with_extension("files");
-        let mut paths = Vec::from_iter(self.lasting.iter().map(|it| within(&root, it)));
+        let mut paths = Vec::from_iter(
+            self.lasting
+                .iter()
+                .map(|(it, is_removable)| (within(&root, it), *is_removable)),
+        );
         for (path, _) in self.entries.iter().filter(|(_, it)| **it == Entry::Data) {
-            for volume in &self.lasting {
+            for &(ref volume, is_removable) in &self.lasting {
                 match volume.strip_prefix(path) {
-                    _ if path.starts_with(volume) => paths.push(data.clone()),
-                    Ok(inner) => paths.push(data.join(inner)),
+                    _ if path.starts_with(volume) => paths.push((data.clone(), is_removable)),
+                    Ok(inner) => paths.push((data.join(inner), is_removable)),
                     Err(_) => {}
                 }
             }

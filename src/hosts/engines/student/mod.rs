@@ -57,6 +57,8 @@ pub(crate) struct StudentNode {
     /// Directories of its container that its code names, each with the warning about that.
     pub(crate) fixed_paths: Vec<(PathBuf, String)>,
     pub(crate) build_lines: BuildLines,
+    /// The cluster begins as if this node were killed.
+    pub(crate) starts_later: bool,
 }
 
 /// A text with parts that are known only when the node starts.
@@ -113,6 +115,7 @@ impl Students {
             further_ports: BTreeMap::new(),
             fixed_paths: Vec::new(),
             build_lines: BuildLines::default(),
+            starts_later: false,
         }
     }
 }

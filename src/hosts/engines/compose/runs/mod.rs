@@ -198,7 +198,8 @@ impl Translator<'_> {
                 false => Some(paths::join(folder, &text)),
             };
             place.is_some_and(|place| {
-                let is_users = copies && place.is_file() && !place.starts_with(self.results);
+                // The results, and the copy of `--build`, are ours.
+                let is_users = copies && place.is_file() && place.iter().all(|it| it != RESULTS);
                 is_users || (!text.starts_with('/') && !place.starts_with(self.context))
             })
         })

@@ -785,7 +785,7 @@ fn only_chosen_services_run_and_the_other_files_are_named() {
     ] {
         fs::write(project.path().join(name), text).unwrap();
     }
-    let chosen = |name: &str| load(project.path(), &[name.to_owned()]);
+    let chosen = |name: &str| load(project.path(), &[name.to_owned()], Building::No);
     let Compose { nodes, notes } = chosen("a").unwrap();
     assert_eq!(
         (nodes.len(), nodes[0].env["PEERS"].last()),
