@@ -41,7 +41,10 @@
 // | `cli` | parses arguments and prints |
 // | `front` | the other ways in and out: the control API, tables and pages, the library for tests |
 // | `trials` | puts a cluster through something, and gives a verdict |
-// | `hosts` | runs nodes on real ports, and talks to them; it does not import `sim` |
+// | `hosts` | runs nodes on real ports; it does not import `sim`, and neither do the next three |
+// | `stores` | one folder for each outside store: its client, its contents, its protocol and its recipe |
+// | `client` | the clients of our own APIs, and the registry of running clusters |
+// | `os` | processes, sockets and files |
 // | `sim` | runs the built-in nodes in virtual time, and checks their model |
 // | `model` | what those two share: faults, plans, recordings, the JSON on the wire |
 // | `replica` | the built-in store, without sockets or clocks |
@@ -55,11 +58,11 @@
 // Comments often mention *the course chapter*. The program keeps the HTTP API and the defaults of the key-value store
 // in that chapter, and its nodes understand the chapter's programs: see `manual/exercises.md`.
 //
-// # Four paths through the code
+// # Five paths through the code
 //
 // **A PUT.**
 //
-// 1. `cli/data/kv.rs` finds the leader and sends the request with `hosts/client/data.rs`.
+// 1. `cli/data/kv.rs` finds the leader and sends the request with `client/data.rs`.
 // 2. The leader's HTTP server (`hosts/tasks/http/writes.rs`) passes it to the node's task (`hosts/tasks/node_task.rs`).
 // 3. The task collects waiting inputs in a batch and steps the protocol with each. `replica/protocol/writes.rs` adds an entry
 //    to the log. The batch ends with a tick, in which `send_missing` in `replica/protocol/leader.rs` makes the messages to the
@@ -104,21 +107,34 @@
 //    proxy. `trials/chaos/plan_generator.rs` then makes a plan from what the store offers.
 // 2. `trials/chaos/trial.rs` plays the plan with `trials/chaos/live.rs`, and uses only the control API for that.
 // 3. Each client (`trials/chaos/clients.rs`) sends its operations to the gateway (`front/control/gateway.rs`), and
-//    records them. The gateway passes them to etcd with `hosts/client/store/etcd/mod.rs`.
+//    records them. The gateway passes them to etcd with `stores/etcd/mod.rs`.
 // 4. Meanwhile `trials/chaos/nemesis.rs` injects the faults. `hosts/engines/host.rs` kills or pauses a process, and
 //    `hosts/proxy/link.rs` stops or delays the bytes between two nodes.
 // 5. At the end, `trials/harness/settle.rs` waits until the nodes agree, and reads every key. `trials/chaos/verdict.rs`
 //    gives the history to the checker in `check`, and `cli/judge/chaos/report.rs` prints the result.
 //
+// **One point of a crash test**, as in `cluster crashtest --engine postgres --point 4:crash -- ./migrate`.
+//
+// 1. `cli/judge/crashtest/mod.rs` reads the flags. `trials/crashtest/servers.rs` starts the servers, and restores their data
+//    before each run with `stores/postgres/contents.rs`.
+// 2. `trials/crashtest/baseline.rs` runs the command without faults, and `trials/crashtest/point.rs` chooses the points.
+// 3. `trials/crashtest/faults.rs` holds the answer to request 4 in a gate (`hosts/proxy/gate.rs`), kills the command, and
+//    runs it again. `trials/crashtest/comparison/mod.rs` compares the data with that of the baseline.
+//
 // # Where to add things
 //
+// - **A database**, such as MySQL: a new folder in `stores`, like `stores/postgres/mod.rs`. It has a recipe that starts the
+//   server, a `StoreClient` for chaos, the `Contents` for `crashtest`, and a reader of its protocol for `sweep`; only the
+//   recipe is required. Name the first three in `stores/known.rs`, with a new variant of `Protocol`
+//   (`model/wire/triggers.rs`) and of `Client` (`hosts/engines/recipe.rs`, used in `hosts/engines/boot.rs`). A short file
+//   beside `hosts/proxy/requests/postgres.rs` passes the bytes of a connection to the reader.
 // - **A fault**: see `Fault` in `model/faults/fault.rs`.
 // - **Something new to test**: a variant of `Subject`, which `StoreInfo::subject` returns (`model/wire/subject.rs`). A new
 //   host also needs a variant of `Nodes` (`hosts/launch.rs`). The compiler then lists the questions that it must answer.
 // - **A column of `cluster status`**: the protocol reports it in `Status`, or the host in the
 //   node's view (`hosts/tasks/view.rs`). `hosts/tasks/http/reads.rs` copies it to `NodeDetail`, the
 //   JSON of `GET /status`; its field needs `#[serde(default)]`, because older nodes do not send it.
-//   `hosts/client/cluster_status.rs` joins the answers to rows and derives values such as `lag`. `front/views/table.rs` has the
+//   `client/cluster_status.rs` joins the answers to rows and derives values such as `lag`. `front/views/table.rs` has the
 //   columns, and `manual/api.md` describes the JSON.
 // - **A command**: a file in its group in `cli`, a variant of `Command` in `cli/mod.rs`, its group in `cli/help.rs`, and a
 //   paragraph in the manual.
@@ -139,14 +155,21 @@ pub mod check;
 #[doc(hidden)]
 pub mod cli;
 #[cfg(not(feature = "simulator-only"))]
+#[doc(hidden)]
+pub mod client;
+#[cfg(not(feature = "simulator-only"))]
 mod front;
 #[cfg(not(feature = "simulator-only"))]
 mod hosts;
 mod model;
+#[cfg(not(feature = "simulator-only"))]
+mod os;
 mod released;
 mod replica;
 #[doc(hidden)]
 pub mod sim;
+#[cfg(not(feature = "simulator-only"))]
+mod stores;
 #[cfg(not(feature = "simulator-only"))]
 mod trials;
 

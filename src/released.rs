@@ -13,9 +13,14 @@ pub use crate::{
 #[doc(hidden)]
 pub use crate::{
     front::{control, views},
-    hosts::{client, registry},
     trials::{chaos, compare, harness, scenario},
 };
+
+#[cfg(not(feature = "simulator-only"))]
+#[doc(hidden)]
+pub mod registry {
+    pub use crate::client::registry::*;
+}
 
 #[cfg(not(feature = "simulator-only"))]
 #[doc(hidden)]

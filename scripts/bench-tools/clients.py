@@ -14,7 +14,7 @@ from typing import Any
 from kit import CLUSTER, ROOT, report, spawn
 from students import busy_cores
 
-CLIENTS = Path(ROOT, "tests/live/clients")
+CLIENTS = Path(ROOT, "tests/programs/clients")
 CLIENT = [sys.executable, "-IS", str(CLIENTS / "client.py")]
 
 

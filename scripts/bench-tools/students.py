@@ -19,7 +19,7 @@ from statistics import median
 
 from kit import CLUSTER, ROOT, end, report, spawn
 
-NODES = Path(ROOT, "tests/live/students/nodes")
+NODES = Path(ROOT, "tests/programs/students/nodes")
 SURPRISES = Path(ROOT, "target/bench-surprises")
 MAX_SECONDS = 60
 

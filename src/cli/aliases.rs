@@ -13,7 +13,7 @@ use clap_complete::engine::ArgValueCandidates;
 use crate::base::types::NodeId;
 use crate::cli::shared::{GlobalArgs, target};
 use crate::cli::up_flags;
-use crate::hosts::registry;
+use crate::client::registry;
 use crate::model::faults::target::Target;
 use crate::trials::harness::condition::Condition;
 

@@ -43,7 +43,7 @@ use crate::cli::run::{
 };
 use crate::cli::shared::runtime::{block_on, serve};
 use crate::cli::shared::{CliError, GlobalArgs, ending, error, notices, up_args};
-use crate::hosts::process;
+use crate::os::process;
 
 /// Run, break, watch and judge a replicated key-value store on one machine, in one process.
 #[derive(Parser)]

@@ -12,8 +12,8 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::types::{Config, Mode, NodeId};
+use crate::client::control::{ControlClient, ControlError};
 use crate::front::control::{self, Access};
-use crate::hosts::client::control::{ControlClient, ControlError};
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::boot::random_seed;
 use crate::hosts::cluster::host::NodeHost;

@@ -11,12 +11,14 @@ use std::time::Duration;
 use crate::base::secrets::{Secrets, mask_passwords};
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::host::NodeHost;
-use crate::hosts::engines::{self, EngineSpec, Environment, Servers, StartError};
+use crate::hosts::engines::{self, EngineSpec, StartError};
+use crate::hosts::servers::{Environment, Servers};
 use crate::hosts::sites::{self, SitesError};
 use crate::hosts::tasks::Cluster;
 use crate::model::wire::control::NodeAddress;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
+use crate::model::wire::triggers::Protocol;
 use crate::replica::multi_leader::Topology;
 
 #[derive(Clone)]
@@ -79,6 +81,11 @@ impl Launch {
     pub(crate) fn failover(&self) -> Duration {
         let other = self.store().filter(|it| !it.subject().is_in_process());
         other.map_or(2 * self.options.election_timeout, |it| it.failover())
+    }
+
+    pub(crate) fn protocol(&self) -> Protocol {
+        self.engine()
+            .map_or(Protocol::Tcp, |it| it.recipe.protocol())
     }
 
     /// Returns the variables of a command besides those that every cluster sets.

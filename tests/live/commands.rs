@@ -3,7 +3,6 @@
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Command, Stdio};
 
-use tempfile::TempDir;
 
 use crate::support::{self, BINARY, Home, Up, await_that, clean, cluster_in};
 
@@ -394,15 +393,12 @@ fn hints_after_up_name_the_started_cluster() {
 
 #[test]
 fn interrupted_start_in_the_background_leaves_no_cluster() {
-    let folder = TempDir::new().expect("a directory");
-    let data = folder.path().join("data");
-    let data = data.to_str().expect("a path");
-    let flags = ["--raft", "--election-timeout", "60s", "--data-dir", data];
-    let mut up = Up::start(&flags);
-    up.says(&["down"]);
-    assert_eq!(up.ended(), Some(0));
-    // Only a new cluster elects a leader at once. This one waits for a minute.
-    let mut up = Up::spawn(Home::new(), &[&["--detach"], &flags[..]].concat());
+    // A node that starts by itself waits a whole election timeout, so this cluster gets no leader.
+    let node = "cluster node --raft --election-timeout 10m";
+    let mut up = Up::spawn(
+        Home::new(),
+        &["--detach", "--exec", node, "--failover", "10m"],
+    );
     up.await_state();
     up.signal("INT");
     assert_eq!(up.ended(), Some(130));
@@ -564,7 +560,7 @@ fn server_under_nohup_outlives_its_terminal() {
     let home = Home::new();
     let urls = support::free_urls(1);
     let mut node = support::node_below(home.path(), &urls, 1, &[], "trap '' HUP");
-    let answers = || support::curl(&[&format!("{}/status", urls[0])]).contains("node-1");
+    let answers = || support::get(&format!("{}/status", urls[0])).contains("node-1");
     await_that("the node answers", answers);
     support::signal(node.child.id(), "HUP");
     // If the signal stopped the server, its port would refuse connections within milliseconds.

@@ -4,8 +4,6 @@ use serde_json::Value;
 
 use crate::support::{Home, cluster_in};
 
-const ROOT: &str = env!("CARGO_MANIFEST_DIR");
-
 fn report(home: &Home, arguments: &[&str], exit: i32) -> Value {
     let mut command = cluster_in(home.path(), arguments);
     command.current_dir(home.path()).arg("--json");
@@ -115,29 +113,4 @@ fn schedule_lacks_its_fault_if_a_trigger_never_fires() {
     let missed = play(&[armed, "put = { key = 'a', value = 1 }"], 4);
     let why = missed["schedules"][0]["why"].as_str().unwrap();
     assert!(why.contains("no request fired the trigger"), "{why}");
-}
-
-pub fn has_etcd_with_stale_read() -> bool {
-    let version = std::process::Command::new("etcd")
-        .arg("--version")
-        .output()
-        .unwrap()
-        .stdout;
-    version.starts_with(b"etcd Version: 3.4.23")
-}
-
-#[test]
-fn etcd_of_debian_12_returns_a_stale_linearizable_read() {
-    if !has_etcd_with_stale_read() {
-        return eprintln!("skipped: this etcd may not have the bug");
-    }
-    let file = format!("{ROOT}/scripts/scenarios/engines/etcd-late-acknowledgement.toml");
-    let played = report(&Home::new(), &["run", &file], 0);
-    assert!(
-        played["why"][0]
-            .as_str()
-            .unwrap()
-            .starts_with("linearizability"),
-        "{played}"
-    );
 }

@@ -188,9 +188,7 @@ fn chapter_follower_receives_heartbeats_and_whole_maps() {
     let (sender, seen) = mpsc::channel();
     std::thread::spawn(move || chapter_follower(listener, sender));
     let home = tempfile::TempDir::new().expect("a directory");
-    let free = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let port = free.local_addr().expect("an address").port();
-    drop(free);
+    let port = crate::support::free_ports(1);
     let mut process = Command::new(BINARY);
     clean(&mut process, home.path());
     let arguments = [

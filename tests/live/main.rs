@@ -1,7 +1,7 @@
-//! Tests with real processes, ports and timers.
+//! Tests with real processes, ports and timers, which need no other program than a shell.
 //!
 //! They are one program, because each program costs a build of its own, and `cargo test` runs programs one after
-//! another. Most of them wait, so `scripts/test` runs more of them at a time than there are cores. To run one file:
+//! another. Most of them wait, so `.cargo/config.toml` runs more of them at a time than there are cores. To run one file:
 //! `cargo test --test live chaos::`.
 
 #[path = "../support/mod.rs"]
@@ -11,16 +11,12 @@ mod api;
 mod board;
 mod chaos;
 mod cli_errors;
-mod clients;
 mod commands;
 mod compare;
 mod conditional_writes;
 mod control;
-mod docker;
 mod dump;
 mod durability;
-mod endings;
-mod engines;
 mod exercise;
 mod faults;
 mod hunt;
@@ -28,9 +24,7 @@ mod interop;
 mod members;
 mod modes;
 mod multi_leader;
-mod readme;
 mod replay;
 mod scenarios;
 mod soak;
 mod stories;
-mod students;

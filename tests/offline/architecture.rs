@@ -85,7 +85,7 @@ fn import_violations(file: &str, text: &str) -> Vec<String> {
         _ if folder == used_folder && !modules.is_empty() => {
             module == "mod" || may_use(&modules, module, used_module)
         }
-        ("hosts", "sim") => false,
+        ("hosts" | "stores" | "client" | "os", "sim") => false,
         ("check", _) => used_folder == "check",
         _ => may_use(&folders, folder, used_folder),
     };
@@ -142,6 +142,7 @@ fn forbidden_imports_are_detected() {
         ("hosts/cluster/core.rs", "use crate::hosts::tasks::Cluster;"),
         ("hosts/tasks/slot.rs", "use crate::sim::World;"),
         ("sim/world.rs", "use crate::hosts::tasks::Cluster;"),
+        ("stores/redis/mod.rs", "use crate::hosts::proxy::Front;"),
         ("check/search.rs", "use crate::base::rng::Rng;"),
         ("cli/run/up.rs", "use crate::runtime::Cluster;"),
         ("cli/run/up.rs", "use crate::released::runtime;"),
@@ -159,7 +160,7 @@ fn forbidden_imports_are_detected() {
 #[test]
 fn source_holds_the_folders_of_the_map_and_little_else() {
     let mut expected = order("lib.rs");
-    assert_eq!(expected.len(), 9);
+    assert_eq!(expected.len(), 12);
     expected.extend(["lib.rs", "main.rs", "manual", "released.rs"].map(str::to_owned));
     expected.sort();
     let entries = fs::read_dir(root().join("src")).expect("src").flatten();

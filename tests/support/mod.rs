@@ -5,7 +5,7 @@
 use std::fmt::Display;
 use std::fs::File;
 use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::net::{TcpStream, UdpSocket};
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command as Process, Stdio};
@@ -246,17 +246,32 @@ impl Up {
     }
 }
 
-/// Returns URLs with free ports. The ports are reserved together, so that they differ, and released when this function
-/// returns.
-pub fn free_urls(count: usize) -> Vec<String> {
-    let listeners = (0..count).map(|_| std::net::TcpListener::bind("127.0.0.1:0"));
-    let listeners: Vec<_> = listeners
-        .map(|listener| listener.expect("a port"))
-        .collect();
-    let url = |listener: &std::net::TcpListener| {
-        format!("http://{}", listener.local_addr().expect("an address"))
+/// Returns the first of `count` free ports in a row, for a program that must be told its ports.
+///
+/// Nobody else takes them meanwhile: they lie below the ports that the system and `cluster` choose, and the UDP socket
+/// with the same number keeps other tests away, also those of another process.
+pub fn free_ports(count: u16) -> u16 {
+    let claim = |port: u16| {
+        let claim = UdpSocket::bind(("127.0.0.1", port)).ok()?;
+        // A listener would live on in a child that another thread is just starting.
+        TcpStream::connect(("127.0.0.1", port))
+            .is_err()
+            .then_some(claim)
     };
-    listeners.iter().map(url).collect()
+    for first in (10_000..19_000).step_by(count.into()) {
+        if let Some(claims) = (first..first + count)
+            .map(claim)
+            .collect::<Option<Vec<_>>>()
+        {
+            std::mem::forget(claims);
+            return first;
+        }
+    }
+    panic!("too few free ports");
+}
+
+pub fn free_urls(count: usize) -> Vec<String> {
+    Vec::from_iter((0..count).map(|_| format!("http://127.0.0.1:{}", free_ports(1))))
 }
 
 pub struct NodeProcess {
@@ -325,30 +340,45 @@ impl Drop for Up {
 
 /// Kills a process, which may have ended already.
 pub fn kill(pid: u32) {
-    let _ = Process::new("kill")
-        .args(["-KILL", &pid.to_string()])
-        .output();
+    send(pid, "KILL");
 }
 
 pub fn signal(pid: u32, name: &str) {
-    let status = Process::new("kill")
-        .args([&format!("-{name}"), &pid.to_string()])
-        .status();
-    assert!(status.expect("kill").success());
+    assert!(send(pid, name));
+}
+
+/// A small system has `kill` only in its shell.
+fn send(pid: u32, name: &str) -> bool {
+    let sent = Process::new("sh")
+        .args(["-c", &format!("kill -{name} {pid}")])
+        .output();
+    sent.expect("sh").status.success()
 }
 
 /// Returns the id, the parent and the state letter of each process that is no zombie.
 fn processes() -> Vec<(u32, u32, char)> {
-    let table = Process::new("ps")
-        .args(["-A", "-o", "pid,ppid,stat"])
-        .output();
+    let table = if cfg!(target_os = "linux") {
+        let all = std::fs::read_dir("/proc").expect("/proc").flatten();
+        let row = |stat: String| {
+            Some(format!(
+                "{}{}",
+                stat.split(' ').next()?,
+                stat.rsplit_once(')')?.1
+            ))
+        };
+        let all = all.filter_map(|it| std::fs::read_to_string(it.path().join("stat")).ok());
+        all.filter_map(row).collect()
+    } else {
+        let table = Process::new("ps")
+            .args(["-A", "-o", "pid,stat,ppid"])
+            .output();
+        String::from_utf8(table.expect("ps").stdout).expect("text")
+    };
     let row = |line: &str| {
         let mut fields = line.split_whitespace();
-        let (pid, parent) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
-        let state = fields.next()?.chars().next()?;
-        (state != 'Z').then_some((pid, parent, state))
+        let (pid, state) = (fields.next()?.parse().ok()?, fields.next()?.chars().next()?);
+        (state != 'Z').then_some((pid, fields.next()?.parse().ok()?, state))
     };
-    let table = String::from_utf8(table.expect("ps").stdout).expect("text");
     table.lines().filter_map(row).collect()
 }
 
@@ -364,6 +394,23 @@ pub fn descendants(ancestor: u32) -> Vec<u32> {
         next += 1;
     }
     found.split_off(1)
+}
+
+/// Returns the body of the answer to a GET, or an empty text if none comes.
+pub fn get(url: &str) -> String {
+    get_within(url, TIMEOUT)
+}
+
+pub fn get_within(url: &str, limit: Duration) -> String {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    let client = reqwest::Client::builder().no_proxy().timeout(limit).build();
+    let body = async { client?.get(url).send().await?.text().await };
+    runtime
+        .expect("a runtime")
+        .block_on(body)
+        .unwrap_or_default()
 }
 
 /// Runs `curl -s` and returns its output.

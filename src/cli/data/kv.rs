@@ -20,7 +20,7 @@ use crate::cli::shared::args::duration;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::{NODE_TIMEOUT, Peers};
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
-use crate::hosts::client::data::{
+use crate::client::data::{
     DataClient, RequestError, WriteOptions, WriteOutcome, outcome_of, split_token,
 };
 use crate::model::wire::control::NodeAddress;

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::base::types::{Index, Role, Term};
 use crate::cli::shared::target::{NODE_TIMEOUT, ROLES_HINT, unknown_node};
 use crate::cli::shared::{CliError, target};
-use crate::hosts::client::data::RequestError;
+use crate::client::data::RequestError;
 use crate::model::faults::target::Target;
 use crate::model::wire::control::NodeAddress;
 use crate::model::wire::data::NodeStatus;

@@ -14,8 +14,8 @@ use crate::cli::run::{detach, down, watch};
 use crate::cli::shared::runtime::block_on;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::{CliError, GlobalArgs, out, target, up_option};
-use crate::hosts::engines::compose::Located;
-use crate::hosts::registry::{self, ClusterName};
+use crate::client::registry::{self, ClusterName};
+use crate::hosts::compose::Located;
 
 /// Run the project in this folder with Docker Compose's commands
 ///

@@ -13,7 +13,7 @@ use clap::{Args, Subcommand};
 use clap_complete::engine::ArgValueCandidates;
 
 use crate::cli::shared::{CliError, GlobalArgs, target};
-use crate::hosts::registry;
+use crate::client::registry;
 use crate::model::faults::target::Target;
 
 pub(super) use compose::{Compose, run as compose};

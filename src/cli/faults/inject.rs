@@ -17,8 +17,8 @@ use crate::cli::shared::args::{duration, percent};
 use crate::cli::shared::command_line::{CommandLine, add_cluster_name};
 use crate::cli::shared::target::{RunningCluster, find_node};
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
+use crate::client::control::ControlError;
 use crate::front::views;
-use crate::hosts::client::control::ControlError;
 use crate::model::faults::fault_text::parse_bandwidth;
 use crate::model::faults::target::{Target, parse_targets};
 use crate::model::faults::{

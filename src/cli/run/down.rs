@@ -11,8 +11,8 @@ use crate::cli::run::running_process::RunningProcess;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::notices::repeat_notices;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
-use crate::hosts::client::control::ControlError;
-use crate::hosts::registry::{self, ClusterName};
+use crate::client::control::ControlError;
+use crate::client::registry::{self, ClusterName};
 
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);

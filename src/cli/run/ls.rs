@@ -7,9 +7,9 @@ use serde::Serialize;
 
 use crate::base::types::NodeId;
 use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::client::control::ControlClient;
+use crate::client::registry::{self, StateFile};
 use crate::front::views::table;
-use crate::hosts::client::control::ControlClient;
-use crate::hosts::registry::{self, StateFile};
 use crate::model::wire::control::{NodeAddress, NodeState};
 
 /// List the running clusters and their nodes

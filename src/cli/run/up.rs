@@ -22,11 +22,11 @@ use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::hosts::cluster::warnings::Warning;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
 
+use crate::client::registry::{self, StateFile};
 use crate::front::views::lines::EventFormatter;
 use crate::front::views::table::describe_sites;
 use crate::hosts::cluster::boot::{self};
 use crate::hosts::cluster::host::NodeHost;
-use crate::hosts::registry::{self, StateFile};
 use crate::model::wire::control::NodeAddress;
 use crate::model::wire::store::StoreInfo;
 

@@ -8,7 +8,7 @@ use crate::cli::shared::notices::announce_servers;
 use crate::cli::shared::temporary_cluster::claim_unique_name;
 use crate::cli::shared::up_args::Up;
 use crate::cli::shared::{CliError, GlobalArgs, out};
-use crate::hosts::registry;
+use crate::client::registry;
 use crate::model::recording::page;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
 

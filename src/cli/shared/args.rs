@@ -8,8 +8,8 @@ use clap::{Args, ValueEnum};
 
 use crate::base::event::event_text::Lang;
 use crate::cli::shared::CliError;
+use crate::client::registry::ClusterName;
 use crate::hosts::cluster::boot::{BootError, random_seed};
-use crate::hosts::registry::ClusterName;
 
 pub(crate) const GLOBAL: &str = "Global options";
 

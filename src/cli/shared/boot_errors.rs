@@ -2,9 +2,9 @@
 
 use crate::base::shell::{CommandLine, quote_path};
 use crate::cli::shared::CliError;
+use crate::client::registry::{RegistryError, UnsafeReason};
 use crate::hosts::cluster::BootError;
 use crate::hosts::engines::StartError;
-use crate::hosts::registry::{RegistryError, UnsafeReason};
 use crate::replica::disk::DiskError;
 
 /// Stands for the control server where a [`BootError`] names a node.

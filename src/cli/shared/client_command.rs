@@ -17,13 +17,13 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cli::shared::CliError;
 use crate::cli::shared::shutdown_signal::IGNORES_HANGUP;
-use crate::hosts::engines::OTHER_WAYS_OF_LIBPQ;
+use crate::client::registry::StateFile;
 use crate::hosts::launch::Launch;
-use crate::hosts::process::{Process, STOP_GRACE, find_program};
-use crate::hosts::registry::StateFile;
 use crate::model::wire::store::StoreInfo;
+use crate::os::process::{Process, STOP_GRACE, find_program};
+use crate::stores::known;
 use crate::trials::crashtest::ClientOfAll;
-use crate::trials::crashtest::servers::Subject;
+use crate::trials::crashtest::servers::UsedStore;
 use crate::trials::points::runner::ClientOf;
 
 /// The exit codes of shells for a program that cannot start, and for one that does not exist.
@@ -102,7 +102,7 @@ impl<'a> ClientCommand<'a> {
 /// Makes `words` a client of all `subjects`. It gets no input, and with `joins_outputs` its errors go to its output.
 pub(crate) fn client_of_all(
     words: Vec<OsString>,
-    subjects: &[Subject],
+    subjects: &[UsedStore],
     joins_outputs: bool,
 ) -> ClientOfAll<'_> {
     Box::new(move |states| {
@@ -119,9 +119,9 @@ pub(crate) fn client_of_all(
         let replaced = Vec::from_iter(replaced);
         command.envs(subjects[0].launch.environment.added_with(&replaced));
         command.envs(environment(&states[0], None));
-        for name in OTHER_WAYS_OF_LIBPQ
+        for name in subjects
             .iter()
-            .filter(|_| subjects.iter().any(|it| it.is_postgres))
+            .flat_map(|it| known::other_ways(it.protocol))
         {
             command.env_remove(name);
         }
@@ -151,10 +151,8 @@ fn set_variables(
     );
     command.envs(environment(state, store));
     let Some(launch) = launch else { return };
-    if launch.engine().is_some_and(|it| it.recipe.reads_postgres()) {
-        for name in OTHER_WAYS_OF_LIBPQ {
-            command.env_remove(name);
-        }
+    for name in known::other_ways(launch.protocol()) {
+        command.env_remove(name);
     }
     command.envs(replaced);
 }

@@ -20,7 +20,7 @@ use crate::cli::shared::report::{BROKEN, INTERRUPTED, REPEAT, UNKNOWN};
 use crate::cli::shared::{CliError, GlobalArgs, notices, out};
 use crate::front::views::junit::{self, Outcome, TestCase};
 use crate::hosts::launch::Launch;
-use crate::hosts::process;
+use crate::os::process;
 pub(crate) use crate::trials::sweep::result::Verdict;
 
 const INTERRUPTION: &str = "the command was interrupted";

@@ -1,4 +1,4 @@
-//! The last line of a terminal, which names the checks or the points that run.
+//! Shows on stderr how far a command has come. A terminal has one line that changes, and a log gets a line now and then.
 
 use std::cell::{Cell, RefCell};
 use std::io::{IsTerminal, Write};
@@ -19,7 +19,8 @@ pub(crate) struct ProgressLine<'a> {
     began: Instant,
     running: RefCell<Vec<String>>,
     summary: RefCell<String>,
-    noted: Cell<Instant>,
+    shown: Cell<Instant>,
+    note_interval: Option<Duration>,
 }
 
 impl Progress for ProgressLine<'_> {
@@ -42,6 +43,12 @@ impl Progress for ProgressLine<'_> {
     }
 }
 
+impl Drop for ProgressLine<'_> {
+    fn drop(&mut self) {
+        self.clear();
+    }
+}
+
 impl ProgressLine<'_> {
     pub(crate) fn new(global: &GlobalArgs) -> ProgressLine<'_> {
         let is_dumb = std::env::var_os("TERM").is_some_and(|name| name == "dumb");
@@ -52,8 +59,36 @@ impl ProgressLine<'_> {
             began: Instant::now(),
             running: RefCell::default(),
             summary: RefCell::default(),
-            noted: Cell::new(Instant::now()),
+            shown: Cell::new(Instant::now()),
+            note_interval: Some(NOTE_INTERVAL),
         }
+    }
+
+    /// With `None`, only a terminal shows the progress.
+    pub(crate) fn noting_every(mut self, interval: Option<Duration>) -> Self {
+        self.note_interval = interval;
+        self
+    }
+
+    pub(crate) fn seconds(&self) -> f64 {
+        self.began.elapsed().as_secs_f64().max(1e-3)
+    }
+
+    /// Shows the line if enough time has passed, and returns whether it has.
+    pub(crate) fn show(&self, line: impl FnOnce() -> String) -> bool {
+        let interval = self
+            .is_shown
+            .then_some(REDRAW_INTERVAL)
+            .or(self.note_interval);
+        let is_due = interval.is_some_and(|it| self.shown.get().elapsed() >= it);
+        if is_due {
+            self.shown.set(Instant::now());
+            match self.is_shown {
+                true => self.draw(&line()),
+                false => out::note(self.global, line().trim_end()),
+            }
+        }
+        is_due
     }
 
     /// Draws the line again and again while `work` runs. Without a terminal, prints it as a note now and then, if it
@@ -70,12 +105,8 @@ impl ProgressLine<'_> {
                 self.running.borrow().join(", "),
             );
             let summary = self.summary.borrow();
-            let line = format!("… {seconds} s  {summary}{running}");
-            self.draw(&line);
-            if !self.is_shown && !summary.is_empty() && self.noted.get().elapsed() >= NOTE_INTERVAL
-            {
-                self.noted.set(Instant::now());
-                out::note(self.global, line.trim_end());
+            if self.is_shown || !summary.is_empty() {
+                self.show(|| format!("… {seconds} s  {summary}{running}"));
             }
         }
     }

@@ -8,13 +8,13 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::task;
+use crate::client::control::ControlClient;
+use crate::client::registry::{RegistryError, StateFile, StateFileLock};
 use crate::front::control::{self, Access};
-use crate::hosts::client::control::ControlClient;
 use crate::hosts::cluster::boot::random_seed;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::sockets::ReservedPort;
 use crate::hosts::engines::StartError;
-use crate::hosts::registry::{RegistryError, StateFile, StateFileLock};
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
 
 impl TemporaryCluster {

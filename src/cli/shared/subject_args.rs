@@ -18,8 +18,10 @@ use crate::cli::shared::args::duration;
 use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
 use crate::cli::shared::notices::notify;
 use crate::cli::shared::{CliError, GlobalArgs, out};
-use crate::hosts::engines::compose::Building;
-use crate::hosts::engines::{EngineSpec, Environment, compose, mask_addresses};
+use crate::hosts::compose;
+use crate::hosts::compose::Building;
+use crate::hosts::engines::EngineSpec;
+use crate::hosts::servers::{Environment, mask_addresses};
 
 const USUAL_FILE: &str = ".env";
 

@@ -15,12 +15,12 @@ use crate::cli::shared::boot_errors::CONTROL_SERVER;
 use crate::cli::shared::notices::{self, notify};
 use crate::cli::shared::serving::publish;
 use crate::cli::shared::{CliError, GlobalArgs};
+use crate::client::registry::{self, StateFileLock};
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::boot::{self, random_seed};
 use crate::hosts::cluster::warnings::ELECTION_HINT;
 use crate::hosts::engines::StartError;
 use crate::hosts::launch::{Launch, Nodes};
-use crate::hosts::registry::{self, StateFileLock};
 use crate::model::recording::Recorder;
 use crate::trials::harness::temporary_cluster::{
     BOOT_TIMEOUT, TemporaryCluster, is_ready, own_failover, poll_interval,

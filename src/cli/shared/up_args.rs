@@ -17,8 +17,9 @@ use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::front::views::lines::event_line;
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::descriptors::{self, ClientLimit};
-use crate::hosts::engines::{EngineSpec, Environment, Servers};
+use crate::hosts::engines::EngineSpec;
 use crate::hosts::launch::{Launch, Nodes};
+use crate::hosts::servers::{Environment, Servers};
 use crate::hosts::tasks::layout::ClusterLayout;
 use crate::model::recording::Recorder;
 

@@ -9,12 +9,12 @@ use http::StatusCode;
 use tokio::time::timeout;
 
 use crate::base::types::NodeId;
+use crate::client::cluster_status::why_unobserved;
 use crate::front::control::{Shared, error_response, gateway, json};
-use crate::hosts::client::cluster_status::why_unobserved;
-use crate::hosts::client::store::digest::are_equal;
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::engine::Engine;
 use crate::model::wire::store::NOT_OBSERVED;
+use crate::stores::digest::are_equal;
 
 /// The answer must arrive before the timeout of a command's request.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(3);

@@ -8,14 +8,14 @@ use http::{Method, StatusCode};
 use crate::base::server::ClientConnection;
 use crate::base::types::NodeId;
 use crate::base::value::Key;
+use crate::client::data::RequestError;
 use crate::front::control::gateway::{REQUEST_TIMEOUT, failure, not_offered, within};
 use crate::front::control::{Shared, auth, error_response, json, query_text, unknown_node};
-use crate::hosts::client::data::RequestError;
-use crate::hosts::client::store::bytes::{from_stored, to_stored};
-use crate::hosts::client::store::{RawEntry, Scan, StoreClient};
 use crate::hosts::tasks::http::key;
 use crate::model::engine::Engine;
 use crate::model::wire::dump::{Content, Entry, EntryPage, MAX_ENTRY_BYTES, as_text, too_large};
+use crate::stores::bytes::{from_stored, to_stored};
+use crate::stores::{RawEntry, Scan, StoreClient};
 
 const MAX_BODY: usize = 2 * MAX_ENTRY_BYTES;
 

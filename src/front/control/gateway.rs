@@ -14,12 +14,11 @@ use serde_json::json as object;
 use crate::base::server::{ClientConnection, READ_TIMEOUT};
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
+use crate::client::cluster_status;
+use crate::client::data::{RequestError, WriteOptions, WriteOutcome};
 use crate::front::control::{
     ControlState, NODE_TIMEOUT, Shared, auth, json, query_number, query_text, unknown_node,
 };
-use crate::hosts::client::cluster_status;
-use crate::hosts::client::data::{RequestError, WriteOptions, WriteOutcome};
-use crate::hosts::client::store::{Scan, StoreClient};
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::tasks::http::key;
 use crate::model::engine::{DesiredState, Engine};
@@ -29,6 +28,7 @@ use crate::model::wire::siblings::{
     CONTEXT_HEADER, NO_COMPARE_AND_SET, NO_LINEARIZABLE_READS, SiblingsResponse,
 };
 use crate::model::wire::store::{NO_CLIENT, REFUSED_HEADER};
+use crate::stores::{Scan, StoreClient};
 
 impl<E: Engine> ControlState<E> {
     /// Says why a cluster without a store client takes no operations.

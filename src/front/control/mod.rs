@@ -42,10 +42,10 @@ use crate::base::event::Event;
 use crate::base::server::{ClientConnection, Connections};
 use crate::base::task;
 use crate::base::types::NodeId;
+use crate::client::cluster_status;
+use crate::client::data::DataClient;
 use crate::front::control::auth::{AllowedHosts, Tickets};
 use crate::front::control::recording::Feed;
-use crate::hosts::client::cluster_status;
-use crate::hosts::client::data::DataClient;
 use crate::hosts::cluster::descriptors::CONTROL_CLIENTS;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::hosted::HostedCluster;
@@ -320,7 +320,7 @@ async fn kill<E: Engine>(
         NodeState::Killed,
         move |engine, caller, id| async move {
             let changed = engine.kill(&caller, &id, damage).await?;
-            Ok((changed, crate::hosts::process::left_behind()))
+            Ok((changed, crate::os::process::left_behind()))
         },
     )
     .await
@@ -344,7 +344,7 @@ async fn stop<E: Engine>(
                 None => false,
             };
             let killed = engine.kill(&caller, &id, DiskDamage::None).await?;
-            Ok((terminated || killed, crate::hosts::process::left_behind()))
+            Ok((terminated || killed, crate::os::process::left_behind()))
         },
     )
     .await

@@ -6,7 +6,6 @@ use std::time::Duration;
 use async_trait::async_trait;
 
 use crate::base::types::{NodeId, Term};
-use crate::hosts::client::store::StoreClients;
 use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::cluster::warnings::Warning;
 use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
@@ -15,6 +14,8 @@ use crate::model::wire::control::{ClusterInfo, LostTotals, NodeAddress};
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
 use crate::model::wire::store::{OutputLine, StoreInfo};
 use crate::model::wire::subject::Subject;
+use crate::model::wire::triggers::Protocol;
+use crate::stores::StoreClients;
 
 /// Starts, kills, pauses and wipes nodes. Faults of links, the registry of faults, the events and the recorder belong
 /// to the [`ClusterCore`]. Methods with the names of [`Engine`](crate::model::engine::Engine) keep its contracts.
@@ -114,9 +115,9 @@ pub(crate) trait NodeHost: Send + Sync + 'static {
         Vec::new()
     }
 
-    /// Whether the proxy reads PostgreSQL's protocol, which otherwise goes by turns.
-    fn reads_postgres(&self) -> bool {
-        false
+    /// Returns the protocol that the proxy expects of clients, besides those that it recognizes anywhere.
+    fn protocol(&self) -> Protocol {
+        Protocol::Tcp
     }
 
     /// Returns the clients behind the gateway. The built-in nodes need none.

@@ -14,13 +14,13 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::base::sync::Mutex;
 use crate::base::task;
 use crate::base::types::NodeId;
-use crate::hosts::client::store::routes::Routes;
 use crate::hosts::cluster::host::NodeHost;
-use crate::model::wire::effect::{Access, Effect, Shown};
+use crate::model::wire::effect::{Access, Answer, Effect, Shown, SqlEffect};
 use crate::model::wire::key;
 use crate::model::wire::triggers::{
     ClientRequest, Moment, PassedRequest, Protocol, RequestFault, Trigger, TriggerState,
 };
+use crate::stores::routes::Routes;
 
 pub(super) const MAX_TRIGGERS: usize = 100;
 pub(crate) const MAX_LOGGED_REQUESTS: usize = 100_000;
@@ -63,27 +63,6 @@ pub(crate) struct Unwatched {
     pub(crate) with_unasked_bytes: usize,
     /// A user's server did not accept the connection of the proxy.
     pub(crate) not_accepted: usize,
-}
-
-/// What an answer shows about its request.
-pub(crate) struct Answer {
-    /// `Applied` or `Answered`.
-    pub(crate) moment: Moment,
-    pub(crate) outcome: Shown,
-    /// How many bytes the client sent, if the request is a turn.
-    pub(crate) size: Option<usize>,
-    pub(crate) effect: SqlEffect,
-}
-
-/// What PostgreSQL's answer shows besides the outcome.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct SqlEffect {
-    /// Tells the transactions of one connection apart.
-    pub(crate) transaction: Option<u64>,
-    /// Whether the request changed rows, for good or not.
-    pub(crate) on_rows: Effect,
-    /// A rollback to a savepoint undoes so many of the earlier requests of its connection.
-    pub(crate) undone: u64,
 }
 
 #[derive(Debug)]
@@ -195,30 +174,6 @@ impl ClientRequest {
             (_, 201) | ("PUT" | "PATCH" | "DELETE", 200 | 204) => Shown::TookEffect,
             _ => Shown::MayHaveTakenEffect,
         })
-    }
-}
-
-impl Answer {
-    pub(crate) fn applied(outcome: Shown) -> Answer {
-        Answer::new(Moment::Applied, outcome)
-    }
-
-    pub(crate) fn answered(words: impl Into<String>) -> Answer {
-        Answer::new(Moment::Answered, Shown::Other(words.into()))
-    }
-
-    fn new(moment: Moment, outcome: Shown) -> Answer {
-        Answer {
-            moment,
-            outcome,
-            size: None,
-            effect: SqlEffect::default(),
-        }
-    }
-
-    /// For an answer in bytes that the proxy does not understand.
-    pub(crate) fn unread(node: &NodeId) -> Answer {
-        Answer::answered(format!("reached {node}"))
     }
 }
 

@@ -97,26 +97,7 @@ impl ReservedPort {
 
 /// Returns the process that holds `port`, such as `python3 (pid 812)`, if the system reveals it.
 pub fn owner(port: u16) -> Option<String> {
-    let inode = ["/proc/net/tcp", "/proc/net/tcp6"]
-        .iter()
-        .find_map(|table| socket_inode(table, port))?;
-    let socket = format!("socket:[{inode}]");
-    let processes = std::fs::read_dir("/proc").ok()?.flatten();
-    let is_pid = |name: &std::ffi::OsStr| name.to_string_lossy().parse::<u32>().is_ok();
-    for process in processes.filter(|process| is_pid(&process.file_name())) {
-        let Ok(files) = std::fs::read_dir(process.path().join("fd")) else {
-            continue;
-        };
-        let holds = |file: std::fs::DirEntry| {
-            std::fs::read_link(file.path()).is_ok_and(|link| link.as_os_str() == socket.as_str())
-        };
-        if files.flatten().any(holds) {
-            let name = std::fs::read_to_string(process.path().join("comm")).ok()?;
-            let pid = process.file_name();
-            return Some(format!("{} (pid {})", name.trim(), pid.to_string_lossy()));
-        }
-    }
-    None
+    crate::os::sockets::listener_of(port)
 }
 
 /// Adds to `error` which process holds `port`.
@@ -127,23 +108,6 @@ pub(crate) fn port_taken(port: u16, error: io::Error) -> io::Error {
         }
         _ => error,
     }
-}
-
-/// Finds the inode of the socket that holds `port`. In `table`, the second column is `address:port` in hexadecimal and
-/// the tenth is the inode.
-fn socket_inode(table: &str, port: u16) -> Option<String> {
-    let table = std::fs::read_to_string(table).ok()?;
-    let suffix = format!(":{port:04X}");
-    let line = table.lines().find(|line| {
-        let mut columns = line.split_whitespace();
-        let matches_port = columns.nth(1).is_some_and(|local| local.ends_with(&suffix));
-        // 0A means listening and 07 bound. Other states are connections, which do not hold the port.
-        matches_port
-            && columns
-                .nth(1)
-                .is_some_and(|state| ["0A", "07"].contains(&state))
-    })?;
-    line.split_whitespace().nth(9).map(str::to_owned)
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use crate::base::event::event_text::{Lang, say};
 use crate::base::types::NodeId;
-use crate::hosts::client::store::ProbeFailure;
+use crate::stores::ProbeFailure;
 
 pub(crate) const ELECTION_HINT: &str = "`cluster grade` says what the election lacks; a possible cause: the addresses in PEERS are opaque, so \
     read the ids from PEER_IDS (in the same order), or from the status of each peer";

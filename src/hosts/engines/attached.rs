@@ -7,7 +7,6 @@ use async_trait::async_trait;
 use crate::base::event::Event;
 use crate::base::rng::Rng;
 use crate::base::types::{Mode, NodeId};
-use crate::hosts::client::store::{StoreClient, StoreClients};
 use crate::hosts::cluster::boot::random_seed;
 use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::cluster::host::NodeHost;
@@ -19,6 +18,7 @@ use crate::model::faults::{DiskDamage, Fault};
 use crate::model::wire::control::{ClusterInfo, ModeInfo, NodeAddress};
 use crate::model::wire::lost::UncheckedWrites;
 use crate::model::wire::store::{Capabilities, LinkControl, StoreInfo, Timers};
+use crate::stores::{StoreClient, StoreClients};
 
 /// A recipe shortens the timers of its engine. Other people's clusters usually keep the defaults.
 const TIMERS: Timers = Timers {
@@ -84,7 +84,7 @@ fn store_info(recipe: &Recipe, client: &dyn StoreClient) -> StoreInfo {
 }
 
 /// Returns the states of nodes that someone else runs.
-pub(super) fn always_running(info: &ClusterInfo) -> Vec<DesiredState> {
+pub(crate) fn always_running(info: &ClusterInfo) -> Vec<DesiredState> {
     let running = |node: &NodeAddress| DesiredState {
         id: node.id.clone(),
         url: node.url.clone(),

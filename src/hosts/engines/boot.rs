@@ -7,10 +7,6 @@ use futures_util::future::{join_all, try_join_all};
 use tokio::sync::watch;
 
 use crate::base::types::NodeId;
-use crate::hosts::client::store::routes::{HttpNode, RoutesClient};
-use crate::hosts::client::store::{
-    Endpoint, StoreClient, StoreClients, etcd, postgres, program, redis,
-};
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::boot::random_seed;
 use crate::hosts::cluster::host::NodeHost;
@@ -19,14 +15,17 @@ use crate::hosts::engines::failure::NodeFailure;
 use crate::hosts::engines::host::ProcessHost;
 use crate::hosts::engines::layout::{Layout, ReservedFronts, loopback};
 use crate::hosts::engines::node::{Environment, NodeProcesses};
+use crate::hosts::engines::own_program::{ROUTES_HINT, SERVICE_HINT, START_HINT};
 use crate::hosts::engines::programs::guardian_for;
 use crate::hosts::engines::recipe::{CLIENT_PORT, Client};
 use crate::hosts::engines::startup::{self, POLL_INTERVAL, Step};
-use crate::hosts::engines::student::{ROUTES_HINT, SERVICE_HINT, START_HINT, has_changed};
 use crate::hosts::engines::template::{NodePorts, PortPair};
 use crate::hosts::engines::{EngineSpec, StartError};
-use crate::hosts::process::{self, OutputLog};
 use crate::hosts::proxy::Proxy;
+use crate::hosts::student::files::has_changed;
+use crate::os::process::{self, OutputLog};
+use crate::stores::routes::{HttpNode, RoutesClient};
+use crate::stores::{Endpoint, StoreClient, StoreClients, etcd, postgres, program, redis};
 
 /// Boots all nodes or none. Returns once they are ready, which may be before they have a leader. `notify` gets what the
 /// user should know of a boot that has succeeded.

@@ -15,7 +15,7 @@ use crate::hosts::engines::programs::{
     create_directory, create_file, guardian_for, temporary_directory,
 };
 use crate::hosts::engines::recipe::ProcessRecipe;
-use crate::hosts::process::{Guardian, describe_exit};
+use crate::os::process::{Guardian, describe_exit};
 
 /// The results of `prepare-once` by the name of the process. All clusters of one command share them.
 #[derive(Clone, Default)]

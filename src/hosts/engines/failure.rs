@@ -13,9 +13,10 @@ use rustix::io::Errno;
 use crate::base::event::event_text::{Lang, say};
 use crate::base::text::join;
 use crate::base::types::NodeId;
-use crate::hosts::client::store::ProbeFailure;
-use crate::hosts::engines::{BuildLines, EngineSpec};
-use crate::hosts::process::describe_exit_in;
+use crate::hosts::engines::EngineSpec;
+use crate::hosts::student::BuildLines;
+use crate::os::process::describe_exit_in;
+use crate::stores::ProbeFailure;
 
 #[derive(Debug)]
 pub(crate) struct NodeFailure {

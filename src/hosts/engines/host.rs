@@ -16,7 +16,6 @@ use crate::base::rng::Rng;
 use crate::base::sync::Mutex as SyncMutex;
 use crate::base::task;
 use crate::base::types::{NodeId, Term};
-use crate::hosts::client::store::StoreClients;
 use crate::hosts::cluster::boot::random_seed;
 use crate::hosts::cluster::clock::rfc3339;
 use crate::hosts::cluster::core::ClusterCore;
@@ -29,12 +28,14 @@ use crate::hosts::engines::failure::NodeFailure;
 use crate::hosts::engines::node::{Environment, NodeProcesses};
 use crate::hosts::engines::startup::POLL_INTERVAL;
 use crate::hosts::monitor::Monitor;
-use crate::hosts::process::STOP_GRACE;
 use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::model::faults::{DiskDamage, Fault, of_links};
 use crate::model::wire::control::{ClusterInfo, LostTotals, NodeAddress};
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
 use crate::model::wire::store::{NO_CLIENT, OutputLine, StoreInfo};
+use crate::model::wire::triggers::Protocol;
+use crate::os::process::STOP_GRACE;
+use crate::stores::StoreClients;
 
 /// Nodes may find a way around the proxy at any time, above all during a cut.
 const BYPASS_INTERVAL: Duration = Duration::from_secs(1);
@@ -477,8 +478,8 @@ impl NodeHost for ProcessHost {
         self.environment.program_warnings(self.monitor.get())
     }
 
-    fn reads_postgres(&self) -> bool {
-        self.environment.spec.recipe.reads_postgres()
+    fn protocol(&self) -> Protocol {
+        self.environment.spec.recipe.protocol()
     }
 
     fn store_clients(&self) -> Option<StoreClients> {

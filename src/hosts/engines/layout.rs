@@ -15,18 +15,18 @@ use crate::base::text::format_count;
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::boot::{random_seed, reserve_port};
 use crate::hosts::cluster::sockets::ReservedPort;
+use crate::hosts::engines::own_program::further_port;
 use crate::hosts::engines::programs::{check_reach, temporary_directory};
 use crate::hosts::engines::recipe::CLIENT_PORT;
-use crate::hosts::engines::student::further_port;
 use crate::hosts::engines::template::{NodePorts, PortPair};
 use crate::hosts::engines::{EngineSpec, StartError};
-use crate::hosts::process::{Guardian, User};
+use crate::os::process::{Guardian, User};
 
 /// Marks a data directory as made by this program for an engine.
 const MANIFEST: &str = "engine.json";
 /// Below the ports of outgoing connections, one of which could otherwise take the port of a dead process.
 const PORTS: Range<u16> = 20_000..32_000;
-pub(super) const MAX_NODES: usize = 25;
+pub(crate) const MAX_NODES: usize = 25;
 const OTHER_DIRECTORY: &str = "nothing was changed; choose another --data-dir";
 
 #[derive(Serialize, Deserialize)]
@@ -49,7 +49,7 @@ pub(super) struct Layout {
 /// The front ports of one node by their names.
 pub(super) type ReservedFronts = BTreeMap<String, ReservedPort>;
 
-pub(super) fn loopback(port: u16) -> SocketAddr {
+pub(crate) fn loopback(port: u16) -> SocketAddr {
     (Ipv4Addr::LOCALHOST, port).into()
 }
 
@@ -64,7 +64,7 @@ pub(super) fn is_unused(port: u16) -> bool {
 }
 
 /// Returns an unused port, and the UDP socket that keeps other clusters away from it.
-pub(super) fn claim_port() -> Result<(u16, ReservedPort, UdpSocket), StartError> {
+pub(crate) fn claim_port() -> Result<(u16, ReservedPort, UdpSocket), StartError> {
     let start = random_seed()? as usize % PORTS.len();
     for port in PORTS.cycle().skip(start).take(PORTS.len()) {
         if let Ok(claim) = UdpSocket::bind(loopback(port))
@@ -103,7 +103,7 @@ pub(crate) fn stored_engine(directory: &Path) -> Option<(String, usize)> {
 }
 
 /// Lets the next cluster in `directory` have any number of nodes.
-pub(super) fn forget_ports(directory: &Path) -> io::Result<()> {
+pub(crate) fn forget_ports(directory: &Path) -> io::Result<()> {
     let manifest = Manifest {
         nodes: Vec::new(),
         ..read_manifest(directory)?

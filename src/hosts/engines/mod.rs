@@ -3,30 +3,26 @@
 pub(crate) mod attached;
 mod boot;
 mod commands;
-pub(crate) mod compose;
 mod description;
 mod failure;
 mod host;
-mod layout;
+pub(super) mod layout;
 mod node;
+mod own_program;
 mod preview;
 mod programs;
 pub(crate) mod recipe;
-mod servers;
 mod spec;
 mod startup;
-mod student;
 mod template;
 
 pub(crate) use boot::boot;
 pub(crate) use failure::NodeFailure;
 pub(crate) use layout::stored_engine;
-pub(crate) use servers::{Environment, Names, OTHER_WAYS_OF_LIBPQ, Servers, mask_addresses};
-pub(crate) use spec::{BUILT_IN, EngineSpec};
-pub(crate) use student::{BuildLines, Entry, Files, Part, StudentNode, Text};
+pub(crate) use spec::EngineSpec;
 
+use crate::client::registry::RegistryError;
 use crate::hosts::cluster::BootError;
-use crate::hosts::registry::RegistryError;
 
 /// Why a cluster did not start. No process is left running.
 #[derive(Debug, thiserror::Error)]
@@ -49,7 +45,7 @@ pub(crate) enum StartError {
 }
 
 impl StartError {
-    fn invalid(message: String, hint: impl Into<String>) -> StartError {
+    pub(super) fn invalid(message: String, hint: impl Into<String>) -> StartError {
         let hint = hint.into();
         StartError::Invalid { message, hint }
     }

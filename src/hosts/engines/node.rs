@@ -19,12 +19,13 @@ use crate::hosts::cluster::warnings::Warning;
 use crate::hosts::engines::EngineSpec;
 use crate::hosts::engines::failure::{Cause, NodeFailure};
 use crate::hosts::engines::layout::{Layout, ReservedFronts, link_port, loopback};
+use crate::hosts::engines::own_program::is_further_port;
 use crate::hosts::engines::programs::{create_directory, create_file};
 use crate::hosts::engines::recipe::{CLIENT_PORT, ProcessRecipe, SETTINGS};
 use crate::hosts::engines::startup::{Boot, Progress, Step, listens};
-use crate::hosts::engines::student::is_further_port;
-use crate::hosts::process::{Guardian, OutputLog, Process, User, reaches_descendants};
-use crate::hosts::proxy::{Front, Postgres, Proxy, Senders};
+use crate::hosts::proxy::{Front, Proxy, Senders};
+use crate::os::process::{Guardian, OutputLog, Process, User, reaches_descendants};
+use crate::stores::postgres::protocol::Postgres;
 
 /// How much of the output of a process an error quotes: lines, and characters of each.
 const QUOTED: (usize, usize) = (5, 300);
@@ -70,10 +71,7 @@ impl Environment {
     ) -> std::io::Result<Front> {
         let to = self.spec.id(position);
         if self.spec.students.is_none() {
-            let postgres = match self.spec.recipe.reads_postgres() {
-                true => Postgres::Read,
-                false => Postgres::Unread,
-            };
+            let postgres = Postgres::of(self.spec.recipe.protocol());
             return self.proxy.front(Senders::All, &to, port, backend, postgres);
         }
         let from = (0..self.layout.nodes.len()).find(|from| name.ends_with(&link_port(*from)));

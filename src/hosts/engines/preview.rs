@@ -1,10 +1,10 @@
 //! Describes an engine before it runs, so that a command can refuse what is impossible without starting a process.
 
-use crate::hosts::client::store::{etcd, postgres, redis};
 use crate::hosts::engines::EngineSpec;
 use crate::hosts::engines::recipe::Client;
 use crate::hosts::proxy::Proxy;
 use crate::model::wire::store::{Capabilities, ClientCapabilities, LinkControl, StoreInfo};
+use crate::stores::{etcd, postgres, redis};
 
 impl EngineSpec {
     /// Returns what the recipe alone says: all but addresses and bypasses.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use crate::base::shell::quote_path;
 use crate::hosts::engines::recipe::ProcessRecipe;
 use crate::hosts::engines::{EngineSpec, StartError};
-use crate::hosts::process::{Guardian, User, find_program};
+use crate::os::process::{Guardian, User, find_program};
 
 /// Returns the directories that `pattern` matches, the highest version first. A `*` stands for one name.
 fn directories(pattern: &str) -> Vec<PathBuf> {

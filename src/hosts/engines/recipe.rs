@@ -8,6 +8,7 @@ use serde::{Deserialize, Deserializer};
 use crate::base::template;
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::{ClientCapabilities, Promise, Timers};
+use crate::model::wire::triggers::Protocol;
 
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
@@ -258,9 +259,14 @@ impl Recipe {
         self.processes.iter().flat_map(|process| &process.ports)
     }
 
-    /// Otherwise that protocol goes by turns, by which older sweeps have numbered their points.
-    pub(crate) fn reads_postgres(&self) -> bool {
-        matches!(self.client, Some(Client::Postgres {}))
+    /// PostgreSQL's protocol is read only if this names it. Otherwise it goes by turns, by which older sweeps have
+    /// numbered their points.
+    pub(crate) fn protocol(&self) -> Protocol {
+        match self.client {
+            Some(Client::Postgres {}) => Protocol::Postgres,
+            Some(Client::Redis {}) => Protocol::Redis,
+            _ => Protocol::Tcp,
+        }
     }
 
     /// Returns the URL of `port` at `address`.

@@ -11,15 +11,13 @@ use std::time::Duration;
 use crate::base::event::event_text::Lang;
 use crate::base::template;
 use crate::base::text::cut;
-use crate::hosts::client::contents::DatabaseKind;
-use crate::hosts::client::store::routes::Routes;
+use crate::hosts::engines::StartError;
 use crate::hosts::engines::commands::Prepared;
 use crate::hosts::engines::recipe::{Client, ProcessRecipe, Recipe, SETTINGS};
-use crate::hosts::engines::student::Students;
 use crate::hosts::engines::template::{NodePorts, PortPair, Variables};
-use crate::hosts::engines::{StartError, compose};
-
-pub(crate) const BUILT_IN: [&str; 5] = ["etcd", "redis", "valkey", "postgres", "patroni"];
+use crate::hosts::student::Students;
+use crate::stores::known::{self, BUILT_IN};
+use crate::stores::routes::Routes;
 
 /// The longest recipe, in bytes.
 const MAX_RECIPE: u64 = 1 << 20;
@@ -67,7 +65,7 @@ impl EngineSpec {
     /// Loads a built-in recipe or a file. A setting is `NAME=VALUE` or `NAME VALUE`.
     pub(crate) fn load(source: &str, settings: &[String]) -> Result<EngineSpec, StartError> {
         let invalid = |why| StartError::invalid(format!("{source}: {why}"), EXAMPLE_HINT);
-        let text = built_in(source).map_or_else(|| read(source), Ok)?;
+        let text = known::recipe(source).map_or_else(|| read(source), Ok)?;
         let mut directory = std::path::absolute(source).unwrap_or_default();
         directory.pop();
         let recipe = Recipe::parse(&text).map_err(invalid)?;
@@ -89,23 +87,18 @@ impl EngineSpec {
         Ok(spec)
     }
 
-    /// If this is the built-in recipe of PostgreSQL or Redis, reduces it to one server that only its users write to.
-    pub(crate) fn make_plain_database(&mut self) -> Option<DatabaseKind> {
-        built_in(&self.recipe.name).filter(|text| *text == self.text)?;
-        let kind = match &*self.recipe.name {
-            "postgres" => DatabaseKind::Postgres,
-            "redis" | "valkey" => DatabaseKind::Redis,
-            _ => return None,
-        };
-        if kind == DatabaseKind::Postgres {
-            self.set("autovacuum=off")
-                .expect("the recipe takes any setting");
+    /// If this is the built-in recipe of a database with contents, reduces it to one server that only its users write to.
+    pub(crate) fn make_plain_database(&mut self) -> Option<()> {
+        known::recipe(&self.recipe.name).filter(|text| *text == self.text)?;
+        let settings = known::plain_database(&self.recipe.name)?;
+        for setting in settings {
+            self.set(setting).expect("the recipe takes any setting");
         }
         // Without a client there are no probes.
         (self.recipe.client, self.recipe.nodes) = (None, Some(1));
         self.recipe.processes.truncate(1);
         self.recipe.show_ports.clear();
-        Some(kind)
+        Some(())
     }
 
     /// Lets later nodes begin with a copy of `directory`, in place of the result of `prepare-once`.
@@ -273,28 +266,9 @@ fn setting_variable(variable: &str, name: &str, value: &str) -> Result<String, S
     }
 }
 
-fn built_in(name: &str) -> Option<String> {
-    let redis = include_str!("recipes/redis.toml");
-    match name {
-        "etcd" => Some(include_str!("recipes/etcd.toml").to_owned()),
-        "postgres" => Some(include_str!("recipes/postgres.toml").to_owned()),
-        "patroni" => Some(include_str!("recipes/patroni.toml").to_owned()),
-        "redis" => Some(redis.to_owned()),
-        // Valkey differs only in its names.
-        "valkey" => Some(
-            redis
-                .replace("name = \"redis\"", "name = \"valkey\"")
-                .replace("redis-", "valkey-")
-                .replace("install redis", "install valkey")
-                .replace("Redis", "Valkey"),
-        ),
-        _ => None,
-    }
-}
-
 pub(super) fn read_routes(path: &Path) -> Result<Arc<Routes>, StartError> {
     let hint = "for a file to start from, type: cluster init routes";
-    let text = compose::read(path).map_err(|why| StartError::invalid(why, hint))?;
+    let text = crate::os::text_file::read(path).map_err(|why| StartError::invalid(why, hint))?;
     let name = path.display().to_string();
     let routes = Routes::parse(&name, &text);
     routes

@@ -6,9 +6,9 @@ use std::time::SystemTime;
 
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
-use crate::hosts::client::store::bytes::{compact, to_stored};
 use crate::model::recording::shorten;
 use crate::model::wire::outcome::Outcome;
+use crate::stores::bytes::{compact, to_stored};
 
 const MAX_BYTES: usize = 16 << 20;
 

@@ -16,8 +16,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::base::sync::Mutex;
 use crate::base::task;
 use crate::base::types::{NodeId, Role, Term};
-use crate::hosts::client::data::RequestError;
-use crate::hosts::client::store::{ProbeFailure, StoreClient, StoreClients};
+use crate::client::data::RequestError;
 use crate::hosts::cluster::core::ClusterCore;
 use crate::model::engine::{DesiredState, EngineError};
 use crate::model::recording::ProbedView;
@@ -27,6 +26,7 @@ use crate::model::wire::lost::{LostWrites, UncheckedWrites};
 use crate::model::wire::store::ClientCapabilities;
 use crate::model::wire::subject::Subject;
 use crate::model::wire::triggers::{OF_CANDIDATE, OF_LEADER};
+use crate::stores::{ProbeFailure, StoreClient, StoreClients};
 
 use ledger::Ledger;
 use losses::Findings;

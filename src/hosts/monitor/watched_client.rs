@@ -9,15 +9,15 @@ use http::{HeaderMap, Method, StatusCode};
 
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
-use crate::hosts::client::data::{RequestError, WriteOptions, WriteOutcome};
-use crate::hosts::client::store::digest::Digest;
-use crate::hosts::client::store::routes::RoutesClient;
-use crate::hosts::client::store::{Page, RawEntry, ReadResult, Scan, StoreClient, WriteResult};
+use crate::client::data::{RequestError, WriteOptions, WriteOutcome};
 use crate::hosts::monitor::Shared;
 use crate::model::recording::{EndedOperation, WriteCounters};
 use crate::model::wire::data::{Consistency, NodeStatus};
 use crate::model::wire::outcome::Outcome;
 use crate::model::wire::store::ClientCapabilities;
+use crate::stores::digest::Digest;
+use crate::stores::routes::RoutesClient;
+use crate::stores::{Page, RawEntry, ReadResult, Scan, StoreClient, WriteResult};
 
 pub(super) type Counters = BTreeMap<NodeId, WriteCounters>;
 

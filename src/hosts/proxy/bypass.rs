@@ -5,9 +5,9 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::socket_table::{self, ESTABLISHED, LISTENING, Socket};
 use super::{Groups, processes};
 use crate::base::types::NodeId;
+use crate::os::sockets::{self, ESTABLISHED, LISTENING, Socket};
 
 /// A scan is not atomic, and a new child shares our sockets until the end of `exec`. So a finding counts only if a
 /// second scan repeats it after this time.
@@ -34,7 +34,7 @@ pub(super) fn find(groups: &Groups) -> Vec<String> {
 }
 
 fn scan(groups: &Groups) -> io::Result<BTreeSet<String>> {
-    let (sockets, processes) = (socket_table::all()?, processes::list(groups)?);
+    let (sockets, processes) = (sockets::all()?, processes::list(groups)?);
     let (mut holders, mut findings) = (Holders::new(), BTreeSet::new());
     for process in &processes {
         let Some(node) = &process.node else { continue };

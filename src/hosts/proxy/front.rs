@@ -21,13 +21,14 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::link::Link;
-use super::requests::{self, Postgres};
+use super::requests;
 use super::sender::Sender;
 use super::{Proxy, http};
 use crate::base::sync::Mutex;
 use crate::base::types::NodeId;
 use crate::base::{own_connections, task};
 use crate::hosts::cluster::sockets::{ReservedPort, port_taken};
+use crate::stores::postgres::protocol::Postgres;
 
 /// Further connections wait in the backlog of the port.
 const MAX_CONNECTIONS: usize = 4096;

@@ -13,6 +13,7 @@ use crate::base::types::NodeId;
 use crate::hosts::cluster::net::Network;
 use crate::hosts::cluster::requests::RequestWatch;
 use crate::hosts::cluster::sockets::ReservedPort;
+use crate::model::wire::triggers::Protocol;
 
 pub(crate) struct Gate {
     net: Network,
@@ -20,17 +21,13 @@ pub(crate) struct Gate {
 }
 
 impl Gate {
-    /// Takes each server with whether it is PostgreSQL. The first one is `node-1` in the requests.
-    pub(crate) async fn open(servers: &[(SocketAddr, bool)]) -> io::Result<Gate> {
+    /// Takes each server with its protocol. The first one is `node-1` in the requests.
+    pub(crate) async fn open(servers: &[(SocketAddr, Protocol)]) -> io::Result<Gate> {
         let net = Network::default();
         let (proxy, mut fronts) = (Proxy::new(net.clone()), Vec::new());
-        for (&(server, is_postgres), number) in servers.iter().zip(1..) {
+        for (&(server, protocol), number) in servers.iter().zip(1..) {
             let port = ReservedPort::new((Ipv4Addr::LOCALHOST, 0).into())?;
-            let postgres = if is_postgres {
-                Postgres::Read
-            } else {
-                Postgres::Unread
-            };
+            let postgres = Postgres::of(protocol);
             let front = proxy.front(
                 Senders::Clients,
                 &NodeId::nth(number),

@@ -23,6 +23,7 @@ use super::sender::Sender;
 use crate::base::own_connections;
 use crate::base::sync::Mutex;
 use crate::base::types::NodeId;
+use crate::os::sockets::{self, ENDED, LISTENING, Socket};
 
 /// A few connections lose their sender because it was killed or gave up.
 const MAX_UNKNOWN_SENDERS: usize = 20;
@@ -175,24 +176,27 @@ async fn connections(ports: Vec<u16>) -> Vec<Connection> {
     if ports.is_empty() {
         return Vec::new();
     }
-    let parse = move |row: &str| {
-        let mut columns = row.split_whitespace().skip(1);
-        let mut end = || {
-            let (ip, port) = columns.next()?.split_once(':')?;
-            Some((ip, u16::from_str_radix(port, 16).ok()?))
-        };
-        let ((ip, a), (other_ip, b)) = (end()?, end()?);
+    let connection = move |Socket {
+                               local,
+                               remote,
+                               state,
+                               ..
+                           }| {
+        let (a, b) = (local.port(), remote.port());
         let (private, other) = if ports.contains(&a) { (a, b) } else { (b, a) };
-        (ip == other_ip && ports.contains(&private)).then_some(Connection {
+        let is_local = local.ip() == remote.ip() && state != LISTENING;
+        (is_local && ports.contains(&private)).then_some(Connection {
             private,
             other,
-            has_ended: ["05", "06"].contains(&columns.next()?),
+            has_ended: ENDED.contains(&state),
         })
     };
-    let list = move || {
-        let tables = ["/proc/net/tcp", "/proc/net/tcp6"].map(std::fs::read_to_string);
-        let rows = tables.iter().flatten().flat_map(|table| table.lines());
-        rows.filter_map(parse).collect()
+    let list = || {
+        sockets::in_any_state()
+            .into_iter()
+            .flatten()
+            .filter_map(connection)
+            .collect()
     };
     tokio::task::spawn_blocking(list).await.unwrap_or_default()
 }

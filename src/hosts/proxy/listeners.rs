@@ -5,9 +5,9 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::socket_table::{self, Socket};
 use super::{Groups, Proxy, processes};
 use crate::base::types::NodeId;
+use crate::os::sockets::{self, Socket};
 
 /// A scan misses a socket that passes to a new child meanwhile, so a finding counts only if later scans repeat it.
 const CONFIRMATIONS: usize = 3;
@@ -56,7 +56,7 @@ fn is_foreign(groups: &Groups, node: &NodeId, address: SocketAddr) -> io::Result
 
 /// Returns the inodes of the sockets that get the connections to `address`. The kernel prefers the most specific ones.
 fn receivers(address: SocketAddr) -> io::Result<BTreeSet<u64>> {
-    let mut sockets = socket_table::listening()?;
+    let mut sockets = sockets::listening()?;
     sockets.retain(|Socket { local, .. }| {
         *local == address || (local.port() == address.port() && local.ip().is_unspecified())
     });
@@ -78,7 +78,7 @@ fn find(groups: &Groups, node: &NodeId) -> io::Result<Vec<SocketAddr>> {
         .iter()
         .flat_map(|process| processes::sockets(process.pid))
         .collect();
-    let mut sockets = socket_table::listening()?;
+    let mut sockets = sockets::listening()?;
     sockets.retain(|socket| held.contains(&socket.inode));
     Ok(sockets.iter().map(|socket| socket.local).collect())
 }

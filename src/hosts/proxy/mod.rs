@@ -14,7 +14,6 @@ mod listeners;
 mod processes;
 mod requests;
 mod sender;
-mod socket_table;
 #[cfg(all(test, target_os = "linux"))]
 mod tests;
 
@@ -33,10 +32,11 @@ use crate::hosts::cluster::sockets::ReservedPort;
 use crate::model::recording::Recorder;
 use crate::model::recording::http_messages::PeerTraffic;
 
+use crate::os::sockets;
+use crate::stores::postgres::protocol::Postgres;
 pub(crate) use front::Front;
 pub(crate) use front::Senders;
 pub(crate) use gate::Gate;
-pub(crate) use requests::Postgres;
 use sender::Sender;
 
 /// The ids of the programs and the supervisors of each node. A node consists of these and their descendants.
@@ -79,7 +79,7 @@ impl Proxy {
 
     /// Whether this system reveals who opened a connection. Otherwise every sender counts as a client.
     pub(crate) fn identifies_senders() -> bool {
-        cfg!(target_os = "linux") && Path::new(socket_table::IPV4_TABLE).exists()
+        cfg!(target_os = "linux") && Path::new(sockets::IPV4_TABLE).exists()
     }
 
     /// Puts `port` in front of `backend`, a private port of `node`. The front refuses connections until it is opened.

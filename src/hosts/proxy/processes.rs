@@ -1,12 +1,12 @@
 //! Reads from `/proc` which processes belong to which node, and which sockets they hold.
 
-use std::path::{Path, PathBuf};
-use std::{fs, io};
+use std::io;
 
 use super::Groups;
 use crate::base::types::NodeId;
-use crate::hosts::process::as_owner_of;
-use crate::hosts::process::table::{self, Entry};
+use crate::os::process::table::{self, Entry};
+pub(super) use crate::os::sockets::held_by as sockets;
+use crate::os::sockets::read_link;
 
 pub(super) struct Process {
     pub(super) pid: u32,
@@ -30,29 +30,6 @@ pub(super) fn list(groups: &Groups) -> io::Result<Vec<Process>> {
     }
     add(rest, None);
     Ok(processes)
-}
-
-/// Returns the inodes of a process's sockets. High descriptors come first, because they tend to be the new ones.
-pub(super) fn sockets(pid: u32) -> impl Iterator<Item = u64> {
-    let directory = fs::read_dir(format!("/proc/{pid}/fd"));
-    // Root without `CAP_DAC_READ_SEARCH` may not even list them.
-    let directory =
-        directory.or_else(|_| as_owner_of(pid, || fs::read_dir(format!("/proc/{pid}/fd"))));
-    let descriptors: Vec<_> = directory.into_iter().flatten().flatten().collect();
-    descriptors.into_iter().rev().filter_map(move |descriptor| {
-        let target = read_link(pid, &descriptor.path()).ok()?;
-        let inode = target.to_str()?.strip_prefix("socket:[")?;
-        inode.strip_suffix(']')?.parse().ok()
-    })
-}
-
-fn read_link(pid: u32, descriptor: &Path) -> io::Result<PathBuf> {
-    match fs::read_link(descriptor) {
-        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-            as_owner_of(pid, || fs::read_link(descriptor))
-        }
-        target => target,
-    }
 }
 
 impl Process {

@@ -4,8 +4,9 @@ use std::cmp::Reverse;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::{Groups, Proxy, processes, socket_table};
+use super::{Groups, Proxy, processes};
 use crate::base::types::NodeId;
+use crate::os::sockets;
 
 /// How long an exiting process may take to close a socket that `/proc` no longer shows.
 const CLOSE_TIME: Duration = Duration::from_millis(50);
@@ -24,7 +25,7 @@ impl Proxy {
             return Sender::Client;
         }
         let search = |among: fn(&Groups, u64) -> Option<Sender>| {
-            self.inspect(move |groups| match socket_table::inode(source, front) {
+            self.inspect(move |groups| match sockets::inode(source, front) {
                 Some(inode) => among(groups, inode),
                 None => Some(Sender::Unknown),
             })

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use crate::hosts::client::store::sites::capabilities;
 use crate::hosts::sites::node_id;
 use crate::model::wire::store::{Capabilities, LinkControl, Promise, StoreInfo, Timers};
 use crate::replica::multi_leader::{Conflicts, Topology};
+use crate::stores::sites::capabilities;
 
 /// `failover` is the time after which a silent node counts as dead.
 pub(crate) fn store_info(topology: Topology, failover: Duration) -> StoreInfo {

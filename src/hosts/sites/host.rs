@@ -15,8 +15,6 @@ use crate::base::rng::Rng;
 use crate::base::server::Connections;
 use crate::base::sync::Mutex as SyncMutex;
 use crate::base::types::{Mode, NodeId};
-use crate::hosts::client::store::StoreClients;
-use crate::hosts::client::store::sites::{capabilities, connect};
 use crate::hosts::cluster::boot::{random_seed, reserve_node_port};
 use crate::hosts::cluster::clock::{Clock, rfc3339};
 use crate::hosts::cluster::core::ClusterCore;
@@ -38,6 +36,8 @@ use crate::replica::disk::DiskError;
 use crate::replica::disk::disk_faults::DiskFaults;
 use crate::replica::disk::io::Io;
 use crate::replica::multi_leader::{Conflicts, Registers, Replica, ReplicaConfig, Topology};
+use crate::stores::StoreClients;
+use crate::stores::sites::{capabilities, connect};
 
 const PAGE_BYTES: usize = 256 << 10;
 

@@ -16,7 +16,6 @@ use crate::base::event::Event;
 use crate::base::server::Connections;
 use crate::base::sync::Mutex;
 use crate::base::types::{NodeId, Role};
-use crate::hosts::client::store::sites::capabilities;
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::clock::Clock;
 use crate::hosts::cluster::core::ClusterCore;
@@ -31,6 +30,7 @@ use crate::replica::disk::DiskError;
 use crate::replica::disk::disk_faults::DiskFaults;
 use crate::replica::disk::io::failed;
 use crate::replica::multi_leader::{Registers, Replica, Save, Stamp, Topology};
+use crate::stores::sites::capabilities;
 
 /// The shortest time between two rounds of messages. Under load, the writes of this time share a page.
 const PACE: Duration = Duration::from_millis(5);

@@ -5,6 +5,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::types::NodeId;
+use crate::model::wire::triggers::Moment;
+
 /// What a request can do, from the most harmless to repeat to the least.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Access {
@@ -70,5 +73,50 @@ impl From<String> for Shown {
         .into_iter();
         let found = fixed.find(|it| String::from(it.clone()) == words);
         found.unwrap_or(Shown::Other(words))
+    }
+}
+
+/// What an answer shows about its request.
+pub(crate) struct Answer {
+    /// `Applied` or `Answered`.
+    pub(crate) moment: Moment,
+    pub(crate) outcome: Shown,
+    /// How many bytes the client sent, if the request is a turn.
+    pub(crate) size: Option<usize>,
+    pub(crate) effect: SqlEffect,
+}
+
+/// What PostgreSQL's answer shows besides the outcome.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct SqlEffect {
+    /// Tells the transactions of one connection apart.
+    pub(crate) transaction: Option<u64>,
+    /// Whether the request changed rows, for good or not.
+    pub(crate) on_rows: Effect,
+    /// A rollback to a savepoint undoes so many of the earlier requests of its connection.
+    pub(crate) undone: u64,
+}
+
+impl Answer {
+    pub(crate) fn applied(outcome: Shown) -> Answer {
+        Answer::new(Moment::Applied, outcome)
+    }
+
+    pub(crate) fn answered(words: impl Into<String>) -> Answer {
+        Answer::new(Moment::Answered, Shown::Other(words.into()))
+    }
+
+    pub(crate) fn new(moment: Moment, outcome: Shown) -> Answer {
+        Answer {
+            moment,
+            outcome,
+            size: None,
+            effect: SqlEffect::default(),
+        }
+    }
+
+    /// For an answer in bytes that the proxy does not understand.
+    pub(crate) fn unread(node: &NodeId) -> Answer {
+        Answer::answered(format!("reached {node}"))
     }
 }

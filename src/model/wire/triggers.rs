@@ -266,6 +266,13 @@ pub(crate) enum Protocol {
     Tcp,
 }
 
+impl Protocol {
+    /// Its clients have no timeout for an answer, and run as whole test suites.
+    pub(crate) fn is_sql(self) -> bool {
+        self == Protocol::Postgres
+    }
+}
+
 /// The first bytes of a client on a connection, or what it sends after the node has spoken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

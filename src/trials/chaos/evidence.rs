@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::hosts::client::control::{ControlClient, ControlError};
+use crate::client::control::{ControlClient, ControlError};
 use crate::model::wire::messages::Traffic;
 use crate::model::wire::store::{NOT_OBSERVED, StoreInfo};
 use crate::trials::chaos::not_checked::{Check, NotChecked};

@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::base::task;
 use crate::base::value::Key;
-use crate::hosts::client::control::ControlClient;
+use crate::client::control::ControlClient;
 use crate::model::plan::history_check::FINAL_READER;
 use crate::model::plan::{Expect, Micros, Plan, PlanStep, TimedStep};
 use crate::model::wire::store::StoreInfo;

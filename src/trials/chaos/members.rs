@@ -2,7 +2,7 @@
 //! three nodes tolerates no failure.
 
 use crate::base::types::NodeId;
-use crate::hosts::client::control::ControlClient;
+use crate::client::control::ControlClient;
 use crate::model::plan::AdminOperation;
 use crate::trials::harness::observer::describe_error;
 use crate::trials::harness::recorded_run::{RecordedAction, RecordedRun};

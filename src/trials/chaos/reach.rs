@@ -1,7 +1,7 @@
 //! Finds out after a run whether its faults can have reached the traffic between the nodes.
 
 use crate::base::event::event_text::{Lang, say};
-use crate::hosts::client::control::{ControlClient, ControlError};
+use crate::client::control::{ControlClient, ControlError};
 use crate::model::faults::Fault;
 use crate::model::wire::store::StoreInfo;
 use crate::trials::harness::recorded_run::{RecordedAction, RecordedFault, RecordedRun};

@@ -13,11 +13,11 @@ use futures_util::future::OptionFuture;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::Lang;
-use crate::hosts::process::describe_exit;
 use crate::model::plan::{FaultKind, Plan};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
+use crate::os::process::describe_exit;
 use crate::trials::chaos::duplicates::{self, Duplicates};
 use crate::trials::chaos::evidence::CommandEvidence;
 use crate::trials::chaos::live::LiveRun;

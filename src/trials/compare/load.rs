@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use crate::base::task;
 use crate::base::value::{Key, Value};
-use crate::hosts::client::cluster_status::leader_row;
-use crate::hosts::client::control::ControlClient;
-use crate::hosts::client::data::{DataClient, WriteOutcome};
+use crate::client::cluster_status::leader_row;
+use crate::client::control::ControlClient;
+use crate::client::data::{DataClient, WriteOutcome};
 use crate::model::plan::Micros;
 use crate::model::wire::data::Consistency;
 use crate::trials::compare::findings::Speed;

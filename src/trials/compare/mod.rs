@@ -25,7 +25,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 
 use crate::base::types::{Config, Mode, RaftOptions};
-use crate::hosts::client::control::ControlClient;
+use crate::client::control::ControlClient;
 use crate::model::plan::Expect;
 use crate::trials::compare::findings::Findings;
 use crate::trials::compare::load::Load;

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
-use crate::hosts::client::control::ControlClient;
+use crate::client::control::ControlClient;
 use crate::model::faults::target::targets;
 use crate::model::faults::{Fault, LinkFault};
 use crate::model::wire::siblings::split;

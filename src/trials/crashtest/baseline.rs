@@ -11,10 +11,10 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::comparison::{Comparison, State};
-use super::execution::{Failure, Site};
-use super::point::Plan;
-use super::servers::{ServerPool, Servers};
-use super::trace::Trace;
+use super::execution::{CommandRunner, Failure};
+use super::point::PointList;
+use super::servers::{ServerPool, ServerSet};
+use super::trace::{Trace, traced_run};
 use crate::base::text::format_duration;
 use crate::trials::points::run::{RunError, indented};
 use crate::trials::points::schedule::{MIN_LIMIT, Progress};
@@ -25,7 +25,7 @@ const IDLE_HINT: &str = "if it is a worker that never exits, add --stop-when-idl
 
 pub(crate) struct Baseline<'a> {
     pub(crate) trace: Trace,
-    pub(crate) plan: Plan,
+    pub(crate) plan: PointList,
     pub(crate) comparison: RefCell<Comparison<'a>>,
     /// The time limit of each run.
     pub(crate) limit: Duration,
@@ -82,175 +82,180 @@ pub(super) fn no_change() -> RunError {
     )
 }
 
-impl<'b> Site<'_, 'b> {
-    async fn read_clean(self) -> Result<State, RunError> {
-        self.pool.read(self.servers).await?
-    }
-
-    async fn clean_run(self) -> Result<(Trace, State), RunError> {
-        let (trace, failure) = self.trace().await?;
-        failure.map_or(Ok(()), |it| Err(failed_without_faults(&it, self.pool)))?;
-        Ok((trace, self.read_clean().await?))
-    }
-
-    async fn first_run(self, progress: &dyn Progress) -> Result<Trace, RunError> {
-        let hinting = async {
-            sleep(LONG_RUN).await;
-            if self.pool.setup.idle.is_none() {
-                progress.tell(&format!(
-                    "the command has run for {}; {IDLE_HINT}",
-                    format_duration(LONG_RUN)
-                ));
-            }
-            std::future::pending().await
-        };
-        let (trace, failure) =
-            tokio::select! { traced = self.trace() => traced?, never = hinting => never };
-        failure.map_or(Ok(()), |it| Err(failed_without_faults(&it, self.pool)))?;
-        check_requests(&trace, self.pool)?;
-        let state = self.read_clean().await?;
-        self.comparison.borrow_mut().accept(state);
-        let sees_a_change = self.comparison.borrow().sees_a_change();
-        sees_a_change.then_some(trace).ok_or_else(no_change)
-    }
-
-    /// After a fault, the command can run up to three times. Each of those states is right.
-    async fn further_runs(self) -> Result<Option<Failure>, RunError> {
-        for pause in [None, self.pool.setup.settle] {
-            sleep(pause.unwrap_or_default()).await;
-            if let Some(failure) = self.run().await? {
-                return Ok(Some(failure));
-            }
-            let state = self.read_clean().await?;
-            if !self.comparison.borrow_mut().accept(state) && self.pool.setup.settle.is_none() {
-                break;
-            }
-        }
-        Ok(None)
-    }
+async fn read_clean(runner: CommandRunner<'_, '_>) -> Result<State, RunError> {
+    runner.pool.read(runner.servers).await?
 }
 
-impl<'b> ServerPool<'b> {
-    /// Runs the command from the start without faults, and returns the state that it leaves. The servers start
-    /// while `limit` is not yet known.
-    async fn clean_run(
-        &self,
-        comparison: &RefCell<Comparison<'b>>,
-        limit: impl Future<Output = Result<Duration, RunError>>,
-        has_gaps: bool,
-    ) -> Result<(Trace, State), RunError> {
-        self.with(async |servers: &Servers| {
-            for database in servers.each_database().filter(|_| has_gaps) {
-                database.advance_sequences().await?;
-            }
-            Site {
-                pool: self,
-                servers,
-                comparison,
-                limit: limit.await?,
-            }
-            .clean_run()
-            .await
-        })
-        .await
-    }
+async fn clean_run(runner: CommandRunner<'_, '_>) -> Result<(Trace, State), RunError> {
+    let (trace, failure) = traced_run(runner).await?;
+    failure.map_or(Ok(()), |it| Err(failed_without_faults(&it, runner.pool)))?;
+    Ok((trace, read_clean(runner).await?))
+}
 
-    /// Runs the command without faults once more, so that the comparison learns what differs by chance.
-    pub(super) async fn learn_more(&self, baseline: &Baseline<'b>) -> Result<(), RunError> {
-        let (comparison, limit) = (&baseline.comparison, baseline.limit);
-        self.with(async |servers: &Servers| {
-            let site = Site {
-                pool: self,
-                servers,
-                comparison,
-                limit,
-            };
-            let (_, state) = site.clean_run().await?;
-            comparison.borrow_mut().learn(&state);
-            let is_idempotent = comparison.borrow().is_idempotent();
-            if !is_idempotent && site.run().await?.is_none() {
-                let state = site.read_clean().await?;
-                comparison.borrow_mut().learn_from_second_run(&state);
-            }
-            Ok(())
-        })
-        .await
-    }
-
-    pub(crate) async fn baseline(
-        &mut self,
-        progress: &dyn Progress,
-    ) -> Result<Baseline<'b>, RunError> {
-        let (setup, began) = (self.setup, SystemTime::now());
-        let interrupted = self.interrupted.clone();
-        interrupted
-            .run_until_cancelled(self.prepare())
-            .await
-            .transpose()?;
-        let pool = &*self;
-        // Before the first run, the tables that `--state` reads may not exist yet.
-        let start = pool
-            .with(async |servers: &Servers| pool.read(servers).await)
-            .await?;
-        let start = start.unwrap_or_else(|_| State::new(Vec::new()));
-        let comparison = RefCell::new(Comparison::new(
-            &setup.filter,
-            began,
-            start,
-            pool.restores(),
-        ));
-        let (sender, receiver) = oneshot::channel();
-        let in_a_row = pool.with(async |servers: &Servers| {
-            let limit = setup.timeout.unwrap_or(setup.budget.first_limit());
-            let site = Site {
-                pool,
-                servers,
-                comparison: &comparison,
-                limit,
-            };
-            let trace = site.first_run(progress).await?;
-            let limit = setup
-                .timeout
-                .unwrap_or(Duration::from_secs((MIN_LIMIT + 10 * trace.took).as_secs()));
-            let _ = sender.send(limit);
-            Ok((trace, limit, Site { limit, ..site }.further_runs().await?))
-        });
-        let from_the_start = async {
-            // If the first run fails, its own error is the one that counts.
-            let limit = async { receiver.await.map_err(|_| no_change()) };
-            pool.clean_run(&comparison, limit, true).await.ok()
-        };
-        let (first, with_gaps) = if setup.jobs > 1 {
-            tokio::join!(in_a_row, from_the_start)
-        } else {
-            (in_a_row.await, from_the_start.await)
-        };
-        let (trace, limit, second_failure) = first?;
-        // A command that relies on its ids fails with the gaps, or does less. What it leaves then is no noise.
-        let with_gaps = with_gaps.filter(|(other, _)| trace.writes().is_subset(&other.writes()));
-        let fits = |(_, state): &(Trace, State)| comparison.borrow().has_same_counts(state);
-        let learn = |(other, state): (Trace, State)| {
-            comparison.borrow_mut().learn(&state);
-            other
-        };
-        let other = match with_gaps {
-            Some(run) if fits(&run) => learn(run),
-            with_gaps => {
-                let other = learn(pool.clean_run(&comparison, ready(Ok(limit)), false).await?);
-                // The table whose number of rows differed may now be left out.
-                with_gaps.filter(fits).map_or(other, learn)
-            }
-        };
-        if !comparison.borrow().sees_a_change() {
-            return Err(no_change());
+async fn first_run(
+    runner: CommandRunner<'_, '_>,
+    progress: &dyn Progress,
+) -> Result<Trace, RunError> {
+    let hinting = async {
+        sleep(LONG_RUN).await;
+        if runner.pool.setup.idle.is_none() {
+            progress.tell(&format!(
+                "the command has run for {}; {IDLE_HINT}",
+                format_duration(LONG_RUN)
+            ));
         }
-        let plan = Plan::new(setup, &trace, &other)?;
-        Ok(Baseline {
-            trace,
-            plan,
+        std::future::pending().await
+    };
+    let (trace, failure) =
+        tokio::select! { traced = traced_run(runner) => traced?, never = hinting => never };
+    failure.map_or(Ok(()), |it| Err(failed_without_faults(&it, runner.pool)))?;
+    check_requests(&trace, runner.pool)?;
+    let state = read_clean(runner).await?;
+    runner.comparison.borrow_mut().accept(state);
+    let sees_a_change = runner.comparison.borrow().sees_a_change();
+    sees_a_change.then_some(trace).ok_or_else(no_change)
+}
+
+/// After a fault, the command can run up to three times. Each of those states is right.
+async fn further_runs(runner: CommandRunner<'_, '_>) -> Result<Option<Failure>, RunError> {
+    for pause in [None, runner.pool.setup.settle] {
+        sleep(pause.unwrap_or_default()).await;
+        if let Some(failure) = runner.run().await? {
+            return Ok(Some(failure));
+        }
+        let state = read_clean(runner).await?;
+        if !runner.comparison.borrow_mut().accept(state) && runner.pool.setup.settle.is_none() {
+            break;
+        }
+    }
+    Ok(None)
+}
+
+/// Runs the command from the start without faults, and returns the state that it leaves. The servers start
+/// while `limit` is not yet known.
+async fn clean_start<'b>(
+    pool: &ServerPool<'b>,
+    comparison: &RefCell<Comparison<'b>>,
+    limit: impl Future<Output = Result<Duration, RunError>>,
+    has_gaps: bool,
+) -> Result<(Trace, State), RunError> {
+    pool.with(async |servers: &ServerSet| {
+        for database in servers.each_database().filter(|_| has_gaps) {
+            database.advance_sequences().await?;
+        }
+        clean_run(CommandRunner {
+            pool,
+            servers,
+            comparison,
+            limit: limit.await?,
+        })
+        .await
+    })
+    .await
+}
+
+/// Runs the command without faults once more, so that the comparison learns what differs by chance.
+pub(super) async fn learn_more<'b>(
+    pool: &ServerPool<'b>,
+    baseline: &Baseline<'b>,
+) -> Result<(), RunError> {
+    let (comparison, limit) = (&baseline.comparison, baseline.limit);
+    pool.with(async |servers: &ServerSet| {
+        let runner = CommandRunner {
+            pool,
+            servers,
             comparison,
             limit,
-            second_failure,
-        })
+        };
+        let (_, state) = clean_run(runner).await?;
+        comparison.borrow_mut().learn(&state);
+        let is_idempotent = comparison.borrow().is_idempotent();
+        if !is_idempotent && runner.run().await?.is_none() {
+            let state = read_clean(runner).await?;
+            comparison.borrow_mut().learn_from_second_run(&state);
+        }
+        Ok(())
+    })
+    .await
+}
+
+pub(crate) async fn baseline<'b>(
+    pool: &mut ServerPool<'b>,
+    progress: &dyn Progress,
+) -> Result<Baseline<'b>, RunError> {
+    let (setup, began) = (pool.setup, SystemTime::now());
+    let interrupted = pool.interrupted.clone();
+    interrupted
+        .run_until_cancelled(pool.prepare())
+        .await
+        .transpose()?;
+    let pool = &*pool;
+    // Before the first run, the tables that `--state` reads may not exist yet.
+    let start = pool
+        .with(async |servers: &ServerSet| pool.read(servers).await)
+        .await?;
+    let start = start.unwrap_or_else(|_| State::new(Vec::new()));
+    let comparison = RefCell::new(Comparison::new(
+        &setup.filter,
+        began,
+        start,
+        pool.restores(),
+    ));
+    let (sender, receiver) = oneshot::channel();
+    let in_a_row = pool.with(async |servers: &ServerSet| {
+        let limit = setup.timeout.unwrap_or(setup.budget.first_limit());
+        let runner = CommandRunner {
+            pool,
+            servers,
+            comparison: &comparison,
+            limit,
+        };
+        let trace = first_run(runner, progress).await?;
+        let limit = setup
+            .timeout
+            .unwrap_or(Duration::from_secs((MIN_LIMIT + 10 * trace.took).as_secs()));
+        let _ = sender.send(limit);
+        Ok((
+            trace,
+            limit,
+            further_runs(CommandRunner { limit, ..runner }).await?,
+        ))
+    });
+    let from_the_start = async {
+        // If the first run fails, its own error is the one that counts.
+        let limit = async { receiver.await.map_err(|_| no_change()) };
+        clean_start(pool, &comparison, limit, true).await.ok()
+    };
+    let (first, with_gaps) = if setup.jobs > 1 {
+        tokio::join!(in_a_row, from_the_start)
+    } else {
+        (in_a_row.await, from_the_start.await)
+    };
+    let (trace, limit, second_failure) = first?;
+    // A command that relies on its ids fails with the gaps, or does less. What it leaves then is no noise.
+    let with_gaps = with_gaps.filter(|(other, _)| trace.writes().is_subset(&other.writes()));
+    let fits = |(_, state): &(Trace, State)| comparison.borrow().has_same_counts(state);
+    let learn = |(other, state): (Trace, State)| {
+        comparison.borrow_mut().learn(&state);
+        other
+    };
+    let other = match with_gaps {
+        Some(run) if fits(&run) => learn(run),
+        with_gaps => {
+            let other = learn(clean_start(pool, &comparison, ready(Ok(limit)), false).await?);
+            // The table whose number of rows differed may now be left out.
+            with_gaps.filter(fits).map_or(other, learn)
+        }
+    };
+    if !comparison.borrow().sees_a_change() {
+        return Err(no_change());
     }
+    let plan = PointList::new(setup, &trace, &other)?;
+    Ok(Baseline {
+        trace,
+        plan,
+        comparison,
+        limit,
+        second_failure,
+    })
 }

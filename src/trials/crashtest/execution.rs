@@ -10,7 +10,7 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::{Instant, sleep};
 
 use super::comparison::Comparison;
-use super::servers::{ServerPool, Servers};
+use super::servers::{ServerPool, ServerSet};
 use crate::hosts::cluster::requests::Passage;
 use crate::hosts::proxy::Gate;
 use crate::trials::points::command::Running;
@@ -45,15 +45,15 @@ impl Failure {
 
 /// The servers of a run, and what it needs to start copies on them.
 #[derive(Clone, Copy)]
-pub(super) struct Site<'a, 'b> {
+pub(super) struct CommandRunner<'a, 'b> {
     pub(super) pool: &'a ServerPool<'b>,
-    pub(super) servers: &'a Servers,
+    pub(super) servers: &'a ServerSet,
     pub(super) comparison: &'a RefCell<Comparison<'b>>,
     pub(super) limit: Duration,
 }
 
 pub(super) struct Execution<'a, 'b> {
-    site: Site<'a, 'b>,
+    runner: CommandRunner<'a, 'b>,
     pub(super) gate: Gate,
     running: Running,
     pub(super) began: Instant,
@@ -61,7 +61,7 @@ pub(super) struct Execution<'a, 'b> {
     pub(super) stopped_after: Cell<Option<Duration>>,
 }
 
-impl<'a, 'b> Site<'a, 'b> {
+impl<'a, 'b> CommandRunner<'a, 'b> {
     /// Each request of the new copy waits in the [`Passages`], until those are dropped.
     pub(super) async fn start(self) -> Result<(Execution<'a, 'b>, Passages), RunError> {
         let setup = self.pool.setup;
@@ -69,7 +69,7 @@ impl<'a, 'b> Site<'a, 'b> {
             self.servers
                 .nodes
                 .iter()
-                .map(|it| (it.address, setup.subjects[it.subject].is_postgres)),
+                .map(|it| (it.address, setup.subjects[it.subject].protocol)),
         );
         let gate = Gate::open(&nodes)
             .await
@@ -79,7 +79,7 @@ impl<'a, 'b> Site<'a, 'b> {
         let running = Running::start(&self.pool.guardian, command, "the command")?;
         Ok((
             Execution {
-                site: self,
+                runner: self,
                 gate,
                 running,
                 began: Instant::now(),
@@ -102,7 +102,7 @@ impl Execution<'_, '_> {
     /// Waits for the end of the command. Its clocks start with each call, so they stand still during a hold.
     pub(super) async fn end(&self) -> Result<Option<Failure>, RunError> {
         let ending = tokio::select! {
-            ending = self.running.ending(self.site.limit) => Some(ending?),
+            ending = self.running.ending(self.runner.limit) => Some(ending?),
             () = self.idle() => None,
         };
         if ending.is_none() {
@@ -113,7 +113,7 @@ impl Execution<'_, '_> {
         let Some(ending) = ending.filter(|it| !it.is_success()) else {
             return Ok(None);
         };
-        let setup = self.site.pool.setup;
+        let setup = self.runner.pool.setup;
         let error = self
             .running
             .error(&|line| setup.mask(line), setup.point.is_some())
@@ -138,18 +138,18 @@ impl Execution<'_, '_> {
     }
 
     async fn idle(&self) {
-        let Some(time) = self.site.pool.setup.idle else {
+        let Some(time) = self.runner.pool.setup.idle else {
             return pending().await;
         };
         self.first_request().await;
         let (mut last, mut equal_looks) = (None, 0);
         loop {
             // A read fails if the command has just dropped a table, which is a change.
-            let state = self.site.pool.read(self.site.servers).await.ok();
+            let state = self.runner.pool.read(self.runner.servers).await.ok();
             let now = state.map(|state| {
                 state
                     .ok()
-                    .map(|it| self.site.comparison.borrow().digests(&it))
+                    .map(|it| self.runner.comparison.borrow().digests(&it))
             });
             equal_looks = if now.is_some() && now == last {
                 equal_looks + 1

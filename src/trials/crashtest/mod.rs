@@ -27,18 +27,18 @@ use std::time::{Duration, Instant};
 use tokio::process::Command;
 
 use crate::base::text::{cut, format_count, format_duration};
+use crate::client::registry::StateFile;
 use crate::hosts::launch::Launch;
-use crate::hosts::registry::StateFile;
 use crate::trials::harness::temporary_cluster::Booting;
 use crate::trials::points::run::RunError;
 use crate::trials::points::schedule::{Budget, Progress, Schedule};
 use baseline::{Baseline, no_change};
 use comparison::filter::Filter;
-use execution::Site;
+use execution::CommandRunner;
 use faults::{Action, Played};
-use point::{Fault, Point};
+use point::{CommandFault, Point};
 use result::{CrashtestResult, Finding, Outcome, Signature};
-use servers::{ServerPool, Servers, Subject};
+use servers::{ServerPool, ServerSet, UsedStore};
 
 /// Connections race, so a run may lack the request of a point.
 const ATTEMPTS: usize = 3;
@@ -47,13 +47,13 @@ const ATTEMPTS: usize = 3;
 pub(crate) type ClientOfAll<'a> = Box<dyn Fn(&[StateFile]) -> Command + 'a>;
 
 pub(crate) struct Setup<'a> {
-    pub(crate) subjects: &'a [Subject],
+    pub(crate) subjects: &'a [UsedStore],
     pub(crate) boot: fn(Launch) -> Booting<'static>,
     pub(crate) command: ClientOfAll<'a>,
     pub(crate) before: Option<ClientOfAll<'a>>,
     pub(crate) state: Option<ClientOfAll<'a>>,
     pub(crate) filter: Filter,
-    pub(crate) faults: &'a [Fault],
+    pub(crate) faults: &'a [CommandFault],
     pub(crate) tries_all: bool,
     pub(crate) point: Option<Point>,
     /// The times of `--stop-when-idle` and `--settle`.
@@ -135,8 +135,8 @@ pub(crate) async fn play<'b>(
 impl Trial<'_, '_> {
     async fn try_point(&self, point: Point) -> Result<Outcome, RunError> {
         let action = match point.fault {
-            Fault::Crash => Action::Crash,
-            Fault::Overlap => {
+            CommandFault::Crash => Action::Crash,
+            CommandFault::Overlap => {
                 Action::Overlap(Duration::from_secs(1) + 2 * self.baseline.trace.took)
             }
         };
@@ -153,13 +153,15 @@ impl Trial<'_, '_> {
                 .contains(&finding.signature(point.fault, &played.story))
         };
         if finding.as_ref().is_some_and(is_new) {
-            self.pool.learn_more(self.baseline).await?;
+            baseline::learn_more(self.pool, self.baseline).await?;
             finding = self.judge(&played);
         }
         let Some(finding) = finding else {
             return Ok(Outcome::Passed(played.story));
         };
-        if point.fault == Fault::Overlap && (is_new(&finding) || played.story.gave_up_waiting) {
+        if point.fault == CommandFault::Overlap
+            && (is_new(&finding) || played.story.gave_up_waiting)
+        {
             let alone = self.reach(point, Action::Wait(played.story.held)).await?;
             if alone.is_some_and(|it| self.judge(&it).is_some()) {
                 return Ok(Outcome::Unknown("the run also goes wrong if we only hold the answer, without a second copy. So the hold has probably outlasted a timeout of the client, and the overlap is not to blame; raise that timeout, or test its retries with cluster sweep".to_owned()));
@@ -179,14 +181,14 @@ impl Trial<'_, '_> {
             ..
         } = self.baseline;
         for _ in 0..ATTEMPTS {
-            let playing = self.pool.with(async |servers: &Servers| {
-                let site = Site {
+            let playing = self.pool.with(async |servers: &ServerSet| {
+                let runner = CommandRunner {
                     pool: self.pool,
                     servers,
                     comparison,
                     limit: *limit,
                 };
-                site.play(plan.targets[&point], action).await
+                faults::play(runner, plan.targets[&point], action).await
             });
             if let Some(played) = playing.await? {
                 return Ok(Some(played));

@@ -23,7 +23,7 @@ use crate::trials::points::run::RunError;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, ValueEnum, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Fault {
+pub(crate) enum CommandFault {
     /// Kill the command, and run it again
     #[value(alias = "kill")]
     Crash,
@@ -35,7 +35,7 @@ pub(crate) enum Fault {
 pub(crate) struct Point {
     /// Counts from 1.
     pub(crate) request: usize,
-    pub(crate) fault: Fault,
+    pub(crate) fault: CommandFault,
 }
 
 impl fmt::Display for Point {
@@ -51,7 +51,7 @@ impl FromStr for Point {
         let parse = |(request, fault): (&str, &str)| {
             Some(Point {
                 request: request.parse().ok()?,
-                fault: Fault::from_str(fault, true).ok()?,
+                fault: CommandFault::from_str(fault, true).ok()?,
             })
         };
         text.split_once(':')
@@ -61,7 +61,7 @@ impl FromStr for Point {
 }
 
 /// The points of a crash test.
-pub(crate) struct Plan {
+pub(crate) struct PointList {
     /// The first request of each shape comes first, so that a loop does not use up the budget.
     pub(crate) points: Vec<Point>,
     pub(super) targets: BTreeMap<Point, Occurrence>,
@@ -144,21 +144,23 @@ impl<'a> Requests<'a> {
         (0..position).rev().find(|at| self.is_point(*at))
     }
 
-    fn around(&self, durable: usize, fault: Fault) -> impl Iterator<Item = usize> {
+    fn around(&self, durable: usize, fault: CommandFault) -> impl Iterator<Item = usize> {
         let (first, begin) = (self.pipelines[durable].0, self.transactions[durable]);
         let before_commit = self
             .before(first)
-            .filter(|_| fault == Fault::Overlap || begin < first);
-        let before_transaction = self.before(begin).filter(|_| fault == Fault::Overlap);
+            .filter(|_| fault == CommandFault::Overlap || begin < first);
+        let before_transaction = self
+            .before(begin)
+            .filter(|_| fault == CommandFault::Overlap);
         [Some(durable), before_commit, before_transaction]
             .into_iter()
             .flatten()
     }
 }
 
-impl Plan {
+impl PointList {
     /// Takes two runs without faults. The numbers of the requests are those of the first.
-    pub(super) fn new(setup: &Setup, trace: &Trace, other: &Trace) -> Result<Plan, RunError> {
+    pub(super) fn new(setup: &Setup, trace: &Trace, other: &Trace) -> Result<PointList, RunError> {
         let (requests, all) = (Requests::new(trace, other), 0..trace.steps.len());
         let durable = all
             .clone()
@@ -207,7 +209,7 @@ impl Plan {
                 .and_modify(|it| *it += 1)
                 .or_insert(0)
         });
-        Ok(Plan {
+        Ok(PointList {
             points,
             targets,
             commits: durable.len(),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::comparison::difference::{Difference, Kind};
 use super::faults::Story;
-use super::point::{Fault, Point};
+use super::point::{CommandFault, Point};
 use crate::base::text::{format_count, format_duration};
 use crate::trials::sweep::limits::Limits;
 use crate::trials::sweep::result::Verdict;
@@ -21,7 +21,7 @@ pub(crate) enum Finding {
 }
 
 /// Equal findings have equal signatures.
-pub(super) type Signature = (Fault, &'static str, BTreeSet<(Option<Kind>, String)>);
+pub(super) type Signature = (CommandFault, &'static str, BTreeSet<(Option<Kind>, String)>);
 
 pub(crate) enum Outcome {
     Passed(Story),
@@ -51,7 +51,7 @@ impl Finding {
         }
     }
 
-    pub(super) fn signature(&self, fault: Fault, story: &Story) -> Signature {
+    pub(super) fn signature(&self, fault: CommandFault, story: &Story) -> Signature {
         let places = self
             .differences()
             .iter()
@@ -65,11 +65,16 @@ impl Finding {
     }
 
     /// Says what has happened after the fault.
-    pub(crate) fn sentence(&self, fault: Fault, story: &Story, settle: Option<Duration>) -> String {
+    pub(crate) fn sentence(
+        &self,
+        fault: CommandFault,
+        story: &Story,
+        settle: Option<Duration>,
+    ) -> String {
         let copies = match (fault, story.earlier_failures.is_empty(), story.reruns) {
-            (Fault::Crash, ..) => "the rerun succeeded",
-            (Fault::Overlap, true, _) => "both exited 0",
-            (Fault::Overlap, false, _) => "a copy failed, and the rerun succeeded",
+            (CommandFault::Crash, ..) => "the rerun succeeded",
+            (CommandFault::Overlap, true, _) => "both exited 0",
+            (CommandFault::Overlap, false, _) => "a copy failed, and the rerun succeeded",
         };
         let ending = story
             .failure

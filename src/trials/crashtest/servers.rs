@@ -14,10 +14,12 @@ use tokio_util::sync::CancellationToken;
 
 use super::Setup;
 use super::comparison::{State, lines};
-use crate::hosts::client::contents::{ContentsError, Database, DatabaseKind, Saved, Table};
+use crate::client::registry::StateFile;
 use crate::hosts::launch::{Launch, Nodes};
-use crate::hosts::process::Guardian;
-use crate::hosts::registry::StateFile;
+use crate::model::wire::triggers::Protocol;
+use crate::os::process::Guardian;
+use crate::stores::contents::{Contents, ContentsError, Saved, Table};
+use crate::stores::known;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
 use crate::trials::points::command::Running;
 use crate::trials::points::run::RunError;
@@ -27,25 +29,25 @@ const LOOPBACK: &str = "127.0.0.1:";
 
 /// One engine or program that the command uses.
 #[derive(Clone)]
-pub(crate) struct Subject {
+pub(crate) struct UsedStore {
     pub(crate) launch: Launch,
-    /// `None` unless we can read and restore its data.
-    pub(crate) kind: Option<DatabaseKind>,
-    pub(crate) is_postgres: bool,
+    pub(crate) protocol: Protocol,
+    /// Whether we can read and restore its data.
+    pub(crate) has_contents: bool,
     saved: Saved,
 }
 
-impl Subject {
-    pub(crate) fn new(mut launch: Launch) -> Subject {
-        let is_postgres = launch.engine().is_some_and(|it| it.recipe.reads_postgres());
-        let kind = match (&mut launch.nodes, launch.options.nodes) {
+impl UsedStore {
+    pub(crate) fn new(mut launch: Launch) -> UsedStore {
+        let protocol = launch.protocol();
+        let plain = match (&mut launch.nodes, launch.options.nodes) {
             (Nodes::Processes(spec), None | Some(1)) => spec.make_plain_database(),
             _ => None,
         };
-        Subject {
+        UsedStore {
             launch,
-            kind,
-            is_postgres,
+            protocol,
+            has_contents: plain.is_some(),
             saved: Saved::default(),
         }
     }
@@ -79,9 +81,9 @@ pub(super) struct Node {
 
 /// One running copy of each subject.
 #[derive(Default)]
-pub(super) struct Servers {
+pub(super) struct ServerSet {
     clusters: Vec<TemporaryCluster>,
-    pub(super) databases: Vec<Option<Database>>,
+    pub(super) databases: Vec<Option<Box<dyn Contents>>>,
     pub(super) nodes: Vec<Node>,
 }
 
@@ -99,8 +101,8 @@ fn split(url: &str) -> Option<(&str, SocketAddr, &str)> {
     ))
 }
 
-impl Servers {
-    async fn add(&mut self, subject: &Subject, setup: &Setup<'_>) -> Result<(), RunError> {
+impl ServerSet {
+    async fn add(&mut self, subject: &UsedStore, setup: &Setup<'_>) -> Result<(), RunError> {
         self.clusters
             .push((setup.boot)(subject.launch.clone()).await?);
         let (position, mut database) = (self.databases.len(), None);
@@ -113,10 +115,9 @@ impl Servers {
                 )
             };
             let (_, mut address, _) = split(&node.url).ok_or_else(foreign)?;
-            if let Some(kind) = subject.kind {
-                address = database
-                    .insert(Database::open(kind, address).await?)
-                    .address();
+            if subject.has_contents {
+                database = known::contents(subject.protocol, address).await?;
+                address = database.as_ref().map_or(address, |it| it.address());
             }
             self.nodes.push(Node {
                 subject: position,
@@ -148,8 +149,8 @@ impl Servers {
         self.seen_at(self.nodes.iter().map(|it| it.address))
     }
 
-    pub(super) fn each_database(&self) -> impl Iterator<Item = &Database> {
-        self.databases.iter().flatten()
+    pub(super) fn each_database(&self) -> impl Iterator<Item = &dyn Contents> {
+        self.databases.iter().flatten().map(|it| &**it)
     }
 
     pub(super) async fn end_sessions(&self) -> Result<(), RunError> {
@@ -168,10 +169,10 @@ pub(crate) struct ServerPool<'a> {
     pub(super) setup: &'a Setup<'a>,
     pub(super) guardian: Arc<Guardian>,
     pub(crate) interrupted: CancellationToken,
-    subjects: Vec<Subject>,
+    subjects: Vec<UsedStore>,
     /// The servers on which `--before` has run. New servers of PostgreSQL copy their directory.
-    original: Servers,
-    free: RefCell<Vec<Servers>>,
+    original: ServerSet,
+    free: RefCell<Vec<ServerSet>>,
 }
 
 impl<'a> ServerPool<'a> {
@@ -183,7 +184,7 @@ impl<'a> ServerPool<'a> {
             .map_err(|error| RunError::system("cannot start a process", &error))?;
         let (subjects, original, free) = (
             setup.subjects.to_vec(),
-            Servers::default(),
+            ServerSet::default(),
             RefCell::default(),
         );
         Ok(ServerPool {
@@ -198,7 +199,7 @@ impl<'a> ServerPool<'a> {
 
     /// Whether all runs begin with a copy of the same data.
     pub(super) fn restores(&self) -> bool {
-        self.subjects.iter().all(|it| it.kind.is_some())
+        self.subjects.iter().all(|it| it.has_contents)
     }
 
     /// Runs `--before`, if once is enough.
@@ -219,7 +220,8 @@ impl<'a> ServerPool<'a> {
             let directory = PathBuf::from(cluster.host().info().storage)
                 .join(cluster.state.nodes[0].id.as_str());
             subject.saved = database.save(&directory).await?;
-            if let (Nodes::Processes(spec), true) = (&mut subject.launch.nodes, subject.is_postgres)
+            if let (Nodes::Processes(spec), Saved::Directory) =
+                (&mut subject.launch.nodes, &subject.saved)
             {
                 spec.prepare_from(directory);
             }
@@ -227,7 +229,7 @@ impl<'a> ServerPool<'a> {
         Ok(())
     }
 
-    async fn run_before(&self, servers: &Servers) -> Result<(), RunError> {
+    async fn run_before(&self, servers: &ServerSet) -> Result<(), RunError> {
         let Some(before) = &self.setup.before else {
             return Ok(());
         };
@@ -248,12 +250,13 @@ impl<'a> ServerPool<'a> {
             .await
     }
 
-    async fn reset(&self, servers: &mut Servers) -> Result<(), RunError> {
+    async fn reset(&self, servers: &mut ServerSet) -> Result<(), RunError> {
         for subject in &self.subjects[servers.clusters.len()..] {
             servers.add(subject, self.setup).await?;
         }
         for (database, subject) in servers.databases.iter().zip(&self.subjects) {
             if let Some(database) = database {
+                database.end_sessions().await?;
                 database.restore(&subject.saved).await?;
             }
         }
@@ -266,7 +269,7 @@ impl<'a> ServerPool<'a> {
     /// Does `work` on servers that have the data of the start. An interruption is an error.
     pub(super) async fn with<T>(
         &self,
-        work: impl AsyncFnOnce(&Servers) -> Result<T, RunError>,
+        work: impl AsyncFnOnce(&ServerSet) -> Result<T, RunError>,
     ) -> Result<T, RunError> {
         let mut servers = self.free.borrow_mut().pop().unwrap_or_default();
         let working = async {
@@ -288,7 +291,7 @@ impl<'a> ServerPool<'a> {
     }
 
     pub(crate) async fn stop(self) {
-        join_all(self.free.into_inner().into_iter().map(Servers::stop)).await;
+        join_all(self.free.into_inner().into_iter().map(ServerSet::stop)).await;
         self.original.stop().await;
         self.guardian.stop().await;
     }
@@ -296,7 +299,7 @@ impl<'a> ServerPool<'a> {
     /// Reads all that is compared. The inner error says that the command of `--state` has failed.
     pub(super) async fn read(
         &self,
-        servers: &Servers,
+        servers: &ServerSet,
     ) -> Result<Result<State, RunError>, RunError> {
         if self.setup.state.is_some() {
             return Ok(self.read_lines(servers).await.map(State::new));
@@ -308,7 +311,7 @@ impl<'a> ServerPool<'a> {
                 .await?;
             if self.subjects[..position]
                 .iter()
-                .any(|it| it.kind == self.subjects[position].kind)
+                .any(|it| it.protocol == self.subjects[position].protocol)
             {
                 tables
                     .iter_mut()
@@ -319,7 +322,7 @@ impl<'a> ServerPool<'a> {
         Ok(Ok(State::new(all)))
     }
 
-    async fn read_lines(&self, servers: &Servers) -> Result<Vec<Table>, RunError> {
+    async fn read_lines(&self, servers: &ServerSet) -> Result<Vec<Table>, RunError> {
         let command = self
             .setup
             .state

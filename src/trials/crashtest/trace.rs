@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
-use super::execution::{Execution, Failure, Passages, Site};
+use super::execution::{CommandRunner, Execution, Failure, Passages};
 use crate::base::types::NodeId;
 use crate::hosts::cluster::requests::{LoggedRequest, MAX_LOGGED_REQUESTS};
 use crate::model::wire::effect::Effect;
@@ -97,94 +97,94 @@ struct Notes {
     answers: BTreeMap<usize, (bool, Duration)>,
 }
 
-impl Site<'_, '_> {
-    fn subject_of(self, node: &NodeId) -> usize {
-        let mut nodes = self.servers.nodes.iter().zip(1..);
-        nodes
-            .find(|(_, number)| NodeId::nth(*number) == *node)
-            .map_or(0, |(node, _)| node.subject)
-    }
+fn subject_of(runner: CommandRunner<'_, '_>, node: &NodeId) -> usize {
+    let mut nodes = runner.servers.nodes.iter().zip(1..);
+    nodes
+        .find(|(_, number)| NodeId::nth(*number) == *node)
+        .map_or(0, |(node, _)| node.subject)
+}
 
-    async fn take_notes(
-        self,
-        execution: &Execution<'_, '_>,
-        mut passages: Passages,
-        notes: &mut Notes,
-    ) -> RunError {
-        while let Some(passage) = passages.recv().await {
-            let (position, request) = (passage.position, &passage.logged.request);
-            notes.occurrences.of(position, request);
-            let version = match &self.servers.databases[self.subject_of(&request.node)] {
-                Some(database) => match database.version().await {
-                    Ok(version) => Some(version),
-                    Err(error) => return error.into(),
-                },
-                None => None,
-            };
-            if passage.moment == Moment::Before {
-                notes.versions_before.insert(position, version);
-            } else {
-                // Of a subject that we cannot ask, any request may be durable.
-                let has_changed = version.is_none()
-                    || notes
-                        .versions_before
-                        .remove(&position)
-                        .is_some_and(|it| it != version);
-                notes
-                    .answers
-                    .insert(position, (has_changed, execution.began.elapsed()));
-            }
-        }
-        std::future::pending().await
-    }
-
-    /// Runs the command without a fault.
-    pub(super) async fn trace(self) -> Result<(Trace, Option<Failure>), RunError> {
-        let ((execution, passages), mut notes) = (self.start().await?, Notes::default());
-        let failure = tokio::select! {
-            failure = execution.end() => failure?,
-            error = self.take_notes(&execution, passages, &mut notes) => return Err(error),
-        };
-        let (took, log) = (execution.began.elapsed(), execution.gate.requests().log());
-        if log.len() == MAX_LOGGED_REQUESTS {
-            let message = "the command sent 100,000 requests or more".to_owned();
-            return Err(RunError::failed(
-                "too-large",
-                message,
-                "give it less work: a few rows or jobs show the same bugs",
-            ));
-        }
-        self.servers.end_sessions().await?;
-        let idle_from = execution
-            .stopped_after
-            .get()
-            .zip(self.pool.setup.idle)
-            .map(|(stop, idle)| stop.saturating_sub(idle / 2));
-        let step = |(position, logged): (usize, LoggedRequest)| {
-            let answer = notes.answers.get(&position);
-            Step {
-                subject: self.subject_of(&logged.request.node),
-                occurrences: answer.map(|_| notes.occurrences.by_position[&position]),
-                is_durable: answer.is_some_and(|it| it.0) && logged.request.method != "ROLLBACK",
-                is_idle: answer
-                    .zip(idle_from)
-                    .is_some_and(|((_, at), from)| *at >= from),
-                logged,
-            }
-        };
-        let mut steps = Vec::from_iter(log.into_iter().enumerate().map(step));
-        if self.pool.restores() {
-            clear_bystanders(&mut steps);
-        }
-        Ok((
-            Trace {
-                steps,
-                counts: notes.occurrences.counts,
-                took,
+async fn take_notes(
+    runner: CommandRunner<'_, '_>,
+    execution: &Execution<'_, '_>,
+    mut passages: Passages,
+    notes: &mut Notes,
+) -> RunError {
+    while let Some(passage) = passages.recv().await {
+        let (position, request) = (passage.position, &passage.logged.request);
+        notes.occurrences.of(position, request);
+        let version = match &runner.servers.databases[subject_of(runner, &request.node)] {
+            Some(database) => match database.version().await {
+                Ok(version) => Some(version),
+                Err(error) => return error.into(),
             },
-            failure,
-        ))
+            None => None,
+        };
+        if passage.moment == Moment::Before {
+            notes.versions_before.insert(position, version);
+        } else {
+            // Of a subject that we cannot ask, any request may be durable.
+            let has_changed = version.is_none()
+                || notes
+                    .versions_before
+                    .remove(&position)
+                    .is_some_and(|it| it != version);
+            notes
+                .answers
+                .insert(position, (has_changed, execution.began.elapsed()));
+        }
     }
+    std::future::pending().await
+}
+
+/// Runs the command without a fault.
+pub(super) async fn traced_run(
+    runner: CommandRunner<'_, '_>,
+) -> Result<(Trace, Option<Failure>), RunError> {
+    let ((execution, passages), mut notes) = (runner.start().await?, Notes::default());
+    let failure = tokio::select! {
+        failure = execution.end() => failure?,
+        error = take_notes(runner, &execution, passages, &mut notes) => return Err(error),
+    };
+    let (took, log) = (execution.began.elapsed(), execution.gate.requests().log());
+    if log.len() == MAX_LOGGED_REQUESTS {
+        let message = "the command sent 100,000 requests or more".to_owned();
+        return Err(RunError::failed(
+            "too-large",
+            message,
+            "give it less work: a few rows or jobs show the same bugs",
+        ));
+    }
+    runner.servers.end_sessions().await?;
+    let idle_from = execution
+        .stopped_after
+        .get()
+        .zip(runner.pool.setup.idle)
+        .map(|(stop, idle)| stop.saturating_sub(idle / 2));
+    let step = |(position, logged): (usize, LoggedRequest)| {
+        let answer = notes.answers.get(&position);
+        Step {
+            subject: subject_of(runner, &logged.request.node),
+            occurrences: answer.map(|_| notes.occurrences.by_position[&position]),
+            is_durable: answer.is_some_and(|it| it.0) && logged.request.method != "ROLLBACK",
+            is_idle: answer
+                .zip(idle_from)
+                .is_some_and(|((_, at), from)| *at >= from),
+            logged,
+        }
+    };
+    let mut steps = Vec::from_iter(log.into_iter().enumerate().map(step));
+    if runner.pool.restores() {
+        clear_bystanders(&mut steps);
+    }
+    Ok((
+        Trace {
+            steps,
+            counts: notes.occurrences.counts,
+            took,
+        },
+        failure,
+    ))
 }
 
 /// A request that changes nothing also sees a new version if a write on another connection overlaps with it.

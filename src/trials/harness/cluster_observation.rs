@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::base::text::join;
 use crate::base::types::{EntryId, NodeId, Role, Term};
-use crate::hosts::client::cluster_status::is_unobserved;
+use crate::client::cluster_status::is_unobserved;
 use crate::model::wire::control::{ClusterStatus, NodeRow, NodeState};
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;

@@ -5,7 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use crate::base::types::Role;
-use crate::hosts::client::cluster_status;
+use crate::client::cluster_status;
 use crate::model::wire::control::{ClusterStatus, NodeState};
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;

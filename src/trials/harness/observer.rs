@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 use crate::base::event::Event;
 use crate::base::sync::Mutex;
 use crate::base::types::{LeaderTerm, NodeId, Role};
-use crate::hosts::client::control::{ControlClient, ControlError};
+use crate::client::control::{ControlClient, ControlError};
 use crate::model::faults::target::Resolver;
 use crate::model::plan::Micros;
 use crate::model::wire::control::{ClusterStatus, EventRecord, NodeAddress, NodeState};

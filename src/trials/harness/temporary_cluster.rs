@@ -9,10 +9,10 @@ use futures_util::future::LocalBoxFuture;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::hosts::client::control::ControlClient;
+use crate::client::control::ControlClient;
+use crate::client::registry::{StateFile, StateFileLock};
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::engines::StartError;
-use crate::hosts::registry::{StateFile, StateFileLock};
 use crate::model::wire::control::ClusterStatus;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::visible::Visible;

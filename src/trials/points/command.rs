@@ -7,7 +7,7 @@ use tokio::process::Command;
 use tokio::time::timeout;
 
 use crate::base::types::NodeId;
-use crate::hosts::process::{Guardian, OutputLog, Process, WaitsForTerminal, describe_exit};
+use crate::os::process::{Guardian, OutputLog, Process, WaitsForTerminal, describe_exit};
 use crate::trials::points::errors::{Cause, StatedError};
 use crate::trials::points::run::{Ending, RunError, indented};
 

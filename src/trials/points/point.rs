@@ -6,7 +6,7 @@ use std::str::FromStr;
 use clap::ValueEnum;
 
 use crate::hosts::cluster::requests::LoggedRequest;
-use crate::model::wire::triggers::{ClientRequest, Moment, Protocol, RequestFault, Trigger};
+use crate::model::wire::triggers::{ClientRequest, Moment, RequestFault, Trigger};
 use crate::trials::points::run::StoreFacts;
 use crate::trials::points::runner::Baseline;
 
@@ -63,8 +63,8 @@ impl Point {
                 .any(|node| node.id == request.node && node.url.starts_with("postgres"))
         };
         self.fault == RequestFault::Drop
-            && store.reads_postgres
-            && (request.protocol == Protocol::Postgres || is_encrypted())
+            && store.protocol.is_sql()
+            && (request.protocol.is_sql() || is_encrypted())
     }
 
     pub(super) fn trigger(self, baseline: &Baseline, matching: Matching) -> Trigger {

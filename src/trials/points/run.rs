@@ -6,9 +6,9 @@ use std::time::{Duration, SystemTime};
 
 use crate::hosts::cluster::requests::{LoggedRequest, Unwatched};
 use crate::hosts::engines::StartError;
-use crate::hosts::process::describe_exit;
 use crate::model::engine::DesiredState;
 use crate::model::wire::subject::Subject;
+use crate::os::process::describe_exit;
 use crate::trials::points::errors::StatedError;
 
 pub(crate) struct Run {
@@ -31,7 +31,7 @@ pub(crate) struct StoreFacts {
     /// At the end of the run.
     pub(crate) nodes: Vec<DesiredState>,
     pub(crate) subject: Subject,
-    pub(crate) reads_postgres: bool,
+    pub(crate) protocol: crate::model::wire::triggers::Protocol,
     pub(crate) promises_no_lost_acks: bool,
     /// What no fault reaches, each as a sentence.
     pub(crate) bypasses: Vec<String>,

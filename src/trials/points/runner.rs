@@ -9,12 +9,13 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::Lang;
-use crate::hosts::engines::{Servers, StartError};
+use crate::hosts::engines::StartError;
 use crate::hosts::launch::Launch;
-use crate::hosts::process::Guardian;
+use crate::hosts::servers::Servers;
 use crate::model::engine::{Caller, EngineError};
 use crate::model::recording::Recorder;
 use crate::model::wire::triggers::Trigger;
+use crate::os::process::Guardian;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::temporary_cluster::{
     BOOT_TIMEOUT, Booting, TemporaryCluster, poll_interval,
@@ -283,7 +284,7 @@ fn store_facts(cluster: &TemporaryCluster) -> StoreFacts {
     StoreFacts {
         nodes: host.desired_states(),
         subject: host.subject(),
-        reads_postgres: host.reads_postgres(),
+        protocol: host.protocol(),
         bypasses: host.store().map(|store| store.bypasses).unwrap_or_default(),
         promises_no_lost_acks: promise.no_lost_acks,
         lost_writes: host.lost_writes().count,

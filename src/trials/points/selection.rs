@@ -33,7 +33,7 @@ impl Wanted<'_> {
     fn groups_requests(&self, launch: &Launch) -> bool {
         let takes_suites = match &launch.nodes {
             Nodes::Servers(_) => true,
-            Nodes::Processes(spec) => spec.is_service() || spec.recipe.reads_postgres(),
+            Nodes::Processes(spec) => spec.is_service() || spec.recipe.protocol().is_sql(),
             Nodes::BuiltIn | Nodes::Sites(_) => false,
         };
         takes_suites && self.sample.is_none() && self.point.is_none()

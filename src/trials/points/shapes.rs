@@ -130,8 +130,8 @@ fn rounds(
 mod tests {
     use super::*;
     use crate::base::types::NodeId;
-    use crate::hosts::cluster::requests::SqlEffect;
     use crate::model::wire::effect::Access;
+    use crate::model::wire::effect::SqlEffect;
     use crate::model::wire::triggers::Sql;
 
     /// Takes the method, the table and the transaction of each statement.

@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::Lang;
-use crate::hosts::client::control::ControlClient;
-use crate::hosts::client::store::StoreClients;
+use crate::client::control::ControlClient;
+use crate::stores::StoreClients;
 use crate::trials::chaos::duplicates;
 use crate::trials::chaos::reach::{describe_bypasses, store_after};
 use crate::trials::chaos::verdict::Verdict;

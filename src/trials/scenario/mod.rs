@@ -30,9 +30,9 @@ use futures_util::FutureExt;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::event::Event;
-use crate::hosts::client::control::ControlClient;
-use crate::hosts::client::store::StoreClients;
+use crate::client::control::ControlClient;
 use crate::model::plan::{Expect, Plan, Scale};
+use crate::stores::StoreClients;
 use crate::trials::harness::live::LiveDriver;
 use crate::trials::harness::simulated::SimulatedDriver;
 use crate::trials::scenario::extras::Script;

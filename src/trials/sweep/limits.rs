@@ -8,8 +8,8 @@ use crate::trials::chaos::reach::describe_bypasses;
 use crate::trials::points::selection::Selection;
 
 use crate::hosts::cluster::requests::LoggedRequest;
-use crate::hosts::engines::Servers;
 use crate::hosts::launch::Launch;
+use crate::hosts::servers::Servers;
 use crate::model::wire::triggers::Moment;
 use crate::trials::points::runner::Baseline;
 

@@ -1,7 +1,7 @@
 //! Faults through the HTTP API of the control server.
 
 use super::active_faults;
-use crate::support::{Up, curl};
+use crate::support::{Up, ask_with};
 use serde_json::Value;
 
 /// Sends a request to the control server, with or without the token.
@@ -10,27 +10,14 @@ pub fn call(up: &Up, method: &str, path: &str, body: &str, with_token: bool) -> 
     let url = state["control"].as_str().expect("a URL").to_owned();
     let authorization = if with_token {
         format!(
-            "Authorization: Bearer {}",
+            "Authorization: Bearer {}\r\n",
             state["token"].as_str().expect("a token")
         )
     } else {
         String::new()
     };
-    let url = format!("{url}{path}");
-    let message = curl(&[
-        "-X",
-        method,
-        "-H",
-        &authorization,
-        "-d",
-        body,
-        "-w",
-        "\n%{http_code}",
-        &url,
-    ]);
-    let (body, status) = message.rsplit_once('\n').expect("a status");
-    let status = status.parse().expect("a number");
-    (status, serde_json::from_str(body).unwrap_or(Value::Null))
+    let (status, _, body) = ask_with(&url, method, path, &authorization, body.as_bytes());
+    (status, serde_json::from_str(&body).unwrap_or(Value::Null))
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use super::api::call;
 use super::{active_faults, await_held, holds, logged, median, status_of, time_to_put};
-use crate::support::{Up, ask, await_that, curl};
+use crate::support::{Up, ask, await_that, get_within};
 
 const SYNC: [&str; 4] = ["--replication", "sync", "--write-timeout", "30s"];
 
@@ -192,7 +192,7 @@ fn seed_determines_which_requests_are_lost() {
     let request = r#"{"kind":"client","nodes":["node-2"],"loss":40,"seed":7}"#;
     let answered = || -> Vec<bool> {
         assert_eq!(call(&up, "POST", "/api/faults", request, true).0, 200);
-        let is_answered = |_| !curl(&["--max-time", "0.5", &url]).is_empty();
+        let is_answered = |_| !get_within(&url, Duration::from_millis(500)).is_empty();
         let answered = (0..16).map(is_answered).collect();
         up.says(&["heal"]);
         answered
@@ -218,7 +218,7 @@ fn leader_without_clients_continues_to_lead() {
     up.says(&["put", "k", "2"]);
     up.says(&["client", "node-1", "--loss", "100%"]);
     let url = format!("{}/key/k", up.url(1));
-    assert_eq!(curl(&["--max-time", "0.5", &url]), "");
+    assert_eq!(get_within(&url, Duration::from_millis(500)), "");
     assert_eq!(ask(&up.url(2), "GET", "/status", b"").0, 200);
 }
 

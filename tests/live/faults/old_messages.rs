@@ -5,16 +5,16 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::{await_held, holds, leader, status_of, time_to_put};
-use crate::support::{BINARY, Up, await_that, curl};
+use crate::support::{BINARY, Up, await_that, get};
 
 /// A busy machine causes no election with this timeout. Programs wait for it before their first election.
 const CALM: &str = "--election-timeout=4s";
 
 fn hold(up: &Up) -> Value {
-    let body = curl(&[&format!(
+    let body = get(&format!(
         "{}/api/holds",
         up.state()["control"].as_str().unwrap()
-    )]);
+    ));
     serde_json::from_str::<Value>(&body).expect(&body)["holds"][0].clone()
 }
 

@@ -62,10 +62,9 @@ fn each_case_gets_its_verdict() {
 }
 
 #[test]
-fn histories_of_knossos_get_the_verdicts_of_its_authors() {
-    let Some(shared) = shared_histories() else {
-        return;
-    };
+#[ignore = "needs the folder that SHARED_HISTORIES names; see `cluster manual check`"]
+fn published_histories_of_knossos_get_the_verdicts_of_its_authors() {
+    let shared = shared_histories();
     for (folder, exit) in [("knossos/good", 0), ("knossos/bad", 1)] {
         for file in std::fs::read_dir(shared.join(folder)).expect("a directory") {
             check(&[&file.expect("a file").path().to_string_lossy()], "", exit);

@@ -12,9 +12,7 @@ use super::{deadline, event, history_of_steps, shared_histories};
 
 /// Reads the known histories, each with its name and whether it is linearizable.
 fn read_known_histories() -> Vec<(String, History, bool)> {
-    let Some(folder) = shared_histories() else {
-        return Vec::new();
-    };
+    let folder = shared_histories();
     let expected = std::fs::read_to_string(folder.join("expected.tsv")).expect("the verdicts");
     let read = |line: &str| {
         let (name, verdict) = line.split_once('\t').expect("NAME<tab>VERDICT");
@@ -27,9 +25,10 @@ fn read_known_histories() -> Vec<(String, History, bool)> {
 }
 
 #[test]
+#[ignore = "needs the folder that SHARED_HISTORIES names; see `cluster manual check`"]
 fn published_histories_get_their_known_verdicts() {
     let histories = read_known_histories();
-    assert_eq!(histories.is_empty(), shared_histories().is_none());
+    assert!(!histories.is_empty());
     for (name, history, expected) in &histories {
         match linearizable(history, deadline()) {
             Verdict::Holds(orders) => {
@@ -54,7 +53,17 @@ fn an_explanation_is_a_violation_and_without_any_one_of_its_operations_it_is_non
             false,
         )
     });
-    for (name, history, expected) in read_known_histories().into_iter().chain(own) {
+    check_explanations(own.into());
+}
+
+#[test]
+#[ignore = "needs the folder that SHARED_HISTORIES names; see `cluster manual check`"]
+fn published_histories_get_the_smallest_explanations() {
+    check_explanations(read_known_histories());
+}
+
+fn check_explanations(histories: Vec<(String, History, bool)>) {
+    for (name, history, expected) in histories {
         let Verdict::Violated { key, .. } = linearizable(&history, deadline()) else {
             assert!(expected);
             continue;

@@ -20,8 +20,10 @@ fn deadline() -> Instant {
 }
 
 /// The folder with published histories and their verdicts. They belong to others, so they are no part of the project.
-fn shared_histories() -> Option<PathBuf> {
-    std::env::var_os("SHARED_HISTORIES").map(PathBuf::from)
+fn shared_histories() -> PathBuf {
+    std::env::var_os("SHARED_HISTORIES")
+        .expect("SHARED_HISTORIES")
+        .into()
 }
 
 /// Returns the path of a small history in `cases`.

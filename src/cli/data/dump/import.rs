@@ -9,16 +9,16 @@ use futures_util::future::try_join_all;
 use serde_json::json;
 
 use super::lines::Lines;
-use super::progress::Progress;
-use super::{Cluster, REQUEST_TIMEOUT, reason};
+use super::{Cluster, NOTES, REQUEST_TIMEOUT, reason};
 use crate::base::text::{format_count, format_number};
 use crate::base::value::{Key, Value};
 use crate::cli::data::kv;
+use crate::cli::shared::progress::ProgressLine;
 use crate::cli::shared::target::Peers;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
-use crate::hosts::client::data::{DataClient, WriteOptions, WriteOutcome};
-use crate::hosts::client::store::bytes::from_stored;
+use crate::client::data::{DataClient, WriteOptions, WriteOutcome};
 use crate::model::wire::dump::{Content, Entry, name_key};
+use crate::stores::bytes::from_stored;
 
 /// A batch ends with the line that reaches one of these sizes.
 const BATCH_LINES: usize = 2048;
@@ -62,12 +62,17 @@ pub(crate) async fn run(args: &Import, global: &GlobalArgs) -> Result<(), CliErr
 
 /// Returns the number of entries if `sink` can hold all of them.
 fn check(lines: &mut Lines, sink: &Sink, global: &GlobalArgs) -> Result<u64, CliError> {
-    let (mut progress, mut total, mut bad) = (Progress::new(global), 0, Vec::new());
+    let (progress, mut total, mut bad) = (
+        ProgressLine::new(global).noting_every(NOTES.filter(|_| !global.json)),
+        0,
+        Vec::new(),
+    );
     while let Some(line) = lines.next()? {
         total += 1;
         match line.entry.and_then(|entry| sink.check(&entry)) {
             Ok(()) => {
-                progress.show(|| format!("checked {} so far", format_count(total, "line", "lines")))
+                progress
+                    .show(|| format!("checked {} so far", format_count(total, "line", "lines")));
             }
             Err(why) if bad.len() < MAX_BAD_LINES => {
                 bad.push(format!("line {}: {why}", line.number))
@@ -98,7 +103,10 @@ async fn write(
     total: u64,
 ) -> Result<(), CliError> {
     let leader = cluster.leader().await?;
-    let (mut progress, mut done) = (Progress::new(cluster.global), 0);
+    let (progress, mut done) = (
+        ProgressLine::new(cluster.global).noting_every(NOTES.filter(|_| !cluster.global.json)),
+        0,
+    );
     let share = |done| {
         format!(
             "{} of {}",

@@ -3,7 +3,6 @@
 pub(crate) mod export;
 pub(crate) mod import;
 mod lines;
-mod progress;
 
 use std::path::Path;
 use std::time::Duration;
@@ -14,9 +13,12 @@ use crate::base::types::NodeId;
 use crate::cli::data::leader_finder::NodeAnswers;
 use crate::cli::shared::target::{NODE_TIMEOUT, Peers};
 use crate::cli::shared::{CliError, GlobalArgs, target};
-use crate::hosts::client::data::RequestError;
+use crate::client::data::RequestError;
 use crate::model::wire::control::NodeAddress;
 use crate::model::wire::store::ClientCapabilities;
+
+/// How often a log learns of the progress.
+const NOTES: Option<std::time::Duration> = Some(std::time::Duration::from_secs(2));
 
 /// How long a node may take for one page or batch.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);

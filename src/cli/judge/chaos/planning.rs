@@ -10,7 +10,7 @@ use crate::cli::judge::sim::search_config::format_kinds;
 use crate::cli::shared::args::seed_or_random;
 use crate::cli::shared::report::run_name;
 use crate::cli::shared::{CliError, GlobalArgs, out};
-use crate::hosts::client::control::{ControlClient, ControlError};
+use crate::client::control::{ControlClient, ControlError};
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::tasks::layout::ClusterLayout;
 use crate::model::plan::FaultKind;

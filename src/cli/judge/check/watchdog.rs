@@ -3,11 +3,11 @@
 //! The searches watch the deadline themselves. Parsing, sorting and drawing do not, so the work runs on a thread that
 //! the command can leave behind.
 
-use std::io::{IsTerminal, Write};
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 
 use crate::cli::shared::GlobalArgs;
+use crate::cli::shared::progress::ProgressLine;
 
 /// Lets a search that stopped at the deadline report what it has found.
 const GRACE: Duration = Duration::from_millis(750);
@@ -32,13 +32,9 @@ pub(super) fn run<T: Send + 'static>(
 ) -> T {
     let (sender, receiver) = mpsc::channel();
     let worker = std::thread::spawn(move || work(&Progress(sender)));
-    let show = |line: &str| {
-        if !global.quiet && std::io::stderr().is_terminal() {
-            let _ = write!(std::io::stderr(), "\r\x1b[K{line}");
-        }
-    };
+    let line = ProgressLine::new(global).noting_every(None);
     let mut phase = "reading";
-    let result = loop {
+    loop {
         match receiver.recv_timeout(PROGRESS_INTERVAL) {
             Ok(next) => (phase, result) = next,
             Err(RecvTimeoutError::Disconnected) => {
@@ -49,13 +45,8 @@ pub(super) fn run<T: Send + 'static>(
             Err(RecvTimeoutError::Timeout) if Instant::now() > deadline + GRACE => break result,
             Err(RecvTimeoutError::Timeout) => {
                 let left = deadline.saturating_duration_since(Instant::now());
-                show(&format!(
-                    "{phase}; {} s of the budget are left",
-                    left.as_secs()
-                ));
+                line.show(|| format!("{phase}; {} s of the budget are left", left.as_secs()));
             }
         }
-    };
-    show("");
-    result
+    }
 }

@@ -25,10 +25,10 @@ use crate::cli::shared::subject_args::KeepEnvArgs;
 use crate::cli::shared::subject_list::SubjectList;
 use crate::cli::shared::{CliError, GlobalArgs, out, up_option};
 use crate::hosts::launch::Launch;
-use crate::trials::crashtest::baseline::Baseline;
+use crate::trials::crashtest::baseline::{Baseline, baseline};
 use crate::trials::crashtest::comparison::filter::Filter;
-use crate::trials::crashtest::point::{Fault, Point};
-use crate::trials::crashtest::servers::{ServerPool, Subject};
+use crate::trials::crashtest::point::{CommandFault, Point};
+use crate::trials::crashtest::servers::{ServerPool, UsedStore};
 use crate::trials::crashtest::{self, Setup};
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
 use crate::trials::points::schedule::{Budget, DEFAULT_BUDGET, JOBS_PER_CORE, Progress};
@@ -102,7 +102,7 @@ pub(crate) struct Crashtest {
     settle: Option<Duration>,
     /// Try only these faults [default: both]
     #[arg(long, value_name = "FAULTS", value_delimiter = ',')]
-    faults: Vec<Fault>,
+    faults: Vec<CommandFault>,
     /// Inject faults at every request, not only around the writes
     ///
     /// With --all, there is no time limit unless you give --budget.
@@ -151,7 +151,7 @@ async fn crashtest(
     let mut pool = ServerPool::new(&setup, guard.watch(ShutdownSignal::new()?.into_token()))?;
     let (progress, began) = (ProgressLine::new(global), Instant::now());
     progress.summarize("running the command without faults".to_owned());
-    let played = match progress.show_during(pool.baseline(&progress)).await {
+    let played = match progress.show_during(baseline(&mut pool, &progress)).await {
         Ok(baseline) => {
             announce(&baseline, setup.jobs, global);
             Ok((
@@ -195,7 +195,7 @@ fn users_server() -> CliError {
 }
 
 impl Crashtest {
-    fn subjects(&self, global: &GlobalArgs) -> Result<Vec<Subject>, CliError> {
+    fn subjects(&self, global: &GlobalArgs) -> Result<Vec<UsedStore>, CliError> {
         self.subjects.check_variables()?;
         if self.subjects.names_users_server(self.up.is_some()) {
             return Err(users_server());
@@ -220,8 +220,8 @@ impl Crashtest {
                 return Err(CliError::usage("each run needs fresh data, and free ports")
                     .hint("leave --data-dir and --port out of --up"));
             }
-            let subject = Subject::new(launch);
-            if subject.kind.is_none() && self.state.is_none() {
+            let subject = UsedStore::new(launch);
+            if !subject.has_contents && self.state.is_none() {
                 let error = CliError::usage(
                     "a crash test can only read the data of a single node of postgres, redis or valkey",
                 );
@@ -232,7 +232,7 @@ impl Crashtest {
         self.subjects.0.iter().map(subject).collect()
     }
 
-    fn setup<'a>(&'a self, subjects: &'a [Subject]) -> Setup<'a> {
+    fn setup<'a>(&'a self, subjects: &'a [UsedStore]) -> Setup<'a> {
         let shell = |line: &String| ["/bin/sh", "-c", line].map(OsString::from).to_vec();
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         // A point that mostly waits leaves its core to others.
@@ -252,7 +252,7 @@ impl Crashtest {
                 .map(|line| client_of_all(shell(line), subjects, false)),
             filter: Filter::new(&self.only, &self.ignore),
             faults: if self.faults.is_empty() {
-                Fault::value_variants()
+                CommandFault::value_variants()
             } else {
                 &self.faults
             },

@@ -16,7 +16,7 @@ use crate::trials::crashtest::Setup;
 use crate::trials::crashtest::baseline::Baseline;
 use crate::trials::crashtest::comparison::difference::{Difference, Kind};
 use crate::trials::crashtest::faults::Story;
-use crate::trials::crashtest::point::{Fault, Point};
+use crate::trials::crashtest::point::{CommandFault, Point};
 use crate::trials::crashtest::result::{CrashtestResult, Finding, Outcome};
 use crate::trials::sweep::limits::Limits;
 use crate::trials::sweep::result::Verdict;
@@ -46,7 +46,7 @@ pub(super) struct Failure<'a> {
 struct PointSummary {
     id: String,
     request: usize,
-    fault: Fault,
+    fault: CommandFault,
     verdict: Verdict,
     kind: Option<&'static str>,
     what: String,
@@ -110,8 +110,8 @@ impl Report<'_> {
 
     fn fault(&self, point: Point) -> String {
         let what = match point.fault {
-            Fault::Crash => "the command was killed",
-            Fault::Overlap => "a second copy ran",
+            CommandFault::Crash => "the command was killed",
+            CommandFault::Overlap => "a second copy ran",
         };
         let request = &self.baseline.trace.steps[point.request - 1].logged.request;
         format!("{what} after request {}, {request}", point.request)

@@ -89,7 +89,7 @@ impl Report<'_> {
             Verdict::Unknown => format!("UNKNOWN: right data at {}", result.count(Verdict::Passed)),
         };
         let mut facts = format_count(self.baseline.trace.steps.len(), "request", "requests");
-        if self.setup.subjects.iter().all(|it| it.kind.is_some()) {
+        if self.setup.subjects.iter().all(|it| it.has_contents) {
             facts += &format!(
                 ", {}",
                 format_count(self.baseline.plan.commits, "commit", "commits")

@@ -6,12 +6,12 @@ mod report;
 mod resume;
 pub(crate) mod search_config;
 
-use std::io::{IsTerminal, Write};
+use std::io::Write;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use clap::Args;
 use signal_hook::consts::{SIGINT, SIGTERM};
@@ -21,6 +21,7 @@ use crate::cli::judge::sim::search_config::SearchConfig;
 use crate::cli::shared::args::duration;
 use crate::cli::shared::ending::{self, JunitArg, Summary};
 use crate::cli::shared::mode_args::ModeFlags;
+use crate::cli::shared::progress::ProgressLine;
 use crate::cli::shared::{CliError, GlobalArgs};
 use crate::model::plan::{Expect, Plan};
 use crate::sim::{Tally, TraceEvent, generate_plan, run_seeds, trace_lines};
@@ -202,7 +203,7 @@ fn run_many(args: &Sim, global: &GlobalArgs, config: &SearchConfig) -> Result<Su
         || std::thread::available_parallelism().map_or(1, usize::from),
         usize::from,
     );
-    let mut progress = Progress::new(global);
+    let progress = ProgressLine::new(global);
     let at_start = (tally.seeds, tally.virtual_time);
     let mut saved = Ok(());
     run_seeds(
@@ -213,9 +214,7 @@ fn run_many(args: &Sim, global: &GlobalArgs, config: &SearchConfig) -> Result<Su
         &stop,
         &mut tally,
         |tally| {
-            let line =
-                |progress: &Progress| progress_line(tally, &seeds, at_start, progress.seconds());
-            if progress.print(line)
+            if progress.show(|| progress_line(tally, &seeds, at_start, progress.seconds()))
                 && let Some(file) = &args.resume
                 && saved.is_ok()
             {
@@ -256,54 +255,4 @@ fn progress_line(tally: &Tally, seeds: &Range<u64>, at_start: (u64, u64), second
         (tally.virtual_time - at_start.1) as f64 / 1e6 / seconds,
         tally.violations.len()
     )
-}
-
-/// Prints the progress of a search to stderr: on a terminal every second, always on the same line, otherwise every ten
-/// seconds.
-struct Progress {
-    started: Instant,
-    last_printed: Instant,
-    is_terminal: bool,
-    is_quiet: bool,
-}
-
-impl Progress {
-    fn new(global: &GlobalArgs) -> Progress {
-        Progress {
-            started: Instant::now(),
-            last_printed: Instant::now(),
-            is_terminal: std::io::stderr().is_terminal(),
-            is_quiet: global.quiet,
-        }
-    }
-
-    fn seconds(&self) -> f64 {
-        self.started.elapsed().as_secs_f64().max(1e-3)
-    }
-
-    /// Prints the line if enough time has passed, and returns whether it has.
-    fn print(&mut self, line: impl FnOnce(&Progress) -> String) -> bool {
-        let every = Duration::from_secs(if self.is_terminal { 1 } else { 10 });
-        if self.last_printed.elapsed() < every {
-            return false;
-        }
-        self.last_printed = Instant::now();
-        if !self.is_quiet {
-            let line = line(self);
-            let mut stderr = std::io::stderr().lock();
-            let _ = match self.is_terminal {
-                true => write!(stderr, "\r\x1b[K{line}\r"),
-                false => writeln!(stderr, "{line}"),
-            };
-        }
-        true
-    }
-}
-
-impl Drop for Progress {
-    fn drop(&mut self) {
-        if self.is_terminal && !self.is_quiet {
-            let _ = write!(std::io::stderr().lock(), "\r\x1b[K");
-        }
-    }
 }

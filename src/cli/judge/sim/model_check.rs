@@ -8,10 +8,11 @@ use clap::Args;
 use serde::Serialize;
 
 use crate::base::text::{format_count, format_number};
-use crate::cli::judge::sim::{Progress, Sim, stop_flag};
+use crate::cli::judge::sim::{Sim, stop_flag};
 use crate::cli::shared::command_line::{CommandLine, name_of};
 use crate::cli::shared::ending::{Summary, Verdict};
 use crate::cli::shared::mode_args::ModeFlags;
+use crate::cli::shared::progress::ProgressLine;
 use crate::cli::shared::report::{BROKEN, repeat_line_with_version};
 use crate::cli::shared::{CliError, GlobalArgs};
 use crate::sim::model_check::{Bounds, Explored, Invariant, SearchEnd, explore};
@@ -67,12 +68,12 @@ impl ModelCheckArgs {
 pub(super) fn run(args: &Sim, global: &GlobalArgs) -> Result<Summary, CliError> {
     let bounds = bounds(args)?;
     let stop = stop_flag()?;
-    let mut progress = Progress::new(global);
+    let progress = ProgressLine::new(global);
     let found = explore(&bounds, &mut |found| {
-        progress.print(|progress| {
+        progress.show(|| {
             format!(
                 "{}, {} steps deep",
-                progress_line(found, progress),
+                progress_line(found, &progress),
                 found.depth
             )
         });
@@ -141,7 +142,7 @@ fn bounds(args: &Sim) -> Result<Bounds, CliError> {
     }
 }
 
-fn progress_line(found: &Explored, progress: &Progress) -> String {
+fn progress_line(found: &Explored, progress: &ProgressLine) -> String {
     let seconds = progress.seconds();
     let rate = (found.states as f64 / seconds) as u64;
     let (states, rate) = (format_number(found.states), format_number(rate));

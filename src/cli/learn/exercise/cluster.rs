@@ -6,9 +6,9 @@ use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
 use crate::cli::shared::{CliError, GlobalArgs, out, temporary_cluster};
-use crate::hosts::client::control::{ControlClient, ControlError};
+use crate::client::control::{ControlClient, ControlError};
+use crate::client::registry::{self, ClusterName, StateFileLock};
 use crate::hosts::launch::Nodes;
-use crate::hosts::registry::{self, ClusterName, StateFileLock};
 use crate::model::wire::control::ClusterStatus;
 use crate::replica::multi_leader::Topology;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;

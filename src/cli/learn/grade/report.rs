@@ -16,6 +16,7 @@ use crate::front::views::junit::{Outcome, TestCase};
 use crate::trials::grade::finding::Finding;
 use crate::trials::grade::grader::interrupted;
 use crate::trials::grade::minimum::Demand;
+use crate::trials::grade::overload::Overload;
 use crate::trials::grade::{Check, Graded, Verdict};
 use crate::trials::scenario::check::Level;
 
@@ -48,6 +49,8 @@ struct Entry<'a> {
     file: &'a str,
     duration_ms: u64,
     blocked_by: Option<&'a str>,
+    /// The verdict is unknown, and we have measured that the machine stalled.
+    stalled: bool,
     #[serde(flatten)]
     finding: Finding,
     repeat: Option<String>,
@@ -141,6 +144,7 @@ impl<'a> Report<'a> {
             file: &check.file,
             duration_ms: graded.took.as_millis() as u64,
             blocked_by: graded.blocked_by,
+            stalled: verdict == Verdict::Unknown && graded.overload == Overload::Likely,
             finding: graded.finding,
             repeat: matches!(verdict, Verdict::Failed | Verdict::Unknown)
                 .then(|| self.args.repeat_command(check)),
@@ -167,6 +171,7 @@ impl<'a> Report<'a> {
             file: "",
             duration_ms: 0,
             blocked_by: None,
+            stalled: false,
             finding: Finding {
                 hint: Some(unmet.advice(self.args.lang)),
                 ..Finding::of_cause(unmet.describe(self.args.lang))

@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::base::shell::quote_path;
 use crate::cli::shared::command_line::{CommandLine, name_of};
 use crate::cli::shared::{CliError, GlobalArgs, out};
-use crate::hosts::client::store::routes;
+use crate::stores::routes;
 
 /// Write a starting point for a node of your own
 ///

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cli::shared::CliError;
 use crate::cli::shared::report::INTERRUPTED;
-use crate::hosts::client::store::etcd::{self, Credentials, Remote, Tls};
+use crate::stores::etcd::{self, Credentials, Remote, Tls};
 
 const MAX_PASSWORD_BYTES: u64 = 4096;
 

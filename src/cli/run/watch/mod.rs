@@ -22,9 +22,9 @@ use crate::cli::run::watch::writes::WriteReader;
 use crate::cli::shared::args::duration;
 use crate::cli::shared::target::{RunningCluster, resolve_node};
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
+use crate::client::control::{ControlError, Start};
+use crate::client::registry::{self, StateFile};
 use crate::front::views::lines::{EventFormatter, output_line};
-use crate::hosts::client::control::{ControlError, Start};
-use crate::hosts::registry::{self, StateFile};
 use crate::model::wire::control::EventRecord;
 use crate::model::wire::store::OutputLine;
 

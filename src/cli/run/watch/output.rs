@@ -3,7 +3,7 @@
 use std::time::SystemTime;
 
 use crate::cli::shared::{GlobalArgs, out};
-use crate::hosts::client::control::{ControlClient, ControlError};
+use crate::client::control::{ControlClient, ControlError};
 use crate::hosts::cluster::clock::rfc3339;
 use crate::model::wire::store::OutputLine;
 

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use crate::client::control::{ControlClient, ControlError};
 use crate::front::views::write_lines::WriteLines;
-use crate::hosts::client::control::{ControlClient, ControlError};
 use crate::hosts::cluster::clock::rfc3339;
 use crate::model::recording::{Header, Record, State};
 use crate::model::wire::store::OutputLine;

@@ -133,7 +133,9 @@ impl ClusterCore {
     fn why_never(&self, trigger: &Trigger) -> Result<Option<String>, EngineError> {
         let host = self.host()?;
         let (nodes, subject) = (host.info().nodes, host.subject());
-        if trigger.fault == RequestFault::Drop && trigger.for_ms.is_some() && !host.reads_postgres()
+        if trigger.fault == RequestFault::Drop
+            && trigger.for_ms.is_some()
+            && !host.protocol().is_sql()
         {
             return Ok(Some(NO_DURATION.to_owned()));
         }
@@ -183,7 +185,7 @@ impl ClusterCore {
             "redis" if trigger.has_method_among(&["HEAD", "POST", "PUT", "PATCH", "DELETE"]) => {
                 "the nodes speak Redis's protocol: give one of its commands, such as SET".to_owned()
             }
-            "postgres" | "postgresql" if host.reads_postgres() => match trigger
+            "postgres" | "postgresql" if host.protocol().is_sql() => match trigger
                 .has_method_among(&["GET", "HEAD", "POST", "PUT", "PATCH"])
             {
                 true => {

@@ -19,7 +19,8 @@ use tokio::net::TcpStream;
 
 use super::front::{Route, close_gracefully};
 use super::sender::Sender;
-use crate::hosts::cluster::requests::{Answer, Interruption};
+use crate::hosts::cluster::requests::Interruption;
+use crate::model::wire::effect::Answer;
 use exchange::{Ending, Exchange, Lost, Response};
 use framing::{Reader, RequestHead, Stop};
 

@@ -13,7 +13,6 @@
 mod http;
 mod postgres;
 mod redis;
-mod resp;
 mod turns;
 
 use std::collections::VecDeque;
@@ -35,10 +34,11 @@ use super::front::{Route, carry_both_ways};
 use super::http::framing::{Frame, Reader, Rest, Stop};
 use super::link::Link;
 use crate::base::sync::Mutex;
-use crate::hosts::cluster::requests::{Answer, Interruption, RequestWatch, WatchedRequest};
+use crate::hosts::cluster::requests::{Interruption, RequestWatch, WatchedRequest};
 use crate::model::wire::effect::Access;
+use crate::model::wire::effect::Answer;
 use crate::model::wire::triggers::{ClientRequest, Moment, Protocol};
-pub(crate) use postgres::Postgres;
+use crate::stores::postgres::protocol::Postgres;
 use turns::Turns;
 
 /// So many pipelined messages share one write.

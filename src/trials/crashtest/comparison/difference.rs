@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::names::without_numbers;
 use super::view::{Group, GroupName, Member, Role, View};
 use crate::base::text::{cut, format_count, join};
-use crate::hosts::client::contents::{NULL, Rows, TableKind};
+use crate::stores::contents::{NULL, Rows, TableKind};
 
 /// A report shows so many cells of a row, each with at most so many characters.
 const SHOWN_CELLS: usize = 3;

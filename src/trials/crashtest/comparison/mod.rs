@@ -21,7 +21,7 @@ mod view;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::SystemTime;
 
-use crate::hosts::client::contents::{Table, TableKind};
+use crate::stores::contents::{Table, TableKind};
 use difference::Difference;
 use filter::Filter;
 use masks::Masks;

@@ -3,7 +3,7 @@ use std::time::{Duration, SystemTime};
 use super::difference::Kind;
 use super::filter::Filter;
 use super::{Comparison, State, lines};
-use crate::hosts::client::contents::{Reference, Table, TableKind};
+use crate::stores::contents::{Reference, Table, TableKind};
 
 const UUIDS: [&str; 3] = [
     "0b0e7a52-9f0c-4c0e-8d55-1f6c8f6f0001",

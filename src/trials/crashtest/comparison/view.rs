@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::masks::Masks;
 use super::{Rules, State};
-use crate::hosts::client::contents::{NULL, Reference, Rows, Table, TableKind};
 use crate::model::wire::triggers::Likeness;
+use crate::stores::contents::{NULL, Reference, Rows, Table, TableKind};
 
 const LINK_STEPS: usize = 2;
 

@@ -3,8 +3,8 @@
 //! The chapter's contract names the answers of a node without a leader, so any other answer counts at once. A user's
 //! routes may leave out a refusal, so there the wrong answers must last for some time.
 
-use crate::hosts::client::store::routes::{BadAnswer, Badness};
 use crate::model::plan::Micros;
+use crate::stores::routes::{BadAnswer, Badness};
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::scenario::failure::{Concern, Mismatch, words};

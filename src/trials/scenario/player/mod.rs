@@ -15,13 +15,13 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::base::types::{NodeId, Term};
-use crate::hosts::client::store::StoreClients;
-use crate::hosts::client::store::routes::Badness;
 use crate::model::faults::Fault;
 use crate::model::faults::target::{self, Target, join};
 use crate::model::plan::{AdminOperation, Micros};
 use crate::model::wire::outcome::Outcome;
 use crate::model::wire::visible::Visible;
+use crate::stores::StoreClients;
+use crate::stores::routes::Badness;
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::{ClusterObservation, Liveness, NodeObservation};
 use crate::trials::harness::live::LiveDriver;

@@ -9,10 +9,10 @@ use crate::base::task;
 use crate::base::text::format_count;
 use crate::base::types::NodeId;
 use crate::base::value::Key;
-use crate::hosts::client::store::routes::Badness;
 use crate::model::faults::target::Target;
 use crate::model::plan::Micros;
 use crate::model::wire::data::Consistency;
+use crate::stores::routes::Badness;
 use crate::trials::harness::cluster_driver::{
     ClusterDriver, OperationKind, OperationResult, Precondition,
 };

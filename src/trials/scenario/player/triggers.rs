@@ -1,6 +1,6 @@
 //! The steps that arm a trigger, wait for a trigger or a hold, and end a hold.
 
-use crate::hosts::client::control::ControlClient;
+use crate::client::control::ControlClient;
 use crate::model::faults::target::targets;
 use crate::model::plan::Micros;
 use crate::model::wire::faults::HoldState;

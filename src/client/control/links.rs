@@ -1,0 +1,42 @@
+//! The requests about the messages on links.
+
+use reqwest::Method;
+
+use crate::base::value::Key;
+use crate::client::control::{ControlClient, ControlError};
+use crate::client::data::encode_key;
+use crate::model::faults::LinkExtras;
+use crate::model::wire::faults::{ActiveFault, FaultRequest, HoldList, HoldState, InjectedFaults};
+use crate::model::wire::store::HttpMessage;
+
+impl ControlClient {
+    /// Returns the latest requests between nodes, oldest first. The cluster needs a recording.
+    pub(crate) async fn http_messages(&self) -> Result<Vec<HttpMessage>, ControlError> {
+        self.call(Method::GET, "/api/messages/http").await
+    }
+
+    /// Like [`inject`](ControlClient::inject), with what a fault of links does besides.
+    pub(crate) async fn inject_with(
+        &self,
+        request: &FaultRequest,
+        extras: &LinkExtras,
+    ) -> Result<Vec<ActiveFault>, ControlError> {
+        let injected: InjectedFaults = self
+            .post_json("/api/faults", &request.to_json_with(extras))
+            .await?;
+        Ok(injected.set)
+    }
+
+    pub(crate) async fn holds(&self) -> Result<Vec<HoldState>, ControlError> {
+        Ok(self
+            .call::<HoldList>(Method::GET, "/api/holds")
+            .await?
+            .holds)
+    }
+
+    /// Lets later messages pass a hold.
+    pub(crate) async fn let_pass(&self, hold: &str) -> Result<HoldState, ControlError> {
+        let path = format!("/api/holds/{}/pass", encode_key(&Key::new(hold)));
+        self.call(Method::POST, &path).await
+    }
+}

@@ -1,0 +1,446 @@
+//! A typed client of a node's data API. Its errors distinguish requests that failed from those with an unknown outcome.
+
+use std::time::Duration;
+
+use reqwest::header::{HeaderMap, HeaderValue};
+use reqwest::{Client, Method, RequestBuilder, Response, StatusCode};
+
+use crate::base::types::Role;
+use crate::base::value::{Key, Value};
+use crate::model::wire::data::{
+    Consistency, ENTRY_HEADER, FailedResponse, NodeStatus, NotLeaderResponse, OBSERVER_HEADER,
+};
+use crate::model::wire::outcome::Outcome;
+use crate::model::wire::siblings::{CONTEXT_HEADER, SiblingsResponse};
+use crate::model::wire::store::REFUSED_HEADER;
+
+/// The longest time for reading a value. Without any data, the read timeout ends the request much earlier.
+const MAX_READ_TIME: Duration = Duration::from_secs(3600);
+
+/// A client for all nodes.
+#[derive(Debug, Clone)]
+pub struct DataClient(Client);
+
+/// Why a request has no answer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum RequestError {
+    /// The port refused the connection, so nothing was sent.
+    ConnectionRefused,
+    /// The request may have been carried out, or may still be.
+    OutcomeUnknown(String),
+    /// The node cannot answer and says why, or the request could not be sent. Nothing was changed.
+    Unavailable(String),
+    /// The answer does not belong to the course chapter's API.
+    UnexpectedResponse(String),
+}
+
+/// The result of a write.
+#[derive(Debug, Clone, PartialEq)]
+pub enum WriteOutcome {
+    Applied {
+        body: String,
+        /// The new version of the key, or the entry that deleted it; absent from the chapter's programs.
+        version: Option<String>,
+    },
+    /// The key to delete does not exist.
+    NoSuchKey,
+    /// The precondition failed, and nothing was changed. Contains the key's version, if the key exists.
+    PreconditionFailed(Option<String>),
+    /// The node does not lead, and nothing was changed.
+    NotLeader {
+        role: String,
+        /// The leader that the node knows.
+        leader: Option<String>,
+    },
+    /// The node rejected the request: status code and message.
+    Rejected(u16, String),
+}
+
+/// Preconditions and idempotency key of a write.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct WriteOptions {
+    /// Write only if the key has this version.
+    pub if_version: Option<String>,
+    /// Write only if the key does not exist.
+    pub if_absent: bool,
+    /// Repeated writes with the same idempotency key are applied once.
+    pub idempotency_key: Option<String>,
+}
+
+impl WriteOptions {
+    fn add_headers(&self, mut request: RequestBuilder) -> RequestBuilder {
+        if let Some(version) = &self.if_version {
+            request = request.header("if-match", format!("\"{version}\""));
+        }
+        if self.if_absent {
+            request = request.header("if-none-match", "*");
+        }
+        if let Some(key) = &self.idempotency_key {
+            request = request.header("idempotency-key", key);
+        }
+        request
+    }
+}
+
+impl DataClient {
+    /// Returns a client with a timeout for each response, and for each further part of a value. It ignores proxy
+    /// settings, because nodes run on this machine or are named by address.
+    pub fn new(timeout: Duration) -> Result<DataClient, reqwest::Error> {
+        DataClient::with(timeout, false, 1)
+    }
+
+    /// Returns a client that only observes. Faults between clients and nodes do not affect it.
+    pub fn observer(timeout: Duration) -> Result<DataClient, reqwest::Error> {
+        DataClient::with(timeout, true, 1)
+    }
+
+    /// Returns a client for many tasks, which keeps more connections open.
+    pub(crate) fn shared(timeout: Duration, observes: bool) -> Result<DataClient, reqwest::Error> {
+        DataClient::with(timeout, observes, 8)
+    }
+
+    fn with(
+        timeout: Duration,
+        observes: bool,
+        idle_connections: usize,
+    ) -> Result<DataClient, reqwest::Error> {
+        let mut headers = HeaderMap::new();
+        if observes {
+            headers.insert(OBSERVER_HEADER, HeaderValue::from_static("yes"));
+        }
+        let client = Client::builder()
+            .default_headers(headers)
+            .no_proxy()
+            // After a redirect, a refused connection would no longer prove that no node got the write.
+            .redirect(reqwest::redirect::Policy::none())
+            .timeout(timeout)
+            .read_timeout(timeout)
+            // This timeout must end first, because only its error proves that nothing was sent.
+            .connect_timeout(timeout - timeout / 10)
+            .pool_max_idle_per_host(idle_connections)
+            .pool_idle_timeout(Duration::from_secs(2))
+            .tcp_nodelay(true)
+            .build()?;
+        Ok(DataClient(client))
+    }
+
+    /// Returns the status of the node at `url`, with or without the list of keys.
+    pub async fn status(&self, url: &str, keys: bool) -> Result<NodeStatus, RequestError> {
+        let query = if keys { "" } else { "?keys=no" };
+        self.status_with(url, query).await
+    }
+
+    /// Returns at least the keys that begin with `prefix`. Only the gateway leaves out the others.
+    pub(crate) async fn keys(&self, url: &str, prefix: &Key) -> Result<Vec<Key>, RequestError> {
+        let query = match split_token(url) {
+            (_, Some(_)) => format!("?prefix={}", encode_key(prefix)),
+            _ => String::new(),
+        };
+        /// Other stores have longer keys than a [`Key`] accepts from JSON.
+        #[derive(serde::Deserialize)]
+        struct Listing {
+            #[serde(rename = "role")]
+            _role: Role,
+            keys: Option<Vec<String>>,
+        }
+        let listing: Listing = self.status_with(url, &query).await?;
+        let keys = listing.keys.unwrap_or_default();
+        Ok(keys.iter().map(|key| Key::new(key)).collect())
+    }
+
+    async fn status_with<T: serde::de::DeserializeOwned>(
+        &self,
+        url: &str,
+        query: &str,
+    ) -> Result<T, RequestError> {
+        let response = send(self.request(Method::GET, url, &format!("/status{query}"))).await?;
+        let body = text(response).await?;
+        serde_json::from_str(&body).map_err(|_| match split_token(url) {
+            // The gateway says why a probe failed. A node that answers so is not silent.
+            (_, Some(_)) => unavailable(&body),
+            _ => RequestError::UnexpectedResponse(shorten(&body)),
+        })
+    }
+
+    pub(crate) fn request(&self, method: Method, url: &str, path: &str) -> RequestBuilder {
+        let (url, token) = split_token(url);
+        let request = self.0.request(method, format!("{url}{path}"));
+        match token {
+            Some(token) => request.bearer_auth(token),
+            None => request,
+        }
+    }
+
+    /// Reads `key` from the node at `url`. Returns the value, and the version unless the node runs the chapter's
+    /// program.
+    pub async fn get(
+        &self,
+        url: &str,
+        key: &Key,
+        consistency: Consistency,
+    ) -> Result<Option<(Value, Option<String>)>, RequestError> {
+        let (mut values, version) = self.get_siblings(url, key, consistency).await?;
+        Ok(values.pop().map(|value| (value, version)))
+    }
+
+    /// Returns all values of `key` by rising timestamp, and the version, which a deleted key may have too.
+    pub(crate) async fn get_siblings(
+        &self,
+        url: &str,
+        key: &Key,
+        consistency: Consistency,
+    ) -> Result<(Vec<Value>, Option<String>), RequestError> {
+        let query = match consistency {
+            Consistency::Local => String::new(),
+            consistency => format!("?consistency={}", consistency.as_str()),
+        };
+        let request = self.request(Method::GET, url, &(key_path(key) + &query));
+        // A large value may take long on a slow link.
+        let response = send(request.timeout(MAX_READ_TIME)).await?;
+        let (status, version) = (response.status(), version(&response));
+        let body = text(response).await?;
+        match status {
+            StatusCode::NOT_FOUND => Ok((Vec::new(), version)),
+            StatusCode::OK => serde_json::from_str(&body)
+                .map(|found: SiblingsResponse| (found.into_values(), version))
+                .map_err(|_| RequestError::UnexpectedResponse(shorten(&body))),
+            _ => Err(unavailable(&body)),
+        }
+    }
+
+    /// Writes `key` at the node at `url`.
+    pub async fn put(
+        &self,
+        url: &str,
+        key: &Key,
+        value: &Value,
+        options: &WriteOptions,
+    ) -> Result<WriteOutcome, RequestError> {
+        let request = self.request(Method::PUT, url, &key_path(key));
+        let json = value.as_str().to_owned();
+        let request = request.header("content-type", "application/json");
+        send_write(options.add_headers(request).body(json)).await
+    }
+
+    /// Puts `value`, or deletes the key without one, as a client that has seen the version `context`.
+    pub(crate) async fn write_after(
+        &self,
+        url: &str,
+        key: &Key,
+        value: Option<&Value>,
+        context: Option<&str>,
+    ) -> Result<WriteOutcome, RequestError> {
+        let request = match value {
+            Some(value) => self
+                .request(Method::PUT, url, &key_path(key))
+                .body(value.as_str().to_owned()),
+            None => self.request(Method::DELETE, url, &key_path(key)),
+        };
+        send_write(context.into_iter().fold(request, |request, context| {
+            request.header(CONTEXT_HEADER, context)
+        }))
+        .await
+    }
+
+    /// Deletes `key` at the node at `url`.
+    pub async fn delete(
+        &self,
+        url: &str,
+        key: &Key,
+        options: &WriteOptions,
+    ) -> Result<WriteOutcome, RequestError> {
+        let request = self.request(Method::DELETE, url, &key_path(key));
+        send_write(options.add_headers(request)).await
+    }
+}
+
+/// Returns whether one attempt of a write took effect.
+pub(crate) fn outcome_of(attempt: &Result<WriteOutcome, RequestError>) -> Outcome {
+    match attempt {
+        Ok(WriteOutcome::Applied { .. }) => Outcome::Done,
+        Ok(_) | Err(RequestError::ConnectionRefused | RequestError::Unavailable(_)) => {
+            Outcome::NotDone
+        }
+        Err(RequestError::OutcomeUnknown(_) | RequestError::UnexpectedResponse(_)) => {
+            Outcome::Unknown
+        }
+    }
+}
+
+async fn send_write(request: RequestBuilder) -> Result<WriteOutcome, RequestError> {
+    let response = send(request).await?;
+    let (status, version) = (response.status(), version(&response));
+    let body = text(response).await;
+    match (Outcome::of_status(status), status) {
+        (Outcome::Done, _) => Ok(WriteOutcome::Applied {
+            body: body?,
+            version,
+        }),
+        (Outcome::Unknown, _) => Err(unknown(status, &body?)),
+        (Outcome::NotDone, StatusCode::NOT_FOUND) => Ok(WriteOutcome::NoSuchKey),
+        (Outcome::NotDone, StatusCode::PRECONDITION_FAILED) => {
+            Ok(WriteOutcome::PreconditionFailed(version))
+        }
+        (Outcome::NotDone, StatusCode::SERVICE_UNAVAILABLE) => not_leader(&body?),
+        (Outcome::NotDone, _) => {
+            let body = body.unwrap_or_default();
+            let message = serde_json::from_str(&body)
+                .map_or_else(|_| shorten(&body), |answer: FailedResponse| answer.reason);
+            Ok(WriteOutcome::Rejected(status.as_u16(), message))
+        }
+    }
+}
+
+/// Reads the body of a 503. One that is not a node's proves nothing: a proxy may have passed the write on.
+fn not_leader(body: &str) -> Result<WriteOutcome, RequestError> {
+    let answer: NotLeaderResponse = serde_json::from_str(body).map_err(|_| unavailable(body))?;
+    Ok(WriteOutcome::NotLeader {
+        role: answer.current_role,
+        leader: Some(answer.leader_id).filter(|leader| leader != "Unknown"),
+    })
+}
+
+fn unknown(status: StatusCode, body: &str) -> RequestError {
+    RequestError::OutcomeUnknown(match serde_json::from_str::<FailedResponse>(body) {
+        Ok(answer) => format!("it answered that the outcome is unknown: {}", answer.reason),
+        Err(_) => format!("it answered {status}: {}", shorten(body)),
+    })
+}
+
+pub(crate) async fn send(request: RequestBuilder) -> Result<Response, RequestError> {
+    let response = request.send().await.map_err(request_error)?;
+    if response.headers().contains_key(REFUSED_HEADER) {
+        return Err(RequestError::ConnectionRefused);
+    }
+    Ok(response)
+}
+
+pub(crate) async fn text(response: Response) -> Result<String, RequestError> {
+    response.text().await.map_err(request_error)
+}
+
+fn request_error(error: reqwest::Error) -> RequestError {
+    let not_sent = |why| RequestError::Unavailable(format!("the request was not sent: {why}"));
+    let unknown = |why: &str| RequestError::OutcomeUnknown(why.to_owned());
+    match Outcome::of_error(&error) {
+        Outcome::NotDone if error.is_builder() => not_sent("its URL or a header is invalid"),
+        Outcome::NotDone if error.is_timeout() => {
+            not_sent("the port accepted no connection in time")
+        }
+        Outcome::NotDone => RequestError::ConnectionRefused,
+        _ if error.is_timeout() => unknown("no answer came in time"),
+        _ => unknown("the connection broke before an answer came"),
+    }
+}
+
+pub(crate) fn unavailable(body: &str) -> RequestError {
+    if let Ok(answer) = serde_json::from_str::<FailedResponse>(body) {
+        return RequestError::Unavailable(answer.reason);
+    }
+    match serde_json::from_str::<NotLeaderResponse>(body) {
+        Ok(answer) => {
+            let role = answer.current_role;
+            RequestError::Unavailable(match answer.leader_id.as_str() {
+                "Unknown" => format!("it is a {role} and knows no leader"),
+                leader => format!("it is a {role}; {leader} leads"),
+            })
+        }
+        Err(_) => RequestError::UnexpectedResponse(shorten(body)),
+    }
+}
+
+/// Returns the key's version, or the entry that deleted the key.
+fn version(response: &Response) -> Option<String> {
+    let headers = response.headers();
+    let tag = headers.get("etag").or_else(|| headers.get(ENTRY_HEADER))?;
+    let tag = tag.to_str().ok()?;
+    Some(tag.trim_matches('"').to_owned())
+}
+
+fn shorten(body: &str) -> String {
+    body.trim().chars().take(200).collect()
+}
+
+/// Returns the path of `key`, percent-encoded so that any key is allowed.
+fn key_path(key: &Key) -> String {
+    format!("/key/{}", encode_key(key))
+}
+
+/// Splits the token from the URL of a node behind the gateway.
+pub(crate) fn split_token(url: &str) -> (&str, Option<&str>) {
+    url.split_once("#token=")
+        .map_or((url, None), |(url, token)| (url, Some(token)))
+}
+
+/// Percent-encodes `key` for a path.
+pub(crate) fn encode_key(key: &Key) -> String {
+    let mut path = String::new();
+    for byte in key.as_str().bytes() {
+        match byte {
+            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'~' => path.push(byte.into()),
+            // Dots are encoded too, because clients resolve `..` in paths.
+            _ => path.push_str(&format!("%{byte:02X}")),
+        }
+    }
+    path
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::{TcpListener, TcpSocket};
+
+    use super::*;
+
+    /// Returns a port that never accepts, with the shortest queue of connections.
+    fn silent_port() -> TcpListener {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        socket.listen(0).unwrap()
+    }
+
+    async fn delete(port: &TcpListener, options: &WriteOptions) -> Outcome {
+        let url = format!("http://{}", port.local_addr().unwrap());
+        let client = DataClient::new(Duration::from_secs(1)).unwrap();
+        outcome_of(&client.delete(&url, &Key::new("k"), options).await)
+    }
+
+    #[tokio::test]
+    async fn write_with_an_invalid_header_is_not_done() {
+        let options = WriteOptions {
+            idempotency_key: Some("a\nb".to_owned()),
+            ..WriteOptions::default()
+        };
+        assert_eq!(delete(&silent_port(), &options).await, Outcome::NotDone);
+    }
+
+    #[tokio::test]
+    async fn redirected_write_is_unknown() {
+        use tokio::io::{AsyncReadExt, AsyncWriteExt};
+        let (port, options) = (silent_port(), WriteOptions::default());
+        let closed = TcpSocket::new_v4().unwrap();
+        closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let to = closed.local_addr().unwrap();
+        let redirect = async {
+            let (mut stream, _) = port.accept().await.unwrap();
+            stream.read_u8().await.unwrap();
+            let response = format!(
+                "HTTP/1.1 303 See Other\r\nLocation: http://{to}/\r\nContent-Length: 0\r\n\r\n"
+            );
+            stream.write_all(response.as_bytes()).await.unwrap();
+            stream
+        };
+        assert_eq!(
+            tokio::join!(delete(&port, &options), redirect).0,
+            Outcome::Unknown
+        );
+    }
+
+    // Linux queues one connection, and ignores the next.
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn timeout_is_unknown_only_after_the_connection_was_made() {
+        let (port, options) = (silent_port(), WriteOptions::default());
+        assert_eq!(delete(&port, &options).await, Outcome::Unknown);
+        assert_eq!(delete(&port, &options).await, Outcome::NotDone);
+    }
+}

@@ -1,0 +1,50 @@
+//! The requests of `export` and `import`, which carry many keys at once.
+
+use reqwest::{Method, RequestBuilder, StatusCode};
+use serde::de::{DeserializeOwned, IgnoredAny};
+
+use crate::base::value::Key;
+use crate::client::data::{DataClient, RequestError, encode_key, send, text, unavailable};
+use crate::model::wire::dump::{Entry, EntryPage};
+
+impl DataClient {
+    /// Returns the page that follows the one whose `next` is `after`.
+    pub(crate) async fn entries(
+        &self,
+        url: &str,
+        prefix: &str,
+        after: Option<&str>,
+    ) -> Result<EntryPage, RequestError> {
+        let encode = |text| encode_key(&Key::new(text));
+        let after = after.map_or(String::new(), |after| format!("&after={}", encode(after)));
+        let path = format!("/keys?values=yes&prefix={}{after}", encode(prefix));
+        answer(self.request(Method::GET, url, &path)).await
+    }
+
+    /// Returns the largest value that a built-in node accepts, in bytes, if the node tells.
+    pub(crate) async fn max_value(&self, url: &str) -> Option<usize> {
+        let request = self.request(Method::GET, url, "/keys?limit=1");
+        answer::<EntryPage<IgnoredAny>>(request)
+            .await
+            .ok()?
+            .max_value
+    }
+
+    /// Writes `entries` to a node behind the gateway. After an error any of them may have been written.
+    pub(crate) async fn put_all(&self, url: &str, entries: &[Entry]) -> Result<(), RequestError> {
+        let request = self.request(Method::PUT, url, "/keys").json(entries);
+        answer::<IgnoredAny>(request).await.map(drop)
+    }
+}
+
+async fn answer<T: DeserializeOwned>(request: RequestBuilder) -> Result<T, RequestError> {
+    let response = send(request).await?;
+    let (status, body) = (response.status(), text(response).await?);
+    match status {
+        StatusCode::OK => serde_json::from_str(&body).map_err(|_| unavailable(&body)),
+        StatusCode::NOT_FOUND => Err(RequestError::Unavailable(
+            "it runs a program or an older version that has no route /keys".to_owned(),
+        )),
+        _ => Err(unavailable(&body)),
+    }
+}

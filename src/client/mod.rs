@@ -1,0 +1,9 @@
+//! Typed HTTP clients for a node's data API ([`data`]) and for a cluster's control API ([`control`]).
+//! Commands find a running cluster in the `registry`.
+
+pub mod cluster_status;
+pub mod control;
+pub mod data;
+mod dump;
+pub(crate) mod peer_status;
+pub(crate) mod registry;

@@ -1,0 +1,399 @@
+//! How commands find a cluster. Each running cluster has a state file named after it, and holds a lock while its
+//! process lives. A state file without a held lock is a leftover, and the next command removes it.
+//!
+//! State files contain the address that receives the user's data, and the token that allows changes. They are therefore
+//! read and written only in a directory that no other user can enter (`private`).
+
+mod private;
+
+use std::fs::{File, TryLockError};
+use std::io::{self, Write};
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+pub use crate::client::registry::private::UnsafeReason;
+use crate::client::registry::private::{OpenError, PrivateDirectory};
+use crate::model::wire::control::NodeAddress;
+
+/// The name of a cluster: 1 to 64 letters, digits, `-` and `_`.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ClusterName(String);
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("a cluster's name has 1 to 64 letters, digits, - and _")]
+pub struct InvalidName;
+
+impl ClusterName {
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl Default for ClusterName {
+    fn default() -> ClusterName {
+        ClusterName("default".to_owned())
+    }
+}
+
+impl std::str::FromStr for ClusterName {
+    type Err = InvalidName;
+
+    fn from_str(name: &str) -> Result<ClusterName, InvalidName> {
+        let allowed = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
+        let is_valid = (1..=64).contains(&name.len()) && name.chars().all(allowed);
+        is_valid
+            .then(|| ClusterName(name.to_owned()))
+            .ok_or(InvalidName)
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct StateFile {
+    pub name: String,
+    pub pid: u32,
+    /// The version of the cluster's program.
+    pub version: String,
+    /// The base URL of the control server.
+    pub control: String,
+    /// The token that the control server requires for changes.
+    pub token: String,
+    /// The same random text that the control server returns: proves that the file belongs to this server.
+    pub nonce: String,
+    /// RFC 3339 in UTC.
+    pub started_at: String,
+    pub nodes: Vec<NodeAddress>,
+    /// The file that receives the output, if the cluster runs in the background.
+    pub log: Option<PathBuf>,
+}
+
+/// All fields of a state file.
+#[derive(Serialize, Deserialize)]
+struct Contents {
+    #[serde(flatten)]
+    state: StateFile,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    engine: Option<String>,
+}
+
+/// Why a cluster's name or the directory of state files cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum RegistryError {
+    #[error("a cluster called {name} is running already{}", .pid.map(|pid| format!(" (pid {pid})")).unwrap_or_default())]
+    Running {
+        name: String,
+        /// The process that has the name, if its state file exists already.
+        pid: Option<u32>,
+    },
+    /// No candidate directory can be created.
+    #[error("no directory for state files: {path}: {source}")]
+    Directory {
+        /// The last directory that was tried.
+        path: PathBuf,
+        source: io::Error,
+    },
+    /// Another user could read or write the state files.
+    #[error("state files are not safe in {path}: {why}")]
+    Untrusted { path: PathBuf, why: UnsafeReason },
+    #[error("cannot write {path}: {source}")]
+    Write { path: PathBuf, source: io::Error },
+}
+
+/// Why no cluster was found.
+#[derive(Debug)]
+pub enum FindError {
+    /// State files cannot be trusted in any directory.
+    Directory(RegistryError),
+    /// No cluster runs, or none with that name.
+    NotRunning {
+        name: Option<String>,
+        /// The clusters that do run.
+        others: Vec<String>,
+    },
+    /// Several clusters run, and no name was given.
+    Several(Vec<String>),
+}
+
+/// Reserves a cluster's name until it is dropped, which removes the state file.
+#[derive(Debug)]
+pub struct StateFileLock {
+    directory: PrivateDirectory,
+    name: String,
+    _lock: File,
+}
+
+impl StateFileLock {
+    pub(crate) fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Writes the state file, so that other commands find the cluster.
+    pub fn publish(&self, state: &StateFile) -> Result<(), RegistryError> {
+        self.publish_with(state, None)
+    }
+
+    /// Like [`publish`](StateFileLock::publish), with the name of the engine, unless the store is the built-in one.
+    pub(crate) fn publish_with(
+        &self,
+        state: &StateFile,
+        engine: Option<String>,
+    ) -> Result<(), RegistryError> {
+        let state = &Contents {
+            state: state.clone(),
+            engine,
+        };
+        let (name, new) = (self.file("json"), self.file("json.new"));
+        let write = || {
+            let mut file = self.directory.create(&new)?;
+            file.write_all(&serde_json::to_vec_pretty(state)?)?;
+            // Renaming is atomic, so readers never see half a file.
+            self.directory.rename(&new, &name)
+        };
+        write().map_err(|source| self.directory.cannot_write(&name, source))
+    }
+
+    /// Renames the log of this process, a [`NewLog`], after the cluster. Returns its path.
+    pub fn adopt_log(&self, log: &str) -> Result<PathBuf, RegistryError> {
+        let name = self.file("log");
+        let renamed = self.directory.rename(log, &name);
+        renamed.map_err(|source| self.directory.cannot_write(&name, source))?;
+        Ok(self.directory.path().join(name))
+    }
+
+    fn file(&self, extension: &str) -> String {
+        format!("{}.{extension}", self.name)
+    }
+}
+
+impl Drop for StateFileLock {
+    fn drop(&mut self) {
+        // The next reader recognises remaining files as leftovers.
+        let _ = self.directory.remove(&self.file("json"));
+        let _ = self.directory.remove(&self.file("lock"));
+    }
+}
+
+/// Reserves `name`, unless a running cluster has it.
+pub fn claim_name(name: &ClusterName) -> Result<StateFileLock, RegistryError> {
+    let directory = own_directory()?;
+    let name = name.as_str().to_owned();
+    let lock_name = format!("{name}.lock");
+    match lock(&directory, &lock_name) {
+        Ok(Some(lock)) => Ok(StateFileLock {
+            directory,
+            name,
+            _lock: lock,
+        }),
+        Ok(None) => {
+            let state = read::<StateFile>(&directory, &format!("{name}.json"));
+            let pid = state.map(|state| state.pid);
+            Err(RegistryError::Running { name, pid })
+        }
+        Err(source) => Err(directory.cannot_write(&lock_name, source)),
+    }
+}
+
+/// The log of a process that starts in the background. It has a temporary name until that process has reserved its
+/// cluster's name, because a running cluster with that name may still be writing its own log.
+#[derive(Debug)]
+pub struct NewLog {
+    directory: PrivateDirectory,
+    name: String,
+    /// The file name after [`StateFileLock::adopt_log`].
+    adopted: String,
+    file: File,
+}
+
+impl NewLog {
+    /// Creates an empty log for the cluster `name`.
+    pub fn create(name: &ClusterName) -> Result<NewLog, RegistryError> {
+        let directory = own_directory()?;
+        let adopted = format!("{}.log", name.as_str());
+        let name = format!("{adopted}.{}", std::process::id());
+        match directory.create(&name) {
+            Ok(file) => Ok(NewLog {
+                directory,
+                name,
+                adopted,
+                file,
+            }),
+            Err(source) => Err(directory.cannot_write(&name, source)),
+        }
+    }
+
+    /// Returns the temporary file name, for [`StateFileLock::adopt_log`].
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Returns a handle for the output of the process.
+    pub fn writer(&self) -> io::Result<File> {
+        self.file.try_clone()
+    }
+
+    /// Returns the last 64 KiB of the log.
+    pub fn text(&self) -> String {
+        const MAX: u64 = 64 << 10;
+        let length = self.file.metadata().map_or(0, |file| file.len());
+        let mut text = vec![0; length.min(MAX) as usize];
+        let read = self.file.read_at(&mut text, length.saturating_sub(MAX));
+        text.truncate(read.unwrap_or(0));
+        String::from_utf8_lossy(&text).into_owned()
+    }
+
+    /// Returns the present path.
+    pub fn path(&self) -> PathBuf {
+        let temporary = self.directory.path().join(&self.name);
+        match temporary.exists() {
+            true => temporary,
+            false => self.directory.path().join(&self.adopted),
+        }
+    }
+
+    /// Removes the log, unless it was adopted.
+    pub fn discard(self) {
+        let _ = self.directory.remove(&self.name);
+    }
+}
+
+/// Returns all running clusters, sorted by name.
+pub fn list() -> Result<Vec<StateFile>, RegistryError> {
+    let mut running: Vec<StateFile> = Vec::new();
+    for directory in directories()? {
+        let names = directory.names();
+        let states = names.iter().filter_map(|name| name.strip_suffix(".json"));
+        running.extend(states.filter_map(|name| running_state(&directory, name)));
+    }
+    running.sort_by(|a, b| a.name.cmp(&b.name));
+    Ok(running)
+}
+
+/// Whether the cluster that wrote `state` still runs. Another cluster with the same name does not count.
+pub fn is_running(state: &StateFile) -> bool {
+    let running = list().unwrap_or_default();
+    running.iter().any(|other| other.nonce == state.nonce)
+}
+
+/// Returns the running cluster `name`, or without a name the only one that runs.
+pub fn find(name: Option<&ClusterName>) -> Result<StateFile, FindError> {
+    let mut states = list().map_err(FindError::Directory)?;
+    let names = states.iter().map(|state| state.name.clone()).collect();
+    match name {
+        Some(name) => states
+            .into_iter()
+            .find(|state| state.name == name.as_str())
+            .ok_or_else(|| FindError::NotRunning {
+                name: Some(name.as_str().to_owned()),
+                others: names,
+            }),
+        None if states.len() > 1 => Err(FindError::Several(names)),
+        None => states.pop().ok_or(FindError::NotRunning {
+            name: None,
+            others: Vec::new(),
+        }),
+    }
+}
+
+/// Returns the state of the cluster `name` if it runs, and removes leftovers otherwise.
+fn running_state(directory: &PrivateDirectory, name: &str) -> Option<StateFile> {
+    let (state_name, lock_name) = (format!("{name}.json"), format!("{name}.lock"));
+    match lock(directory, &lock_name) {
+        Ok(Some(_lock)) => {
+            let _ = directory.remove(&state_name);
+            let _ = directory.remove(&lock_name);
+            None
+        }
+        Ok(None) => read(directory, &state_name),
+        Err(_) => None,
+    }
+}
+
+/// Returns the engine of the cluster that wrote `state`, unless its store is the built-in one.
+pub(crate) fn engine(state: &StateFile) -> Option<String> {
+    let name = format!("{}.json", state.name);
+    let mut files = directories()
+        .ok()?
+        .into_iter()
+        .filter_map(|directory| read::<Contents>(&directory, &name));
+    files.find(|file| file.state.nonce == state.nonce)?.engine
+}
+
+fn read<T: serde::de::DeserializeOwned>(directory: &PrivateDirectory, name: &str) -> Option<T> {
+    serde_json::from_str(&io::read_to_string(directory.read(name).ok()?).ok()?).ok()
+}
+
+/// Locks the file `name`; `None` if another process holds the lock.
+fn lock(directory: &PrivateDirectory, name: &str) -> io::Result<Option<File>> {
+    loop {
+        let file = directory.open_or_create(name)?;
+        match file.try_lock() {
+            Ok(()) => {}
+            Err(TryLockError::WouldBlock) => return Ok(None),
+            Err(TryLockError::Error(error)) => return Err(error),
+        }
+        // The previous holder may have removed the file before we locked it.
+        let locked = file.metadata()?;
+        if directory.inode(name) == Some((locked.dev(), locked.ino())) {
+            return Ok(Some(file));
+        }
+    }
+}
+
+/// Returns the possible directories, best first: the user's runtime directory, then one in the system's temporary
+/// directory. Each runtime directory has a substitute of its own, so it isolates its clusters even if it is unusable.
+fn candidate_directories() -> Vec<PathBuf> {
+    let user = rustix::process::geteuid().as_raw();
+    let temporary = std::env::temp_dir();
+    let Some(runtime) = std::env::var_os("XDG_RUNTIME_DIR").filter(|path| !path.is_empty()) else {
+        return vec![temporary.join(format!("cluster-{user}"))];
+    };
+    let own = Path::new(&runtime).join("cluster");
+    let hash = crc32fast::hash(own.as_os_str().as_encoded_bytes());
+    vec![own, temporary.join(format!("cluster-{user}-{hash:08x}"))]
+}
+
+/// Returns the directory for new state files, and creates it if necessary.
+fn own_directory() -> Result<PrivateDirectory, RegistryError> {
+    let mut failure = None;
+    for path in candidate_directories() {
+        match PrivateDirectory::make(&path) {
+            Ok(directory) => return Ok(directory),
+            Err(error) => failure = Some(registry_error(path, error)),
+        }
+    }
+    // There is always at least one candidate.
+    Err(failure.unwrap_or(RegistryError::Directory {
+        path: PathBuf::new(),
+        source: io::ErrorKind::NotFound.into(),
+    }))
+}
+
+/// Returns all directories that may contain state files. If the only possible one is unsafe, that is an error: other
+/// users could have written the state files in it.
+fn directories() -> Result<Vec<PrivateDirectory>, RegistryError> {
+    let (mut usable, mut can_be_created) = (Vec::new(), false);
+    let mut failure = None;
+    for path in candidate_directories() {
+        match PrivateDirectory::open(&path) {
+            Ok(directory) => usable.push(directory),
+            Err(OpenError::Untrusted(why)) => {
+                failure.get_or_insert(RegistryError::Untrusted { path, why });
+            }
+            // If the directory can be created, this user simply has no clusters yet.
+            Err(OpenError::Failed(_)) => can_be_created |= path.parent().is_some_and(Path::is_dir),
+        }
+    }
+    match failure {
+        Some(failure) if usable.is_empty() && !can_be_created => Err(failure),
+        _ => Ok(usable),
+    }
+}
+
+fn registry_error(path: PathBuf, error: OpenError) -> RegistryError {
+    match error {
+        OpenError::Untrusted(why) => RegistryError::Untrusted { path, why },
+        OpenError::Failed(source) => RegistryError::Directory { path, source },
+    }
+}

@@ -1,0 +1,361 @@
+//! Combines a service with its image, as Docker does.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use super::dockerfile::{self, Image};
+use super::layers::Layers;
+use super::service::{Service, Volume};
+use super::{Env, Project, paths, patterns};
+use crate::base::event::event_text::Lang;
+use crate::base::types::NodeId;
+use crate::hosts::student::{BuildLines, Entry, Files};
+use crate::model::faults::target::unlike_roles;
+
+/// A directory with such files is a package of the program, even if it is called `store`.
+const CODE_ENDINGS: [&str; 8] = ["class", "go", "java", "js", "mjs", "py", "rb", "ts"];
+
+/// What is installed in the user's home directory, and has no variable that leads a tool there.
+const HOME_PACKAGES: [&str; 3] = [".gem", ".local/share/gem", "Library/Python"];
+
+/// Why a service cannot become a node.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Unfit {
+    /// Such a service is left out by default.
+    #[error("its program is in the image {0}, and only Docker runs images; add `build`")]
+    InImage(String),
+    #[error("{0}")]
+    Mistake(String),
+}
+
+impl From<String> for Unfit {
+    fn from(why: String) -> Unfit {
+        Unfit::Mistake(why)
+    }
+}
+
+/// What Docker would run, with the addresses and paths of a container.
+pub(super) struct Container {
+    pub(super) name: String,
+    pub(super) id: NodeId,
+    pub(super) hosts: Vec<String>,
+    pub(super) links: Vec<String>,
+    pub(super) command: Vec<String>,
+    pub(super) env: Env,
+    /// The port on which the program listens, if the files say so.
+    pub(super) port: Option<u16>,
+    pub(super) published_port: Option<u16>,
+    /// Each port that Docker would publish, with the port of the container behind it.
+    pub(super) publications: Vec<(u16, u16)>,
+    /// Those in `ports`, `expose` and `EXPOSE`.
+    pub(super) declared_ports: Vec<u16>,
+    /// Each with whether a peer uses it.
+    pub(super) further_ports: BTreeMap<u16, bool>,
+    pub(super) workdir: PathBuf,
+    pub(super) files: Files,
+    /// What `COPY` and the build lines fill. No program of this machine stands in for these, even if they are missing.
+    pub(super) copy_targets: Vec<PathBuf>,
+    pub(super) build_lines: BuildLines,
+    /// The directories that Docker would keep data in.
+    pub(super) volumes: Vec<PathBuf>,
+    /// The volume for which the node's data directory stands.
+    pub(super) data: Option<PathBuf>,
+}
+
+impl Container {
+    pub(super) fn new(service: &Service, project: &mut Project) -> Result<Container, Unfit> {
+        let build = service.build.as_ref();
+        let image = build
+            .map(dockerfile::image)
+            .transpose()?
+            .unwrap_or_default();
+        let mut env = image.env.clone();
+        env.extend(service.env.clone());
+        let mut container = Container {
+            name: service.name.clone(),
+            id: NodeId::new(&unlike_roles(env.get("NODE_ID").unwrap_or(&service.name)))
+                .map_err(|error| error.to_string())?,
+            hosts: service.hosts.clone(),
+            links: service.links.clone(),
+            command: command(service, &image),
+            workdir: paths::join(
+                "/",
+                service
+                    .working_dir
+                    .as_deref()
+                    .map_or(image.workdir.as_path(), Path::new),
+            ),
+            files: Files::default(),
+            copy_targets: image.copy_targets(),
+            build_lines: BuildLines::default(),
+            volumes: image.volumes.clone(),
+            data: None,
+            env,
+            port: None,
+            published_port: None,
+            publications: Vec::new(),
+            declared_ports: Vec::new(),
+            further_ports: BTreeMap::new(),
+        };
+        container.choose_ports(service, &image, project)?;
+        let mut layers = Layers::default();
+        let settings = container.command.iter().chain(container.env.values());
+        layers
+            .mentions
+            .extend(settings.flat_map(|text| [text, " "]));
+        let mut words = container
+            .command
+            .iter()
+            .flat_map(|text| text.split([' ', '/']));
+        layers.runs_cargo = words.any(|word| word == "cargo");
+        match build {
+            Some(build) => {
+                layers.add_image(build, &image, project)?;
+                // Docker would not find the program, but the user can only mean the one in the context.
+                if image.copies.iter().all(|copy| copy.is_result)
+                    && service.volumes.iter().all(|volume| volume.source.is_none())
+                {
+                    layers.add(&container.workdir, &build.context, 0, true)?;
+                }
+                if build.tools.is_none() {
+                    container.build_lines = BuildLines::new(&build.context, image.build_lines());
+                }
+                container.note_missing(&layers.missing, project);
+                project.ignored.extend(image.ignored);
+            }
+            None => container.use_mounted_program(service, project)?,
+        }
+        if container.command.is_empty() {
+            let why = "it has no command; add `command`, or CMD to its Dockerfile";
+            return Err(why.to_owned().into());
+        }
+        container.mount(&service.volumes, layers, project)?;
+        container.link_outer_modules(build.map_or(&project.directory, |build| &build.context));
+        container.files.tools = build.and_then(|build| build.tools.clone());
+        container.add_home(project);
+        container.place_data(project);
+        Ok(container)
+    }
+
+    /// Node.js also looks above the program, where a workspace installs its packages.
+    fn link_outer_modules(&mut self, context: &Path) {
+        let has_own = self.files.contains(&self.workdir.join("node_modules"));
+        let above = context.ancestors().skip(usize::from(has_own));
+        let found = above
+            .map(|path| path.join("node_modules"))
+            .find(|path| path.is_dir());
+        let inside = Path::new("/node_modules");
+        if let Some(found) = found.filter(|_| !self.files.contains(inside)) {
+            self.files.insert(inside, Entry::Link(found));
+        }
+    }
+
+    fn add_home(&mut self, project: &Project) {
+        let home = paths::join("/", self.env.get("HOME").map_or("/root", String::as_str));
+        self.files.insert(&home, Entry::Directory);
+        let Some(users) = project.variables.get("HOME").map(Path::new) else {
+            return;
+        };
+        for name in HOME_PACKAGES.into_iter().chain([".tool-versions"]) {
+            let (origin, inside) = (users.join(name), home.join(name));
+            if origin.exists() && !self.files.contains(&inside) {
+                let entry = if origin.is_dir() {
+                    Entry::Link
+                } else {
+                    Entry::File
+                };
+                self.files.insert(&inside, entry(origin));
+            }
+        }
+    }
+
+    fn data_dir(&self) -> Option<PathBuf> {
+        Some(paths::join(&self.workdir, self.env.get("DATA_DIR")?))
+    }
+
+    /// Without a file that the command names, the start fails, and its error has the lines.
+    fn note_missing(&self, missing: &[PathBuf], project: &mut Project) {
+        let words = || self.command.iter().flat_map(|text| text.split([' ', '/']));
+        let is_named =
+            |path: &PathBuf| words().any(|word| path.file_name().is_some_and(|it| it == word));
+        if !missing.is_empty() && !missing.iter().any(is_named) && !self.build_lines.is_empty() {
+            project.note(format!("note: {}", self.build_lines.describe(Lang::En)));
+        }
+    }
+
+    /// An image can be left out if it only supplies the interpreter.
+    fn use_mounted_program(&self, service: &Service, project: &mut Project) -> Result<(), Unfit> {
+        let image = service
+            .image
+            .as_ref()
+            .ok_or("it has neither `build` nor `image`; add `build: .`".to_owned())?;
+        if self.command.is_empty()
+            || !service
+                .volumes
+                .iter()
+                .any(|volume| self.has_program_in(volume))
+        {
+            return Err(Unfit::InImage(image.clone()));
+        }
+        project.ignored.insert(format!("image {image}"));
+        Ok(())
+    }
+
+    /// Whether a bind mount holds the working directory, or a file that the command names before its options.
+    fn has_program_in(&self, volume: &Volume) -> bool {
+        let Some(source) = &volume.source else {
+            return false;
+        };
+        let holds = |word: &str| {
+            let path = paths::join(&self.workdir, word);
+            path.strip_prefix(&volume.target)
+                .is_ok_and(|rest| paths::join(source, rest).is_file())
+        };
+        let words = self.command.iter().flat_map(|word| word.split_whitespace());
+        self.workdir.starts_with(&volume.target)
+            || words.take_while(|word| !word.starts_with("--")).any(holds)
+    }
+
+    fn mount(
+        &mut self,
+        volumes: &[Volume],
+        mut layers: Layers,
+        project: &mut Project,
+    ) -> Result<(), String> {
+        let data_dir = self.data_dir();
+        let named = volumes.iter().filter(|volume| volume.source.is_none());
+        let named = Vec::from_iter(named.map(|volume| &*volume.target));
+        let (mut volumes, mut lasting) = (Vec::from_iter(volumes), Vec::new());
+        // An inner mount lies over an outer one.
+        volumes.sort_by_key(|volume| &volume.target);
+        for volume in volumes {
+            let Some(source) = &volume.source else {
+                self.volumes.push(volume.target.clone());
+                let is_removable = !project.external_volumes.contains(&volume.name);
+                lasting.extend(
+                    (!volume.name.is_empty()).then(|| (volume.target.clone(), is_removable)),
+                );
+                continue;
+            };
+            let contents = patterns::expand(&source.join("*"));
+            let has_files = !contents.is_empty();
+            let has_code = contents
+                .iter()
+                .any(|file| paths::has_ending(file, &CODE_ENDINGS));
+            let is_data = !has_files
+                || data_dir
+                    .as_ref()
+                    .is_some_and(|path| path.starts_with(&volume.target))
+                || !has_code
+                    && (paths::looks_like_data(&volume.target) || paths::looks_like_data(source));
+            if !is_data || volume.is_read_only || source.is_file() || self.has_program_in(volume) {
+                layers.mount(&volume.target, source, &named)?;
+                continue;
+            }
+            if has_files {
+                project.note(format!(
+                    "warning: {} starts empty in each node, without the files that are mounted there; add :ro to get a copy of them",
+                    volume.target.display()
+                ));
+            }
+            layers.files.empty(&volume.target);
+            lasting.push((volume.target.clone(), false));
+            self.volumes.push(volume.target.clone());
+        }
+        self.files = layers.finish(project);
+        self.files.lasting = lasting;
+        self.files.insert(&self.workdir, Entry::Directory);
+        self.files.insert(Path::new("/tmp"), Entry::Directory);
+        Ok(())
+    }
+
+    /// The other volumes are directories of the node's copy, which last just as long.
+    fn place_data(&mut self, project: &mut Project) {
+        // Such volumes hold the program, not its data.
+        let is_data =
+            |path: &PathBuf| !self.workdir.starts_with(path) && !path.ends_with("node_modules");
+        self.volumes.retain(is_data);
+        let is_empty = |path: &&PathBuf| !self.files.has_contents(path);
+        let first = self.volumes.iter().find(is_empty).cloned();
+        self.data = self.data_dir().filter(is_data).or(first);
+        if let Some(path) = &self.data {
+            if let Some((file, _)) = self
+                .files
+                .origins()
+                .find(|(file, _)| file.starts_with(path))
+            {
+                project.note(format!(
+                    "warning: DATA_DIR starts empty in each node, without {}; if the program needs that file, keep it in another directory",
+                    file.display()
+                ));
+            }
+            self.files.insert(path, Entry::Data);
+        }
+        let outputs = self.volumes.iter().map(|path| (path.clone(), true));
+        self.files.outputs.extend(outputs);
+    }
+}
+
+fn command(service: &Service, image: &Image) -> Vec<String> {
+    let (entrypoint, default) = match &service.entrypoint {
+        Some(entrypoint) => (entrypoint.as_slice(), &[][..]),
+        None => (image.entrypoint.as_slice(), image.command.as_slice()),
+    };
+    [entrypoint, service.command.as_deref().unwrap_or(default)].concat()
+}
+
+impl Container {
+    /// Chooses the port of the program, and the port under which it is published.
+    fn choose_ports(
+        &mut self,
+        service: &Service,
+        image: &Image,
+        project: &mut Project,
+    ) -> Result<(), String> {
+        let given = self.env.get("PORT").map(|port| {
+            port.trim()
+                .parse()
+                .map_err(|_| format!("PORT is {port:?}, which is no port"))
+        });
+        let targets = || service.ports.iter().map(|port| port.target);
+        self.declared_ports = targets().chain(image.exposed.iter().copied()).collect();
+        let exposed = targets().find(|port| image.exposed.contains(port));
+        let own = given.transpose()?.or(self.port_for_clients()).or(exposed);
+        self.port = own.or(self.declared_ports.first().copied());
+        for port in &service.ports {
+            self.publications
+                .extend(port.published.map(|outer| (outer, port.target)));
+            if self.published_port.is_none() && Some(port.target) == self.port {
+                self.published_port = port.published;
+            } else if let Some(outer) = port.published {
+                project.ignored.insert(format!(
+                    "port {outer}:{} (a node publishes only its PORT, once)",
+                    port.target
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn check_distinct(containers: &[Container]) -> Result<(), String> {
+    for (position, b) in containers.iter().enumerate() {
+        for a in &containers[..position] {
+            let shared = match a.published_port {
+                _ if a.id == b.id => format!("the NODE_ID {}", a.id),
+                _ if a.name == b.id.as_str() || b.name == a.id.as_str() => {
+                    "one word as a name and as a NODE_ID".to_owned()
+                }
+                Some(port) if b.published_port == Some(port) => {
+                    format!("the published port {port}")
+                }
+                _ => continue,
+            };
+            return Err(format!(
+                "the services {} and {} share {shared}; give each its own",
+                a.name, b.name
+            ));
+        }
+    }
+    Ok(())
+}

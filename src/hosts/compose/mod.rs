@@ -1,0 +1,363 @@
+//! Turns the services of a Compose file into nodes that run as local processes.
+
+mod building;
+mod container;
+mod dockerfile;
+mod env_file;
+mod hosts;
+mod layers;
+mod literals;
+mod located;
+mod paths;
+mod patterns;
+mod ports;
+mod rewrite;
+mod runs;
+mod scalars;
+mod selection;
+mod service;
+#[cfg(test)]
+mod tests;
+mod variables;
+mod words;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use crate::hosts::engines::layout::MAX_NODES;
+use crate::hosts::engines::{EngineSpec, StartError};
+use crate::hosts::student::StudentNode;
+use crate::os::text_file::read;
+pub(crate) use building::Building;
+use container::Container;
+pub(super) use env_file::load_private as load_private_variables;
+pub(crate) use located::Located;
+use service::Service;
+use variables::Interpolator;
+
+const FILE_NAMES: [&str; 4] = [
+    "compose.yaml",
+    "compose.yml",
+    "docker-compose.yml",
+    "docker-compose.yaml",
+];
+
+const PROJECT_NAME: &str = "COMPOSE_PROJECT_NAME";
+
+type Env = BTreeMap<String, String>;
+
+#[derive(Debug)]
+pub(crate) struct Compose {
+    /// In the order of their ids.
+    pub(crate) nodes: Vec<StudentNode>,
+    /// What the user must read before the nodes start: what is missing, and what differs from Docker.
+    pub(crate) notes: Vec<String>,
+}
+
+impl Compose {
+    /// Without any `names`, all services start.
+    pub(crate) fn start_only(&mut self, names: &[String]) -> Result<(), StartError> {
+        let all = Vec::from_iter(self.nodes.iter().filter_map(|it| it.alias.clone()));
+        if let Some(name) = names.iter().find(|it| !all.contains(it)) {
+            return Err(StartError::invalid(
+                format!("no such service: {name}"),
+                format!("the services are {}", all.join(", ")),
+            ));
+        }
+        for (node, name) in self.nodes.iter_mut().zip(&all) {
+            node.starts_later = !names.is_empty() && !names.contains(name);
+        }
+        Ok(())
+    }
+
+    /// Without `keeps_ports`, the options of the cluster choose the ports for clients.
+    pub(crate) fn into_spec(mut self, keeps_ports: bool) -> EngineSpec {
+        for node in &mut self.nodes {
+            node.published_port = node.published_port.filter(|_| keeps_ports);
+        }
+        EngineSpec::of_nodes(self.nodes)
+    }
+}
+
+pub(super) fn shell_variables() -> Env {
+    let all = std::env::vars_os();
+    all.filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+        .collect()
+}
+
+/// Reads a Compose file, or the one in a directory. Without `chosen` services, each one that can run becomes a node.
+/// Only a build runs or writes anything.
+pub(crate) fn load(
+    path: &Path,
+    chosen: &[String],
+    building: Building,
+) -> Result<Compose, StartError> {
+    let inside = FILE_NAMES
+        .iter()
+        .map(|name| path.join(name))
+        .find(|file| file.is_file());
+    let file = inside.as_deref().unwrap_or(path);
+    let others = selection::other_files(file);
+    if file.is_dir() {
+        return Err(StartError::invalid(
+            format!(
+                "{} has no compose.yaml and no docker-compose.yml",
+                file.display()
+            ),
+            others.unwrap_or("name the file, or the directory that has it".to_owned()),
+        ));
+    }
+    let invalid = |why| {
+        let hint = "correct that, choose the nodes with --services, or name the program instead of the file: --exec 'python3 node.py'";
+        StartError::invalid(
+            why,
+            Vec::from_iter([hint].into_iter().chain(others.as_deref())).join("; "),
+        )
+    };
+    let (mut project, mut services) =
+        read_services(file, shell_variables(), chosen).map_err(invalid)?;
+    for build in services.iter_mut().filter_map(|it| it.build.as_mut()) {
+        building::apply(building, build, &mut project)?;
+    }
+    let mut compose = project.finish(file, &services).map_err(invalid)?;
+    // A user who names a file with several nodes needs no other one.
+    let others = others.filter(|_| inside.is_some() || compose.nodes.len() == 1);
+    compose
+        .notes
+        .extend(others.map(|others| format!("note: this is {}; {others}", file.display())));
+    Ok(compose)
+}
+
+fn read_services(
+    path: &Path,
+    shell: Env,
+    chosen: &[String],
+) -> Result<(Project, Vec<Service>), String> {
+    let text = read(path)?;
+    let mut project = Project::open(path, shell)?;
+    (project.chosen, project.pasting_mistake) = (chosen.to_vec(), pasting_mistake(&text));
+    let services = project.services(&text);
+    let services = services.map_err(|why| project.in_file(path, &why))?;
+    Ok((project, services))
+}
+
+/// What the services of one file share.
+#[derive(Default)]
+struct Project {
+    directory: PathBuf,
+    /// The variables of the shell and of `.env`.
+    variables: Env,
+    interpolator: Interpolator,
+    ignored: BTreeSet<String>,
+    notes: Vec<String>,
+    /// The services of `--services`.
+    chosen: Vec<String>,
+    /// The names under which nodes would reach the services that are left out.
+    omitted: Vec<String>,
+    external_volumes: Vec<String>,
+    /// It may be the cause of any error.
+    pasting_mistake: Option<String>,
+}
+
+impl Project {
+    fn open(file: &Path, shell: Env) -> Result<Project, String> {
+        let file = std::path::absolute(file).map_err(|error| error.to_string())?;
+        let directory = file
+            .with_file_name("")
+            .canonicalize()
+            .map_err(|error| error.to_string())?;
+        let mut project = Project {
+            directory,
+            ..Project::default()
+        };
+        let defaults = project.directory.join(".env");
+        if defaults.is_file() {
+            env_file::load(
+                &defaults,
+                &[&shell],
+                &mut project.variables,
+                &mut project.interpolator,
+            )?;
+        }
+        project.variables.extend(shell);
+        for other in ["override.yml", "override.yaml"].map(|end| file.with_extension(end)) {
+            if other.is_file() {
+                project.ignored.insert(other.display().to_string());
+            }
+        }
+        Ok(project)
+    }
+
+    fn in_file(&self, path: &Path, why: &str) -> String {
+        format!(
+            "{}: {why}{}",
+            path.display(),
+            self.pasting_mistake.as_deref().unwrap_or_default()
+        )
+    }
+
+    fn finish(mut self, path: &Path, services: &[Service]) -> Result<Compose, String> {
+        let nodes = self
+            .nodes(services)
+            .map_err(|why| self.in_file(path, &why))?;
+        Ok(Compose {
+            nodes,
+            notes: self.into_notes(),
+        })
+    }
+
+    fn nodes(&mut self, services: &[Service]) -> Result<Vec<StudentNode>, String> {
+        let mut containers = Vec::new();
+        for service in services {
+            let container = Container::new(service, self).map_err(|why| why.to_string());
+            containers.push(container.map_err(in_service(&service.name))?);
+        }
+        containers.sort_by(|a, b| a.id.cmp(&b.id));
+        container::check_distinct(&containers)?;
+        ports::find_further(&mut containers)?;
+        service::warn_of_shared_volumes(services, self);
+        let mut rewritten = Vec::new();
+        for own in &containers {
+            rewritten.push(rewrite::node(own, &containers, self).map_err(in_service(&own.name))?);
+        }
+        let (mut nodes, alone): (Vec<_>, Vec<_>) = rewritten.into_iter().unzip();
+        let positions = || 0..nodes.len();
+        let has_links =
+            positions().any(|from| positions().any(|to| from != to && nodes[from].knows(to)));
+        for ((own, node), alone) in containers.iter().zip(&mut nodes).zip(alone) {
+            alone
+                .iter()
+                .try_for_each(|name| name.check(node, &containers, has_links, self))
+                .and_then(|()| literals::check(own, node, &containers, has_links, self))
+                .map_err(in_service(&own.name))?;
+        }
+        if !has_links && nodes.len() > 1 {
+            self.note("warning: no variable or argument has the address of another service, so without [setup] in the routes the nodes cannot reach each other; add one such as PEERS=http://node2:4000".to_owned());
+        }
+        Ok(nodes)
+    }
+
+    fn services(&mut self, text: &str) -> Result<Vec<Service>, String> {
+        let mut file = parse_yaml(text)?;
+        if file.get("include").is_some() {
+            return Err("`include` is not supported; put all services into one file".to_owned());
+        }
+        let Some(Value::Object(entries)) = file.get_mut("services").map(Value::take) else {
+            return Err("it has no map of `services`".to_owned());
+        };
+        let volumes = file["volumes"].as_object().into_iter().flatten();
+        self.external_volumes = volumes
+            .filter(|it| it.1["external"] == true)
+            .map(|it| it.0.clone())
+            .collect();
+        let name = self.name(&file)?;
+        self.variables.insert(PROJECT_NAME.to_owned(), name);
+        self.ignore_others(&file, "", &["name", "services", "version", "volumes"]);
+        let services = self.select(entries)?;
+        match services.len() {
+            1..=MAX_NODES => Ok(services),
+            count => Err(format!(
+                "it starts {count} services, and a cluster of processes has 1 to {MAX_NODES} nodes"
+            )),
+        }
+    }
+
+    fn name(&mut self, file: &Value) -> Result<String, String> {
+        if let Some(name) = self.variables.get(PROJECT_NAME).filter(|it| !it.is_empty()) {
+            return Ok(name.clone());
+        }
+        let name = match file.get("name").and_then(Value::as_str) {
+            Some(name) => self.interpolator.fill(name, &[&self.variables])?,
+            None => (self.directory.file_name().unwrap_or_default())
+                .to_string_lossy()
+                .to_lowercase(),
+        };
+        let name = name.replace(
+            |c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_',
+            "",
+        );
+        Ok(name.trim_start_matches(['-', '_']).to_owned())
+    }
+
+    fn interpolate(&mut self, value: &mut Value) -> Result<(), String> {
+        match value {
+            Value::String(text) => *text = self.interpolator.fill(text, &[&self.variables])?,
+            Value::Array(items) => items
+                .iter_mut()
+                .try_for_each(|item| self.interpolate(item))?,
+            Value::Object(map) => map
+                .values_mut()
+                .try_for_each(|item| self.interpolate(item))?,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn ignore_others(&mut self, map: &Value, prefix: &str, used: &[&str]) {
+        let keys = map.as_object().into_iter().flat_map(|map| map.keys());
+        let others = keys.filter(|key| !key.starts_with("x-") && !used.contains(&key.as_str()));
+        self.ignored
+            .extend(others.map(|key| format!("{prefix}{key}")));
+    }
+
+    /// Services usually share a Dockerfile and their settings, so a repeated note is dropped.
+    fn note(&mut self, text: String) {
+        if !self.notes.contains(&text) {
+            self.notes.push(text);
+        }
+    }
+
+    fn into_notes(mut self) -> Vec<String> {
+        for (start, names) in [
+            (
+                "warning: these variables are not set, and count as empty",
+                self.interpolator.unset,
+            ),
+            (
+                "note: ignored, because the nodes are local processes",
+                self.ignored,
+            ),
+        ] {
+            if !names.is_empty() {
+                self.notes
+                    .push(format!("{start}: {}", Vec::from_iter(names).join(", ")));
+            }
+        }
+        self.notes
+    }
+}
+
+fn in_service(name: &str) -> impl Fn(String) -> String {
+    move |why| format!("service {name}: {why}")
+}
+
+/// Finds what a copy from a web page leaves in a file, and what the errors of YAML do not name.
+fn pasting_mistake(text: &str) -> Option<String> {
+    (1..).zip(text.lines()).find_map(|(number, line)| {
+        let code = line.split('#').next()?;
+        if code.trim_start().starts_with("```") {
+            return Some(format!(" (line {number} is a Markdown fence; remove it)"));
+        }
+        code.contains('\u{a0}')
+            .then(|| format!(" (line {number} has a no-break space; type a plain space)"))
+    })
+}
+
+fn parse_yaml(text: &str) -> Result<Value, String> {
+    if text.trim_start().starts_with("```") {
+        return Err(
+            "it begins with the ``` of a Markdown block; remove that line and the last one"
+                .to_owned(),
+        );
+    }
+    // Compose passes `yes` and `on` to a program as they are written.
+    let options = serde_saphyr::options! { strict_booleans: true, with_snippet: false };
+    serde_saphyr::from_str_with_options(&scalars::quote_numbers(text), options).map_err(|error| {
+        format!(
+            "invalid YAML: {}",
+            error.render_with_formatter(&serde_saphyr::UserMessageFormatter)
+        )
+    })
+}

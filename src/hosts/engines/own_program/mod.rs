@@ -1,0 +1,158 @@
+//! Runs a user's own program as each node, under the chapter's contract or with the user's routes.
+
+mod addresses;
+mod further_ports;
+mod start;
+mod warnings;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use crate::base::types::NodeId;
+use crate::hosts::engines::recipe::{Client, Recipe};
+use crate::hosts::engines::spec::read_routes;
+use crate::hosts::engines::{EngineSpec, StartError};
+use crate::hosts::student::{StudentNode, Students};
+use crate::model::faults::target::Target;
+use crate::model::wire::data::Consistency;
+use crate::model::wire::programs::Programs;
+use crate::stores::routes::Routes;
+
+pub(super) use further_ports::{further_port, is_further_port};
+
+pub(super) const START_HINT: &str = "the program must keep running, listen on 127.0.0.1 at the port in the variable PORT, and answer \
+    GET /status with JSON (a store with other routes needs --routes FILE, and any other service --contract none); for a node to start from, type: cluster init python";
+
+pub(super) const SERVICE_HINT: &str =
+    "the program must keep running, and listen on 127.0.0.1 at the port in the variable PORT";
+
+pub(super) const ROUTES_HINT: &str = "no verdict is possible until the routes work without faults; to look at the store, start it with `cluster up` and without --routes; see: cluster manual routes";
+
+impl EngineSpec {
+    /// Runs `command` with `sh -c` in the current directory, once for each node.
+    pub(crate) fn exec(command: &str) -> EngineSpec {
+        EngineSpec::of_students(Students::Exec(command.to_owned()))
+    }
+
+    /// Runs exactly these nodes, whatever number the options ask for.
+    pub(crate) fn of_nodes(nodes: Vec<StudentNode>) -> EngineSpec {
+        EngineSpec::of_students(Students::Listed(nodes))
+    }
+
+    fn of_students(students: Students) -> EngineSpec {
+        let text = include_str!("recipe.toml");
+        let recipe = Recipe::parse(text).expect("the built-in recipe is valid");
+        EngineSpec {
+            students: Some(students),
+            ..EngineSpec::new(recipe, text.to_owned(), PathBuf::new())
+        }
+    }
+
+    /// The nodes have the routes in this file, in place of the chapter's.
+    pub(crate) fn with_routes(mut self, file: &Path) -> Result<EngineSpec, StartError> {
+        self.routes = read_routes(file)?;
+        let offered = self.routes.capabilities(false);
+        if offered.fixed_leader {
+            // No fault waits for a new leader, so more of them fit into a run.
+            self.recipe.timers.failover = Duration::from_secs(2);
+        }
+        let has_copies = offered.reads == [Consistency::Local];
+        let promise = &mut self.recipe.promise;
+        promise.converges = has_copies;
+        promise.text = Some(match has_copies {
+            true => {
+                "after the faults, all nodes return the same values; writes may be lost".to_owned()
+            }
+            false => "it promises nothing, unless you give --contract raft or --expect".to_owned(),
+        });
+        Ok(self)
+    }
+
+    /// Returns these nodes as if they had the chapter's routes.
+    pub(crate) fn without_routes(mut self) -> EngineSpec {
+        self.routes = Routes::chapter().into();
+        self
+    }
+
+    pub(crate) fn has_routes(&self) -> bool {
+        !self.routes.is_chapter()
+    }
+
+    pub(crate) fn status_request(&self) -> Option<String> {
+        self.routes.status_request()
+    }
+
+    pub(crate) fn has_elections(&self) -> bool {
+        self.routes.has_elections()
+    }
+
+    /// A Compose file may also have clients and dashboards.
+    pub(super) fn with_advice(&self, hint: &str) -> String {
+        match self.listed_nodes() {
+            Some(_) => format!("{hint}; if a service is no node, choose the nodes with --services"),
+            None => hint.to_owned(),
+        }
+    }
+
+    /// The nodes offer linearizable reads and promise linearizability, and each 503 means "not done".
+    pub(crate) fn with_raft_contract(mut self) -> EngineSpec {
+        self.recipe.client = Some(Client::Chapter { raft: true });
+        let promise = &mut self.recipe.promise;
+        (promise.linearizable, promise.one_leader_per_term) = (true, true);
+        promise.text = None;
+        self
+    }
+
+    /// The nodes are any service. Without a `failover`, they have no leader to replace, and faults are short.
+    pub(crate) fn without_contract(mut self, failover: Option<Duration>) -> EngineSpec {
+        let recipe = &mut self.recipe;
+        ("your-service").clone_into(&mut recipe.name);
+        (recipe.client, recipe.promise) = (None, Default::default());
+        recipe.promise.text = Some("only your command judges it".to_owned());
+        recipe.timers.failover = failover.unwrap_or(Duration::from_secs(1));
+        self
+    }
+
+    /// Whether this is a program of the user that follows no contract.
+    pub(crate) fn is_service(&self) -> bool {
+        self.students.is_some() && self.recipe.client.is_none()
+    }
+
+    /// Sets the usual time from the loss of a leader to a new one.
+    pub(crate) fn with_failover(mut self, failover: Duration) -> EngineSpec {
+        let timers = &mut self.recipe.timers;
+        timers.failover = failover;
+        timers.settle = timers.settle.max(5 * failover);
+        self
+    }
+
+    /// An alias never hides an id or a role.
+    pub(super) fn programs(&self) -> Option<Programs> {
+        self.students.as_ref()?;
+        let nodes = self.listed_nodes().unwrap_or_default();
+        let is_free = |name: &String| {
+            Target::role(name).is_none() && nodes.iter().all(|node| node.id.as_str() != name)
+        };
+        let alias =
+            |node: &StudentNode| Some((node.alias.clone().filter(is_free)?, node.id.clone()));
+        Some(Programs {
+            aliases: nodes.iter().filter_map(alias).collect(),
+            warnings: Vec::new(),
+        })
+    }
+
+    /// Returns the nodes, if the spec fixes them.
+    pub(crate) fn listed_nodes(&self) -> Option<&[StudentNode]> {
+        match &self.students {
+            Some(Students::Listed(nodes)) => Some(nodes),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn id(&self, position: usize) -> NodeId {
+        self.listed_nodes().map_or_else(
+            || NodeId::nth(position + 1),
+            |nodes| nodes[position].id.clone(),
+        )
+    }
+}

@@ -1,0 +1,386 @@
+//! Starts a user's program, and names the cause if it does not become a node.
+
+use std::ffi::OsString;
+use std::io;
+use std::net::{Ipv6Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use tokio::io::AsyncWriteExt;
+use tokio::process::{ChildStdin, Command};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::base::{own_connections, task};
+use crate::hosts::cluster::warnings::Warning;
+use crate::hosts::engines::boot::{Side, routes_client};
+use crate::hosts::engines::failure::{Cause, NodeFailure};
+use crate::hosts::engines::layout::{claim_port, is_unused, link_port, loopback};
+use crate::hosts::engines::node::{NodeProcesses, command_for};
+use crate::hosts::engines::recipe::{CLIENT_PORT, ProcessRecipe};
+use crate::hosts::student::{Part, StudentNode, Students, Text, files, home};
+use crate::stores::ProbeFailure;
+use crate::stores::routes::RoutesClient;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// The search for the ports of a program reads much of `/proc`.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
+/// A program may open another port first, such as that of a debugger.
+const MAX_SEARCHES_WITH_OTHER_PORT: usize = 8;
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+/// A program may answer with errors while it prepares itself.
+const WRONG_ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+const ANSWER_INTERVAL: Duration = Duration::from_millis(100);
+/// A program that has opened no port after a second gets this line, and then the end of its input.
+const MAELSTROM_INIT: &[u8] =
+    br#"{"src":"c0","dest":"n0","body":{"type":"init","msg_id":1,"node_id":"n0","node_ids":["n0"]}}
+"#;
+const SLOW_START: Duration = Duration::from_secs(5);
+
+impl NodeProcesses {
+    fn recipe(&self) -> &ProcessRecipe {
+        &self.environment.spec.recipe.processes[0]
+    }
+
+    /// Starts the program, and opens its fronts as soon as it listens.
+    pub(in crate::hosts::engines) async fn start_student(
+        &mut self,
+        students: &Students,
+    ) -> Result<(), NodeFailure> {
+        let (environment, began) = (self.environment.clone(), Instant::now());
+        let recipe = &environment.spec.recipe.processes[0];
+        let node = students.node(self.position, environment.layout.nodes.len());
+        let is_fresh = !self.directory().exists();
+        let is_boot = environment.proxy.leaks.private_port(&self.id).is_none();
+        if is_boot {
+            self.free_further_fronts();
+        }
+        let address = loop {
+            let address = self.launch(&node).await?;
+            let mark = if self.shared_front(self.position) == Some(address.port()) {
+                self.binding_mark()
+            } else if is_boot && let Some(port) = self.find_bound_front(&node).await? {
+                self.further_mark(port)
+            } else {
+                break address;
+            };
+            self.undo_start(is_fresh, &mark)
+                .await
+                .map_err(|error| self.problem(format!("cannot use its directory: {error}")))?;
+        };
+        // This keeps what has reached the former private port, which a new one replaces.
+        environment.proxy.leaks.findings().await;
+        self.declare_ports(address.port());
+        self.move_fronts(address)
+            .await
+            .map_err(|error| self.problem(format!("cannot keep its ports: {error}")))?;
+        if began.elapsed() > SLOW_START {
+            let (node, seconds) = (self.id.clone(), began.elapsed().as_secs());
+            environment.warn(Warning::SlowStart { node, seconds });
+        }
+        self.open_fronts(recipe).await?;
+        Ok(self.send_setup(address.port()).await?)
+    }
+
+    /// The variables of a setup are the id of this node, and the address of each node by its id or its service.
+    async fn send_setup(&self, port: u16) -> Result<(), String> {
+        let (spec, count) = (&self.environment.spec, self.environment.layout.nodes.len());
+        if !spec.has_routes() {
+            return Ok(());
+        }
+        let alias = |at: usize| spec.listed_nodes()?[at].alias.as_deref();
+        let variable = |name: &str| match (0..count)
+            .find(|at| spec.id(*at).as_str() == name || alias(*at) == Some(name))
+        {
+            Some(to) => Ok(self.address_of(to, port).to_string()),
+            None if name == "id" => Ok(self.id.to_string()),
+            None => Err(format!(
+                "[setup] has the variable {{{{{name}}}}}, but no node has that name"
+            )),
+        };
+        let client = routes_client(&self.environment, Side::Private, false)?;
+        client.set_up(&self.id, &variable).await
+    }
+
+    /// Returns the address on which the program listens.
+    async fn launch(&mut self, node: &StudentNode) -> Result<SocketAddr, NodeFailure> {
+        let environment = self.environment.clone();
+        let former = environment.proxy.leaks.private_port(&self.id);
+        self.prepare_directory(node, former.is_none())
+            .await
+            .map_err(|error| self.problem(format!("cannot make its directory: {error}")))?;
+        let former_claim = self.claim.take();
+        let port = self.unused_port()?;
+        let mut ports = vec![port];
+        if node.files.is_some() {
+            // An earlier start may have written its port into a file of the copy.
+            ports.extend([self.private_port(CLIENT_PORT)].into_iter().chain(former));
+        }
+        if let Some(own) = self
+            .shared_front(self.position)
+            .filter(|_| former.is_none())
+        {
+            // The port stays free until the program listens, to see whether the program binds it.
+            self.fronts.remove(&link_port(self.position));
+            ports.push(own);
+        }
+        if former.is_none() {
+            self.declare_ports(port);
+        }
+        let command = self.student_command(node, port)?;
+        let program = command.as_std().get_program().to_owned();
+        let input = self
+            .spawn(command, &environment.spec.recipe.processes[0])
+            .map_err(|error| {
+                let program = Path::new(&program);
+                let inside = program
+                    .strip_prefix(self.root())
+                    .map(|path| Path::new("/").join(path));
+                let program = inside.as_deref().unwrap_or(program).display();
+                let place = format!("{program} in {}", node.directory.display());
+                self.failure(Cause::CannotStart(place, error))
+            })?;
+        ports.dedup();
+        let address = self.wait_until_listening(&ports, input).await?;
+        if former == Some(address.port()) {
+            self.claim = former_claim;
+        }
+        Ok(address)
+    }
+
+    /// The copy is beside the data directory, which starts empty.
+    fn root(&self) -> PathBuf {
+        self.directory().with_extension("files")
+    }
+
+    /// A revived node finds its copy as it left it, unless a wipe has removed its data directory.
+    async fn prepare_directory(&self, node: &StudentNode, is_boot: bool) -> io::Result<()> {
+        let (root, data) = (self.root(), self.directory());
+        match node.files.clone().filter(|_| is_boot || !data.exists()) {
+            Some(files) => tokio::task::spawn_blocking(move || files.copy(&root, &data)).await?,
+            None => std::fs::create_dir_all(data),
+        }
+    }
+
+    /// Ends a program that has bound its shared front. It may have stored addresses that its next start does not get.
+    async fn undo_start(&mut self, is_fresh: bool, mark: &Path) -> io::Result<()> {
+        self.kill().await;
+        if is_fresh {
+            tokio::fs::remove_dir_all(self.directory()).await?;
+        }
+        std::fs::write(mark, "")
+    }
+
+    /// The connections of a killed program linger, and keep one without `SO_REUSEADDR` from its former port.
+    fn unused_port(&mut self) -> Result<u16, String> {
+        let first = self.private_port(CLIENT_PORT);
+        if is_unused(first) {
+            return Ok(first);
+        }
+        let (port, _, claim) = claim_port().map_err(|error| error.to_string())?;
+        self.claim = Some(claim);
+        Ok(port)
+    }
+
+    fn student_command(&self, node: &StudentNode, port: u16) -> Result<Command, String> {
+        let mut words = node.command.iter().map(|word| self.expand(word, port));
+        let program = words
+            .next()
+            .ok_or_else(|| format!("{} has no command", self.id))?;
+        let mut command = command_for(&program, self.recipe());
+        if node.files.is_some() {
+            let directory = files::within(&self.root(), &node.directory);
+            command
+                .current_dir(&directory)
+                .env("PWD", directory)
+                .env_remove("OLDPWD")
+                .env("CONTAINER_ROOT", self.root());
+            home::confine(&mut command, &self.root());
+        }
+        command
+            .args(words)
+            .env("NODE_ID", self.id.as_str())
+            .env("PYTHONUNBUFFERED", "1")
+            .envs(search_path().map(|path| ("PATH", path)))
+            .envs(self.peer_ids(node, port).map(|ids| ("PEER_IDS", ids)))
+            .envs(
+                node.env
+                    .iter()
+                    .map(|(name, text)| (name, self.expand(text, port))),
+            )
+            .env("PORT", port.to_string())
+            .env("DATA_DIR", self.directory());
+        if let Some(tools) = node.files.as_ref().and_then(|it| it.tools.as_ref()) {
+            home::use_tools(&mut command, tools);
+        }
+        Ok(command)
+    }
+
+    fn expand(&self, text: &Text, port: u16) -> String {
+        let expand = |part: &Part| match part {
+            Part::Literal(text) => text.clone(),
+            Part::OwnPort => port.to_string(),
+            Part::DataDir => self.directory().display().to_string(),
+            Part::Root => self.root().display().to_string(),
+            Part::LinkTo(to) => self.address_of(*to, port).to_string(),
+            Part::PortOf(to) => self.address_of(*to, port).port().to_string(),
+            Part::FurtherPortOf(to, port) => self.further_port_of(*to, *port).to_string(),
+            Part::OwnFurtherPort(port) => {
+                self.further_pair(self.position, *port).private.to_string()
+            }
+            Part::ClosedPort => self.environment.layout.closed_port.to_string(),
+        };
+        text.iter().map(expand).collect()
+    }
+
+    /// Returns `None` unless each entry of `PEERS` is a node.
+    fn peer_ids(&self, node: &StudentNode, port: u16) -> Option<String> {
+        let peers = node.env.get("PEERS")?;
+        let ids = peers.iter().filter_map(|part| match part {
+            Part::LinkTo(to) => Some(self.environment.spec.id(*to).to_string()),
+            _ => None,
+        });
+        let (ids, peers): (Vec<_>, _) = (ids.collect(), self.expand(peers, port));
+        let entries = peers.split(',').filter(|entry| !entry.trim().is_empty());
+        (entries.count() == ids.len()).then(|| ids.join(","))
+    }
+
+    /// The first of `ports` is `PORT`.
+    async fn wait_until_listening(
+        &self,
+        ports: &[u16],
+        mut input: Option<ChildStdin>,
+    ) -> Result<SocketAddr, NodeFailure> {
+        let port = ports[0];
+        let (began, limit) = (Instant::now(), self.environment.spec.recipe.timers.start);
+        let (mut searched, mut findings) = (began, 0);
+        while began.elapsed() < limit {
+            for port in ports {
+                if let Some(address) =
+                    listening_address(*port, !self.environment.spec.is_service()).await
+                {
+                    return Ok(address);
+                }
+            }
+            if let Some(mut input) = input.take_if(|_| began.elapsed() > SEARCH_INTERVAL) {
+                // The pipe is empty, so this does not block. It fails if the program has closed its input.
+                let _ = input.write_all(MAELSTROM_INIT).await;
+            }
+            let running = self.check_running(Some(port)).await;
+            self.refuse_maelstrom()?;
+            running?;
+            if searched.elapsed() > SEARCH_INTERVAL {
+                searched = Instant::now();
+                let others = self.environment.proxy.listeners(&self.id).await;
+                findings += usize::from(!others.is_empty());
+                if findings == MAX_SEARCHES_WITH_OTHER_PORT {
+                    let cause = self.cause_of_other_ports(port, &others, began.elapsed());
+                    return Err(self.program_failure(cause).await);
+                }
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Err(self.program_failure(Cause::NotListening(port, limit)).await)
+    }
+
+    fn refuse_maelstrom(&self) -> Result<(), NodeFailure> {
+        let lines = self
+            .environment
+            .output
+            .latest(&self.id, &self.recipe().name, 20);
+        if lines.iter().any(|line| line.contains("\"init_ok\"")) {
+            return Err(self.failure(Cause::SpeaksMaelstrom));
+        }
+        Ok(())
+    }
+
+    /// Fails if the program has ended. With the `port` that it should open, looks for a complaint about another one.
+    pub(in crate::hosts::engines) async fn check_running(
+        &self,
+        port: Option<u16>,
+    ) -> Result<(), NodeFailure> {
+        let Some((status, recipe)) = self.exit() else {
+            return Ok(());
+        };
+        let mut failure = self.with_output(recipe, Cause::Ended(status)).await;
+        let output = failure.output.clone().unwrap_or_default().join("\n");
+        let is_port_taken = ["already in use", "eaddrinuse", "addrinuse", "is in use"]
+            .iter()
+            .any(|sign| output.to_lowercase().contains(sign));
+        if let Some(port) = port.filter(|port| is_port_taken && !output.contains(&port.to_string()))
+        {
+            *failure.cause = match self.further_ports() {
+                further if further.is_empty() => Cause::PortTaken(port, status),
+                further => Cause::SomePortTaken(further, status),
+            };
+        }
+        Err(failure)
+    }
+
+    /// Waits for a status that the store client can read. Returns a warning instead, if the program may go without.
+    pub(in crate::hosts::engines) async fn wait_for_status(
+        &self,
+        observer: &RoutesClient,
+    ) -> Result<Option<Warning>, NodeFailure> {
+        let began = Instant::now();
+        let lack = loop {
+            let failure = match timeout(ANSWER_TIMEOUT, observer.examine(&self.id)).await {
+                Ok(Ok(Ok(_))) => break None,
+                Ok(Ok(Err(failure))) => failure,
+                Ok(Err(error)) => error.into(),
+                Err(_) => ProbeFailure::Silent(ANSWER_TIMEOUT),
+            };
+            self.check_running(None).await?;
+            match failure {
+                _ if began.elapsed() <= WRONG_ANSWER_TIMEOUT => sleep(ANSWER_INTERVAL).await,
+                ProbeFailure::OtherRoutes(answer) if self.environment.spec.may_lack_status => {
+                    let node = self.id.clone();
+                    break Some(Warning::OtherRoutes { node, answer });
+                }
+                failure => return Err(self.program_failure(Cause::NoStatus(failure)).await),
+            }
+        };
+        self.warn_if_public().await;
+        Ok(lack)
+    }
+
+    pub(in crate::hosts::engines) async fn warn_if_public(&self) {
+        let listeners = self.environment.proxy.listeners(&self.id).await;
+        if let Some(public) = listeners
+            .iter()
+            .find(|address| address.ip().is_unspecified())
+        {
+            self.environment.warn(Warning::AllAddresses(public.ip()));
+        }
+    }
+
+    pub(super) async fn program_failure(&self, cause: Cause) -> NodeFailure {
+        self.with_output(self.recipe(), cause).await
+    }
+}
+
+/// Appends the directory of this program, so that `cluster node` works before `cluster` is installed.
+fn search_path() -> Option<OsString> {
+    let own = std::env::current_exe().ok()?.parent()?.to_owned();
+    std::env::join_paths(std::env::split_paths(&std::env::var_os("PATH")?).chain([own])).ok()
+}
+
+/// A program that listens on `localhost` may get either address.
+async fn listening_address(port: u16, has_status: bool) -> Option<SocketAddr> {
+    for address in [loopback(port), (Ipv6Addr::LOCALHOST, port).into()] {
+        if let Ok(Ok(mut stream)) =
+            timeout(SEARCH_INTERVAL, own_connections::connect(address)).await
+        {
+            // A connection without a request crashes some hand-written servers.
+            let request =
+                format!("GET /status HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
+            if has_status {
+                task::spawn(timeout(WRONG_ANSWER_TIMEOUT, async move {
+                    stream.write_all(request.as_bytes()).await?;
+                    tokio::io::copy(&mut stream, &mut tokio::io::sink()).await
+                }));
+            }
+            return Some(address);
+        }
+    }
+    None
+}

@@ -1,0 +1,231 @@
+//! The node host whose nodes are a user's servers. All that it runs is one front for each.
+
+use std::sync::{Arc, Weak};
+
+use async_trait::async_trait;
+use futures_util::future::join_all;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use super::Servers;
+use crate::base::event::Event;
+use crate::base::rng::Rng;
+use crate::base::task;
+use crate::base::types::NodeId;
+use crate::hosts::cluster::ClusterOptions;
+use crate::hosts::cluster::boot::{self, random_seed, reserve_port};
+use crate::hosts::cluster::core::ClusterCore;
+use crate::hosts::cluster::host::NodeHost;
+use crate::hosts::cluster::net::Network;
+use crate::hosts::engines::StartError;
+use crate::hosts::engines::layout::{claim_port, loopback};
+use crate::hosts::proxy::{Front, Proxy, Senders};
+use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
+use crate::model::faults::{DiskDamage, Fault};
+use crate::model::wire::control::{ClusterInfo, NodeAddress};
+use crate::model::wire::store::{
+    Capabilities, LinkControl, NOT_OUR_SERVER, Promise, StoreInfo, Timers,
+};
+use crate::model::wire::triggers::Protocol;
+use crate::stores::postgres::protocol::Postgres;
+
+/// Servers have no failover. These make the faults of chaos last a second or two.
+const TIMERS: Timers = Timers {
+    failover_ms: 500,
+    settle_ms: 5000,
+};
+
+struct ServerHost {
+    core: Arc<ClusterCore>,
+    info: ClusterInfo,
+    store: StoreInfo,
+    fronts: Vec<Front>,
+    stopping: CancellationToken,
+    /// The tasks that tell of a refusal. One may become known only as the cluster stops.
+    notices: TaskTracker,
+}
+
+impl Servers {
+    pub(crate) fn store(&self) -> StoreInfo {
+        let names = (1..).map(NodeId::nth).zip(self.names());
+        let names: Vec<String> = names
+            .map(|(id, name)| format!("{id} stands for {name}"))
+            .collect();
+        StoreInfo {
+            engine: if self.len() == 1 {
+                "your server"
+            } else {
+                "your servers"
+            }
+            .to_owned(),
+            capabilities: Capabilities {
+                client: None,
+                servers: true,
+                links: LinkControl::Bytes,
+                wipe_refusal: Some(NOT_OUR_SERVER.to_owned()),
+                ..Capabilities::default()
+            },
+            promise: Promise {
+                text: names.join("; "),
+                ..Promise::default()
+            },
+            timers: TIMERS,
+            ..StoreInfo::default()
+        }
+    }
+
+    /// Opens a front for each server. Takes the name, the port and the recorder from `options`.
+    pub(crate) async fn boot(
+        &self,
+        options: &ClusterOptions,
+        notify: fn(String),
+    ) -> Result<Arc<dyn NodeHost>, StartError> {
+        let (net, stopping) = (Network::default(), CancellationToken::new());
+        net.hide(self.secrets.clone());
+        let notices = TaskTracker::new();
+        let (proxy, mut nodes, mut fronts) = (Proxy::new(net.clone()), Vec::new(), Vec::new());
+        for (position, server) in self.all.iter().enumerate() {
+            let (id, backend) = (NodeId::nth(position + 1), server.backend().await?);
+            let port = match options.port {
+                // During an outage, an outgoing connection must not take the port.
+                0 => claim_port()?.1,
+                first => {
+                    reserve_port(loopback(first.saturating_add(position as u16)), id.as_str())?
+                }
+            };
+            let postgres = server.postgres();
+            if let Postgres::Declining(declining) = postgres.clone() {
+                let sentence = format!(
+                    "{} or its client refused a connection without encryption, so later ones pass unread; to begin with that, add sslmode=require to the URL",
+                    server.name()
+                );
+                let stopping = stopping.clone();
+                task::spawn(notices.track_future(async move {
+                    if declining.is_refused_before(&stopping).await {
+                        notify(sentence);
+                    }
+                }));
+            }
+            let cannot_listen = |error| {
+                StartError::failed(
+                    "cannot-listen",
+                    format!("cannot listen for {id}: {error}"),
+                    "choose another --port",
+                )
+            };
+            let front = proxy
+                .front(Senders::Clients, &id, port, backend, postgres)
+                .map_err(cannot_listen)?;
+            front.open().await.map_err(cannot_listen)?;
+            let url = server.address.public("127.0.0.1", front.address().port());
+            nodes.push(NodeAddress { id, url });
+            fronts.push(front);
+        }
+        let (mut seeds, store) = (Rng::new(random_seed()?), self.store());
+        let mut info = ClusterInfo {
+            storage: "your own server".to_owned(),
+            election_timeout_ms: TIMERS.failover_ms,
+            nodes,
+            ..boot::info(options, seeds.draw())
+        };
+        info.mode.promise.clone_from(&store.promise.text);
+        let host = Arc::new_cyclic(|host: &Weak<ServerHost>| ServerHost {
+            core: ClusterCore::on_network(
+                net,
+                &options.name,
+                host.clone(),
+                options.recorder.clone(),
+                seeds,
+            ),
+            info,
+            store,
+            fronts,
+            stopping,
+            notices,
+        });
+        for NodeAddress { id, url } in host.info.nodes.iter().cloned() {
+            host.core.report(Some(id), Event::Listening { url });
+        }
+        Ok(host)
+    }
+}
+
+impl ServerHost {
+    fn front(&self, id: &NodeId) -> Result<&Front, EngineError> {
+        let position = self.info.nodes.iter().position(|node| node.id == *id);
+        Ok(&self.fronts[position.ok_or_else(|| EngineError::UnknownNode(id.to_string()))?])
+    }
+}
+
+fn not_ours<T>() -> Result<T, EngineError> {
+    Err(EngineError::Unsupported(NOT_OUR_SERVER.to_owned()))
+}
+
+#[async_trait]
+impl NodeHost for ServerHost {
+    fn core(&self) -> &Arc<ClusterCore> {
+        &self.core
+    }
+
+    fn info(&self) -> ClusterInfo {
+        self.info.clone()
+    }
+
+    fn desired_states(&self) -> Vec<DesiredState> {
+        crate::hosts::engines::attached::always_running(&self.info)
+    }
+
+    async fn find_leader(&self) -> Option<NodeId> {
+        None
+    }
+
+    async fn kill(&self, _: &Caller, _: &NodeId, _: DiskDamage) -> Result<bool, EngineError> {
+        not_ours()
+    }
+
+    async fn revive(&self, _: &Caller, _: &NodeId, _: bool) -> Result<Revived, EngineError> {
+        not_ours()
+    }
+
+    // The capabilities leave the outage as the only fault of a node.
+    async fn check_fault(&self, id: &NodeId, _: &Fault) -> Result<(), EngineError> {
+        self.front(id).map(drop)
+    }
+
+    async fn inject_on_node(&self, id: &NodeId, _: &Fault) -> Result<(), EngineError> {
+        self.front(id)?.close().await;
+        Ok(())
+    }
+
+    async fn heal_on_node(&self, id: &NodeId, _: &Fault) -> Result<(), EngineError> {
+        if self.stopping.is_cancelled() {
+            return Err(EngineError::Stopping);
+        }
+        let opened = self.front(id)?.open().await;
+        opened.map_err(|source| EngineError::System {
+            node: id.clone(),
+            what: "cannot listen again",
+            source,
+        })
+    }
+
+    async fn transfer(&self, _: &Caller, _: Option<NodeId>) -> Result<NodeId, EngineError> {
+        not_ours()
+    }
+
+    fn store(&self) -> Option<StoreInfo> {
+        Some(self.store.clone())
+    }
+
+    fn protocol(&self) -> Protocol {
+        Protocol::Postgres
+    }
+
+    async fn stop(&self) {
+        self.core.report(None, Event::Stopping);
+        self.stopping.cancel();
+        join_all(self.fronts.iter().map(Front::close)).await;
+        self.notices.close();
+        self.notices.wait().await;
+    }
+}

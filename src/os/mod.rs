@@ -1,0 +1,11 @@
+//! What this program needs from the operating system. Each module imports only those below it.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `sockets` | the table of TCP sockets, and the processes that hold them |
+//! | `process` | child processes that never outlive this one, and their output |
+//! | `text_file` | reads a small file of settings |
+
+pub(crate) mod process;
+pub(crate) mod sockets;
+pub(crate) mod text_file;

@@ -1,0 +1,196 @@
+//! Reads, saves and restores all data of a PostgreSQL or a Redis that `cluster` has started for this purpose.
+//!
+//! Both kinds of data become [`Table`]s of text, so that one comparison serves them. These requests go to the server's
+//! own port, and so no proxy counts them.
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+
+use crate::client::data::RequestError;
+use crate::stores::redis::contents::Dump;
+
+/// The limits of what one comparison reads from a server.
+pub(super) const MAX_ROWS: usize = 2_000_000;
+const MAX_BYTES: usize = 1 << 30;
+
+/// Parts the cells of a row, and stands for a null. A value that has one of these gets an escape in its place.
+const SEPARATOR: char = '\u{1f}';
+pub(crate) const NULL: &str = "\u{1e}";
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ContentsError {
+    #[error("the data has more than 2,000,000 rows or 1 GiB, which is too much to compare")]
+    TooLarge,
+    #[error("the server did not give or take its data: {0}")]
+    Server(String),
+}
+
+impl From<RequestError> for ContentsError {
+    fn from(error: RequestError) -> ContentsError {
+        ContentsError::Server(match error {
+            RequestError::ConnectionRefused => "it refused the connection".to_owned(),
+            RequestError::OutcomeUnknown(why)
+            | RequestError::Unavailable(why)
+            | RequestError::UnexpectedResponse(why) => why,
+        })
+    }
+}
+
+pub(super) type Answer<T> = Result<T, ContentsError>;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum TableKind {
+    Table,
+    /// The definitions of a table, or of all other objects.
+    Schema,
+    /// A key of Redis, or one field of a hash.
+    Key,
+    ExpiringKey,
+    /// The output of a command.
+    Lines,
+}
+
+pub(crate) struct Table {
+    pub(crate) kind: TableKind,
+    pub(crate) name: String,
+    /// Further names by which a pattern selects it, such as the key of a field.
+    pub(crate) aliases: Vec<String>,
+    pub(crate) columns: Vec<Column>,
+    pub(crate) references: Vec<Reference>,
+    pub(crate) rows: Rows,
+}
+
+pub(crate) struct Column {
+    pub(crate) name: String,
+    /// Whether a sequence gives its values.
+    pub(crate) is_serial: bool,
+}
+
+/// A foreign key. The numbers are positions of columns.
+pub(crate) struct Reference {
+    pub(crate) columns: Vec<usize>,
+    pub(crate) table: String,
+    pub(crate) targets: Vec<usize>,
+}
+
+/// All rows in one text, which takes a fraction of the memory of a string for each cell.
+#[derive(Default)]
+pub(crate) struct Rows {
+    pub(super) text: String,
+    ends: Vec<usize>,
+}
+
+impl Table {
+    pub(crate) fn new(kind: TableKind, name: String, columns: &[impl ToString]) -> Table {
+        let column = |name: String| Column {
+            name,
+            is_serial: false,
+        };
+        Table {
+            kind,
+            name,
+            aliases: Vec::new(),
+            columns: columns
+                .iter()
+                .map(ToString::to_string)
+                .map(column)
+                .collect(),
+            references: Vec::new(),
+            rows: Rows::default(),
+        }
+    }
+}
+
+impl Rows {
+    pub(crate) fn push(&mut self, cells: impl IntoIterator<Item: AsRef<str>>) {
+        for cell in cells {
+            match cell.as_ref() {
+                cell if cell.contains(SEPARATOR) => self.text += &cell.replace(SEPARATOR, "\\x1f"),
+                cell => self.text += cell,
+            }
+            self.text.push(SEPARATOR);
+        }
+        self.ends.push(self.text.len());
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.ends.len()
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &str> {
+        let starts = [&0].into_iter().chain(&self.ends);
+        starts
+            .zip(&self.ends)
+            .map(|(start, end)| &self.text[*start..*end])
+    }
+
+    pub(crate) fn cells(row: &str) -> impl Iterator<Item = &str> {
+        row.split_terminator(SEPARATOR)
+    }
+}
+
+/// Counts what has been read.
+#[derive(Default)]
+pub(super) struct Size {
+    rows: usize,
+    bytes: usize,
+}
+
+impl Size {
+    pub(super) fn add(&mut self, rows: usize, bytes: usize) -> Answer<()> {
+        (self.rows, self.bytes) = (self.rows + rows, self.bytes + bytes);
+        (self.rows <= MAX_ROWS && self.bytes <= MAX_BYTES)
+            .then_some(())
+            .ok_or(ContentsError::TooLarge)
+    }
+}
+
+/// What another server needs to begin with the same data.
+#[derive(Clone, Default)]
+pub(crate) enum Saved {
+    #[default]
+    Nothing,
+    /// A copy of the directory of the node.
+    Directory,
+    Keys(Arc<Dump>),
+}
+
+/// Decides by its names and columns whether a table is read.
+pub(crate) type Wanted<'a> = &'a dyn Fn(&Table) -> bool;
+
+#[async_trait(?Send)]
+pub(crate) trait Contents {
+    /// Returns the server's own port.
+    fn address(&self) -> SocketAddr;
+
+    /// Hands the data on to other servers. This one takes no further request. `directory` is that of its node.
+    async fn save(&self, directory: &Path) -> Answer<Saved>;
+
+    /// Whether [`restore`](Contents::restore) can undo all that has happened.
+    async fn can_restore(&self) -> Answer<bool> {
+        Ok(true)
+    }
+
+    /// Goes back to the data with which the server began. Its sessions must have ended.
+    async fn restore(&self, saved: &Saved) -> Answer<()>;
+
+    /// Returns a text that changes with each durable change, also with one inside a function or a script.
+    async fn version(&self) -> Answer<String>;
+
+    /// Returns when the sessions of dead clients are gone, and with them their locks and their last statements.
+    async fn end_sessions(&self) -> Answer<()>;
+
+    async fn has_session_waiting_for_lock(&self) -> Answer<bool> {
+        Ok(false)
+    }
+
+    /// Leaves a gap in each sequence, as a transaction does that is rolled back.
+    async fn advance_sequences(&self) -> Answer<()> {
+        Ok(())
+    }
+
+    async fn read(&self, wanted: Wanted<'_>) -> Answer<Vec<Table>>;
+}

@@ -1,0 +1,269 @@
+//! The store client of etcd 3.4 and later, through its JSON gateway.
+
+mod connection;
+mod failure;
+mod json;
+mod key_range;
+mod member;
+mod remote;
+mod scan;
+mod tls;
+mod writes;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use async_trait::async_trait;
+use serde::de::IgnoredAny;
+use serde_json::{Value as Json, json};
+
+pub(crate) use self::connection::Credentials;
+use self::connection::{Call, Connection};
+use self::failure::Failure;
+use self::key_range::KeyRange;
+use self::member::Member;
+pub(crate) use self::remote::{Remote, remote, url_of};
+pub(crate) use self::tls::Tls;
+use crate::base::sync::Mutex;
+use crate::base::types::{NodeId, Role};
+use crate::base::value::{Key, Value};
+use crate::client::data::{RequestError, WriteOptions, WriteOutcome};
+use crate::model::wire::data::{Consistency, NodeStatus};
+use crate::model::wire::store::ClientCapabilities;
+use crate::stores::{Endpoint, Page, RawEntry, ReadResult, Scan, StoreClient, WriteResult, bytes};
+
+/// Returns a client of members on this machine, whose names are their node ids.
+pub(crate) fn local(endpoints: &[Endpoint]) -> Result<Arc<dyn StoreClient>, String> {
+    let http = connection::http(tls::unused());
+    let mut members = BTreeMap::new();
+    for endpoint in endpoints {
+        let address = endpoint
+            .dial
+            .get("client")
+            .ok_or("the etcd client needs a port named \"client\"")?;
+        let connection = Connection::new(format!("http://{address}"), http.clone(), None);
+        members.insert(endpoint.id.clone(), Member::new(connection));
+    }
+    Ok(Arc::new(Etcd {
+        members,
+        cluster_id: None,
+        names: Mutex::default(),
+        readable: [KeyRange::all()].into(),
+    }))
+}
+
+struct Etcd {
+    members: BTreeMap<NodeId, Arc<Member>>,
+    /// The id of an attached cluster. Its endpoints must prove that they belong to it.
+    cluster_id: Option<u64>,
+    /// The names in etcd's list of members, by id.
+    names: Mutex<BTreeMap<u64, NodeId>>,
+    /// The keys that the user may read, sorted.
+    readable: Arc<[KeyRange]>,
+}
+
+impl Etcd {
+    fn member(&self, node: &NodeId) -> Result<&Arc<Member>, Failure> {
+        self.members
+            .get(node)
+            .ok_or_else(|| Failure::NotSent(format!("{node} is not among the endpoints")))
+    }
+
+    /// An endpoint may lead to another cluster, which must get no write.
+    async fn connection(&self, node: &NodeId) -> Result<&Connection, Failure> {
+        let member = self.member(node)?;
+        if self.cluster_id.is_some()
+            && (member.id.get().is_none() || member.is_foreign.load(Ordering::Relaxed))
+        {
+            self.status(member).await.map_err(|failure| match failure {
+                Failure::Unknown(why) => Failure::NotSent(why),
+                other => other,
+            })?;
+        }
+        Ok(&member.connection)
+    }
+
+    async fn status(&self, member: &Member) -> Result<json::Status, Failure> {
+        let status = member.connection.status().await?;
+        let (id, url) = (status.header.member_id, &member.connection.url);
+        let is_foreign = self
+            .cluster_id
+            .is_some_and(|cluster| cluster != status.header.cluster_id);
+        member.is_foreign.store(is_foreign, Ordering::Relaxed);
+        if is_foreign {
+            return Err(Failure::NotSent(format!(
+                "{url} belongs to another etcd cluster"
+            )));
+        }
+        if self.node_of(id).is_none() {
+            let _ = member.id.set(id);
+        }
+        // One leader behind two endpoints would look like two leaders.
+        if member.id.get() != Some(&id) {
+            return Err(Failure::NotSent(format!(
+                "{url} answers as another member; attach again, with one address for each member"
+            )));
+        }
+        Ok(status)
+    }
+
+    fn node_of(&self, id: u64) -> Option<NodeId> {
+        let (node, _) = self
+            .members
+            .iter()
+            .find(|(_, member)| member.id.get() == Some(&id))?;
+        Some(node.clone())
+    }
+
+    async fn leader_name(&self, id: u64, connection: &Connection) -> Option<NodeId> {
+        let known = self
+            .node_of(id)
+            .or_else(|| self.names.lock().get(&id).cloned());
+        if id == 0 || known.is_some() {
+            return known;
+        }
+        let names = names(&connection.members().await.ok()?);
+        let name = names.get(&id).cloned();
+        *self.names.lock() = names;
+        name
+    }
+
+    async fn write(
+        &self,
+        node: &NodeId,
+        key: &Key,
+        operation: Json,
+        options: &WriteOptions,
+    ) -> Result<WriteOutcome, RequestError> {
+        let written = writes::write(self.connection(node).await?, key, operation, options).await;
+        written.or_else(Failure::into_write_outcome)
+    }
+}
+
+#[async_trait]
+impl StoreClient for Etcd {
+    fn capabilities(&self) -> ClientCapabilities {
+        ClientCapabilities {
+            reads: vec![Consistency::Local, Consistency::Linearizable],
+            compare_and_set: true,
+            idempotency: false,
+            forwards_writes: true,
+            leaders: true,
+            terms: true,
+            scan: true,
+            transfer: true,
+            ..ClientCapabilities::default()
+        }
+    }
+
+    async fn probe(&self, node: &NodeId) -> Result<NodeStatus, RequestError> {
+        let member = self.member(node)?;
+        let status = self.status(member).await?;
+        let (role, leader_id, total_keys) = tokio::join!(
+            member.role(&status),
+            self.leader_name(status.leader, &member.connection),
+            member.total_keys(status.header.revision, &self.readable),
+        );
+        let leader_id = leader_id.filter(|_| role != Role::Candidate);
+        Ok(NodeStatus {
+            node_id: node.clone(),
+            role,
+            term: status.term,
+            leader_id,
+            total_keys,
+            keys: None,
+            detail: None,
+        })
+    }
+
+    async fn get(&self, node: &NodeId, key: &Key, consistency: Consistency) -> ReadResult {
+        let read = |serializable: bool| {
+            Call::new(
+                "kv/range",
+                json!({ "key": json::encode(key.as_str()), "serializable": serializable }),
+            )
+        };
+        let call = match consistency {
+            Consistency::Local => read(true),
+            Consistency::Linearizable => read(false).needs_leader(),
+            Consistency::Leader => {
+                return Err(RequestError::Unavailable(
+                    "etcd offers only local and linearizable reads".to_owned(),
+                ));
+            }
+        };
+        let answer: json::Range = self.connection(node).await?.call(call).await?;
+        let Some(found) = answer.kvs.first() else {
+            return Ok(None);
+        };
+        let value = bytes::from_stored(&found.value).ok_or_else(|| {
+            RequestError::Unavailable(format!(
+                "the value of {:?} is not UTF-8; read it with cluster export or etcdctl",
+                key.as_str()
+            ))
+        })?;
+        Ok(Some((value, Some(found.mod_revision.to_string()))))
+    }
+
+    async fn put(
+        &self,
+        node: &NodeId,
+        key: &Key,
+        value: &Value,
+        options: &WriteOptions,
+    ) -> WriteResult {
+        let put = writes::put(key.as_str().as_bytes(), &bytes::to_stored(value));
+        self.write(node, key, put, options).await
+    }
+
+    async fn delete(&self, node: &NodeId, key: &Key, options: &WriteOptions) -> WriteResult {
+        self.write(node, key, writes::delete(key), options).await
+    }
+
+    async fn scan(&self, node: &NodeId, scan: &Scan) -> Result<Page, RequestError> {
+        Ok(scan::page(self.connection(node).await?, &self.readable, scan).await?)
+    }
+
+    async fn put_all(&self, node: &NodeId, entries: &[RawEntry]) -> Result<(), RequestError> {
+        Ok(writes::put_all(self.connection(node).await?, entries).await?)
+    }
+
+    async fn transfer(&self, leader: &NodeId, to: &NodeId) -> Result<(), RequestError> {
+        let successor = self.status(self.member(to)?).await.map_err(|failure| {
+            RequestError::Unavailable(format!("{to} cannot take over: {failure}"))
+        })?;
+        let request = json!({ "targetID": successor.header.member_id.to_string() });
+        let call = Call::new("maintenance/transfer-leadership", request);
+        self.connection(leader)
+            .await?
+            .call::<IgnoredAny>(call)
+            .await?;
+        Ok(())
+    }
+}
+
+/// Names each member. etcd allows empty and equal names; such a member goes by its id, as etcdctl prints it.
+fn names(members: &[json::ListedMember]) -> BTreeMap<u64, NodeId> {
+    let named = members.iter().map(|member| {
+        let is_unique = members
+            .iter()
+            .filter(|other| other.name == member.name)
+            .count()
+            == 1;
+        let fits_a_path = member.name.starts_with(|c: char| c.is_ascii_alphanumeric())
+            && member
+                .name
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
+        let name = NodeId::new(&member.name)
+            .ok()
+            .filter(|_| is_unique && fits_a_path);
+        (member.id, name.unwrap_or_else(|| id_as_name(member.id)))
+    });
+    named.collect()
+}
+
+fn id_as_name(id: u64) -> NodeId {
+    NodeId::new(&format!("{id:x}")).expect("hexadecimal digits are a node id")
+}

@@ -1,0 +1,116 @@
+//! Writes, each as one transaction.
+
+use std::collections::HashSet;
+
+use serde_json::{Value as Json, json};
+
+use super::connection::{Call, Connection, not_etcd};
+use super::failure::{Failure, Refusal};
+use super::json::{Txn, TxnResponse, encode};
+use crate::base::text;
+use crate::base::value::Key;
+use crate::client::data::{WriteOptions, WriteOutcome};
+use crate::stores::RawEntry;
+
+/// The default of etcd's `--max-txn-ops`.
+const MAX_BATCH_KEYS: usize = 128;
+/// Stays below the default of `--max-request-bytes`, 1.5 MiB.
+const MAX_BATCH_BYTES: usize = 1 << 20;
+
+pub(super) fn put(key: &[u8], value: &[u8]) -> Json {
+    json!({ "request_put": { "key": encode(key), "value": encode(value) } })
+}
+
+pub(super) fn delete(key: &Key) -> Json {
+    json!({ "request_delete_range": { "key": encode(key.as_str()) } })
+}
+
+pub(super) async fn write(
+    connection: &Connection,
+    key: &Key,
+    operation: Json,
+    options: &WriteOptions,
+) -> Result<WriteOutcome, Failure> {
+    let key = encode(key.as_str());
+    let mut request = json!({ "success": [operation] });
+    let comparisons: Vec<_> = required_revisions(options)
+        .map(|revision| json!({ "key": key, "target": "MOD", "result": "EQUAL", "mod_revision": revision.to_string() }))
+        .collect();
+    if !comparisons.is_empty() {
+        request["compare"] = comparisons.into();
+        request["failure"] = json!([{ "request_range": { "key": key, "keys_only": true } }]);
+    }
+    let answer = transact(connection, request).await?;
+    match (answer.succeeded, &answer.responses[..]) {
+        (true, [TxnResponse::Delete { deleted: 0 }]) => Ok(WriteOutcome::NoSuchKey),
+        (true, [_]) => Ok(WriteOutcome::Applied {
+            body: String::new(),
+            version: Some(answer.header.revision.to_string()),
+        }),
+        (false, [TxnResponse::Range { kvs }]) => Ok(WriteOutcome::PreconditionFailed(
+            kvs.first().map(|found| found.mod_revision.to_string()),
+        )),
+        _ => Err(not_etcd()),
+    }
+}
+
+/// A missing key has the revision 0. Text that is not a version becomes -1, which no key has.
+fn required_revisions(options: &WriteOptions) -> impl Iterator<Item = i64> {
+    let versions = options.if_version.iter().map(|text| {
+        let revision = text.parse::<i64>().ok();
+        revision
+            .filter(|revision| *revision > 0 && revision.to_string() == *text)
+            .unwrap_or(-1)
+    });
+    versions.chain(options.if_absent.then_some(0))
+}
+
+async fn transact(connection: &Connection, request: Json) -> Result<Txn, Failure> {
+    connection
+        .call(Call::new("kv/txn", request).needs_leader())
+        .await
+}
+
+pub(super) async fn put_all(
+    connection: &Connection,
+    mut entries: &[RawEntry],
+) -> Result<(), Failure> {
+    let mut max_keys = MAX_BATCH_KEYS;
+    while !entries.is_empty() {
+        let (batch, rest) = entries.split_at(batch_length(entries, max_keys));
+        let puts: Vec<_> = batch
+            .iter()
+            .map(|entry| put(&entry.key, &entry.value))
+            .collect();
+        match transact(connection, json!({ "success": puts })).await {
+            Ok(answer) if answer.succeeded => entries = rest,
+            Ok(_) => return Err(not_etcd()),
+            // Smaller batches meet lower limits of this cluster, or find the key that it refuses.
+            Err(Failure::Refused(
+                refusal @ (Refusal::TooLarge | Refusal::Denied | Refusal::EmptyKey),
+                why,
+            )) => {
+                if let [entry] = batch {
+                    let key = text::cut(&String::from_utf8_lossy(&entry.key), 200);
+                    return Err(Failure::Refused(
+                        refusal,
+                        format!("cannot write the key {key:?}: {why}"),
+                    ));
+                }
+                max_keys = batch.len() / 2;
+            }
+            Err(failure) => return Err(failure),
+        }
+    }
+    Ok(())
+}
+
+/// A transaction may write each key only once.
+fn batch_length(entries: &[RawEntry], max_keys: usize) -> usize {
+    let (mut keys, mut bytes) = (HashSet::new(), 0);
+    let fitting = entries.iter().take(max_keys).take_while(|entry| {
+        bytes += entry.key.len() + entry.value.len();
+        bytes <= MAX_BATCH_BYTES && keys.insert(&entry.key)
+    });
+    fitting.count().max(1)
+}

@@ -1,0 +1,226 @@
+//! All that we know of outside stores, with one folder for each.
+//!
+//! A folder has a [`StoreClient`], which executes operations on the nodes and probes them. A database may also have a
+//! recipe that starts it, its [`contents`] for a crash test, and a reader of its protocol. `known` lists those.
+
+pub(crate) mod bytes;
+pub(crate) mod contents;
+pub(crate) mod digest;
+pub(crate) mod etcd;
+pub(crate) mod known;
+pub(crate) mod postgres;
+pub(crate) mod program;
+pub(crate) mod redis;
+pub(crate) mod routes;
+pub(crate) mod sites;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+
+use self::digest::Digest;
+use crate::base::event::event_text::{Lang, say};
+use crate::base::types::NodeId;
+use crate::base::value::{Key, Value};
+use crate::client::data::{RequestError, WriteOptions, WriteOutcome};
+use crate::model::wire::data::{Consistency, NodeStatus};
+use crate::model::wire::store::ClientCapabilities;
+
+/// The value of a key and its version; `None` if the key does not exist.
+pub(crate) type ReadResult = Result<Option<(Value, Option<String>)>, RequestError>;
+pub(crate) type WriteResult = Result<WriteOutcome, RequestError>;
+
+/// A client of all nodes of one cluster. Many tasks use it at once, and may drop its futures at any time.
+///
+/// It sends a write at most once. It reports "not done" only if the store proves that; every other failure of a write
+/// is [`RequestError::OutcomeUnknown`]. Versions are opaque text that fits into an `ETag`.
+#[async_trait]
+pub(crate) trait StoreClient: Send + Sync {
+    fn capabilities(&self) -> ClientCapabilities;
+
+    /// Returns the client behind this one, if it speaks HTTP by routes.
+    fn as_routes(&self) -> Option<&routes::RoutesClient> {
+        None
+    }
+
+    /// Returns what `node` itself believes, without asking other nodes.
+    async fn probe(&self, node: &NodeId) -> Result<NodeStatus, RequestError>;
+
+    async fn get(&self, node: &NodeId, key: &Key, consistency: Consistency) -> ReadResult;
+
+    /// Returns all concurrent values of the key, and their version.
+    async fn get_siblings(
+        &self,
+        node: &NodeId,
+        key: &Key,
+        consistency: Consistency,
+    ) -> Result<(Vec<Value>, Option<String>), RequestError> {
+        let found = self.get(node, key, consistency).await?;
+        Ok(found
+            .map(|(value, version)| (vec![value], version))
+            .unwrap_or_default())
+    }
+
+    /// The body of [`WriteOutcome::Applied`] is not used.
+    async fn put(
+        &self,
+        node: &NodeId,
+        key: &Key,
+        value: &Value,
+        options: &WriteOptions,
+    ) -> WriteResult;
+
+    async fn delete(&self, node: &NodeId, key: &Key, options: &WriteOptions) -> WriteResult;
+
+    /// Returns one page of the keys that `node` holds.
+    async fn scan(&self, _node: &NodeId, _scan: &Scan) -> Result<Page, RequestError> {
+        Err(unsupported("list keys"))
+    }
+
+    /// Reads all data of `node`, for a comparison with other nodes.
+    async fn digest(&self, node: &NodeId) -> Result<Digest, RequestError> {
+        let (mut scan, mut digest) = (Scan::default(), Digest::default());
+        loop {
+            let page = self.scan(node, &scan).await?;
+            for entry in page.entries {
+                digest.add(entry.key, entry.value, false);
+            }
+            scan.cursor = page.next;
+            if scan.cursor.is_none() {
+                return Ok(digest);
+            }
+        }
+    }
+
+    /// Writes `entries` in their order, byte for byte. After an error any of them may have been written.
+    async fn put_all(&self, _node: &NodeId, _entries: &[RawEntry]) -> Result<(), RequestError> {
+        Err(unsupported("import keys"))
+    }
+
+    /// Asks `leader` to hand over to `to`.
+    async fn transfer(&self, _leader: &NodeId, _to: &NodeId) -> Result<(), RequestError> {
+        Err(unsupported("transfer the leadership"))
+    }
+}
+
+/// Imports `entries` with one write each, through an `api` that takes only text.
+async fn put_each(
+    client: &dyn StoreClient,
+    node: &NodeId,
+    entries: &[RawEntry],
+    api: &str,
+) -> Result<(), RequestError> {
+    for RawEntry { key, value } in entries {
+        let failed = |why: &str| {
+            RequestError::OutcomeUnknown(format!("cannot write \"{}\": {why}", key.escape_ascii()))
+        };
+        let (Ok(key), Some(value)) = (str::from_utf8(key), bytes::from_stored(value)) else {
+            return Err(failed(&format!("{api} takes only UTF-8")));
+        };
+        let (key, options) = (Key::new(key), WriteOptions::default());
+        match client.put(node, &key, &value, &options).await? {
+            WriteOutcome::Applied { .. } => {}
+            WriteOutcome::Rejected(_, why) => return Err(failed(&why)),
+            _ => return Err(failed("the node does not lead")),
+        }
+    }
+    Ok(())
+}
+
+fn unsupported(what: &str) -> RequestError {
+    RequestError::Unavailable(format!("the client of this store cannot {what}"))
+}
+
+/// The ports of one node by their names in the recipe, each as `host:port`.
+#[derive(Debug, Clone)]
+pub(crate) struct Endpoint {
+    pub(crate) id: NodeId,
+    /// Where this client connects.
+    pub(crate) dial: BTreeMap<String, String>,
+    /// The addresses by which other nodes know this one.
+    pub(crate) advertised: BTreeMap<String, String>,
+}
+
+/// The two ways to the nodes of a cluster.
+#[derive(Clone)]
+pub(crate) struct StoreClients {
+    /// Passes the proxy as any client does, so `client` faults affect it.
+    pub(crate) client: Arc<dyn StoreClient>,
+    /// Reaches the nodes directly.
+    pub(crate) observer: Arc<dyn StoreClient>,
+}
+
+/// Why a running node gives no status.
+#[derive(Debug, Clone)]
+pub(crate) enum ProbeFailure {
+    /// No whole answer came within this time.
+    Silent(Duration),
+    Closed,
+    /// The text describes the answer.
+    Wrong(String),
+    /// The same for an answer that is no attempt at the chapter's status.
+    OtherRoutes(String),
+}
+
+impl From<RequestError> for ProbeFailure {
+    fn from(error: RequestError) -> ProbeFailure {
+        use RequestError::{ConnectionRefused, OutcomeUnknown, Unavailable, UnexpectedResponse};
+        match error {
+            ConnectionRefused => ProbeFailure::Closed,
+            UnexpectedResponse(why) | OutcomeUnknown(why) | Unavailable(why) => {
+                ProbeFailure::Wrong(why)
+            }
+        }
+    }
+}
+
+impl ProbeFailure {
+    pub(crate) fn describe(&self, lang: Lang) -> String {
+        match self {
+            ProbeFailure::Silent(limit) => say!(
+                lang,
+                "it gave no answer within {limit:?}, so it hangs or waits for another node",
+                "il n'a pas répondu en {limit:?}, donc il est bloqué ou attend un autre nœud"
+            ),
+            ProbeFailure::Closed => say!(
+                lang,
+                "it runs, but has closed its port",
+                "il tourne, mais a fermé son port"
+            ),
+            ProbeFailure::Wrong(why) => why.clone(),
+            ProbeFailure::OtherRoutes(why) => say!(
+                lang,
+                "{why} (so it has other routes than the chapter)",
+                "{why} (il a donc d'autres routes que le chapitre)"
+            ),
+        }
+    }
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Scan {
+    pub(crate) prefix: Vec<u8>,
+    /// [`Page::next`] of the page before.
+    pub(crate) cursor: Option<String>,
+    /// Whether the values stay empty.
+    pub(crate) keys_only: bool,
+    /// Whether the keys must include every acknowledged write, if the store can ensure that.
+    pub(crate) is_latest: bool,
+}
+
+/// Some keys. The client chooses how many, so that a page takes a few MiB at most.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Page {
+    pub(crate) entries: Vec<RawEntry>,
+    /// `None` on the last page.
+    pub(crate) next: Option<String>,
+}
+
+/// A key and its value as the store holds them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct RawEntry {
+    pub(crate) key: Vec<u8>,
+    pub(crate) value: Vec<u8>,
+}

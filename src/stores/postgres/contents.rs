@@ -1,0 +1,352 @@
+//! The contents of a PostgreSQL server.
+//!
+//! The first restore renames each database. From then on, a restore drops the databases of the last run, and copies the
+//! renamed ones under their old names. Our own session stays in a further database, because a database with a session
+//! can be neither copied nor dropped.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use async_trait::async_trait;
+use rustix::process::{Pid, Signal, kill_process};
+use serde::Deserialize;
+use tokio::sync::OnceCell;
+use tokio::time::sleep;
+
+use crate::client::data::RequestError;
+use crate::stores::contents::{
+    Answer, Column, Contents, MAX_ROWS, NULL, Reference, Saved, Size, Table, TableKind, Wanted,
+};
+use crate::stores::postgres::connection::Pool;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// The server finishes the statement of a dead client. After this time, we end it.
+const SESSION_TIMEOUT: Duration = Duration::from_secs(30);
+
+const OWN_DATABASE: &str = "cluster_own";
+const DATABASES: &str = "select datname, quote_ident(datname), datdba::regrole::text from pg_database \
+    where not datistemplate and datname !~ '^cluster_(own|start_)' order by 1";
+const OTHER_SESSIONS: &str =
+    "from pg_stat_activity where backend_type = 'client backend' and datname <> 'cluster_own'";
+
+/// Lists what belongs to no database, and so outlasts a restore.
+const SHARED_OBJECTS: &str = "select it::text from pg_authid it union all select it::text from pg_auth_members it \
+    union all select it::text from pg_db_role_setting it where setdatabase = 0 union all select gid from pg_prepared_xacts \
+    union all select slot_name from pg_replication_slots union all select spcname from pg_tablespace order by 1";
+
+/// The second and third statement also reach the sequences that the command creates. No tool lists `pg_catalog`.
+const ADVANCE_SEQUENCES: [&str; 3] = [
+    "select setval(seqrelid, nextval(seqrelid) + 1000 * seqincrement) from pg_sequence where seqincrement > 0 and seqmax / seqincrement > 30000",
+    "create function pg_catalog.cluster_advance() returns event_trigger language plpgsql as $$ begin \
+     perform setval(seqrelid, seqstart + 1000 * seqincrement) from pg_event_trigger_ddl_commands(), pg_sequence \
+     where seqrelid = objid and command_tag = 'CREATE SEQUENCE' and seqincrement > 0 and seqmax / seqincrement > 30000; end $$",
+    "create event trigger cluster_advance on ddl_command_end execute function pg_catalog.cluster_advance()",
+];
+
+pub(crate) struct Postgres {
+    address: SocketAddr,
+    own: Pool,
+    start: OnceCell<Start>,
+}
+
+struct Start {
+    /// The statements that bring the databases back.
+    statements: Vec<String>,
+    shared_objects: String,
+}
+
+/// A row of `tables.sql`.
+#[derive(Deserialize)]
+struct Listed {
+    id: u32,
+    schema: String,
+    name: String,
+    /// What follows `FROM`; null if the table is known to be empty.
+    source: Option<String>,
+    /// The number, the name, and whether a sequence fills it.
+    columns: Vec<(i16, String, bool)>,
+    /// The own columns, the id of the other table, and its columns.
+    references: Vec<(Vec<i16>, u32, Vec<i16>)>,
+}
+
+async fn rows(pool: &Pool, sql: &str) -> Answer<Vec<Vec<String>>> {
+    let rows = pool.query(sql, &[]).await.map_err(RequestError::from)?;
+    let cells = |row: Vec<Option<String>>| row.into_iter().map(Option::unwrap_or_default).collect();
+    Ok(rows.into_iter().map(cells).collect())
+}
+
+async fn value(pool: &Pool, sql: &str) -> Answer<String> {
+    Ok(rows(pool, sql).await?.concat().concat())
+}
+
+/// Returns the usual name of a table, and its full one.
+fn names(database: &str, schema: &str, table: &str) -> (String, String) {
+    let prefix = if database == "postgres" {
+        String::new()
+    } else {
+        format!("{database}.")
+    };
+    let full = format!("{prefix}{schema}.{table}");
+    (
+        if schema == "public" {
+            format!("{prefix}{table}")
+        } else {
+            full.clone()
+        },
+        full,
+    )
+}
+
+impl Postgres {
+    pub(crate) async fn open(front: SocketAddr) -> Answer<Postgres> {
+        let (pool, began) = (Pool::new(front.to_string()), Instant::now());
+        let port = loop {
+            match value(&pool, "show port").await {
+                Err(_) if began.elapsed() < START_TIMEOUT => sleep(5 * POLL_INTERVAL).await,
+                port => break port?,
+            }
+        };
+        let address = SocketAddr::new(front.ip(), port.parse().unwrap_or(front.port()));
+        Ok(Postgres {
+            address,
+            own: Pool::of_database(address.to_string(), OWN_DATABASE),
+            start: OnceCell::new(),
+        })
+    }
+
+    fn pool(&self, database: &str) -> Pool {
+        Pool::of_database(self.address.to_string(), database)
+    }
+
+    async fn keep_start(&self) -> Answer<Start> {
+        let first = self.pool("template1");
+        // The default of version 15 writes each page to the log, which takes longer.
+        let is_new = value(
+            &first,
+            "select current_setting('server_version_num')::int >= 150000",
+        )
+        .await?;
+        let strategy = if is_new == "t" {
+            "strategy file_copy"
+        } else {
+            ""
+        };
+        rows(
+            &first,
+            &format!("create database {OWN_DATABASE} template template0 {strategy}"),
+        )
+        .await?;
+        drop(first);
+        self.await_sessions().await?;
+        let mut statements = Vec::new();
+        for (number, row) in rows(&self.own, DATABASES).await?.iter().enumerate() {
+            let (name, owner, start) = (&row[1], &row[2], format!("cluster_start_{number}"));
+            rows(
+                &self.own,
+                &format!("alter database {name} rename to {start}"),
+            )
+            .await?;
+            statements.push(format!(
+                "create database {name} template {start} owner {owner} {strategy}"
+            ));
+            // A copy lacks the rights on the database, and its settings. The new database has the highest id.
+            statements.push(format!(
+                "update pg_database new set datacl = old.datacl from pg_database old \
+                 where old.datname = '{start}' and old.datacl is not null and new.oid = (select max(oid) from pg_database)"
+            ));
+            statements.push(format!(
+                "insert into pg_db_role_setting select (select max(oid) from pg_database), setrole, setconfig \
+                 from pg_db_role_setting, pg_database where setdatabase = oid and datname = '{start}'"
+            ));
+        }
+        let shared_objects = value(&self.own, SHARED_OBJECTS).await?;
+        Ok(Start {
+            statements,
+            shared_objects,
+        })
+    }
+
+    async fn await_sessions(&self) -> Answer<()> {
+        let began = Instant::now();
+        loop {
+            let what = if began.elapsed() < SESSION_TIMEOUT {
+                "1"
+            } else {
+                "pg_terminate_backend(pid)"
+            };
+            if rows(&self.own, &format!("select {what} {OTHER_SESSIONS}"))
+                .await?
+                .is_empty()
+            {
+                return Ok(());
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+#[async_trait(?Send)]
+impl Contents for Postgres {
+    fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// After a copy of a running server, the recovery would empty the unlogged tables.
+    async fn save(&self, directory: &Path) -> Answer<Saved> {
+        let (file, began) = (directory.join("data/postmaster.pid"), Instant::now());
+        let text = std::fs::read_to_string(&file).unwrap_or_default();
+        let pid = text
+            .lines()
+            .next()
+            .and_then(|it| Pid::from_raw(it.parse().ok()?));
+        let is_asked = pid.is_some_and(|pid| kill_process(pid, Signal::INT).is_ok());
+        while file.exists() {
+            if !is_asked || began.elapsed() > START_TIMEOUT {
+                return Err(RequestError::Unavailable("it does not shut down".to_owned()).into());
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(Saved::Directory)
+    }
+
+    async fn can_restore(&self) -> Answer<bool> {
+        let now = value(&self.own, SHARED_OBJECTS).await?;
+        Ok(self.start.get().is_some_and(|it| it.shared_objects == now))
+    }
+
+    async fn restore(&self, _: &Saved) -> Answer<()> {
+        let start = self.start.get_or_try_init(|| self.keep_start()).await?;
+        for row in rows(&self.own, DATABASES).await? {
+            rows(&self.own, &format!("drop database {}", row[1])).await?;
+        }
+        for statement in &start.statements {
+            rows(&self.own, statement).await?;
+        }
+        Ok(())
+    }
+
+    /// The snapshot changes when a transaction ends that has written.
+    async fn version(&self) -> Answer<String> {
+        value(&self.own, "select txid_current_snapshot()").await
+    }
+
+    async fn end_sessions(&self) -> Answer<()> {
+        match self.start.initialized() {
+            true => self.await_sessions().await,
+            false => Ok(()),
+        }
+    }
+
+    async fn has_session_waiting_for_lock(&self) -> Answer<bool> {
+        let waiting = format!(
+            "select 1 {OTHER_SESSIONS} and wait_event_type = 'Lock' and application_name <> 'cluster'"
+        );
+        Ok(!rows(&self.own, &waiting).await?.is_empty())
+    }
+
+    async fn advance_sequences(&self) -> Answer<()> {
+        for database in rows(&self.own, DATABASES).await? {
+            let pool = self.pool(&database[0]);
+            for statement in ADVANCE_SEQUENCES {
+                rows(&pool, statement).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn read(&self, wanted: Wanted<'_>) -> Answer<Vec<Table>> {
+        let (mut tables, mut size) = (Vec::new(), Size::default());
+        for database in rows(&self.own, DATABASES).await? {
+            let (database, pool) = (&database[0], self.pool(&database[0]));
+            tables.extend(read_schema(&pool, database).await?.filter(wanted));
+            let listed = rows(&pool, include_str!("tables.sql")).await?.concat();
+            let parse =
+                |json: &String| serde_json::from_str(json).expect("tables.sql gives this form");
+            let listed: BTreeMap<u32, Listed> = listed
+                .iter()
+                .map(parse)
+                .map(|it: Listed| (it.id, it))
+                .collect();
+            for one in listed.values() {
+                let mut table = one.describe(database, &listed);
+                if wanted(&table) {
+                    one.read_rows(&pool, &mut table, &mut size).await?;
+                    tables.push(table);
+                }
+            }
+        }
+        Ok(tables)
+    }
+}
+
+async fn read_schema(pool: &Pool, database: &str) -> Answer<impl Iterator<Item = Table> + use<>> {
+    let mut tables = BTreeMap::new();
+    for row in rows(pool, include_str!("schema.sql")).await? {
+        let (usual, full) = names(database, &row[0], &row[1]);
+        let (name, owners) = match row[1].is_empty() {
+            true => ("schema".to_owned(), Vec::new()),
+            false => (
+                format!("schema of {usual}"),
+                vec![usual, full, "schema".to_owned()],
+            ),
+        };
+        let table = tables.entry(name.clone()).or_insert_with(|| Table {
+            aliases: owners,
+            ..Table::new(TableKind::Schema, name, &["object", "definition"])
+        });
+        table.rows.push(&row[2..]);
+    }
+    Ok(tables.into_values())
+}
+
+impl Listed {
+    fn positions(&self, numbers: &[i16]) -> Option<Vec<usize>> {
+        let position = |number: &i16| self.columns.iter().position(|it| it.0 == *number);
+        numbers.iter().map(position).collect()
+    }
+
+    fn describe(&self, database: &str, all: &BTreeMap<u32, Listed>) -> Table {
+        let reference = |(columns, id, targets): &(Vec<i16>, u32, Vec<i16>)| {
+            let other = all.get(id)?;
+            Some(Reference {
+                columns: self.positions(columns)?,
+                table: names(database, &other.schema, &other.name).0,
+                targets: other.positions(targets)?,
+            })
+        };
+        let columns = self.columns.iter().cloned();
+        let (name, full) = names(database, &self.schema, &self.name);
+        Table {
+            kind: TableKind::Table,
+            name,
+            aliases: vec![full, self.name.clone()],
+            columns: columns
+                .map(|(_, name, is_serial)| Column { name, is_serial })
+                .collect(),
+            references: self.references.iter().filter_map(reference).collect(),
+            rows: Default::default(),
+        }
+    }
+
+    async fn read_rows(&self, pool: &Pool, table: &mut Table, size: &mut Size) -> Answer<()> {
+        let Some(source) = &self.source else {
+            return Ok(());
+        };
+        let sql = format!("select * from {source} limit {}", MAX_ROWS + 1);
+        let mut take = |row: Vec<Option<String>>| {
+            let bytes = row.iter().flatten().map(String::len).sum();
+            if size.add(1, bytes).is_ok() {
+                table
+                    .rows
+                    .push(row.iter().map(|cell| cell.as_deref().unwrap_or(NULL)));
+            }
+        };
+        pool.for_each_row(&sql, &[], &mut take)
+            .await
+            .map_err(RequestError::from)?;
+        size.add(0, 0)
+    }
+}

@@ -1,0 +1,188 @@
+//! Names the commands of Redis, and tells what a reply shows about the effect.
+
+use super::resp;
+use crate::model::wire::effect::{Access, Answer, Shown};
+use crate::model::wire::triggers::SUBSCRIPTIONS;
+
+/// These change data unless their reply is an error.
+const WRITES: &str = "APPEND DECR DECRBY GETSET HINCRBY HINCRBYFLOAT HMSET HSET INCR INCRBY INCRBYFLOAT LPUSH LSET MSET \
+    PSETEX PUBLISH RENAME RPUSH SETEX ZINCRBY";
+/// These change data unless their reply is an error, nil, 0 or empty.
+const CONDITIONAL_WRITES: &str = "BLMOVE BLPOP BRPOP BRPOPLPUSH BZPOPMAX BZPOPMIN DEL EXPIRE GETDEL HDEL HSETNX LMOVE LPOP \
+    LREM MSETNX PEXPIRE RENAMENX RPOP RPOPLPUSH SADD SET SETNX SMOVE SPOP SREM UNLINK XACK XADD ZPOPMAX ZPOPMIN ZREM";
+/// The same command again leaves the same data.
+const OVERWRITES: &str = "DEL EXPIRE EXPIREAT GETSET HDEL HMSET HSET LSET MSET PERSIST PEXPIRE PEXPIREAT PFADD PSETEX \
+    SADD SET SETBIT SETEX SETRANGE SREM UNLINK ZADD ZREM ZREMRANGEBYSCORE";
+/// These change no data. Any command that no list has may do so.
+const READS: &str = "AUTH BITCOUNT CLIENT CLUSTER COMMAND CONFIG DBSIZE DISCARD DUMP ECHO EVAL_RO EVALSHA_RO EXISTS \
+    FCALL_RO GET GETBIT GETRANGE HELLO HEXISTS HGET HGETALL HKEYS HLEN HMGET HRANDFIELD HSCAN HSTRLEN HVALS INFO KEYS \
+    LINDEX LLEN LPOS LRANGE MGET MULTI OBJECT PFCOUNT PING PTTL PUBSUB QUIT RANDOMKEY READONLY RESET ROLE SCAN SCARD \
+    SCRIPT SDIFF SELECT SENTINEL SINTER SISMEMBER SMEMBERS SMISMEMBER SRANDMEMBER SSCAN STRLEN SUNION TIME TTL TYPE \
+    UNWATCH WAIT WAITAOF WATCH XINFO XLEN XPENDING XRANGE XREAD XREVRANGE ZCARD ZCOUNT ZMSCORE ZRANGE ZRANGEBYLEX \
+    ZRANGEBYSCORE ZRANK ZREVRANGE ZREVRANGEBYSCORE ZREVRANK ZSCAN ZSCORE";
+pub(crate) const SCRIPTS: &str = "EVAL EVAL_RO EVALSHA EVALSHA_RO";
+/// Stands for any command between `MULTI` and its end.
+pub(crate) const IN_TRANSACTION: &str = "IN MULTI";
+/// After these, replies no longer match commands.
+const STREAMS: &str = "MONITOR PSYNC SYNC";
+
+pub(crate) fn is_among(name: &str, names: &str) -> bool {
+    names.split(' ').any(|one| one == name)
+}
+
+pub(crate) fn text(word: &[u8]) -> String {
+    String::from_utf8_lossy(word).into_owned()
+}
+
+/// Returns the name of a command, and the name by which its reply is read. Returns `None` unless one reply follows.
+pub(crate) fn name_and_kind(command: &[u8]) -> Option<(String, String)> {
+    let mut words = resp::words(command);
+    let name = text(words.next()?).to_uppercase();
+    let is = |word: &[u8], option: &str| word.eq_ignore_ascii_case(option.as_bytes());
+    let kind = match &*name {
+        "CLIENT" if words.next().is_some_and(|word| is(word, "REPLY")) => return None,
+        name if name.is_empty() || is_among(name, STREAMS) => return None,
+        // Its reply is the old value, whether it wrote or not.
+        "SET" if words.skip(2).any(|word| is(word, "GET")) => "SET GET",
+        name => name,
+    };
+    Some((name.clone(), kind.to_owned()))
+}
+
+pub(crate) fn access(name: &str, command: &[u8]) -> Access {
+    let adds = || resp::words(command).any(|word| word.eq_ignore_ascii_case(b"INCR"));
+    if is_among(name, READS) || SUBSCRIPTIONS.contains(&name) {
+        Access::Reads
+    } else if is_among(name, OVERWRITES) && !(name == "ZADD" && adds()) {
+        Access::Overwrites
+    } else {
+        Access::Any
+    }
+}
+
+/// Returns the first key of a script, or without keys its code.
+pub(crate) fn script_name(command: &[u8]) -> String {
+    let mut arguments = resp::words(command).skip(1);
+    match (arguments.next(), arguments.next(), arguments.next()) {
+        (_, Some(count), Some(key)) if count != b"0" => text(key),
+        (code, ..) => without_comments(&text(code.unwrap_or_default())),
+    }
+}
+
+/// Returns the code of a Lua script in one line. It is only a name, so dashes in a string may cut it short.
+fn without_comments(script: &str) -> String {
+    let (mut words, mut rest) = (Vec::new(), script);
+    if rest.starts_with("#!") {
+        rest = rest.split_once('\n').unwrap_or_default().1;
+    }
+    while let Some((code, comment)) = rest.split_once("--") {
+        words.extend(code.split_whitespace());
+        let end = if comment.starts_with("[[") {
+            "]]"
+        } else {
+            "\n"
+        };
+        rest = comment.split_once(end).unwrap_or_default().1;
+    }
+    words.extend(rest.split_whitespace());
+    words.join(" ")
+}
+
+/// Returns `None` for a reply that is known to follow no effect.
+pub(crate) fn answer(kind: &str, access: Access, reply: &[u8]) -> Option<Answer> {
+    let begins = |starts: &[&str]| {
+        starts
+            .iter()
+            .any(|start| reply.starts_with(start.as_bytes()))
+    };
+    let is_nil = begins(&["$-1", "*-1", "_"]);
+    Some(if kind == IN_TRANSACTION && begins(&["+QUEUED"]) {
+        return None;
+    } else if begins(&["-", "!"]) {
+        Answer::answered("was answered with an error")
+    } else if kind == "EXEC" && is_nil {
+        Answer::answered("was aborted")
+    } else if SUBSCRIPTIONS.contains(&kind) {
+        Answer::answered("was confirmed")
+    } else if is_among(kind, CONDITIONAL_WRITES) && (is_nil || begins(&[":0\r", "*0\r", "~0\r"])) {
+        Answer::applied(Shown::ChangedNothing)
+    } else if is_among(kind, CONDITIONAL_WRITES) || is_among(kind, WRITES) {
+        Answer::applied(Shown::TookEffect)
+    } else if access == Access::Reads {
+        Answer::applied(Shown::Executed)
+    } else {
+        Answer::applied(Shown::MayHaveTakenEffect)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::wire::triggers::Moment::{Answered, Applied};
+    use Shown::{ChangedNothing, Executed, MayHaveTakenEffect, Other, TookEffect};
+
+    fn command(words: &[&str]) -> Vec<u8> {
+        let parts = words
+            .iter()
+            .map(|word| format!("${}\r\n{word}\r\n", word.len()));
+        format!("*{}\r\n{}", words.len(), parts.collect::<String>()).into_bytes()
+    }
+
+    #[test]
+    fn reply_claims_an_effect_only_if_it_shows_one() {
+        for (words, reply, expected) in [
+            (
+                &["set", "k", "v", "NX"][..],
+                "+OK\r\n",
+                Some((Applied, TookEffect)),
+            ),
+            (
+                &["set", "k", "v", "NX"],
+                "$-1\r\n",
+                Some((Applied, ChangedNothing)),
+            ),
+            (
+                &["set", "k", "v", "NX", "GET"],
+                "$-1\r\n",
+                Some((Applied, MayHaveTakenEffect)),
+            ),
+            (
+                &["set", "get", "get"],
+                "_\r\n",
+                Some((Applied, ChangedNothing)),
+            ),
+            (&["decr", "k"], ":0\r\n", Some((Applied, TookEffect))),
+            (&["del", "k"], ":0\r\n", Some((Applied, ChangedNothing))),
+            (&["hgetall", "k"], "*0\r\n", Some((Applied, Executed))),
+            (
+                &["exec"],
+                "*-1\r\n",
+                Some((Answered, Other("was aborted".into()))),
+            ),
+            (
+                &["eval", "x", "0"],
+                "-LIMIT\r\n",
+                Some((Answered, Other("was answered with an error".into()))),
+            ),
+            (&["in multi"], "+QUEUED\r\n", None),
+            (
+                &["eval", "x", "0"],
+                "+QUEUED\r\n",
+                Some((Applied, MayHaveTakenEffect)),
+            ),
+        ] {
+            let (name, kind) = name_and_kind(&command(words)).unwrap();
+            let read = answer(&kind, access(&name, &command(words)), reply.as_bytes());
+            let read = read.map(|answer| (answer.moment, answer.outcome));
+            assert_eq!(read, expected, "{words:?}");
+        }
+    }
+
+    #[test]
+    fn script_is_named_by_its_key_or_its_code() {
+        let script = "#!lua\n--[[\n  Adds a job.\n]]\nlocal n = 1 -- one\n\nreturn n";
+        let named = |words: &[&str]| script_name(&command(words));
+        assert_eq!(named(&["EVAL", script, "1", "jobs", "x"]), "jobs");
+        assert_eq!(named(&["EVAL", script, "0", "x"]), "local n = 1 return n");
+    }
+}

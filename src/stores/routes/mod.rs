@@ -1,0 +1,214 @@
+//! The store client for programs that speak HTTP. [`Routes`] say which requests it sends and what the answers mean.
+//!
+//! Without a file, they are those of the course chapter, whose contract reads the answers more strictly (`answer`).
+//! A user's description may be wrong, so `trial` tries it before any fault.
+
+mod answer;
+mod bad_answer;
+mod chapter;
+mod description;
+mod meaning;
+mod no_write;
+mod pattern;
+mod recognition;
+mod request;
+mod roles;
+#[cfg(test)]
+mod tests;
+mod transport;
+mod trial;
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+
+use crate::base::event::event_text::Lang;
+use crate::base::sync::Mutex;
+use crate::base::types::NodeId;
+use crate::base::value::{Key, Value};
+use crate::client::data::{RequestError, WriteOptions, WriteOutcome};
+use crate::model::wire::data::{Consistency, NodeStatus};
+use crate::model::wire::store::ClientCapabilities;
+use crate::stores::bytes::compact;
+use crate::stores::{
+    Page, ProbeFailure, RawEntry, ReadResult, Scan, StoreClient, WriteResult, unsupported,
+};
+
+use RequestError::{OutcomeUnknown, Unavailable, UnexpectedResponse};
+use answer::Answer;
+pub(crate) use bad_answer::{BadAnswer, Badness};
+pub(crate) use description::{CHAPTER, Routes};
+use request::{Request, Route, Values};
+use roles::Roles;
+pub(crate) use transport::HttpNode;
+use transport::Transport;
+
+pub(crate) struct RoutesClient {
+    routes: Arc<Routes>,
+    transport: Transport,
+    roles: Roles,
+    /// Whether the nodes follow the contract `raft`.
+    is_raft: bool,
+    bad_answer: Mutex<Option<BadAnswer>>,
+}
+
+impl RoutesClient {
+    pub(crate) fn new(
+        routes: Arc<Routes>,
+        nodes: Vec<HttpNode>,
+        is_raft: bool,
+    ) -> Result<RoutesClient, String> {
+        Ok(RoutesClient {
+            transport: Transport::new(nodes, routes.headers.clone())?,
+            roles: Roles::default(),
+            routes,
+            is_raft,
+            bad_answer: Mutex::default(),
+        })
+    }
+
+    /// Describes the answers of the nodes in this language.
+    pub(crate) fn speaking(mut self, lang: Lang) -> RoutesClient {
+        self.transport.lang = lang;
+        self
+    }
+
+    pub(crate) fn routes(&self) -> &Arc<Routes> {
+        &self.routes
+    }
+
+    async fn send(&self, node: &NodeId, request: &Request) -> Result<Answer, RequestError> {
+        match self.routes.is_chapter {
+            true => self.transport.send(node, request).await,
+            false => self.transport.send_and_follow(node, request).await,
+        }
+    }
+
+    fn request(
+        &self,
+        route: &Route,
+        key: &Key,
+        value: Option<&Value>,
+    ) -> Result<Request, RequestError> {
+        let values = self.routes.values;
+        let text = |name: &str| match value.filter(|_| name == "value") {
+            Some(value) => Ok(values.text(value)),
+            None if self.routes.is_chapter => Ok("key".to_owned()),
+            None => Ok(key.as_str().to_owned()),
+        };
+        let request = route.fill(&text, value.filter(|_| values == Values::Json));
+        let mut request = request.map_err(|why| Unavailable(format!("the routes {why}")))?;
+        if self.routes.is_chapter && request.path.starts_with("/key/") {
+            request.path = chapter::key_path(key);
+        }
+        Ok(request)
+    }
+
+    /// Returns the status of a node, or else what is wrong with its answer. Fails without an answer.
+    pub(crate) async fn examine(
+        &self,
+        node: &NodeId,
+    ) -> Result<Result<NodeStatus, ProbeFailure>, RequestError> {
+        let Some(route) = &self.routes.status else {
+            return Ok(Ok(roles::without_role(node)));
+        };
+        let request = self.request(route, &Key::new(""), None)?;
+        let answer = self.transport.send(node, &request).await?;
+        match self.routes.is_chapter {
+            true => Ok(answer.node_status(node, self.chapter_leader(&answer))),
+            false => self.read_status(node, &answer).map(Ok),
+        }
+    }
+
+    async fn status(&self, node: &NodeId) -> Result<NodeStatus, RequestError> {
+        let status = self.examine(node).await?;
+        status.map_err(|it| UnexpectedResponse(it.describe(self.transport.lang)))
+    }
+
+    /// Without a `value`, deletes the key.
+    async fn write(
+        &self,
+        node: &NodeId,
+        key: &Key,
+        value: Option<&Value>,
+    ) -> Result<WriteOutcome, RequestError> {
+        let route = match value {
+            Some(_) => Some(&self.routes.put),
+            None => self.routes.delete.as_ref(),
+        };
+        let Some(route) = route else {
+            return Ok(WriteOutcome::Rejected(
+                501,
+                "the routes have no [delete]".to_owned(),
+            ));
+        };
+        let request = self.request(route, key, value)?;
+        let answer = self.send(node, &request).await?;
+        let outcome = if !self.routes.is_chapter {
+            self.routes.outcome(&answer, key, value.is_none())
+        } else if value.is_none() && answer.status == reqwest::StatusCode::NOT_FOUND {
+            Ok(WriteOutcome::NoSuchKey)
+        } else {
+            answer.outcome(self.chapter_leader(&answer), self.is_raft)
+        };
+        if let Ok(WriteOutcome::Rejected(_, why)) | Err(OutcomeUnknown(why) | Unavailable(why)) =
+            &outcome
+        {
+            self.note_bad_answer(node, key, &answer, why);
+        }
+        outcome
+    }
+}
+
+#[async_trait]
+impl StoreClient for RoutesClient {
+    fn capabilities(&self) -> ClientCapabilities {
+        self.routes.capabilities(self.is_raft)
+    }
+
+    fn as_routes(&self) -> Option<&RoutesClient> {
+        Some(self)
+    }
+
+    async fn probe(&self, node: &NodeId) -> Result<NodeStatus, RequestError> {
+        Ok(NodeStatus {
+            keys: None,
+            ..self.status(node).await?
+        })
+    }
+
+    async fn get(&self, node: &NodeId, key: &Key, consistency: Consistency) -> ReadResult {
+        let mut request = self.request(&self.routes.get, key, None)?;
+        if self.routes.is_chapter && consistency != Consistency::Local {
+            request.path += "?consistency=linearizable";
+        }
+        let answer = self.send(node, &request).await?;
+        let value = match self.routes.is_chapter {
+            true => answer.value(),
+            false => self.routes.value(&answer, key),
+        };
+        if let Err(Unavailable(why) | UnexpectedResponse(why)) = &value {
+            self.note_bad_answer(node, key, &answer, why);
+        }
+        Ok(value?.map(|value| (compact(&value), None)))
+    }
+
+    async fn put(&self, node: &NodeId, key: &Key, value: &Value, _: &WriteOptions) -> WriteResult {
+        self.write(node, key, Some(value)).await
+    }
+
+    async fn delete(&self, node: &NodeId, key: &Key, _: &WriteOptions) -> WriteResult {
+        self.write(node, key, None).await
+    }
+
+    async fn scan(&self, node: &NodeId, scan: &Scan) -> Result<Page, RequestError> {
+        match self.routes.is_chapter {
+            true => self.page(node, scan).await,
+            false => Err(unsupported("list keys")),
+        }
+    }
+
+    async fn put_all(&self, node: &NodeId, entries: &[RawEntry]) -> Result<(), RequestError> {
+        super::put_each(self, node, entries, "the API").await
+    }
+}

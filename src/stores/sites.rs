@@ -1,0 +1,170 @@
+//! The store client of a multi-leader cluster. With siblings, a write first reads what its node holds, and so replaces
+//! exactly that.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use reqwest::{Method, StatusCode};
+use serde::Deserialize;
+
+use crate::base::types::NodeId;
+use crate::base::value::{Key, Value};
+use crate::client::data::{
+    DataClient, RequestError, WriteOptions, WriteOutcome, encode_key, send, text, unavailable,
+};
+use crate::model::wire::control::NodeAddress;
+use crate::model::wire::data::{Consistency, NodeStatus};
+use crate::model::wire::dump::EntryPage;
+use crate::model::wire::store::ClientCapabilities;
+use crate::stores::bytes::to_stored;
+use crate::stores::{Page, RawEntry, ReadResult, Scan, StoreClient, StoreClients, WriteResult};
+
+/// The callers have shorter timeouts of their own.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+struct SitesClient {
+    nodes: Vec<NodeAddress>,
+    http: DataClient,
+    /// Reads the context of a write, so that a write meets `client` faults and triggers once. `None` without siblings.
+    context_reader: Option<DataClient>,
+}
+
+#[derive(Deserialize)]
+struct Listed {
+    key: Key,
+    /// `None` stands for `null` too.
+    value: Option<Value>,
+}
+
+pub(crate) fn capabilities() -> ClientCapabilities {
+    ClientCapabilities {
+        reads: vec![Consistency::Local, Consistency::Leader],
+        leaders: true,
+        scan: true,
+        ..ClientCapabilities::default()
+    }
+}
+
+pub(crate) fn connect(
+    nodes: &[NodeAddress],
+    has_siblings: bool,
+) -> Result<StoreClients, reqwest::Error> {
+    let observer = DataClient::shared(TIMEOUT, true)?;
+    let client = |http| {
+        Arc::new(SitesClient {
+            nodes: nodes.to_vec(),
+            http,
+            context_reader: has_siblings.then(|| observer.clone()),
+        })
+    };
+    Ok(StoreClients {
+        client: client(DataClient::shared(TIMEOUT, false)?),
+        observer: client(observer.clone()),
+    })
+}
+
+impl SitesClient {
+    fn url(&self, node: &NodeId) -> Result<&str, RequestError> {
+        let found = self.nodes.iter().find(|address| address.id == *node);
+        Ok(&found.ok_or(RequestError::ConnectionRefused)?.url)
+    }
+
+    async fn write(
+        &self,
+        node: &NodeId,
+        key: &Key,
+        value: Option<&Value>,
+    ) -> Result<WriteOutcome, RequestError> {
+        let not_sent = |error| match error {
+            RequestError::OutcomeUnknown(why) | RequestError::UnexpectedResponse(why) => {
+                RequestError::Unavailable(format!("the read before the write failed: {why}"))
+            }
+            error => error,
+        };
+        let url = self.url(node)?;
+        let context = match &self.context_reader {
+            Some(reader) => {
+                reader
+                    .get_siblings(url, key, Consistency::Local)
+                    .await
+                    .map_err(not_sent)?
+                    .1
+            }
+            None => None,
+        };
+        self.http
+            .write_after(url, key, value, context.as_deref())
+            .await
+    }
+}
+
+#[async_trait]
+impl StoreClient for SitesClient {
+    fn capabilities(&self) -> ClientCapabilities {
+        capabilities()
+    }
+
+    async fn probe(&self, node: &NodeId) -> Result<NodeStatus, RequestError> {
+        self.http.status(self.url(node)?, false).await
+    }
+
+    async fn get(&self, node: &NodeId, key: &Key, consistency: Consistency) -> ReadResult {
+        self.http.get(self.url(node)?, key, consistency).await
+    }
+
+    async fn get_siblings(
+        &self,
+        node: &NodeId,
+        key: &Key,
+        consistency: Consistency,
+    ) -> Result<(Vec<Value>, Option<String>), RequestError> {
+        self.http
+            .get_siblings(self.url(node)?, key, consistency)
+            .await
+    }
+
+    async fn put(&self, node: &NodeId, key: &Key, value: &Value, _: &WriteOptions) -> WriteResult {
+        self.write(node, key, Some(value)).await
+    }
+
+    async fn delete(&self, node: &NodeId, key: &Key, _: &WriteOptions) -> WriteResult {
+        self.write(node, key, None).await
+    }
+
+    async fn scan(&self, node: &NodeId, scan: &Scan) -> Result<Page, RequestError> {
+        let encode = |text: &str| encode_key(&Key::new(text));
+        let values = if scan.keys_only { "no" } else { "yes" };
+        let prefix = encode(&String::from_utf8_lossy(&scan.prefix));
+        let after = scan
+            .cursor
+            .as_ref()
+            .map(|after| format!("&after={}", encode(after)));
+        let path = format!(
+            "/keys?values={values}&prefix={prefix}{}",
+            after.unwrap_or_default()
+        );
+        let response = send(self.http.request(Method::GET, self.url(node)?, &path)).await?;
+        let (status, body) = (response.status(), text(response).await?);
+        let page = serde_json::from_str::<EntryPage<Listed>>(&body).ok();
+        let page = page
+            .filter(|_| status == StatusCode::OK)
+            .ok_or_else(|| unavailable(&body))?;
+        let entry = |listed: &Listed| RawEntry {
+            key: listed.key.as_str().into(),
+            value: match &listed.value {
+                Some(value) => to_stored(value),
+                None if scan.keys_only => Vec::new(),
+                None => "null".into(),
+            },
+        };
+        Ok(Page {
+            entries: page.entries.iter().map(entry).collect(),
+            next: page.next,
+        })
+    }
+
+    async fn put_all(&self, node: &NodeId, entries: &[RawEntry]) -> Result<(), RequestError> {
+        super::put_each(self, node, entries, "the chapter's API").await
+    }
+}

@@ -1,0 +1,15 @@
+//! Tests that need other programs: databases, Python and curl.
+//!
+//! `cargo test` leaves them out. `scripts/test` installs those programs, and runs these tests. After that, one file runs
+//! with: `cargo test --test programs engines::redis::`.
+
+#[path = "../support/mod.rs"]
+mod support;
+
+mod chapter;
+mod clients;
+mod docker;
+mod endings;
+mod engines;
+mod readme;
+mod students;

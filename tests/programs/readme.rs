@@ -1,0 +1,520 @@
+//! Tests that the README and the manual are true: their commands print what is shown, their links lead somewhere, and
+//! the program carries the pages.
+
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+
+use portable_pty::{CommandBuilder, PtySize, native_pty_system};
+
+use crate::support::{self, BINARY, Home, await_that, clean};
+
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+}
+
+fn pages() -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(root().join("src/manual")).expect("the manual");
+    let mut pages: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
+    pages.sort();
+    pages
+}
+
+/// The README and the pages of the manual.
+fn readmes() -> Vec<PathBuf> {
+    [vec![root().join("README.md")], pages()].concat()
+}
+
+fn read(path: &Path) -> String {
+    std::fs::read_to_string(path).expect("a README")
+}
+
+/// A step that a README asks its reader to do.
+enum Step {
+    /// Save a block as a file. It follows the comment `<!-- file NAME -->`.
+    Save { name: String, text: String },
+    /// Leave a command running. It follows the comment `<!-- background -->`.
+    Start { command: String },
+    /// Run a command, and compare its output. `…` stands for any text. The comment `<!-- exit N -->` gives the exit
+    /// code of the commands in its block.
+    Run {
+        command: String,
+        output: String,
+        exit: Option<i32>,
+    },
+}
+
+fn steps(readme: &str) -> Vec<Step> {
+    let mut steps = Vec::new();
+    let mut lines = readme.lines();
+    let mut note = "";
+    while let Some(line) = lines.next() {
+        if let Some(comment) = line.strip_prefix("<!-- ") {
+            note = comment.trim_end_matches(" -->");
+        } else if let Some(language) = line.strip_prefix("```") {
+            let block: Vec<&str> = lines.by_ref().take_while(|line| *line != "```").collect();
+            if let Some(name) = note.strip_prefix("file ") {
+                let text = block.join("\n") + "\n";
+                steps.push(Step::Save {
+                    name: name.to_owned(),
+                    text,
+                });
+            } else if language == "console" {
+                // As in a shell, a backslash continues a command.
+                let block = format!("\n{}", block.join("\n")).replace("\\\n", "");
+                let exit = note
+                    .strip_prefix("exit ")
+                    .map(|code| code.parse().expect("a number"));
+                steps.extend(block.split("\n$ ").skip(1).map(|shown| {
+                    let (command, output) = shown.split_once('\n').unwrap_or((shown, ""));
+                    let (command, output) = (command.to_owned(), output.to_owned());
+                    if note == "background" {
+                        Step::Start { command }
+                    } else {
+                        Step::Run {
+                            command,
+                            output,
+                            exit,
+                        }
+                    }
+                }));
+            }
+            note = "";
+        }
+    }
+    steps
+}
+
+/// Replaces several spaces by one, because the width of columns depends on ports and durations.
+fn normalize_spaces(text: &str) -> String {
+    let lines = text.trim().lines();
+    let words = lines.map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
+    words.collect::<Vec<_>>().join("\n")
+}
+
+fn matches(shown: &str, printed: &str) -> bool {
+    let parts: Vec<&str> = shown.split('…').collect();
+    let [first, middle @ .., last] = parts.as_slice() else {
+        return shown == printed;
+    };
+    let Some(mut rest) = printed.strip_prefix(first) else {
+        return false;
+    };
+    for part in middle {
+        let Some(at) = rest.find(part) else {
+            return false;
+        };
+        rest = &rest[at + part.len()..];
+    }
+    rest.ends_with(last)
+}
+
+/// Runs the commands of one README, in its own directory and with its own ten ports.
+struct Reader {
+    home: Home,
+    first_port: u16,
+    started: Vec<Child>,
+}
+
+impl Reader {
+    fn new() -> Reader {
+        let (home, first_port) = (Home::new(), support::free_ports(10));
+        let link = |from: &Path, to: &str| {
+            std::os::unix::fs::symlink(from, home.path().join(to)).expect("a link");
+        };
+        std::fs::create_dir(home.path().join("bin")).expect("a directory");
+        link(Path::new(BINARY), "bin/cluster");
+        // `scripts/test` installs the libraries that the guides use for the Python of the system.
+        link(Path::new("/usr/bin/python3"), "bin/python3");
+        link(&root().join("scripts"), "scripts");
+        Reader {
+            home,
+            first_port,
+            started: Vec::new(),
+        }
+    }
+
+    /// Replaces the default ports in `text` by the ports of this reader.
+    fn adapt(&self, text: &str) -> String {
+        let first = self.first_port;
+        (0..10).fold(text.to_owned(), |text, k| {
+            text.replace(&format!(":{}", 4000 + k), &format!(":{}", first + k))
+        })
+    }
+
+    fn bash(&self, command: &str) -> Command {
+        let mut process = Command::new("bash");
+        clean(&mut process, self.home.path());
+        let path = std::env::var("PATH").unwrap_or_default();
+        let path = format!("{}:{path}", self.home.path().join("bin").display());
+        let first = self.first_port;
+        let up = format!("cluster up --port {} --control-port {first} ", first + 1);
+        // With a command of its own, `up` chooses free ports.
+        let up = if command.contains(" -- ") {
+            "cluster up "
+        } else {
+            &up
+        };
+        let script = self.adapt(command).replace("cluster up ", up);
+        process
+            .current_dir(self.home.path())
+            .env("PATH", path)
+            .args(["-euo", "pipefail", "-c", &script]);
+        process
+    }
+
+    /// Runs a command, and compares its output, or its error if the README shows one.
+    fn run(&self, command: &str, shown: &str, exit: Option<i32>) -> Result<(), String> {
+        let expected = normalize_spaces(&self.adapt(shown));
+        let shows_error = expected.starts_with("cluster: ");
+        if command.starts_with("cluster status") {
+            // Followers may still be copying data. If they never finish, the comparison below fails.
+            let _ = self.bash("cluster wait equal").output();
+        }
+        let done = self.bash(command).output().expect("bash");
+        let printed = if done.status.success()
+            || done.stderr.is_empty()
+            || (exit.is_some() && !shows_error)
+        {
+            done.stdout
+        } else {
+            done.stderr
+        };
+        let printed = String::from_utf8_lossy(&printed).into_owned();
+        let is_as_shown = matches(&expected, &normalize_spaces(&printed));
+        let ends_as_shown = match exit {
+            Some(_) => done.status.code() == exit,
+            None => done.status.success() != shows_error,
+        };
+        if ends_as_shown && is_as_shown {
+            return Ok(());
+        }
+        Err(format!(
+            "$ {command}\nshown:\n{expected}\nprinted ({}):\n{printed}",
+            done.status
+        ))
+    }
+
+    fn follow(&mut self, step: &Step) -> Result<(), String> {
+        match step {
+            Step::Save { name, text } => {
+                let path = self.home.path().join(name);
+                std::fs::create_dir_all(path.parent().expect("a parent")).expect("a directory");
+                std::fs::write(path, text).expect("a file");
+                Ok(())
+            }
+            Step::Start { command } => {
+                let mut process = self.bash(&format!("exec {command}"));
+                let process = process.stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+                self.started.push(process.expect("bash"));
+                let state = self.home.path().join("cluster/default.json");
+                await_that("it is up", || state.exists());
+                Ok(())
+            }
+            Step::Run {
+                command,
+                output,
+                exit,
+            } => self.run(command, output, *exit),
+        }
+    }
+}
+
+impl Drop for Reader {
+    fn drop(&mut self) {
+        for process in &mut self.started {
+            let _ = process.kill();
+            let _ = process.wait();
+        }
+    }
+}
+
+const GUIDES: [&str; 3] = ["migrations", "own-store", "database"];
+
+/// A reader of a guide has no checkout.
+fn follow_guide(topic: &str) {
+    let mut reader = Reader::new();
+    std::fs::remove_file(reader.home.path().join("scripts")).expect("the link");
+    let steps = steps(&read(&root().join(format!("src/manual/{topic}.md"))));
+    let finds_bug = |step: &Step| matches!(step, Step::Run { exit: Some(1), .. });
+    assert!(steps.iter().any(finds_bug));
+    if let Err(failure) = steps.iter().try_for_each(|step| reader.follow(step)) {
+        panic!("{failure}");
+    }
+}
+
+#[test]
+fn guide_for_migrations_finds_and_fixes_its_bugs() {
+    follow_guide("migrations");
+}
+
+#[test]
+fn guide_for_an_own_store_finds_and_fixes_its_bug() {
+    follow_guide("own-store");
+}
+
+#[test]
+#[ignore = "takes 200 s, and needs the bug of etcd 3.4.23"]
+fn guide_for_a_database_finds_and_fixes_its_bug_in_old_etcd_at_length() {
+    follow_guide("database");
+}
+
+#[test]
+fn commands_in_readmes_print_what_is_shown() {
+    let mut readmes = readmes();
+    readmes.retain(|path| !GUIDES.iter().any(|it| path.ends_with(format!("{it}.md"))));
+    let unread = std::sync::Mutex::new(readmes.iter());
+    let next = || unread.lock().expect("no reader has panicked").next();
+    let read_some = || {
+        let failures = std::iter::from_fn(next).filter_map(|path| {
+            let mut reader = Reader::new();
+            let mut steps = steps(&read(path)).into_iter();
+            let failure = steps.try_for_each(|step| reader.follow(&step)).err()?;
+            Some(format!("{}\n{failure}", path.display()))
+        });
+        failures.collect::<Vec<String>>()
+    };
+    // The commands mostly wait for timers, so several pages are read side by side.
+    let failures: Vec<String> = std::thread::scope(|scope| {
+        let readers = [(); 3].map(|()| scope.spawn(read_some));
+        readers
+            .into_iter()
+            .flat_map(|reader| reader.join().expect("a reader"))
+            .collect()
+    });
+    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+}
+
+/// Reads the table of weaknesses: the options of `cluster up`, a command that shows the weakness, and its output.
+fn weaknesses(guarantees: &str) -> Vec<(String, String, String)> {
+    let cells = |line: &str| match line.split('`').collect::<Vec<_>>()[..] {
+        ["| ", options, " | ", command, " | ", shown, " |"]
+            if options.starts_with("--election") =>
+        {
+            Some((options.to_owned(), command.to_owned(), shown.to_owned()))
+        }
+        _ => None,
+    };
+    guarantees.lines().filter_map(cells).collect()
+}
+
+#[test]
+fn every_mode_shows_the_weakness_that_its_guarantees_name() {
+    let weaknesses = weaknesses(&read(&root().join("src/manual/modes.md")));
+    assert_eq!(weaknesses.len(), 9);
+    std::thread::scope(|scope| {
+        for (options, command, shown) in &weaknesses {
+            scope.spawn(move || {
+                let options: Vec<&str> = options.split(' ').collect();
+                let up = support::Up::start(&options);
+                let bin = up.home.path().join("bin");
+                std::fs::create_dir(&bin).expect("a directory");
+                std::os::unix::fs::symlink(BINARY, bin.join("cluster")).expect("a link");
+                let mut process = Command::new("bash");
+                clean(&mut process, up.home.path());
+                let path = std::env::var("PATH").unwrap_or_default();
+                let path = format!("{}:{path}", bin.display());
+                let output = process.env("PATH", path).args(["-c", command]).output();
+                let output = output.expect("bash");
+                let printed = [output.stdout, output.stderr].concat();
+                let printed = String::from_utf8_lossy(&printed).into_owned();
+                assert!(printed.contains(shown), "{options:?}: {command}\n{printed}");
+            });
+        }
+    });
+}
+
+/// Returns the exit code, the output and the error of `cluster` with these arguments.
+fn cluster(arguments: &[&str]) -> (Option<i32>, String, String) {
+    let done = Command::new(BINARY)
+        .args(arguments)
+        .output()
+        .expect("the binary");
+    let text = |bytes| String::from_utf8(bytes).expect("text");
+    (done.status.code(), text(done.stdout), text(done.stderr))
+}
+
+#[test]
+fn manual_shows_every_command() {
+    let (_, help, _) = cluster(&["--help"]);
+    // The commands are listed before the global options.
+    let (commands, _) = help.split_once("Global options:").expect("options");
+    let entries = commands.lines().filter_map(|line| line.strip_prefix("  "));
+    let names: Vec<&str> = entries
+        .filter_map(|entry| entry.split(' ').next())
+        .collect();
+    assert!(names.len() > 40, "{help}");
+    let manual: String = pages().iter().map(|page| read(page)).collect();
+    let is_shown = |name: &&str| {
+        ["cluster ", "`"]
+            .iter()
+            .any(|before| manual.contains(&format!("{before}{name}")))
+    };
+    let missing: Vec<&str> = names.into_iter().filter(|name| !is_shown(name)).collect();
+    assert_eq!(missing, [""; 0]);
+}
+
+#[test]
+fn program_and_readme_have_every_page() {
+    let (_, list, _) = cluster(&["manual"]);
+    let readme = read(&root().join("README.md"));
+    assert!(readme.lines().count() <= 220);
+    let rows = list.lines().filter(|line| line.starts_with("  "));
+    assert_eq!(rows.count(), pages().len(), "{list}");
+    for path in pages() {
+        let topic = path
+            .file_stem()
+            .and_then(|stem| stem.to_str())
+            .expect("a name");
+        let text = read(&path);
+        let title = text
+            .lines()
+            .next()
+            .and_then(|line| line.strip_prefix("# "))
+            .expect("a title");
+        assert!(list.contains(&format!("{topic:<12}{title}\n")), "{topic}");
+        assert!(
+            readme.contains(&format!("[{topic}](src/manual/{topic}.md)")),
+            "{topic}"
+        );
+        let shown = text.lines().filter(|line| !line.starts_with("<!-- "));
+        assert!(cluster(&["manual", topic]).1.lines().eq(shown), "{topic}");
+        let page: serde_json::Value =
+            serde_json::from_str(&cluster(&["manual", topic, "--json"]).1).expect("JSON");
+        assert_eq!(
+            [&page["topic"], &page["title"], &page["text"]],
+            [topic, title, &text]
+        );
+    }
+}
+
+#[test]
+fn manual_lists_the_guides_and_then_the_groups_of_the_help() {
+    let (list, help) = (cluster(&["manual"]).1, cluster(&["--help"]).1);
+    let groups = |text: &str| -> Vec<String> {
+        let titles = text.lines().filter(|line| line.ends_with(':'));
+        let titles = titles.take_while(|line| *line != "Global options:");
+        titles.map(str::to_owned).collect()
+    };
+    assert_eq!(
+        groups(&list),
+        [vec!["Guides:".to_owned()], groups(&help)].concat()
+    );
+    let first = list
+        .lines()
+        .skip(1)
+        .filter_map(|row| row.split_whitespace().next());
+    assert!(first.take(3).eq(GUIDES), "{list}");
+}
+
+/// Returns what `cluster manual TOPIC` shows on a terminal of 60 columns.
+fn manual_on_terminal(topic: &str, pager: &str) -> String {
+    let size = PtySize {
+        cols: 60,
+        ..PtySize::default()
+    };
+    let pair = native_pty_system().openpty(size).expect("a terminal");
+    let mut command = CommandBuilder::new(BINARY);
+    command.args(["manual", topic, "--color", "never"]);
+    command.env("PAGER", pager);
+    let mut child = pair.slave.spawn_command(command).expect("the binary");
+    drop(pair.slave);
+    let (mut screen, mut shown) = (
+        pair.master.try_clone_reader().expect("a screen"),
+        Vec::new(),
+    );
+    // Linux reports the end of a terminal's output as an error.
+    let _ = screen.read_to_end(&mut shown);
+    assert!(child.wait().expect("its end").success());
+    String::from_utf8(shown)
+        .expect("text")
+        .replace("\r\n", "\n")
+}
+
+#[test]
+fn terminal_gets_a_fitted_page_through_the_pager() {
+    let shown = manual_on_terminal("glossary", "sed 's/^/>/'");
+    assert!(shown.lines().all(|line| line.starts_with('>')), "{shown}");
+    assert!(
+        shown.contains("(cluster manual modes)") && !shown.contains("]("),
+        "{shown}"
+    );
+    let mut prose = shown.lines().filter(|line| !line.contains("grep"));
+    assert_eq!(prose.find(|line| line.chars().count() > 61), None);
+
+    let section = manual_on_terminal("chaos#the-verdict", "");
+    assert!(section.starts_with("The verdict\n"), "{section}");
+    assert!(
+        section.ends_with("For the whole page: cluster manual chaos\n"),
+        "{section}"
+    );
+    assert!(manual_on_terminal("chaos#the-verdict", "no-such-pager").ends_with(&section));
+    assert!(manual_on_terminal("chaos", "true").is_empty());
+}
+
+#[test]
+fn manual_takes_a_link_as_a_topic_and_helps_with_another_word() {
+    assert_eq!(
+        cluster(&["manual", "check.md#limits"]),
+        cluster(&["manual", "check"])
+    );
+    let (code, printed, error) = cluster(&["manual", "Dockerfile"]);
+    assert_eq!((code, printed.as_str()), (Some(2), ""));
+    assert!(error.contains("these mention it: compose"), "{error}");
+    assert_eq!(
+        cluster(&["manual", "src/manual/check.md"]),
+        cluster(&["manual", "check"])
+    );
+    for word in ["fault", "fualts"] {
+        let (_, _, error) = cluster(&["manual", word]);
+        assert!(error.contains("try: cluster manual faults"), "{error}");
+    }
+    for word in ["", "../README", "zzz"] {
+        let (code, _, error) = cluster(&["manual", word]);
+        assert_eq!(code, Some(2));
+        assert!(
+            error.contains("cluster manual") && !error.contains("mention"),
+            "{error}"
+        );
+    }
+}
+
+/// Returns the anchors that GitHub gives to the headings of a page.
+fn anchors(text: &str) -> Vec<String> {
+    let headings = text.lines().filter(|line| line.starts_with('#'));
+    let anchor = |heading: &str| {
+        let words = heading
+            .trim_start_matches('#')
+            .trim()
+            .to_lowercase()
+            .replace(' ', "-");
+        words.replace(|c: char| !c.is_alphanumeric() && !"-_".contains(c), "")
+    };
+    headings.map(anchor).collect()
+}
+
+#[test]
+fn links_in_readmes_lead_to_files() {
+    let mut broken = Vec::new();
+    for path in [readmes(), vec![root().join("CHANGELOG.md")]].concat() {
+        let text = read(&path);
+        let targets = text
+            .split("](")
+            .skip(1)
+            .filter_map(|rest| rest.split(')').next());
+        for target in targets.filter(|target| !target.contains("://")) {
+            let (file, anchor) = target.split_once('#').unwrap_or((target, ""));
+            let file = if file.is_empty() {
+                path.clone()
+            } else {
+                path.with_file_name(file)
+            };
+            if !file.exists()
+                || !(anchor.is_empty() || anchors(&read(&file)).iter().any(|found| found == anchor))
+            {
+                broken.push(format!("{}: {target}", path.display()));
+            }
+        }
+    }
+    assert!(broken.is_empty(), "{}", broken.join("\n"));
+}
