@@ -78,12 +78,22 @@ pub struct Meta {
     pub wiping: bool,
 }
 
-/// Locks the directory for this process until the file is dropped.
-pub(super) fn lock(directory: &Path) -> Result<File, DiskError> {
+/// Closing the file would not unlock it while another thread starts a process, which has a copy of it until its `exec`.
+#[derive(Debug)]
+pub(super) struct Lock(File);
+
+impl Drop for Lock {
+    fn drop(&mut self) {
+        let _ = self.0.unlock();
+    }
+}
+
+/// Locks the directory for this process.
+pub(super) fn lock(directory: &Path) -> Result<Lock, DiskError> {
     let path = directory.join("lock");
     let file = File::create(&path).map_err(failed("create", &path))?;
     match file.try_lock() {
-        Ok(()) => Ok(file),
+        Ok(()) => Ok(Lock(file)),
         Err(TryLockError::WouldBlock) => Err(DiskError::InUse {
             path: directory.to_owned(),
         }),

@@ -48,7 +48,7 @@ use crate::replica::disk::files::mark::{Mark, Synced};
 use crate::replica::disk::files::recovery::{is_used, remove_before};
 use crate::replica::disk::frame::{LONGEST, frame};
 use crate::replica::disk::io::{Io, failed};
-use crate::replica::disk::meta::{FORMAT, Meta, lock, read_meta, write_meta};
+use crate::replica::disk::meta::{FORMAT, Lock, Meta, lock, read_meta, write_meta};
 use crate::replica::disk::{Disk, DiskError, snapshot};
 use crate::replica::protocol::{DurableState, Entry, HardState, Snapshot, WalOp};
 
@@ -62,7 +62,7 @@ pub struct FileDisk {
     /// The present content of `meta.json`. If a start fails half-way, the mode in which the logs were written must not
     /// be lost.
     stored_meta: Meta,
-    _lock: File,
+    _lock: Lock,
     mark: Mark,
     /// The number of the last log.
     number: u64,
