@@ -3,7 +3,6 @@
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Command, Stdio};
 
-
 use crate::support::{self, BINARY, Home, Up, await_that, clean, cluster_in};
 
 const COMMANDS: [&str; 32] = [

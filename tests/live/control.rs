@@ -339,7 +339,7 @@ fn recording_shows_writes_and_kills_and_can_be_continued() {
     let all = views("");
     assert_eq!(all[0]["format"], 1);
     assert_eq!(all[0]["inputsFrom"], 0, "all inputs are recorded");
-    let status = up.says(&["status"]);
+    let status = up.says(&["status", "-v"]);
     let layers = ["with operations for ", "messages for ", "every input for "];
     assert!(
         layers.iter().all(|layer| status.contains(layer)),

@@ -1,4 +1,4 @@
-//! The eight steps and the first exercise of the course chapter, with the real binary and the chapter's `curl` commands.
+//! The eight steps and the first exercise of the course chapter, with the real binary.
 
 use crate::support::{self, Up, await_that, get};
 

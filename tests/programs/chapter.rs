@@ -1,5 +1,6 @@
 //! The course chapter's own `curl` commands.
 
+use crate::support::await_that;
 use crate::support::{Up, curl};
 
 #[test]

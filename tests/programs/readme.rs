@@ -394,6 +394,8 @@ fn manual_lists_the_guides_and_then_the_groups_of_the_help() {
     let groups = |text: &str| -> Vec<String> {
         let titles = text.lines().filter(|line| line.ends_with(':'));
         let titles = titles.take_while(|line| *line != "Global options:");
+        // In the manual, the guides serve the first hour.
+        let titles = titles.filter(|line| *line != "The first hour:");
         titles.map(str::to_owned).collect()
     };
     assert_eq!(

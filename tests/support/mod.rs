@@ -450,9 +450,9 @@ pub fn ask_with(
     headers: &str,
     body: &[u8],
 ) -> (u16, String, String) {
-    let length = body.len();
+    let (length, host) = (body.len(), url.trim_start_matches("http://"));
     let head = format!(
-        "{method} {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Length: {length}\r\n{headers}\r\n"
+        "{method} {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\nContent-Length: {length}\r\n{headers}\r\n"
     );
     let answer = raw(url, &[head.as_bytes(), body].concat());
     let (head, body) = answer.split_once("\r\n\r\n").unwrap_or((&answer, ""));

@@ -1,5 +1,6 @@
 //! `cluster sim` on the command line.
 
+use rustix::process::{Pid, Signal, kill_process};
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
@@ -320,10 +321,7 @@ fn ctrl_c_while_shrinking_prints_the_result_so_far() {
         .read_line(&mut output)
         .expect("UTF-8");
     assert!(output.contains("Ctrl-C"), "{output}");
-    let interrupt = std::process::Command::new("kill")
-        .args(["-INT", &search.id().to_string()])
-        .status();
-    assert!(interrupt.expect("kill").success());
+    kill_process(Pid::from_child(&search), Signal::INT).expect("it runs");
     let done = search.wait_with_output().expect("it ends");
     assert_eq!(done.status.code(), Some(1));
     let text = String::from_utf8(done.stdout).expect("UTF-8");

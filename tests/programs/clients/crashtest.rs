@@ -255,7 +255,10 @@ fn crash_test_that_can_see_nothing_is_unknown() {
         "without any fault, the command exited 1",
     );
     let (text, _) = crashtest(&format!("{REDIS} --budget 1ms"), ":", "r set a 1", 4);
-    assert_has(&text, "UNKNOWN: right data at 0 of 2 points");
+    assert_has(
+        &text,
+        "0 of 0 points (1 request, 1 commit); 2 points not tried",
+    );
     // Only the first run sends the second request.
     let once = "r set a 1; if mkdir first; then r incrby b 1; else r set b 1; fi";
     assert_has(

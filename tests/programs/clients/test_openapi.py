@@ -108,7 +108,7 @@ def test_control():
         api.call(f"GET {route}")
     api.call("POST /api/heal", body={})
     follower = leader_and_follower()[1]["id"]
-    for change in ["pause", "resume", "kill", "revive"]:
+    for change in ["pause", "resume", "kill", "revive", "stop", "revive"]:
         api.call(f"POST /api/nodes/{follower}/{change}")
     api.call("POST /api/nodes/node-9/kill", 404)
     api.call("GET /api/wait?for=node-1=killed&timeoutMs=1", 504)
