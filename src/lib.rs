@@ -46,7 +46,7 @@
 // | `client` | the clients of our own APIs, and the registry of running clusters |
 // | `os` | processes, sockets and files |
 // | `sim` | runs the built-in nodes in virtual time, and checks their model |
-// | `model` | what those two share: faults, plans, recordings, the JSON on the wire |
+// | `model` | what `hosts` and `sim` share: faults, plans, recordings, the JSON on the wire |
 // | `replica` | the built-in store, without sockets or clocks |
 // | `check` | the checker of histories; it imports nothing, so it shares no bug with the store |
 // | `base` | ids, values, events, text, tasks |
@@ -123,11 +123,11 @@
 //
 // # Where to add things
 //
-// - **A database**, such as MySQL: a new folder in `stores`, like `stores/postgres/mod.rs`. It has a recipe that starts the
-//   server, a `StoreClient` for chaos, the `Contents` for `crashtest`, and a reader of its protocol for `sweep`; only the
-//   recipe is required. Name the first three in `stores/known.rs`, with a new variant of `Protocol`
-//   (`model/wire/triggers.rs`) and of `Client` (`hosts/engines/recipe.rs`, used in `hosts/engines/boot.rs`). A short file
-//   beside `hosts/proxy/requests/postgres.rs` passes the bytes of a connection to the reader.
+// - **A database**, such as MySQL: a new folder like `stores/postgres/mod.rs`, with a recipe, and optionally a `StoreClient`
+//   for chaos, `Contents` for `crashtest`, and a reader of its protocol. Name the recipe and the contents in `stores/known.rs`.
+//   Add a variant to `Protocol` (`model/wire/triggers.rs`) and to `Client` (`hosts/engines/recipe.rs`); the compiler then
+//   lists the other places. Only the reader needs more: an arm in `hosts/proxy/requests/mod.rs`, whose `detect` expects
+//   that the client speaks first.
 // - **A fault**: see `Fault` in `model/faults/fault.rs`.
 // - **Something new to test**: a variant of `Subject`, which `StoreInfo::subject` returns (`model/wire/subject.rs`). A new
 //   host also needs a variant of `Nodes` (`hosts/launch.rs`). The compiler then lists the questions that it must answer.

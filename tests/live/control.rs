@@ -1,6 +1,6 @@
 //! The HTTP API of the control server.
 
-use crate::support::{self, Up, ask_with, await_that, raw};
+use crate::support::{self, Up, await_that, raw};
 
 fn control(up: &Up) -> (String, String) {
     let state = up.state();
@@ -173,11 +173,9 @@ fn foreign_host_header_is_refused() {
         answer.contains(" 403 ") && answer.contains("foreign-host"),
         "{answer}"
     );
-    // `ask` sends `localhost` without the port, which is not accepted either.
-    assert_eq!(
-        ask_with(&control(&up).0, "GET", "/api/info", "", b"").0,
-        403
-    );
+    // The right name without the port is not accepted either.
+    let request = b"GET /api/info HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
+    assert!(raw(&control(&up).0, request).contains(" 403 "));
 }
 
 #[test]

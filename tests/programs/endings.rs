@@ -105,23 +105,27 @@ fn judge(command: &str, rest: &str) -> (i32, Value, String) {
 
 #[test]
 fn each_judge_reports_a_pass_a_failure_and_an_error() {
-    check_judges(|command| !command.contains("--hunt"));
+    check_judges(|command, result| !command.contains("--hunt") || result != "failed");
 }
 
 #[test]
 #[ignore = "takes two minutes"]
-fn hunt_reports_a_pass_a_failure_and_an_error_at_length() {
-    check_judges(|command| command.contains("--hunt"));
+fn hunt_reports_a_failure_at_length() {
+    check_judges(|command, result| command.contains("--hunt") && result == "failed");
 }
 
-fn check_judges(is_chosen: fn(&str) -> bool) {
+fn check_judges(is_chosen: fn(&str, &str) -> bool) {
     let results = [
         (&[0][..], "passed", (false, false)),
         (&[1], "failed", (true, false)),
         (&[2, 4], "unknown", (false, true)),
     ];
-    for (command, lines) in JUDGES.into_iter().filter(|it| is_chosen(it.0)) {
-        for (rest, (exits, result, marks)) in lines.into_iter().zip(results) {
+    for (command, lines) in JUDGES {
+        for (rest, (exits, result, marks)) in lines
+            .into_iter()
+            .zip(results)
+            .filter(|(_, it)| is_chosen(command, it.1))
+        {
             let (exit, json, xml) = judge(command, rest);
             let context = format!("{command} {rest}: exit {exit}\n{json}\n{xml}");
             assert!(exits.contains(&exit), "{context}");

@@ -11,7 +11,7 @@ use crate::trials::points::schedule::Progress;
 const REDRAW_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How often a log gets the summary.
-const NOTE_INTERVAL: Duration = Duration::from_secs(10);
+pub(crate) const NOTE_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(crate) struct ProgressLine<'a> {
     global: &'a GlobalArgs,
@@ -49,13 +49,15 @@ impl Drop for ProgressLine<'_> {
     }
 }
 
+fn is_terminal() -> bool {
+    std::io::stderr().is_terminal() && std::env::var_os("TERM").is_none_or(|name| name != "dumb")
+}
+
 impl ProgressLine<'_> {
     pub(crate) fn new(global: &GlobalArgs) -> ProgressLine<'_> {
-        let is_dumb = std::env::var_os("TERM").is_some_and(|name| name == "dumb");
         ProgressLine {
             global,
-            is_shown: std::io::stderr().is_terminal()
-                && !(is_dumb || global.quiet || global.verbose),
+            is_shown: is_terminal() && !global.quiet && !global.verbose,
             began: Instant::now(),
             running: RefCell::default(),
             summary: RefCell::default(),
@@ -64,9 +66,16 @@ impl ProgressLine<'_> {
         }
     }
 
-    /// With `None`, only a terminal shows the progress.
-    pub(crate) fn noting_every(mut self, interval: Option<Duration>) -> Self {
-        self.note_interval = interval;
+    /// For a command that prints nothing else meanwhile, so that `-v` needs no room. A log gets a line at each `interval`.
+    pub(crate) fn alone(global: &GlobalArgs, interval: Option<Duration>) -> ProgressLine<'_> {
+        let mut line = ProgressLine::new(global);
+        (line.is_shown, line.note_interval) = (is_terminal() && !global.quiet, interval);
+        line
+    }
+
+    pub(crate) fn unless(mut self, is_hidden: bool) -> Self {
+        self.is_shown &= !is_hidden;
+        self.note_interval.take_if(|_| is_hidden);
         self
     }
 
@@ -74,21 +83,19 @@ impl ProgressLine<'_> {
         self.began.elapsed().as_secs_f64().max(1e-3)
     }
 
-    /// Shows the line if enough time has passed, and returns whether it has.
-    pub(crate) fn show(&self, line: impl FnOnce() -> String) -> bool {
+    /// Shows the line if enough time has passed.
+    pub(crate) fn show(&self, line: impl FnOnce() -> String) {
         let interval = self
             .is_shown
             .then_some(REDRAW_INTERVAL)
             .or(self.note_interval);
-        let is_due = interval.is_some_and(|it| self.shown.get().elapsed() >= it);
-        if is_due {
+        if interval.is_some_and(|it| self.shown.get().elapsed() >= it) {
             self.shown.set(Instant::now());
             match self.is_shown {
                 true => self.draw(&line()),
                 false => out::note(self.global, line().trim_end()),
             }
         }
-        is_due
     }
 
     /// Draws the line again and again while `work` runs. Without a terminal, prints it as a note now and then, if it

@@ -265,7 +265,13 @@ impl Recipe {
         match self.client {
             Some(Client::Postgres {}) => Protocol::Postgres,
             Some(Client::Redis {}) => Protocol::Redis,
-            _ => Protocol::Tcp,
+            None
+            | Some(
+                Client::Etcd {}
+                | Client::Chapter { .. }
+                | Client::Program(_)
+                | Client::Routes { .. },
+            ) => Protocol::Tcp,
         }
     }
 

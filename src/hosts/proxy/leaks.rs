@@ -176,12 +176,8 @@ async fn connections(ports: Vec<u16>) -> Vec<Connection> {
     if ports.is_empty() {
         return Vec::new();
     }
-    let connection = move |Socket {
-                               local,
-                               remote,
-                               state,
-                               ..
-                           }| {
+    let connection = move |socket: Socket| {
+        let (local, remote, state) = (socket.local, socket.remote, socket.state);
         let (a, b) = (local.port(), remote.port());
         let (private, other) = if ports.contains(&a) { (a, b) } else { (b, a) };
         let is_local = local.ip() == remote.ip() && state != LISTENING;

@@ -269,7 +269,10 @@ pub(crate) enum Protocol {
 impl Protocol {
     /// Its clients have no timeout for an answer, and run as whole test suites.
     pub(crate) fn is_sql(self) -> bool {
-        self == Protocol::Postgres
+        match self {
+            Self::Postgres => true,
+            Self::Http1 | Self::Redis | Self::Http2 | Self::Tls | Self::Tcp => false,
+        }
     }
 }
 

@@ -223,6 +223,7 @@ async fn shell_with_job_control_does_not_notice_a_pause() {
 }
 
 #[tokio::test]
+#[ignore = "needs ps"]
 async fn listing_without_proc_finds_a_child_that_has_left_the_group() {
     let guardian = Guardian::start().unwrap();
     let leaves = "perl -e 'setpgrp; print qq(\\n); close STDOUT; sleep 100' & wait";

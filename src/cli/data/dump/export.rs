@@ -8,10 +8,9 @@ use clap::Args;
 use clap_complete::engine::ArgValueCandidates;
 use serde_json::json;
 
-use super::{Cluster, NOTES, REQUEST_TIMEOUT, is_standard_stream, reason};
+use super::{Cluster, REQUEST_TIMEOUT, is_standard_stream, progress_of, reason};
 use crate::base::text::{format_count, safe_json};
 use crate::cli::data::leader_finder;
-use crate::cli::shared::progress::ProgressLine;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::target::Peers;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
@@ -116,8 +115,7 @@ impl Source<'_> {
 
     async fn copy_to(&self, output: &mut (impl Write + IsTerminal)) -> Result<usize, CliError> {
         let client = target::data_client(REQUEST_TIMEOUT)?;
-        let progress =
-            ProgressLine::new(self.global).noting_every(NOTES.filter(|_| !self.global.json));
+        let progress = progress_of(self.global);
         let (mut after, mut count) = (None::<String>, 0);
         loop {
             let page = client

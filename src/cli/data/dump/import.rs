@@ -9,11 +9,10 @@ use futures_util::future::try_join_all;
 use serde_json::json;
 
 use super::lines::Lines;
-use super::{Cluster, NOTES, REQUEST_TIMEOUT, reason};
+use super::{Cluster, REQUEST_TIMEOUT, progress_of, reason};
 use crate::base::text::{format_count, format_number};
 use crate::base::value::{Key, Value};
 use crate::cli::data::kv;
-use crate::cli::shared::progress::ProgressLine;
 use crate::cli::shared::target::Peers;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::client::data::{DataClient, WriteOptions, WriteOutcome};
@@ -62,11 +61,7 @@ pub(crate) async fn run(args: &Import, global: &GlobalArgs) -> Result<(), CliErr
 
 /// Returns the number of entries if `sink` can hold all of them.
 fn check(lines: &mut Lines, sink: &Sink, global: &GlobalArgs) -> Result<u64, CliError> {
-    let (progress, mut total, mut bad) = (
-        ProgressLine::new(global).noting_every(NOTES.filter(|_| !global.json)),
-        0,
-        Vec::new(),
-    );
+    let (progress, mut total, mut bad) = (progress_of(global), 0, Vec::new());
     while let Some(line) = lines.next()? {
         total += 1;
         match line.entry.and_then(|entry| sink.check(&entry)) {
@@ -103,10 +98,7 @@ async fn write(
     total: u64,
 ) -> Result<(), CliError> {
     let leader = cluster.leader().await?;
-    let (progress, mut done) = (
-        ProgressLine::new(cluster.global).noting_every(NOTES.filter(|_| !cluster.global.json)),
-        0,
-    );
+    let (progress, mut done) = (progress_of(cluster.global), 0);
     let share = |done| {
         format!(
             "{} of {}",

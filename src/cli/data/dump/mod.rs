@@ -11,14 +11,16 @@ use tokio::time::{Instant, sleep};
 
 use crate::base::types::NodeId;
 use crate::cli::data::leader_finder::NodeAnswers;
+use crate::cli::shared::progress::ProgressLine;
 use crate::cli::shared::target::{NODE_TIMEOUT, Peers};
 use crate::cli::shared::{CliError, GlobalArgs, target};
 use crate::client::data::RequestError;
 use crate::model::wire::control::NodeAddress;
 use crate::model::wire::store::ClientCapabilities;
 
-/// How often a log learns of the progress.
-const NOTES: Option<std::time::Duration> = Some(std::time::Duration::from_secs(2));
+fn progress_of(global: &GlobalArgs) -> ProgressLine<'_> {
+    ProgressLine::alone(global, Some(Duration::from_secs(2))).unless(global.json)
+}
 
 /// How long a node may take for one page or batch.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);

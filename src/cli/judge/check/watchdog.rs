@@ -32,7 +32,7 @@ pub(super) fn run<T: Send + 'static>(
 ) -> T {
     let (sender, receiver) = mpsc::channel();
     let worker = std::thread::spawn(move || work(&Progress(sender)));
-    let line = ProgressLine::new(global).noting_every(None);
+    let line = ProgressLine::alone(global, None);
     let mut phase = "reading";
     loop {
         match receiver.recv_timeout(PROGRESS_INTERVAL) {

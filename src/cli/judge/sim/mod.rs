@@ -21,7 +21,7 @@ use crate::cli::judge::sim::search_config::SearchConfig;
 use crate::cli::shared::args::duration;
 use crate::cli::shared::ending::{self, JunitArg, Summary};
 use crate::cli::shared::mode_args::ModeFlags;
-use crate::cli::shared::progress::ProgressLine;
+use crate::cli::shared::progress::{NOTE_INTERVAL, ProgressLine};
 use crate::cli::shared::{CliError, GlobalArgs};
 use crate::model::plan::{Expect, Plan};
 use crate::sim::{Tally, TraceEvent, generate_plan, run_seeds, trace_lines};
@@ -203,9 +203,9 @@ fn run_many(args: &Sim, global: &GlobalArgs, config: &SearchConfig) -> Result<Su
         || std::thread::available_parallelism().map_or(1, usize::from),
         usize::from,
     );
-    let progress = ProgressLine::new(global);
+    let progress = ProgressLine::alone(global, Some(NOTE_INTERVAL));
     let at_start = (tally.seeds, tally.virtual_time);
-    let mut saved = Ok(());
+    let (mut saved, mut saved_at) = (Ok(()), std::time::Instant::now());
     run_seeds(
         &config.options,
         &seeds,
@@ -214,11 +214,11 @@ fn run_many(args: &Sim, global: &GlobalArgs, config: &SearchConfig) -> Result<Su
         &stop,
         &mut tally,
         |tally| {
-            if progress.show(|| progress_line(tally, &seeds, at_start, progress.seconds()))
-                && let Some(file) = &args.resume
-                && saved.is_ok()
-            {
+            progress.show(|| progress_line(tally, &seeds, at_start, progress.seconds()));
+            let is_due = saved.is_ok() && saved_at.elapsed().as_secs() > 0;
+            if let Some(file) = args.resume.as_ref().filter(|_| is_due) {
                 saved = resume::write(file, config, tally);
+                saved_at = std::time::Instant::now();
             }
         },
     );
