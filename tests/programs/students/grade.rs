@@ -48,11 +48,8 @@ impl Student {
         let unknown = Vec::from_iter(checks.filter(|it| it["verdict"] == "unknown"));
         if exit != 4 && !unknown.is_empty() && unknown.iter().all(|it| it["stalled"] == true) {
             // `eprintln!` would show this only if the test fails.
-            writeln!(
-                std::io::stderr(),
-                "the machine stalled, so this is graded again: {arguments:?}"
-            )
-            .unwrap();
+            let note = format!("the machine stalled, so this is graded again: {arguments:?}\n");
+            std::io::stderr().write_all(note.as_bytes()).unwrap();
             let pages = report["checks"]
                 .as_array()
                 .unwrap()
