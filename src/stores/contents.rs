@@ -3,9 +3,11 @@
 //! Both kinds of data become [`Table`]s of text, so that one comparison serves them. These requests go to the server's
 //! own port, and so no proxy counts them.
 
+use std::any::Any;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 
@@ -41,14 +43,15 @@ impl From<RequestError> for ContentsError {
 
 pub(super) type Answer<T> = Result<T, ContentsError>;
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum TableKind {
     Table,
     /// The definitions of a table, or of all other objects.
     Schema,
     /// A key of Redis, or one field of a hash.
     Key,
-    ExpiringKey,
+    /// The time at which a key expires.
+    Expiry,
     /// The output of a command.
     Lines,
 }
@@ -61,6 +64,17 @@ pub(crate) struct Table {
     pub(crate) columns: Vec<Column>,
     pub(crate) references: Vec<Reference>,
     pub(crate) rows: Rows,
+    pub(crate) expiry: Option<Expiry>,
+    /// Whether it is a list.
+    pub(crate) is_ordered: bool,
+    /// Whether the server says that the run has neither updated nor deleted a row.
+    pub(crate) has_only_grown: bool,
+}
+
+#[derive(Clone)]
+pub(crate) struct Expiry {
+    pub(crate) key: String,
+    pub(crate) left: Duration,
 }
 
 pub(crate) struct Column {
@@ -100,6 +114,9 @@ impl Table {
                 .collect(),
             references: Vec::new(),
             rows: Rows::default(),
+            expiry: None,
+            is_ordered: false,
+            has_only_grown: false,
         }
     }
 }
@@ -161,6 +178,15 @@ pub(crate) enum Saved {
 /// Decides by its names and columns whether a table is read.
 pub(crate) type Wanted<'a> = &'a dyn Fn(&Table) -> bool;
 
+/// A statement that has been working for a while, or the latest one of a transaction that has written.
+pub(crate) struct Work {
+    /// Equal for the polls of a worker.
+    pub(crate) kind: String,
+    /// Tells one statement from the next.
+    pub(crate) began: String,
+    pub(crate) is_running: bool,
+}
+
 #[async_trait(?Send)]
 pub(crate) trait Contents {
     /// Returns the server's own port.
@@ -192,5 +218,30 @@ pub(crate) trait Contents {
         Ok(())
     }
 
+    /// Leaves such a gap in a key that the command counts up.
+    async fn advance_counter(&self, _key: &str) -> Answer<()> {
+        Ok(())
+    }
+
+    /// Returns the work that does not yet show in the data.
+    async fn work(&self) -> Answer<Vec<Work>> {
+        Ok(Vec::new())
+    }
+
+    /// Makes the next statement that is not atomic wait halfway, as long as the returned value lives.
+    async fn obstruct(&self) -> Answer<Box<dyn Any>> {
+        Ok(Box::new(()))
+    }
+
+    /// Cancels a statement that waits for [`obstruct`](Contents::obstruct). Returns whether there was one.
+    async fn cancel_obstructed(&self) -> Answer<bool> {
+        Ok(false)
+    }
+
     async fn read(&self, wanted: Wanted<'_>) -> Answer<Vec<Table>>;
+
+    /// Like [`read`](Contents::read) while the command runs. It only has to show whether something has changed.
+    async fn glance(&self, wanted: Wanted<'_>) -> Answer<Vec<Table>> {
+        self.read(wanted).await
+    }
 }

@@ -231,6 +231,9 @@ pub(crate) struct Sql {
     pub(crate) is_write: bool,
     #[serde(skip)]
     pub(crate) changes_schema: bool,
+    /// Whether it commits in several steps, as `CREATE INDEX CONCURRENTLY` does.
+    #[serde(skip)]
+    pub(crate) has_steps: bool,
 }
 
 /// Hashes by which a sweep compares requests. They never leave the process.

@@ -20,7 +20,8 @@ const MAX_IDLE: usize = 8;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Callers usually give up much earlier.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
-const MAX_MESSAGE_BYTES: usize = 32 << 20;
+/// The server sends no larger row.
+const MAX_MESSAGE_BYTES: usize = 1 << 30;
 /// Version 3.0, and the parameters of the session.
 const STARTUP: &str =
     "\0\x03\0\0user\0postgres\0application_name\0cluster\0client_encoding\0UTF8\0";

@@ -4,9 +4,10 @@
 //! renamed ones under their old names. Our own session stays in a further database, because a database with a session
 //! can be neither copied nor dropped.
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
@@ -18,15 +19,17 @@ use tokio::time::sleep;
 use crate::client::data::RequestError;
 use crate::stores::contents::{
     Answer, Column, Contents, MAX_ROWS, NULL, Reference, Saved, Size, Table, TableKind, Wanted,
+    Work,
 };
 use crate::stores::postgres::connection::Pool;
+use crate::stores::postgres::schema::{self, Schema};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// The server finishes the statement of a dead client. After this time, we end it.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(30);
 
-const OWN_DATABASE: &str = "cluster_own";
+pub(super) const OWN_DATABASE: &str = "cluster_own";
 const DATABASES: &str = "select datname, quote_ident(datname), datdba::regrole::text from pg_database \
     where not datistemplate and datname !~ '^cluster_(own|start_)' order by 1";
 const OTHER_SESSIONS: &str =
@@ -37,14 +40,34 @@ const SHARED_OBJECTS: &str = "select it::text from pg_authid it union all select
     union all select it::text from pg_db_role_setting it where setdatabase = 0 union all select gid from pg_prepared_xacts \
     union all select slot_name from pg_replication_slots union all select spcname from pg_tablespace order by 1";
 
-/// The second and third statement also reach the sequences that the command creates. No tool lists `pg_catalog`.
+/// Each sequence gets another gap, so that an id tells from which one it comes. The second and third statement also
+/// reach the sequences that the command creates. No tool lists `pg_catalog`.
 const ADVANCE_SEQUENCES: [&str; 3] = [
-    "select setval(seqrelid, nextval(seqrelid) + 1000 * seqincrement) from pg_sequence where seqincrement > 0 and seqmax / seqincrement > 30000",
+    "select setval(seqrelid, nextval(seqrelid) + (1000 + seqrelid::bigint % 277 * 100) * seqincrement) from pg_sequence \
+     where seqincrement > 0 and seqmax / seqincrement > 30000",
     "create function pg_catalog.cluster_advance() returns event_trigger language plpgsql as $$ begin \
-     perform setval(seqrelid, seqstart + 1000 * seqincrement) from pg_event_trigger_ddl_commands(), pg_sequence \
+     perform setval(seqrelid, seqstart + (1000 + seqrelid::bigint % 277 * 100) * seqincrement) from pg_event_trigger_ddl_commands(), pg_sequence \
      where seqrelid = objid and command_tag = 'CREATE SEQUENCE' and seqincrement > 0 and seqmax / seqincrement > 30000; end $$",
     "create event trigger cluster_advance on ddl_command_end execute function pg_catalog.cluster_advance()",
 ];
+
+/// A statement with `CONCURRENTLY` commits its first step, and then waits for older snapshots, or for those who read
+/// its table.
+const OBSTRUCT: [&str; 2] = [
+    "begin isolation level repeatable read",
+    "do $$ declare it regclass; begin for it in select oid from pg_class where oid >= 16384 and relkind in ('r', 'p') and relpersistence <> 't' \
+     loop begin execute format('lock table only %s in access share mode nowait', it); exception when others then null; end; end loop; end $$",
+];
+
+/// The polls of a worker write nothing, and differ at most in their numbers.
+const WORK: &str = "select case when backend_xid is null then regexp_replace(query, '\\d', '', 'g') else query_start::text end, \
+    query_start, state = 'active' from pg_stat_activity \
+    where backend_type = 'client backend' and application_name <> 'cluster' and wait_event_type is distinct from 'Lock' \
+    and clock_timestamp() - case when backend_xid is not null then xact_start when state = 'active' then query_start end > '0.1 s'";
+
+/// Changes with most changes of the schema, and takes no lock on a table.
+const SIGN_OF_SCHEMA: &str = "select count(*), max(xmin::text::bigint), (select count(*) from pg_proc), (select count(*) from pg_constraint) \
+    from pg_class where relpersistence <> 't'";
 
 pub(crate) struct Postgres {
     address: SocketAddr,
@@ -56,6 +79,8 @@ struct Start {
     /// The statements that bring the databases back.
     statements: Vec<String>,
     shared_objects: String,
+    /// The directory of the server's programs.
+    programs: PathBuf,
 }
 
 /// A row of `tables.sql`.
@@ -66,6 +91,7 @@ struct Listed {
     name: String,
     /// What follows `FROM`; null if the table is known to be empty.
     source: Option<String>,
+    changed: bool,
     /// The number, the name, and whether a sequence fills it.
     columns: Vec<(i16, String, bool)>,
     /// The own columns, the id of the other table, and its columns.
@@ -83,7 +109,7 @@ async fn value(pool: &Pool, sql: &str) -> Answer<String> {
 }
 
 /// Returns the usual name of a table, and its full one.
-fn names(database: &str, schema: &str, table: &str) -> (String, String) {
+pub(super) fn names(database: &str, schema: &str, table: &str) -> (String, String) {
     let prefix = if database == "postgres" {
         String::new()
     } else {
@@ -166,6 +192,12 @@ impl Postgres {
         Ok(Start {
             statements,
             shared_objects,
+            programs: value(
+                &self.own,
+                "select setting from pg_config where name = 'BINDIR'",
+            )
+            .await?
+            .into(),
         })
     }
 
@@ -257,49 +289,121 @@ impl Contents for Postgres {
         Ok(())
     }
 
-    async fn read(&self, wanted: Wanted<'_>) -> Answer<Vec<Table>> {
-        let (mut tables, mut size) = (Vec::new(), Size::default());
+    async fn work(&self) -> Answer<Vec<Work>> {
+        let work = |row: Vec<String>| Work {
+            is_running: row[2] == "t",
+            began: row[1].clone(),
+            kind: row[0].clone(),
+        };
+        Ok(rows(&self.own, WORK).await?.into_iter().map(work).collect())
+    }
+
+    async fn obstruct(&self) -> Answer<Box<dyn Any>> {
+        let mut pools = Vec::new();
         for database in rows(&self.own, DATABASES).await? {
-            let (database, pool) = (&database[0], self.pool(&database[0]));
-            tables.extend(read_schema(&pool, database).await?.filter(wanted));
-            let listed = rows(&pool, include_str!("tables.sql")).await?.concat();
-            let parse =
-                |json: &String| serde_json::from_str(json).expect("tables.sql gives this form");
-            let listed: BTreeMap<u32, Listed> = listed
-                .iter()
-                .map(parse)
-                .map(|it: Listed| (it.id, it))
-                .collect();
-            for one in listed.values() {
-                let mut table = one.describe(database, &listed);
-                if wanted(&table) {
-                    one.read_rows(&pool, &mut table, &mut size).await?;
-                    tables.push(table);
+            // A pool without other users keeps its one connection, and so the transaction.
+            let pool = self.pool(&database[0]);
+            for statement in OBSTRUCT {
+                rows(&pool, statement).await?;
+            }
+            pools.push(pool);
+        }
+        Ok(Box::new(pools))
+    }
+
+    async fn cancel_obstructed(&self) -> Answer<bool> {
+        let cancel = format!(
+            "select pg_cancel_backend(pid) {OTHER_SESSIONS} and wait_event = 'virtualxid' \
+             and pg_blocking_pids(pid) && array(select pid from pg_stat_activity where application_name = 'cluster')"
+        );
+        Ok(!rows(&self.own, &cancel).await?.is_empty())
+    }
+
+    async fn read(&self, wanted: Wanted<'_>) -> Answer<Vec<Table>> {
+        let programs = &self.start.get().expect("a restore comes first").programs;
+        let reading = async {
+            let (mut tables, mut size, mut facts) = (Vec::new(), Size::default(), Vec::new());
+            for database in rows(&self.own, DATABASES).await? {
+                let pool = self.pool(&database[0]);
+                tables.extend(read_tables(&pool, &database[0], wanted, &mut size).await?);
+                facts.push((database[0].clone(), read_facts(&pool).await?));
+            }
+            Ok((tables, facts))
+        };
+        let (dump, (mut tables, facts)) =
+            tokio::try_join!(schema::dump(programs, self.address), reading)?;
+        let mut schema = Schema::read(&dump);
+        for (database, facts) in facts {
+            for (row, is_of_sequence) in facts {
+                if is_of_sequence {
+                    // A table of its own hides nothing else if gaps in the sequences make it vary.
+                    let (usual, full) = names(&database, &row[0], &row[1]);
+                    let mut table = Table::new(
+                        TableKind::Schema,
+                        format!("sequence of {usual}"),
+                        &["object", "state"],
+                    );
+                    table.aliases = vec![usual, full, "schema".to_owned()];
+                    table.rows.push([
+                        &row[2],
+                        "behind its column, so an insert can get an id that is taken",
+                    ]);
+                    tables.extend(Some(table).filter(wanted));
+                } else {
+                    let table = (!row[1].is_empty()).then_some((&*row[0], &*row[1]));
+                    schema.add(&database, table, &row[2], &row[3]);
                 }
             }
         }
+        tables.extend(schema.tables().filter(wanted));
+        Ok(tables)
+    }
+
+    async fn glance(&self, wanted: Wanted<'_>) -> Answer<Vec<Table>> {
+        let (mut tables, mut size) = (Vec::new(), Size::default());
+        let mut schema = Table::new(TableKind::Schema, "schema".to_owned(), &["sign"]);
+        for database in rows(&self.own, DATABASES).await? {
+            let pool = self.pool(&database[0]);
+            tables.extend(read_tables(&pool, &database[0], wanted, &mut size).await?);
+            schema
+                .rows
+                .push([rows(&pool, SIGN_OF_SCHEMA).await?.concat().join(" ")]);
+        }
+        tables.extend(Some(schema).filter(wanted));
         Ok(tables)
     }
 }
 
-async fn read_schema(pool: &Pool, database: &str) -> Answer<impl Iterator<Item = Table> + use<>> {
-    let mut tables = BTreeMap::new();
-    for row in rows(pool, include_str!("schema.sql")).await? {
-        let (usual, full) = names(database, &row[0], &row[1]);
-        let (name, owners) = match row[1].is_empty() {
-            true => ("schema".to_owned(), Vec::new()),
-            false => (
-                format!("schema of {usual}"),
-                vec![usual, full, "schema".to_owned()],
-            ),
-        };
-        let table = tables.entry(name.clone()).or_insert_with(|| Table {
-            aliases: owners,
-            ..Table::new(TableKind::Schema, name, &["object", "definition"])
-        });
-        table.rows.push(&row[2..]);
+async fn read_tables(
+    pool: &Pool,
+    database: &str,
+    wanted: Wanted<'_>,
+    size: &mut Size,
+) -> Answer<Vec<Table>> {
+    let listed = rows(pool, include_str!("tables.sql")).await?.concat();
+    let parse = |json: &String| serde_json::from_str(json).expect("tables.sql gives this form");
+    let listed = BTreeMap::from_iter(listed.iter().map(parse).map(|it: Listed| (it.id, it)));
+    let mut tables = Vec::new();
+    for one in listed.values() {
+        let mut table = one.describe(database, &listed);
+        if wanted(&table) {
+            one.read_rows(pool, &mut table, size).await?;
+            tables.push(table);
+        }
     }
-    Ok(tables.into_values())
+    Ok(tables)
+}
+
+/// Returns the rows of `schema.sql` that show a fault, each with whether it is about a sequence.
+async fn read_facts(pool: &Pool) -> Answer<Vec<(Vec<String>, bool)>> {
+    let mut facts = Vec::new();
+    for row in rows(pool, include_str!("schema.sql")).await? {
+        let is_of_sequence = !row[4].is_empty();
+        if !is_of_sequence || !rows(pool, &row[4]).await?.is_empty() {
+            facts.push((row, is_of_sequence));
+        }
+    }
+    Ok(facts)
 }
 
 impl Listed {
@@ -320,14 +424,13 @@ impl Listed {
         let columns = self.columns.iter().cloned();
         let (name, full) = names(database, &self.schema, &self.name);
         Table {
-            kind: TableKind::Table,
-            name,
             aliases: vec![full, self.name.clone()],
             columns: columns
                 .map(|(_, name, is_serial)| Column { name, is_serial })
                 .collect(),
             references: self.references.iter().filter_map(reference).collect(),
-            rows: Default::default(),
+            has_only_grown: !self.changed,
+            ..Table::new(TableKind::Table, name, &[""; 0])
         }
     }
 

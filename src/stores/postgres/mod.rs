@@ -6,6 +6,7 @@
 mod connection;
 pub(super) mod contents;
 pub(crate) mod protocol;
+mod schema;
 
 use std::sync::Arc;
 

@@ -8,6 +8,7 @@ select json_build_object(
     when c.relkind = 'p' then c.oid::regclass::text
     when c.relispopulated and pg_relation_size(c.oid) > 0 then 'only ' || c.oid::regclass::text
   end,
+  'changed', pg_stat_get_tuples_updated(c.oid) + pg_stat_get_tuples_deleted(c.oid) > 0 or c.relkind <> 'r',
   'columns', array(
     select json_build_array(attnum, attname, attidentity <> '' or coalesce(pg_get_expr(adbin, adrelid) like 'nextval(%', false))
     from pg_attribute left join pg_attrdef on (adrelid, adnum) = (attrelid, attnum)

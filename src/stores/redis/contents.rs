@@ -2,16 +2,19 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
+use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
 use redis::{Cmd, Value as Reply, cmd};
 
 use crate::client::data::RequestError;
-use crate::stores::contents::{Answer, Contents, Saved, Size, Table, TableKind, Wanted};
+use crate::stores::contents::{Answer, Contents, Expiry, Saved, Size, Table, TableKind, Wanted};
 use crate::stores::redis::connection::{Connection, Pool};
 
 /// So many commands share one round trip.
 const BATCH: usize = 2000;
+/// A later date may not be printable.
+const MAX_EXPIRY: Duration = Duration::from_secs(1000 * 365 * 86_400);
 
 pub(crate) struct Redis {
     address: SocketAddr,
@@ -174,25 +177,32 @@ impl Contents for Redis {
         Ok(())
     }
 
+    async fn advance_counter(&self, key: &str) -> Answer<()> {
+        self.pool
+            .send([cmd("INCRBY").arg(key).arg(1000).clone()])
+            .await?;
+        Ok(())
+    }
+
     async fn read(&self, wanted: Wanted<'_>) -> Answer<Vec<Table>> {
         let connection = &mut self.pool.take().await?;
         let (mut tables, mut size) = (Vec::new(), Size::default());
         for database in databases(connection).await? {
             let describe = |(key, time): (Vec<u8>, i64)| {
-                let kind = if time < 0 {
-                    TableKind::Key
-                } else {
-                    TableKind::ExpiringKey
-                };
-                let mut table = Table::new(kind, text(key.clone()), &["value"]);
+                let mut table = Table::new(TableKind::Key, text(key.clone()), &["value"]);
                 if database != "0" {
                     let name = format!("db{database}/{}", table.name);
                     table.aliases.push(std::mem::replace(&mut table.name, name));
                 }
+                table.expiry = u64::try_from(time).ok().map(|left| Expiry {
+                    key: table.name.clone(),
+                    left: Duration::from_millis(left),
+                });
                 wanted(&table).then_some((key, table))
             };
             let keys = keys(connection, &database).await?.into_iter();
             let (keys, described): (Vec<_>, Vec<_>) = keys.filter_map(describe).unzip();
+            tables.extend(described.iter().filter_map(expiry).filter(wanted));
             let types = send(
                 connection,
                 &Vec::from_iter(keys.iter().map(|key| of_key("TYPE", key))),
@@ -227,6 +237,16 @@ impl Contents for Redis {
     }
 }
 
+fn expiry(key: &Table) -> Option<Table> {
+    let at = SystemTime::now() + key.expiry.as_ref()?.left.min(MAX_EXPIRY);
+    let mut table = Table::new(TableKind::Expiry, key.name.clone(), &["the expiry"]);
+    (table.aliases, table.expiry) = (key.aliases.clone(), key.expiry.clone());
+    table
+        .rows
+        .push([humantime::format_rfc3339_millis(at).to_string()]);
+    Some(table)
+}
+
 /// Lists the consumer groups of a stream, each with the number of entries that it has taken and not acknowledged.
 async fn groups(connection: &mut Connection, key: &[u8], stream: &Table) -> Answer<Table> {
     let mut table = Table::new(
@@ -234,6 +254,7 @@ async fn groups(connection: &mut Connection, key: &[u8], stream: &Table) -> Answ
         format!("{}.groups", stream.name),
         &["group", "pending"],
     );
+    table.expiry.clone_from(&stream.expiry);
     table.aliases = [&stream.name]
         .into_iter()
         .chain(&stream.aliases)
@@ -274,6 +295,7 @@ fn read_command(key: &[u8], kind: &str) -> Cmd {
 
 fn filled(mut table: Table, kind: &str, reply: Reply) -> Vec<Table> {
     let texts = |reply| Vec::from_iter(words(reply).into_iter().map(text));
+    table.is_ordered = matches!(kind, "list" | "stream");
     match (kind, reply) {
         ("hash", reply) => {
             let field = |pair: &[String]| {
@@ -284,6 +306,7 @@ fn filled(mut table: Table, kind: &str, reply: Reply) -> Vec<Table> {
                     .cloned()
                     .chain(table.aliases.iter().map(name))
                     .collect();
+                field.expiry.clone_from(&table.expiry);
                 field.rows.push(&pair[1..]);
                 field
             };

@@ -1,17 +1,20 @@
 //! Runs the command without faults, to learn its requests and the data that it should leave.
 //!
 //! The first run goes alone, because it stops the crash test if the command does not use our servers. Then the command
-//! runs again on the same data, and beside that from the start, with gaps in all sequences.
+//! runs again on the same data, and beside that from the start, with gaps in all sequences. A counter of Redis gets a gap
+//! in a run of its own, which shows whether it numbers other keys.
 
 use std::cell::RefCell;
 use std::future::ready;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
+use super::Setup;
 use super::comparison::{Comparison, State};
 use super::execution::{CommandRunner, Failure};
+use super::listening::says_port_is_taken;
 use super::point::PointList;
 use super::servers::{ServerPool, ServerSet};
 use super::trace::{Trace, traced_run};
@@ -21,7 +24,10 @@ use crate::trials::points::schedule::{MIN_LIMIT, Progress};
 
 /// After this time, a command may be a worker that never exits.
 const LONG_RUN: Duration = Duration::from_secs(15);
-const IDLE_HINT: &str = "if it is a worker that never exits, add --stop-when-idle 2s";
+const IDLE_HINT: &str = "if it is a worker that never exits, add --stop-when-idle 2s; if it is a server, add --stop-when-listening";
+/// A time in whole seconds may be rounded up.
+const NEXT_SECOND: Duration = Duration::from_millis(1500);
+const MAX_COUNTERS: usize = 4;
 
 pub(crate) struct Baseline<'a> {
     pub(crate) trace: Trace,
@@ -31,12 +37,39 @@ pub(crate) struct Baseline<'a> {
     pub(crate) limit: Duration,
     /// How a second run on the same data has failed.
     pub(super) second_failure: Option<Failure>,
+    /// Whether the command of `--check` also succeeds before the first run.
+    pub(super) passes_at_start: bool,
+    /// How long it takes to read the data.
+    read_time: Duration,
+}
+
+impl Baseline<'_> {
+    /// Returns about how long all points take. Each has two runs, one restore, and one read of the data.
+    pub(crate) fn estimate(&self, setup: &Setup) -> Duration {
+        let settling = setup
+            .settle
+            .map(|it| it + self.trace.took)
+            .unwrap_or_default();
+        let one = 2 * (self.trace.took + self.read_time) + settling;
+        one * self.plan.points.len().div_ceil(setup.jobs) as u32
+    }
+}
+
+/// Where a run without faults finds a gap in the ids.
+#[derive(Clone, Copy)]
+enum Gaps<'a> {
+    None,
+    InSequences,
+    /// Has the position of the subject, and the key.
+    InCounter(usize, &'a str),
 }
 
 fn failed_without_faults(failure: &Failure, pool: &ServerPool) -> RunError {
     let hint = match (failure.has_hung(), pool.setup.idle) {
+        (true, None) if pool.setup.stops_when_listening => "it has not opened a port; raise --timeout, or use --stop-when-idle 2s".to_owned(),
         (true, None) => format!("{IDLE_HINT}; otherwise raise --timeout"),
         (true, Some(_)) => "the data kept changing, or no request came; choose what counts with --only or --ignore, or raise --timeout".to_owned(),
+        (false, _) if failure.error.excerpt.iter().any(|it| says_port_is_taken(it)) => "stop the program that has this port, or give the command another one".to_owned(),
         (false, _) => "it starts on an empty server, whose address is in the variables of --env; --before creates the tables and the data that it needs".to_owned(),
     };
     let message = format!(
@@ -78,7 +111,7 @@ pub(super) fn no_change() -> RunError {
     RunError::failed(
         "no-change",
         message,
-        "let --before leave work for it to do, and check --only and --ignore; keys that expire, and data that differs between runs without faults, are not compared",
+        "let --before leave work for it to do, and check --only and --ignore; keys that expire soon, and values that differ between runs without faults, show no change",
     )
 }
 
@@ -98,7 +131,7 @@ async fn first_run(
 ) -> Result<Trace, RunError> {
     let hinting = async {
         sleep(LONG_RUN).await;
-        if runner.pool.setup.idle.is_none() {
+        if runner.pool.setup.idle.is_none() && !runner.pool.setup.stops_when_listening {
             progress.tell(&format!(
                 "the command has run for {}; {IDLE_HINT}",
                 format_duration(LONG_RUN)
@@ -112,13 +145,17 @@ async fn first_run(
     check_requests(&trace, runner.pool)?;
     let state = read_clean(runner).await?;
     runner.comparison.borrow_mut().accept(state);
-    let sees_a_change = runner.comparison.borrow().sees_a_change();
+    let sees_a_change =
+        runner.pool.setup.check.is_some() || runner.comparison.borrow().sees_a_change();
     sees_a_change.then_some(trace).ok_or_else(no_change)
 }
 
-/// After a fault, the command can run up to three times. Each of those states is right.
+/// After a fault, the command can run up to three times. This shows what those runs do without a fault.
 async fn further_runs(runner: CommandRunner<'_, '_>) -> Result<Option<Failure>, RunError> {
-    for pause in [None, runner.pool.setup.settle] {
+    for pause in [None, runner.pool.setup.settle]
+        .into_iter()
+        .filter(|_| runner.pool.setup.check.is_none())
+    {
         sleep(pause.unwrap_or_default()).await;
         if let Some(failure) = runner.run().await? {
             return Ok(Some(failure));
@@ -137,11 +174,17 @@ async fn clean_start<'b>(
     pool: &ServerPool<'b>,
     comparison: &RefCell<Comparison<'b>>,
     limit: impl Future<Output = Result<Duration, RunError>>,
-    has_gaps: bool,
+    gaps: Gaps<'_>,
 ) -> Result<(Trace, State), RunError> {
     pool.with(async |servers: &ServerSet| {
-        for database in servers.each_database().filter(|_| has_gaps) {
-            database.advance_sequences().await?;
+        for (position, database) in servers.databases.iter().enumerate() {
+            match (database, gaps) {
+                (Some(database), Gaps::InSequences) => database.advance_sequences().await?,
+                (Some(database), Gaps::InCounter(at, key)) if at == position => {
+                    database.advance_counter(key).await?
+                }
+                _ => {}
+            }
         }
         clean_run(CommandRunner {
             pool,
@@ -183,23 +226,36 @@ pub(crate) async fn baseline<'b>(
     pool: &mut ServerPool<'b>,
     progress: &dyn Progress,
 ) -> Result<Baseline<'b>, RunError> {
-    let (setup, began) = (pool.setup, SystemTime::now());
+    let setup = pool.setup;
     let interrupted = pool.interrupted.clone();
     interrupted
         .run_until_cancelled(pool.prepare())
         .await
         .transpose()?;
     let pool = &*pool;
-    // Before the first run, the tables that `--state` reads may not exist yet.
-    let start = pool
-        .with(async |servers: &ServerSet| pool.read(servers).await)
+    let prepared = Instant::now();
+    let (start, passes_at_start, read_time) = pool
+        .with(async |servers: &ServerSet| {
+            let began = Instant::now();
+            let start = pool.read(servers).await?;
+            // Before the first run, the tables that `--state` reads may not exist yet.
+            let is_read = start.is_ok();
+            Ok((
+                start.unwrap_or_else(|_| servers.state(Vec::new())),
+                is_read,
+                began.elapsed(),
+            ))
+        })
         .await?;
-    let start = start.unwrap_or_else(|_| State::new(Vec::new()));
+    if pool.restores() && start.has_coarse_time() {
+        sleep(NEXT_SECOND.saturating_sub(prepared.elapsed())).await;
+    }
+    let waits = setup.settle.unwrap_or_default() + 4 * setup.idle.unwrap_or_default();
     let comparison = RefCell::new(Comparison::new(
         &setup.filter,
-        began,
         start,
         pool.restores(),
+        waits,
     ));
     let (sender, receiver) = oneshot::channel();
     let in_a_row = pool.with(async |servers: &ServerSet| {
@@ -224,7 +280,12 @@ pub(crate) async fn baseline<'b>(
     let from_the_start = async {
         // If the first run fails, its own error is the one that counts.
         let limit = async { receiver.await.map_err(|_| no_change()) };
-        clean_start(pool, &comparison, limit, true).await.ok()
+        let gaps = if setup.check.is_some() {
+            Gaps::None
+        } else {
+            Gaps::InSequences
+        };
+        clean_start(pool, &comparison, limit, gaps).await.ok()
     };
     let (first, with_gaps) = if setup.jobs > 1 {
         tokio::join!(in_a_row, from_the_start)
@@ -242,12 +303,28 @@ pub(crate) async fn baseline<'b>(
     let other = match with_gaps {
         Some(run) if fits(&run) => learn(run),
         with_gaps => {
-            let other = learn(clean_start(pool, &comparison, ready(Ok(limit)), false).await?);
+            let other = learn(clean_start(pool, &comparison, ready(Ok(limit)), Gaps::None).await?);
             // The table whose number of rows differed may now be left out.
             with_gaps.filter(fits).map_or(other, learn)
         }
     };
-    if !comparison.borrow().sees_a_change() {
+    let counters = trace
+        .counters()
+        .into_iter()
+        .filter(|_| setup.check.is_none() && setup.state.is_none());
+    for (subject, key) in counters.take(MAX_COUNTERS) {
+        let run = clean_start(
+            pool,
+            &comparison,
+            ready(Ok(limit)),
+            Gaps::InCounter(subject, &key),
+        )
+        .await;
+        run.ok()
+            .filter(|(_, state)| comparison.borrow().has_renumbered_keys(state))
+            .map(learn);
+    }
+    if setup.check.is_none() && !comparison.borrow().sees_a_change() {
         return Err(no_change());
     }
     let plan = PointList::new(setup, &trace, &other)?;
@@ -257,5 +334,7 @@ pub(crate) async fn baseline<'b>(
         comparison,
         limit,
         second_failure,
+        passes_at_start,
+        read_time,
     })
 }

@@ -1,15 +1,18 @@
 //! One copy of the command, behind a gate of its own.
 //!
-//! The command ends by itself, at its time limit, or by our SIGTERM once it is idle.
+//! The command ends by itself, at its time limit, by our SIGTERM once it is idle, or by our SIGKILL once it listens.
 
 use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
 use std::future::pending;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::{Instant, sleep};
 
 use super::comparison::Comparison;
+use super::listening::{Listening, says_port_is_taken};
 use super::servers::{ServerPool, ServerSet};
 use crate::hosts::cluster::requests::Passage;
 use crate::hosts::proxy::Gate;
@@ -55,9 +58,10 @@ pub(super) struct CommandRunner<'a, 'b> {
 pub(super) struct Execution<'a, 'b> {
     runner: CommandRunner<'a, 'b>,
     pub(super) gate: Gate,
-    running: Running,
+    pub(super) running: Arc<Running>,
+    listening: Option<Listening>,
     pub(super) began: Instant,
-    /// When we sent SIGTERM.
+    /// When we stopped it.
     pub(super) stopped_after: Cell<Option<Duration>>,
 }
 
@@ -74,14 +78,20 @@ impl<'a, 'b> CommandRunner<'a, 'b> {
         let gate = Gate::open(&nodes)
             .await
             .map_err(|error| RunError::system("cannot open a port", &error))?;
-        let passages = gate.requests().follow();
+        let mut passages = gate.requests().follow();
         let command = (setup.command)(&self.servers.seen_at(gate.addresses()));
-        let running = Running::start(&self.pool.guardian, command, "the command")?;
+        let running = Arc::new(Running::start(&self.pool.guardian, command, "the command")?);
+        let mut listening = None;
+        if setup.stops_when_listening {
+            let watched = Listening::watch(running.clone(), passages);
+            (listening, passages) = (Some(watched.0), watched.1);
+        }
         Ok((
             Execution {
                 runner: self,
                 gate,
                 running,
+                listening,
                 began: Instant::now(),
                 stopped_after: Cell::default(),
             },
@@ -103,12 +113,16 @@ impl Execution<'_, '_> {
     pub(super) async fn end(&self) -> Result<Option<Failure>, RunError> {
         let ending = tokio::select! {
             ending = self.running.ending(self.runner.limit) => Some(ending?),
-            () = self.idle() => None,
+            () = self.idle() => {
+                self.stopped_after.set(Some(self.began.elapsed()));
+                self.running.process.stop(STOP_GRACE).await;
+                None
+            }
+            () = self.listens() => {
+                self.runner.pool.has_listened.set(true);
+                None
+            }
         };
-        if ending.is_none() {
-            self.stopped_after.set(Some(self.began.elapsed()));
-            self.running.process.stop(STOP_GRACE).await;
-        }
         self.kill().await;
         let Some(ending) = ending.filter(|it| !it.is_success()) else {
             return Ok(None);
@@ -118,7 +132,17 @@ impl Execution<'_, '_> {
             .running
             .error(&|line| setup.mask(line), setup.point.is_some())
             .await;
-        Ok(Some(Failure { ending, error }))
+        // It has come as far as its port, which another copy had at that moment.
+        let has_met_copy = self.runner.pool.has_listened.get()
+            && error.excerpt.iter().any(|it| says_port_is_taken(it));
+        Ok((!has_met_copy).then_some(Failure { ending, error }))
+    }
+
+    async fn listens(&self) {
+        match &self.listening {
+            Some(listening) => listening.has_begun.cancelled().await,
+            None => pending().await,
+        }
     }
 
     /// Kills the command with all its descendants, and closes their connections.
@@ -131,7 +155,7 @@ impl Execution<'_, '_> {
         self.running.process.exit_status().is_some()
     }
 
-    pub(super) async fn first_request(&self) {
+    async fn first_request(&self) {
         while self.gate.requests().contacts() == 0 {
             sleep(POLL_INTERVAL).await;
         }
@@ -142,19 +166,25 @@ impl Execution<'_, '_> {
             return pending().await;
         };
         self.first_request().await;
-        let (mut last, mut equal_looks) = (None, 0);
+        let (pool, servers) = (self.runner.pool, self.runner.servers);
+        let (mut last, mut equal_looks, mut statements) = (None, 0, HashMap::new());
         loop {
             // A read fails if the command has just dropped a table, which is a change.
-            let state = self.runner.pool.read(self.runner.servers).await.ok();
+            let state = pool.read_data(servers, true).await.ok();
             let now = state.map(|state| {
                 state
                     .ok()
-                    .map(|it| self.runner.comparison.borrow().digests(&it))
+                    .map(|it| self.runner.comparison.borrow().activity(&it))
             });
-            equal_looks = if now.is_some() && now == last {
-                equal_looks + 1
-            } else {
+            let has_changed = now.is_none() || now != last;
+            if has_changed {
+                statements.clear();
+            }
+            let is_working = self.is_working(&mut statements).await;
+            equal_looks = if has_changed || is_working {
                 0
+            } else {
+                equal_looks + 1
             };
             if equal_looks == IDLE_LOOKS {
                 return;
@@ -162,5 +192,20 @@ impl Execution<'_, '_> {
             last = now;
             sleep(time / IDLE_LOOKS).await;
         }
+    }
+
+    /// A long statement is work. If it comes again and the data has not changed, it is a wait for a job. `seen` has the
+    /// first statement of each kind since the last change.
+    async fn is_working(&self, seen: &mut HashMap<String, String>) -> bool {
+        let mut is_working = false;
+        for database in self.runner.servers.each_database() {
+            for work in database.work().await.unwrap_or_default() {
+                is_working |= seen
+                    .get(&work.kind)
+                    .is_none_or(|first| work.is_running && *first == work.began);
+                seen.entry(work.kind).or_insert(work.began);
+            }
+        }
+        is_working
     }
 }

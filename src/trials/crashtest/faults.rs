@@ -8,7 +8,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::comparison::State;
 use super::execution::{CommandRunner, Execution, Failure, Passages};
-use super::trace::{Occurrence, Occurrences};
+use super::listening::processes;
+use super::trace::{Occurrence, Occurrences, Trace};
 use crate::hosts::cluster::requests::Passage;
 use crate::model::wire::triggers::Moment;
 use crate::trials::points::run::RunError;
@@ -16,13 +17,17 @@ use crate::trials::points::run::RunError;
 /// After this time without a request, the rest of a pipeline has left the gate.
 const QUIET_TIME: Duration = Duration::from_millis(3);
 const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// So much longer we wait for a second copy that neither ends nor shows that it waits. Some tools poll every 10 s.
+const PATIENCE: Duration = Duration::from_secs(12);
 
 /// What happens while the answer is held.
 #[derive(Clone, Copy)]
-pub(super) enum Action {
+pub(super) enum Action<'a> {
     Crash,
-    /// A second copy runs, for at most this time after its first request.
-    Overlap(Duration),
+    /// Takes the run without faults, which shows how long a copy needs, and what it sends.
+    Overlap(&'a Trace),
+    /// The request itself is held, and then interrupted.
+    Cancel,
     /// Only the time passes. That shows what a hold does without a second copy.
     Wait(Duration),
 }
@@ -33,6 +38,10 @@ pub(crate) struct Story {
     pub(crate) held: Duration,
     /// Whether the first copy exited while its answer was held.
     pub(crate) gave_up_waiting: bool,
+    /// Whether the fault did not come about: the second copy neither ended nor waited, or the statement did not wait.
+    pub(crate) has_missed: bool,
+    /// Whether we end the command, because it never exits by itself.
+    pub(crate) is_stopped_by_us: bool,
     /// The copies that failed before the last run, which is allowed.
     pub(crate) earlier_failures: Vec<Failure>,
     /// How often the command ran again after the fault.
@@ -43,12 +52,17 @@ pub(crate) struct Story {
 
 pub(super) struct Played {
     pub(super) story: Story,
-    /// `None` after a failure. The error is that of `--state`.
+    /// `None` after a failure. The error is that of `--state` or `--check`.
     pub(super) state: Option<Result<State, RunError>>,
 }
 
-/// Returns the answer to `target`, and all other answers that arrive until the requests under way have passed.
-async fn hold(mut passages: Passages, target: Occurrence) -> (Vec<Passage>, Passages) {
+/// Returns the answer to `target`, and all other answers that arrive until the requests under way have passed. With
+/// `is_early`, returns only the request.
+async fn hold(
+    mut passages: Passages,
+    target: Occurrence,
+    is_early: bool,
+) -> (Vec<Passage>, Passages) {
     let (mut occurrences, mut held) = (Occurrences::default(), Vec::new());
     while held.is_empty() {
         let Some(passage) = passages.recv().await else {
@@ -57,9 +71,11 @@ async fn hold(mut passages: Passages, target: Occurrence) -> (Vec<Passage>, Pass
         let is_target = occurrences
             .of(passage.position, &passage.logged.request)
             .contains(&target);
-        held.extend((is_target && passage.moment != Moment::Before).then_some(passage));
+        held.extend(
+            (is_target && is_early == (passage.moment == Moment::Before)).then_some(passage),
+        );
     }
-    while let Ok(Some(passage)) = timeout(QUIET_TIME, passages.recv()).await {
+    while !is_early && let Ok(Some(passage)) = timeout(QUIET_TIME, passages.recv()).await {
         held.extend((passage.moment != Moment::Before).then_some(passage));
     }
     (held, passages)
@@ -69,11 +85,11 @@ async fn hold(mut passages: Passages, target: Occurrence) -> (Vec<Passage>, Pass
 pub(super) async fn play(
     runner: CommandRunner<'_, '_>,
     target: Occurrence,
-    action: Action,
+    action: Action<'_>,
 ) -> Result<Option<Played>, RunError> {
     let (first, passages) = runner.start().await?;
     let (mut held, passages) = tokio::select! {
-        held = hold(passages, target) => held,
+        held = hold(passages, target, matches!(action, Action::Cancel)) => held,
         ended = first.end() => return ended.map(|_| None),
     };
     // The requests of a worker that already shuts down come too late.
@@ -81,9 +97,15 @@ pub(super) async fn play(
         first.kill().await;
         return Ok(None);
     }
-    let mut story = Story::default();
+    let setup = runner.pool.setup;
+    let mut story = Story {
+        is_stopped_by_us: setup.idle.is_some() || setup.stops_when_listening,
+        ..Story::default()
+    };
     if let Action::Crash = action {
         first.kill().await;
+    } else if let Action::Cancel = action {
+        cancel(runner, &first, held, passages, &mut story).await?;
     } else {
         // The other connections of the first copy go on, as they would behind one slow request.
         held.truncate(1);
@@ -95,17 +117,67 @@ pub(super) async fn play(
     finish(runner, story, is_unfinished).await.map(Some)
 }
 
+/// An open transaction of ours stops the statement after its first step, so the cancel needs no luck.
+async fn cancel(
+    runner: CommandRunner<'_, '_>,
+    first: &Execution<'_, '_>,
+    held: Vec<Passage>,
+    mut passages: Passages,
+    story: &mut Story,
+) -> Result<(), RunError> {
+    let (position, mut obstacles) = (held[0].position, Vec::new());
+    for database in runner.servers.each_database() {
+        obstacles.push(database.obstruct().await?);
+    }
+    drop(held);
+    let answered = async move {
+        while passages
+            .recv()
+            .await
+            .is_some_and(|it| it.position != position)
+        {}
+    };
+    let cancelling = async {
+        loop {
+            for database in runner.servers.each_database() {
+                if database.cancel_obstructed().await? {
+                    return Ok::<_, RunError>(());
+                }
+            }
+            sleep(LOCK_POLL_INTERVAL).await;
+        }
+    };
+    let mut cancelling = pin!(maybe_done(cancelling));
+    let is_answered = tokio::select! {
+        _ = timeout(runner.limit, answered) => true,
+        () = &mut cancelling => false,
+    };
+    // The error of a cancelled statement may come before the answer to our cancel.
+    if is_answered {
+        let _ = timeout(Duration::from_secs(1), &mut cancelling).await;
+    }
+    story.has_missed = cancelling.take_output().transpose()?.is_none();
+    drop(obstacles);
+    story.earlier_failures.extend(first.end().await?);
+    story.failure = story
+        .earlier_failures
+        .iter()
+        .find(|it| it.has_hung())
+        .cloned();
+    Ok(())
+}
+
 async fn overlap(
     runner: CommandRunner<'_, '_>,
     first: &Execution<'_, '_>,
     held: Vec<Passage>,
-    action: Action,
+    action: Action<'_>,
     story: &mut Story,
 ) -> Result<(), RunError> {
     let began = Instant::now();
     let second = match action {
         Action::Overlap(_) => Some(runner.start().await?.0),
-        Action::Crash | Action::Wait(_) => None,
+        Action::Crash | Action::Cancel | Action::Wait(_) => None,
     };
     let mut second_end = pin!(
         second
@@ -113,9 +185,9 @@ async fn overlap(
             .map_or(MaybeDone::Done(Ok(None)), |it| maybe_done(it.end()))
     );
     match (action, &second) {
-        (Action::Overlap(longest), Some(second)) => tokio::select! {
+        (Action::Overlap(clean), Some(second)) => tokio::select! {
             () = &mut second_end => {}
-            waits = until_waiting(runner, second, longest) => waits?,
+            waits = until_waiting(runner, second, clean) => story.has_missed = !waits?,
         },
         (Action::Wait(time), _) => sleep(time).await,
         _ => {}
@@ -135,23 +207,50 @@ async fn overlap(
     Ok(())
 }
 
-/// Returns when the second copy waits for a lock. We cannot see that it polls for one, so the wait also has a limit.
+/// Returns whether the second copy waits for the first. If it does not, returns only at a time limit.
 async fn until_waiting(
     runner: CommandRunner<'_, '_>,
     second: &Execution<'_, '_>,
-    longest: Duration,
-) -> Result<(), RunError> {
-    second.first_request().await;
-    let began = Instant::now();
-    while began.elapsed() < longest {
+    clean: &Trace,
+) -> Result<bool, RunError> {
+    // A copy that polls for a lock may soon give up and go on, so it gets this time too.
+    let (began, usual) = (Instant::now(), Duration::from_secs(1) + 2 * clean.took);
+    while began.elapsed() < (usual + PATIENCE).min(runner.limit * 3 / 4) {
         for database in runner.servers.each_database() {
             if database.has_session_waiting_for_lock().await? {
-                return Ok(());
+                return Ok(true);
+            }
+        }
+        if began.elapsed() > usual {
+            let log = second.gate.requests().log();
+            // In SQL, a request without an answer may also be a slow one.
+            let blocks = log
+                .last()
+                .is_some_and(|it| it.answered_at.is_none() && it.request.sql.is_none());
+            if blocks || clean.shows_polling(&log) || waits_for_file_lock(second) {
+                return Ok(true);
             }
         }
         sleep(LOCK_POLL_INTERVAL).await;
     }
-    Ok(())
+    Ok(false)
+}
+
+/// Linux lists a process that waits as `1: -> FLOCK ADVISORY WRITE 812 …`.
+fn waits_for_file_lock(copy: &Execution<'_, '_>) -> bool {
+    let locks = std::fs::read_to_string("/proc/locks").unwrap_or_default();
+    let waiter = |line: &str| {
+        line.split_once("->")?
+            .1
+            .split_whitespace()
+            .nth(3)?
+            .parse()
+            .ok()
+    };
+    locks
+        .lines()
+        .filter_map(waiter)
+        .any(|id| processes(&copy.running).contains(&id))
 }
 
 async fn rerun(runner: CommandRunner<'_, '_>, story: &mut Story) -> Result<(), RunError> {
@@ -175,8 +274,13 @@ async fn finish(
     }
     let mut state = read_unless_failed(runner, &story).await?;
     // On a busy machine, our SIGTERM may have come before the worker was done. A real one would still be running.
-    let is_wrong = |state: &State| !runner.comparison.borrow().differences(state).is_empty();
-    if setup.idle.is_some() && state.iter().flatten().any(is_wrong) {
+    let is_wrong = |state: &Result<State, RunError>| match state {
+        Ok(state) => {
+            matches!(runner.comparison.borrow().differences(state), (found, None) if !found.is_empty())
+        }
+        Err(_) => setup.check.is_some(),
+    };
+    if setup.idle.is_some() && state.iter().any(is_wrong) {
         rerun(runner, &mut story).await?;
         state = read_unless_failed(runner, &story).await?;
     }

@@ -7,41 +7,49 @@
 //!
 //! A finding can have other causes than our fault, so each new kind must pass two further runs:
 //!
-//! - One more run without faults shows whether the command also fails, or its data also differs, by chance.
+//! - One more run without faults shows whether the command also fails, or its data also differs, by chance. A value such
+//!   as a random flag often equals that of the first run, so a changed value gets several such runs.
 //! - For an overlap, a run with the same hold and no second copy shows whether the hold alone is the cause.
 
 pub(crate) mod baseline;
 pub(crate) mod comparison;
 pub(crate) mod execution;
 pub(crate) mod faults;
+pub(crate) mod limits;
+mod listening;
 pub(crate) mod point;
 pub(crate) mod result;
 pub(crate) mod servers;
 mod trace;
 
-use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::ops::ControlFlow::{Break, Continue};
 use std::time::{Duration, Instant};
 
 use tokio::process::Command;
 
-use crate::base::text::{cut, format_count, format_duration};
+use crate::base::shell;
+use crate::base::text::join;
 use crate::client::registry::StateFile;
 use crate::hosts::launch::Launch;
 use crate::trials::harness::temporary_cluster::Booting;
 use crate::trials::points::run::RunError;
 use crate::trials::points::schedule::{Budget, Progress, Schedule};
-use baseline::{Baseline, no_change};
+use baseline::Baseline;
+use comparison::difference::Difference;
 use comparison::filter::Filter;
+use comparison::repeats::Repeat;
 use execution::CommandRunner;
 use faults::{Action, Played};
-use point::{CommandFault, Point};
+use point::{CommandFault, Point, Shard};
 use result::{CrashtestResult, Finding, Outcome, Signature};
 use servers::{ServerPool, ServerSet, UsedStore};
 
 /// Connections race, so a run may lack the request of a point.
 const ATTEMPTS: usize = 3;
+/// A random flag is equal in so many further runs without faults once in a thousand crash tests. They may take this time.
+const RUNS_AGAINST_CHANCE: (u32, Duration) = (9, Duration::from_secs(20));
 
 /// Returns a command of the user as a client of the clusters, one for each subject.
 pub(crate) type ClientOfAll<'a> = Box<dyn Fn(&[StateFile]) -> Command + 'a>;
@@ -52,7 +60,14 @@ pub(crate) struct Setup<'a> {
     pub(crate) command: ClientOfAll<'a>,
     pub(crate) before: Option<ClientOfAll<'a>>,
     pub(crate) state: Option<ClientOfAll<'a>>,
+    pub(crate) check: Option<ClientOfAll<'a>>,
     pub(crate) filter: Filter,
+    pub(crate) allows_repeats: bool,
+    pub(crate) needs_every_copy: bool,
+    /// The texts of `--accept`.
+    pub(crate) accepted: &'a [String],
+    pub(crate) shard: Option<Shard>,
+    pub(crate) stops_when_listening: bool,
     pub(crate) faults: &'a [CommandFault],
     pub(crate) tries_all: bool,
     pub(crate) point: Option<Point>,
@@ -76,6 +91,7 @@ struct Trial<'a, 'b> {
     baseline: &'a Baseline<'b>,
     /// The kinds of findings that have passed their further runs.
     confirmed: RefCell<BTreeSet<Signature>>,
+    further_runs: Cell<u32>,
 }
 
 pub(crate) async fn play<'b>(
@@ -88,6 +104,7 @@ pub(crate) async fn play<'b>(
         pool,
         baseline,
         confirmed: RefCell::default(),
+        further_runs: Cell::new(0),
     };
     let result = RefCell::new(CrashtestResult {
         planned: points.len(),
@@ -103,9 +120,7 @@ pub(crate) async fn play<'b>(
         let outcome = outcome.unwrap_or_else(|error| Outcome::Unknown(error.to_string()));
         if let Outcome::Found(story, finding) = &outcome
             && points.len() > 1
-            && told
-                .borrow_mut()
-                .insert(finding.signature(point.fault, story))
+            && told.borrow_mut().insert((point.fault, finding.kind()))
         {
             progress.tell(&format!(
                 "found at {point}: {}",
@@ -127,53 +142,94 @@ pub(crate) async fn play<'b>(
     .await;
     let mut result = result.into_inner();
     result.is_interrupted = pool.interrupted.is_cancelled();
-    result.limits.doubts = trial.doubts(&result);
-    result.limits.notes = trial.notes(&result);
+    result.limits.doubts = limits::doubts(setup, baseline, &result);
+    result.limits.notes = limits::notes(setup, baseline, &result);
     result
+}
+
+/// Explains a point at which the second run alone may be the cause.
+fn repeated(repeat: Repeat, differences: &[Difference]) -> Outcome {
+    let why = match repeat {
+        Repeat::Again => "a second run without faults changes the data in the same way. Make the command idempotent; if it may do its work twice, add --allow-repeats".to_owned(),
+        Repeat::Recorded => "the data differs only where a second run without faults changes it too. If that is only a record of the runs, leave it out with --ignore, or let your own test decide, with --check COMMAND".to_owned(),
+        Repeat::Numbered => {
+            let options = differences.iter().map(|it| shell::option("ignore", &it.pattern));
+            format!("the rows of the rerun have the next number. If that column numbers the runs, add {}", join(options, " "))
+        }
+    };
+    let evidence = differences
+        .iter()
+        .take(3)
+        .map(|it| format!("\n  {}", it.what));
+    Outcome::Unknown(why + &String::from_iter(evidence))
 }
 
 impl Trial<'_, '_> {
     async fn try_point(&self, point: Point) -> Result<Outcome, RunError> {
-        let action = match point.fault {
+        let (setup, fault) = (self.pool.setup, point.fault);
+        let action = match fault {
             CommandFault::Crash => Action::Crash,
-            CommandFault::Overlap => {
-                Action::Overlap(Duration::from_secs(1) + 2 * self.baseline.trace.took)
-            }
+            CommandFault::Overlap => Action::Overlap(&self.baseline.trace),
+            CommandFault::Cancel => Action::Cancel,
         };
         let Some(played) = self.reach(point, action).await? else {
             return Ok(Outcome::Unknown(format!(
                 "the request did not come again in {ATTEMPTS} runs; the command must send the same requests each time"
             )));
         };
-        let mut finding = self.judge(&played);
+        let (story, mut judged) = (&played.story, self.judge(fault, &played));
         let is_new = |finding: &Finding| {
             !self
                 .confirmed
                 .borrow()
-                .contains(&finding.signature(point.fault, &played.story))
+                .contains(&finding.signature(fault, story))
         };
-        if finding.as_ref().is_some_and(is_new) {
+        while let Some((finding, _)) = judged.as_ref().filter(|(it, _)| is_new(it)) {
+            let may_be_chance = finding.differences().iter().any(|it| it.has_other_value);
             baseline::learn_more(self.pool, self.baseline).await?;
-            finding = self.judge(&played);
+            judged = self.judge(fault, &played);
+            let (runs, (most, longest)) = (self.further_runs.get() + 1, RUNS_AGAINST_CHANCE);
+            self.further_runs.set(runs);
+            if !may_be_chance || runs >= most || runs * self.baseline.trace.took > longest {
+                break;
+            }
         }
-        let Some(finding) = finding else {
-            return Ok(Outcome::Passed(played.story));
+        let Some((finding, repeat)) = judged else {
+            return Ok(self.without_finding(fault, played));
         };
-        if point.fault == CommandFault::Overlap
-            && (is_new(&finding) || played.story.gave_up_waiting)
-        {
-            let alone = self.reach(point, Action::Wait(played.story.held)).await?;
-            if alone.is_some_and(|it| self.judge(&it).is_some()) {
+        if fault == CommandFault::Overlap && (is_new(&finding) || story.gave_up_waiting) {
+            let alone = self.reach(point, Action::Wait(story.held)).await?;
+            if alone.is_some_and(|it| self.judge(fault, &it).is_some()) {
                 return Ok(Outcome::Unknown("the run also goes wrong if we only hold the answer, without a second copy. So the hold has probably outlasted a timeout of the client, and the overlap is not to blame; raise that timeout, or test its retries with cluster sweep".to_owned()));
             }
         }
         self.confirmed
             .borrow_mut()
-            .insert(finding.signature(point.fault, &played.story));
-        Ok(Outcome::Found(played.story, finding))
+            .insert(finding.signature(fault, story));
+        Ok(match (finding.accepted_by(setup.accepted, story), repeat) {
+            (Some(texts), _) => {
+                Outcome::Accepted(finding.sentence(fault, story, setup.settle), texts)
+            }
+            (None, Some(repeat)) => repeated(repeat, finding.differences()),
+            (None, None) => Outcome::Found(played.story, finding),
+        })
     }
 
-    async fn reach(&self, point: Point, action: Action) -> Result<Option<Played>, RunError> {
+    fn without_finding(&self, fault: CommandFault, played: Played) -> Outcome {
+        if played.story.has_missed {
+            return Outcome::Unknown(match fault {
+                CommandFault::Cancel => "the statement ended without waiting for our transaction, so we could not cancel it halfway",
+                _ => "the second copy neither ended nor showed that it waits for the first, so the two may not have overlapped. If the machine was busy, try again with --jobs 1; if your lock is outside the servers, add --faults crash,cancel",
+            }.to_owned());
+        }
+        let states = played.state.iter().flatten();
+        let reordered = states
+            .flat_map(|it| self.baseline.comparison.borrow().reordered(it))
+            .collect();
+        Outcome::Passed(played.story, reordered)
+    }
+
+    async fn reach(&self, point: Point, action: Action<'_>) -> Result<Option<Played>, RunError> {
         let Baseline {
             plan,
             comparison,
@@ -197,89 +253,27 @@ impl Trial<'_, '_> {
         Ok(None)
     }
 
-    fn judge(&self, played: &Played) -> Option<Finding> {
-        match &played.state {
-            None if played.story.failure.as_ref()?.has_hung() => Some(Finding::Hangs),
-            None => Some(Finding::RerunFails),
-            Some(Err(error)) => Some(Finding::Unreadable(error.to_string())),
-            Some(Ok(state)) => Some(self.baseline.comparison.borrow().differences(state))
-                .filter(|it| !it.is_empty())
-                .map(Finding::WrongData),
-        }
-    }
-
-    fn doubts(&self, result: &CrashtestResult) -> Vec<String> {
-        let (mut doubts, untried) = (Vec::new(), result.planned - result.points.len());
-        if let Some(budget) = self
-            .pool
-            .setup
-            .budget
-            .limit
-            .filter(|_| untried > 0 && !result.is_interrupted)
-        {
-            let (budget, untried) = (
-                format_duration(budget),
-                format_count(untried, "point", "points"),
-            );
-            doubts.push(format!("the time of {budget} ran out with {untried} left; raise --budget, or give the command less work"));
-        }
-        if result.planned == 0 {
-            doubts.push(
-                "no request whose answer we can delay has changed the data, so there is no place for a fault; try --all"
-                    .to_owned(),
-            );
-        }
-        if !self.baseline.comparison.borrow().sees_a_change() {
-            doubts.push(no_change().to_string());
-        }
-        doubts
-    }
-
-    fn notes(&self, result: &CrashtestResult) -> Vec<String> {
-        let mut notes = Vec::new();
-        let changes = self.baseline.comparison.borrow().changes_of_second_run();
-        notes.extend(changes.first().map(|it| format!("the command is not idempotent: a second run without faults changes the data ({}); we accept that state too", it.what)));
-        notes.extend(self.baseline.second_failure.iter().map(|it| {
-            format!(
-                "the command is not idempotent: in a second run without faults, {}",
-                it.sentence()
-            )
-        }));
-        if let count @ 1.. = self.baseline.plan.unsteady {
-            notes.push(format!(
-                "we did not try {} that only one of two runs without faults made",
-                format_count(count, "repetition of a write", "repetitions of writes")
-            ));
-        }
-        let unused = self.pool.setup.filter.unused_patterns().into_iter();
-        notes.extend(
-            unused.map(|pattern| format!("--only {pattern} matches no table, column or key")),
-        );
-        let mut stories = BTreeMap::<_, (usize, String)>::new();
-        for (outcome, _) in result.points.values() {
-            let Outcome::Passed(story) = outcome else {
-                continue;
-            };
-            let (key, what) = match story.earlier_failures.first() {
-                _ if story.gave_up_waiting => (
-                    "",
-                    "the hold outlasted a timeout of the client, which exited".to_owned(),
-                ),
-                Some(failure) => (
-                    &*failure.error.key,
-                    format!("a copy failed: {}", cut(&failure.sentence(), 200)),
-                ),
-                None => continue,
-            };
-            stories.entry(key).or_insert((0, what)).0 += 1;
-        }
-        let story = |(count, what): (usize, String)| {
-            format!(
-                "at {}, the data was right in the end, but {what}",
-                format_count(count, "point", "points")
-            )
+    fn judge(&self, fault: CommandFault, played: &Played) -> Option<(Finding, Option<Repeat>)> {
+        let (setup, story) = (self.pool.setup, &played.story);
+        let finding = match &played.state {
+            None if story.failure.as_ref()?.has_hung() => Finding::Hangs,
+            None => Finding::RerunFails,
+            Some(Err(error)) if setup.check.is_some() => Finding::CheckFails(error.to_string()),
+            Some(Err(error)) => Finding::Unreadable(error.to_string()),
+            Some(Ok(state)) => {
+                let (differences, repeat) = self.baseline.comparison.borrow().differences(state);
+                let is_allowed = setup.allows_repeats && repeat == Some(Repeat::Again);
+                let is_right = differences.is_empty() || is_allowed;
+                let blames_copy = setup.needs_every_copy
+                    && fault == CommandFault::Overlap
+                    && !story.earlier_failures.is_empty();
+                if blames_copy && (is_right || repeat.is_some()) {
+                    Finding::CopyFails
+                } else {
+                    return (!is_right).then_some((Finding::WrongData(differences), repeat));
+                }
+            }
         };
-        notes.extend(stories.into_values().map(story));
-        notes
+        Some((finding, None))
     }
 }

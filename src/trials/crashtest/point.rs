@@ -7,9 +7,12 @@
 //! COMMIT      crash, overlap    durable, but the command does not learn that
 //! ```
 //!
+//! The first request of each kind also gets an overlap, because it may be a check that comes before a lock. A statement
+//! that commits in several steps also gets a cancel.
+//!
 //! A client sends a pipeline in one piece, and no crash can split it. So only the last request of a pipeline is a point.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fmt;
 use std::str::FromStr;
 
@@ -21,6 +24,9 @@ use super::trace::{Occurrence, Step, Trace};
 use crate::base::text::{format_count, name_of};
 use crate::trials::points::run::RunError;
 
+/// The requests that only open a connection or a transaction.
+const SAYS_NOTHING: [&str; 6] = ["CONNECT", "BEGIN", "MULTI", "HELLO", "CLIENT", "AUTH"];
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, ValueEnum, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum CommandFault {
@@ -29,6 +35,8 @@ pub(crate) enum CommandFault {
     Crash,
     /// Hold the command while a second copy runs
     Overlap,
+    /// Interrupt a statement that is not atomic, such as CREATE INDEX CONCURRENTLY
+    Cancel,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -60,10 +68,39 @@ impl FromStr for Point {
     }
 }
 
+/// One of several equal parts of the points.
+#[derive(Clone, Copy, Serialize)]
+pub(crate) struct Shard {
+    /// Counts from 1.
+    pub(crate) number: usize,
+    pub(crate) of: usize,
+}
+
+impl FromStr for Shard {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Shard, Self::Err> {
+        let parse = |(number, of): (&str, &str)| {
+            Some(Shard {
+                number: number.parse().ok()?,
+                of: of.parse().ok()?,
+            })
+        };
+        let shard = text
+            .split_once('/')
+            .and_then(parse)
+            .filter(|it| (1..=it.of).contains(&it.number));
+        shard.ok_or("write it as K/N with K from 1 to N, such as 1/4")
+    }
+}
+
 /// The points of a crash test.
 pub(crate) struct PointList {
-    /// The first request of each shape comes first, so that a loop does not use up the budget.
+    /// The first request of each shape comes first, so that a loop does not use up the budget. Apart from that, each
+    /// beginning of the list is spread over the whole run.
     pub(crate) points: Vec<Point>,
+    /// The number of points in all shards.
+    pub(crate) of_all_shards: usize,
     pub(super) targets: BTreeMap<Point, Occurrence>,
     /// How many requests or pipelines have made a durable change.
     pub(crate) commits: usize,
@@ -144,6 +181,22 @@ impl<'a> Requests<'a> {
         (0..position).rev().find(|at| self.is_point(*at))
     }
 
+    /// Returns the first request of each kind whose answer can tell the command something, up to `end`.
+    fn first_of_each_kind(&self, end: usize) -> impl Iterator<Item = usize> {
+        let is_first = |at: &usize| {
+            let step = &self.steps[*at];
+            step.occurrences.is_some_and(|it| it[0].number == 1)
+                && !SAYS_NOTHING.contains(&&*step.logged.request.method)
+        };
+        let firsts = (0..end).filter(is_first).map(|at| self.pipelines[at].1);
+        // A request that only one run has would leave its point unknown.
+        let is_in_both = |at: &usize| {
+            self.target(*at)
+                .is_some_and(|it| self.other_counts.contains_key(&it.shape))
+        };
+        firsts.filter(|at| self.is_point(*at)).filter(is_in_both)
+    }
+
     fn around(&self, durable: usize, fault: CommandFault) -> impl Iterator<Item = usize> {
         let (first, begin) = (self.pipelines[durable].0, self.transactions[durable]);
         let before_commit = self
@@ -171,11 +224,23 @@ impl PointList {
             .partition(|at| requests.target(**at).is_some());
         let mut targets = BTreeMap::new();
         for &fault in setup.faults.iter().filter(|_| setup.point.is_none()) {
-            let around = steady.iter().flat_map(|at| requests.around(*at, fault));
-            for position in around.chain(
+            let mut positions =
+                Vec::from_iter(steady.iter().flat_map(|at| requests.around(*at, fault)));
+            positions.extend(
                 all.clone()
                     .filter(|at| setup.tries_all && requests.is_point(*at)),
-            ) {
+            );
+            match fault {
+                CommandFault::Crash => {}
+                CommandFault::Overlap => {
+                    positions.extend(requests.first_of_each_kind(*steady.last().unwrap_or(&0)))
+                }
+                CommandFault::Cancel => {
+                    positions =
+                        Vec::from_iter(all.clone().filter(|at| trace.steps[*at].can_be_cancelled()))
+                }
+            }
+            for position in positions {
                 targets.extend(requests.target(position).map(|it| {
                     (
                         Point {
@@ -188,7 +253,13 @@ impl PointList {
             }
         }
         if let Some(point) = setup.point {
-            let position = point.request.checked_sub(1).filter(|at| all.contains(at));
+            let fits = |at: &usize| {
+                point.fault != CommandFault::Cancel || trace.steps[*at].can_be_cancelled()
+            };
+            let position = point
+                .request
+                .checked_sub(1)
+                .filter(|at| all.contains(at) && fits(at));
             let target = position.and_then(|at| {
                 requests
                     .target(at)
@@ -201,16 +272,26 @@ impl PointList {
             let hint = "take a point from the report of a run without --point".to_owned();
             targets.insert(point, target.ok_or(RunError::Invalid { message, hint })?);
         }
-        let mut points = Vec::from_iter(targets.keys().copied());
-        let mut ranks = HashMap::new();
-        points.sort_by_cached_key(|point| {
-            *ranks
-                .entry((targets[point].shape, point.fault))
-                .and_modify(|it| *it += 1)
-                .or_insert(0)
+        let shard = setup.shard.unwrap_or(Shard { number: 1, of: 1 });
+        // Crashes and overlaps alternate, so in their own order a shard could get only one of the two.
+        let mut points = Vec::from_iter(targets.keys());
+        points.sort_by_key(|it| it.fault);
+        let mut points =
+            Vec::from_iter(points.into_iter().skip(shard.number - 1).step_by(shard.of));
+        points.sort();
+        let mut kinds = HashSet::new();
+        let ranked = points.iter().enumerate().map(|(at, point)| {
+            let is_repetition = !kinds.insert((targets[point].shape, point.fault));
+            // This order takes the newest point, then that in the middle, then those at the quarters, and so on.
+            (
+                (is_repetition, (points.len() - 1 - at).reverse_bits()),
+                **point,
+            )
         });
+        let points = BTreeMap::from_iter(ranked).into_values().collect();
         Ok(PointList {
             points,
+            of_all_shards: targets.len(),
             targets,
             commits: durable.len(),
             unsteady: unsteady.len(),

@@ -3,10 +3,11 @@
 //! PostgreSQL and Redis can go back to saved data. So `--before` runs once, on servers of its own, and each job then uses
 //! one copy of those again and again. Any other subject starts anew for each run, and `--before` runs each time.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use futures_util::future::join_all;
 use tokio::io::AsyncReadExt;
@@ -85,6 +86,8 @@ pub(super) struct ServerSet {
     clusters: Vec<TemporaryCluster>,
     pub(super) databases: Vec<Option<Box<dyn Contents>>>,
     pub(super) nodes: Vec<Node>,
+    /// When they last got the data of the start.
+    reset_at: Option<SystemTime>,
 }
 
 /// Returns the parts of a node's URL before and after its address, and the address.
@@ -145,6 +148,10 @@ impl ServerSet {
         states
     }
 
+    pub(super) fn state(&self, tables: Vec<Table>) -> State {
+        State::new(tables, self.reset_at.unwrap_or_else(SystemTime::now))
+    }
+
     fn seen_directly(&self) -> Vec<StateFile> {
         self.seen_at(self.nodes.iter().map(|it| it.address))
     }
@@ -169,6 +176,8 @@ pub(crate) struct ServerPool<'a> {
     pub(super) setup: &'a Setup<'a>,
     pub(super) guardian: Arc<Guardian>,
     pub(crate) interrupted: CancellationToken,
+    /// Whether a copy of the command has opened its port.
+    pub(super) has_listened: Cell<bool>,
     subjects: Vec<UsedStore>,
     /// The servers on which `--before` has run. New servers of PostgreSQL copy their directory.
     original: ServerSet,
@@ -191,6 +200,7 @@ impl<'a> ServerPool<'a> {
             setup,
             guardian,
             interrupted,
+            has_listened: Cell::new(false),
             subjects,
             original,
             free,
@@ -263,6 +273,7 @@ impl<'a> ServerPool<'a> {
         if !self.restores() {
             self.run_before(servers).await?;
         }
+        servers.reset_at = Some(SystemTime::now());
         Ok(())
     }
 
@@ -296,19 +307,44 @@ impl<'a> ServerPool<'a> {
         self.guardian.stop().await;
     }
 
-    /// Reads all that is compared. The inner error says that the command of `--state` has failed.
+    /// Reads the data at the end of a run. The inner error says that the command of `--state` or `--check` has failed.
     pub(super) async fn read(
         &self,
         servers: &ServerSet,
     ) -> Result<Result<State, RunError>, RunError> {
+        let Some(check) = &self.setup.check else {
+            return self.read_data(servers, false).await;
+        };
+        let running = Running::start(
+            &self.guardian,
+            check(&servers.seen_directly()),
+            "the command of --check",
+        )?;
+        let (hint, mask) = (
+            "it must exit with 0 after a run without faults",
+            |line: &str| self.setup.mask(line),
+        );
+        let ending = running
+            .succeed(self.setup.budget.first_limit(), &mask, "check-failed", hint)
+            .await;
+        Ok(ending.map(|()| servers.state(Vec::new())))
+    }
+
+    /// With `is_running`, the command may still change the data.
+    pub(super) async fn read_data(
+        &self,
+        servers: &ServerSet,
+        is_running: bool,
+    ) -> Result<Result<State, RunError>, RunError> {
         if self.setup.state.is_some() {
-            return Ok(self.read_lines(servers).await.map(State::new));
+            return Ok(self.read_lines(servers).await.map(|it| servers.state(it)));
         }
-        let mut all = Vec::new();
+        let (mut all, wanted) = (Vec::new(), |table: &Table| self.setup.filter.wants(table));
         for (position, database) in servers.each_database().enumerate() {
-            let mut tables = database
-                .read(&|table| self.setup.filter.wants(table))
-                .await?;
+            let mut tables = match is_running {
+                true => database.glance(&wanted).await?,
+                false => database.read(&wanted).await?,
+            };
             if self.subjects[..position]
                 .iter()
                 .any(|it| it.protocol == self.subjects[position].protocol)
@@ -319,7 +355,7 @@ impl<'a> ServerPool<'a> {
             }
             all.extend(tables);
         }
-        Ok(Ok(State::new(all)))
+        Ok(Ok(servers.state(all)))
     }
 
     async fn read_lines(&self, servers: &ServerSet) -> Result<Vec<Table>, RunError> {
@@ -359,6 +395,7 @@ fn add_prefix(table: &mut Table, engine: usize) {
         .references
         .iter_mut()
         .map(|it| &mut it.table)
+        .chain(table.expiry.as_mut().map(|it| &mut it.key))
         .chain([&mut table.name]);
     names.for_each(|name| name.insert_str(0, &format!("engine{engine}/")));
 }

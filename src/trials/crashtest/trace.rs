@@ -3,7 +3,7 @@
 //! A write can hide in a function or a script, so the text of a request does not decide. We ask the server for its
 //! version before the request and after its answer.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
 use super::execution::{CommandRunner, Execution, Failure, Passages};
@@ -57,6 +57,19 @@ pub(crate) struct Step {
     pub(super) is_idle: bool,
 }
 
+impl Step {
+    pub(super) fn can_be_cancelled(&self) -> bool {
+        self.is_durable
+            && !self.is_idle
+            && self
+                .logged
+                .request
+                .sql
+                .as_ref()
+                .is_some_and(|it| it.has_steps)
+    }
+}
+
 pub(crate) struct Trace {
     pub(crate) steps: Vec<Step>,
     pub(super) counts: HashMap<u64, usize>,
@@ -70,6 +83,25 @@ impl Trace {
             .iter()
             .filter_map(|it| it.logged.request.sql.as_ref());
         statements.any(|it| it.changes_schema)
+    }
+
+    /// Returns the keys of Redis that the command counts up, each with the position of its subject.
+    pub(super) fn counters(&self) -> BTreeSet<(usize, String)> {
+        let counts = |it: &&Step| matches!(&*it.logged.request.method, "INCR" | "INCRBY");
+        let steps = self.steps.iter().filter(counts);
+        steps
+            .filter_map(|it| Some((it.subject, it.logged.request.key.clone()?)))
+            .collect()
+    }
+
+    /// Whether `log` has a request more often than this run has it, as a loop does that polls for a lock.
+    pub(super) fn shows_polling(&self, log: &[LoggedRequest]) -> bool {
+        let mut occurrences = Occurrences::default();
+        let mut all = log
+            .iter()
+            .enumerate()
+            .map(|(at, it)| occurrences.of(at, &it.request)[0]);
+        all.any(|it| it.number > *self.counts.get(&it.shape).unwrap_or(&1))
     }
 
     /// Returns the shapes of the statements that have changed something.

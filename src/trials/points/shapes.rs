@@ -150,6 +150,7 @@ mod tests {
                     after: None,
                     is_write: method != "SELECT",
                     changes_schema: method == "ALTER",
+                    has_steps: false,
                 })),
                 ..ClientRequest::new(&NodeId::nth(1), Protocol::Postgres, method)
             },

@@ -5,8 +5,8 @@
 use super::{PYTHON, assert_has, file, json, run};
 use crate::support::Home;
 
-const POSTGRES: &str = "--engine postgres --env DATABASE_URL";
-const REDIS: &str = "--engine redis --env REDIS_URL";
+pub(super) const POSTGRES: &str = "--engine postgres --env DATABASE_URL";
+pub(super) const REDIS: &str = "--engine redis --env REDIS_URL";
 
 /// `r` runs a command of Redis, and `p` runs each of its arguments as a statement on one connection.
 const CLIENTS: &str = r#"r() { redis-cli -u "$REDIS_URL" "$@"; }
@@ -27,7 +27,7 @@ fn crashtest_in(
     run(home, &words, exit)
 }
 
-fn crashtest(flags: &str, before: &str, script: &str, exit: i32) -> (String, String) {
+pub(super) fn crashtest(flags: &str, before: &str, script: &str, exit: i32) -> (String, String) {
     crashtest_in(&Home::new(), flags, before, script, exit)
 }
 
@@ -47,7 +47,7 @@ fn overlap_doubles_a_migration_that_a_crash_leaves_right() {
     );
     assert_has(
         &text,
-        "FAILED: wrong data at 2 of 5 points (7 requests, 1 commit)",
+        "FAILED: wrong data at 4 of 7 points (7 requests, 1 commit)",
     );
     assert_has(&text, "; both exited 0");
     assert_has(
@@ -56,10 +56,10 @@ fn overlap_doubles_a_migration_that_a_crash_leaves_right() {
     );
     assert_has(&text, r#"applied: 1 row there twice (name = "cents")"#);
     assert_has(&text, "add: --ignore account.balance --ignore applied");
-    assert_has(&text, "not compared: account.id");
+    assert_has(&text, "compared roughly: account.id");
     assert!(!text.contains("killed"), "{text}");
     let junit = std::fs::read_to_string(home.path().join("out.xml")).unwrap();
-    assert_has(&junit, r#"tests="5" failures="2" errors="0""#);
+    assert_has(&junit, r#"tests="7" failures="4" errors="0""#);
 }
 
 #[test]
@@ -107,9 +107,9 @@ fn ids_tokens_and_times_raise_no_alarm_but_an_old_date_does() {
     };
     assert_has(
         &import("loose", 0),
-        "not compared: audit.object_id, customer.created, customer.id, customer.token, invoice.id",
+        "compared roughly: audit.object_id, customer.created, customer.id, customer.token, invoice.id",
     );
-    assert_has(&import("append", 0), "the command is not idempotent");
+    assert_has(&import("append", 4), "the command is not idempotent");
     assert_has(
         &import("due", 1),
         r#"plan (name = "gold"): due is "2020-04-01 00:00:00+00", and "2020-03-01"#,
@@ -124,7 +124,7 @@ fn gaps_in_sequences_expose_ids_and_hide_no_column() {
         "p begin \"insert into u values (nextval('s'), 1) on conflict do nothing\" commit";
     assert_has(
         &crashtest(&flags, before, own_ids, 0).0,
-        "not compared: t.id, u.id",
+        "compared roughly: t.id, u.id",
     );
     let fixed_id = "p 'insert into t (cents) select 1 where 1 = (select count(*) from t)' \
                     'update t set cents = 100 * cents where id = 2 and not exists (select from u)' \
@@ -145,7 +145,7 @@ fn no_run_sees_what_an_earlier_one_left_outside_the_data() {
 fn random_value_of_a_rerun_is_noise_but_a_missing_consumer_group_is_not() {
     let flags = format!("{REDIS} --faults crash");
     crashtest(
-        &flags,
+        &format!("{flags} --allow-repeats"),
         ":",
         r#"r set done 1; [ "$(r set by first nx)" ] || r set by $$"#,
         0,
@@ -243,7 +243,7 @@ fn crash_test_that_can_see_nothing_is_unknown() {
     let error = |flags: &str, script| crashtest(&format!("{REDIS} {flags}"), ":", script, 4).1;
     assert_has(&error("", "true"), "the command sent no request to redis");
     assert_has(
-        &error("", "r set a 1 ex 600"),
+        &error("", "r set a 1 ex 60"),
         "changes nothing that is compared",
     );
     assert_has(

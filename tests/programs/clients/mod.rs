@@ -2,6 +2,7 @@
 
 mod command;
 mod crashtest;
+mod crashtest_rules;
 mod findings;
 mod guard;
 mod interfaces;

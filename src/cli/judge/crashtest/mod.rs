@@ -27,7 +27,8 @@ use crate::cli::shared::{CliError, GlobalArgs, out, up_option};
 use crate::hosts::launch::Launch;
 use crate::trials::crashtest::baseline::{Baseline, baseline};
 use crate::trials::crashtest::comparison::filter::Filter;
-use crate::trials::crashtest::point::{CommandFault, Point};
+use crate::trials::crashtest::limits::FEWER_POINTS;
+use crate::trials::crashtest::point::{CommandFault, Point, Shard};
 use crate::trials::crashtest::servers::{ServerPool, UsedStore};
 use crate::trials::crashtest::{self, Setup};
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
@@ -45,7 +46,8 @@ If you also copy rows, their values can appear in reports, and copied jobs repea
 ///
 /// The crash test starts a server, and runs your COMMAND on it without faults. Then it runs your command again for each
 /// point. A point is one request and one fault. The fault `crash` kills your command at that request, and then runs it
-/// again. The fault `overlap` makes your command wait there while a second copy of it runs.
+/// again. The fault `overlap` makes your command wait there while a second copy of it runs. The fault `cancel`
+/// interrupts a statement that is not atomic.
 ///
 /// After each point, the data must equal the data of the run without faults. So you need no test code. Several runs use
 /// this directory at the same time.
@@ -80,6 +82,18 @@ pub(crate) struct Crashtest {
     /// Compare the lines that this shell command prints, instead of the data in the server
     #[arg(long, value_name = "COMMAND", conflicts_with_all = ["only", "ignore"], value_parser = NonEmptyStringValueParser::new())]
     state: Option<String>,
+    /// Let this shell command decide instead of the comparison: exit code 0 means that the data is right
+    #[arg(long, value_name = "COMMAND", conflicts_with_all = ["state", "allow_repeats"], value_parser = NonEmptyStringValueParser::new())]
+    check: Option<String>,
+    /// Also accept the data that two runs in a row leave
+    #[arg(long)]
+    allow_repeats: bool,
+    /// Fail an overlap at which one of the two copies fails
+    #[arg(long)]
+    every_copy: bool,
+    /// Turn the findings whose evidence contains this text into a note (can be repeated)
+    #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
+    accept: Vec<String>,
     /// Compare only the tables, columns and keys that match this pattern, such as 'app:*'
     ///
     /// Write a column as TABLE.COLUMN. You can repeat this option.
@@ -94,13 +108,16 @@ pub(crate) struct Crashtest {
     /// job takes.
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     stop_when_idle: Option<Duration>,
+    /// Stop your command when it opens a TCP port, for a server that first migrates (only on Linux)
+    #[arg(long)]
+    stop_when_listening: bool,
     /// After each fault, wait this long, and then run your command once more
     ///
     /// Most queues reserve a job for one worker for a limited time, which is called a lease. The job of a killed worker
     /// runs again only after its lease has expired. So choose a time that is longer than the lease.
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     settle: Option<Duration>,
-    /// Try only these faults [default: both]
+    /// Try only these faults [default: all]
     #[arg(long, value_name = "FAULTS", value_delimiter = ',')]
     faults: Vec<CommandFault>,
     /// Inject faults at every request, not only around the writes
@@ -111,6 +128,9 @@ pub(crate) struct Crashtest {
     /// Try only this point, written as REQUEST:FAULT, such as 4:crash
     #[arg(long, conflicts_with_all = ["faults", "all"])]
     point: Option<Point>,
+    /// Try only one of N equal parts of the points, such as 1/4
+    #[arg(long, value_name = "K/N", conflicts_with = "point")]
+    shard: Option<Shard>,
     /// Start no new point after this time [default: 8m]
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     budget: Option<Duration>,
@@ -119,7 +139,7 @@ pub(crate) struct Crashtest {
     timeout: Option<Duration>,
     /// Number of points that run at the same time [default: 1 for each core]
     ///
-    /// With --settle or --stop-when-idle, the default is 4 for each core.
+    /// With --settle or --stop-when-idle, the default is 4 for each core. With --stop-when-listening, it is 1.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=64))]
     jobs: Option<u8>,
     #[command(flatten)]
@@ -153,7 +173,7 @@ async fn crashtest(
     progress.summarize("running the command without faults".to_owned());
     let played = match progress.show_during(baseline(&mut pool, &progress)).await {
         Ok(baseline) => {
-            announce(&baseline, setup.jobs, global);
+            announce(&baseline, &setup, global);
             Ok((
                 progress
                     .show_during(crashtest::play(&pool, &baseline, &progress))
@@ -178,15 +198,29 @@ async fn crashtest(
     Ok(())
 }
 
-fn announce(baseline: &Baseline, jobs: usize, global: &GlobalArgs) {
+fn announce(baseline: &Baseline, setup: &Setup, global: &GlobalArgs) {
+    let (jobs, estimate) = (setup.jobs, baseline.estimate(setup));
+    let unit = if estimate.as_secs() < 120 { 1 } else { 60 };
+    let about = format_duration(Duration::from_secs(
+        (estimate.as_secs() + 1).next_multiple_of(unit),
+    ));
     let plan = format!(
-        "the command sent {} in {:.2} s; trying {}, {jobs} at a time; a run may take {}",
+        "the command sent {} in {:.2} s; trying {}, {jobs} at a time, in about {about}; a run may take {}",
         format_count(baseline.trace.steps.len(), "request", "requests"),
         baseline.trace.took.as_secs_f64(),
         format_count(baseline.plan.points.len(), "point", "points"),
         format_duration(baseline.limit),
     );
     out::note(global, &plan);
+    if let Some(budget) = setup.budget.limit.filter(|it| estimate > *it) {
+        let budget = format_duration(budget);
+        out::note(
+            global,
+            &format!(
+                "that exceeds the budget of {budget}, so we spread the points over the whole run. To try them all, raise --budget, {FEWER_POINTS}"
+            ),
+        );
+    }
 }
 
 fn users_server() -> CliError {
@@ -205,6 +239,11 @@ impl Crashtest {
             return Err(CliError::usage("--stop-when-idle needs a time above 0")
                 .hint("for example: --stop-when-idle 2s"));
         }
+        if self.stop_when_listening && !cfg!(target_os = "linux") {
+            return Err(CliError::usage("--stop-when-listening works only on Linux")
+                .hint("use --stop-when-idle 2s"));
+        }
+        let needs_data = self.check.is_none() || self.stop_when_idle.is_some();
         let subject = |flags| {
             let nothing = || {
                 CliError::usage("name the server that the command uses")
@@ -221,7 +260,7 @@ impl Crashtest {
                     .hint("leave --data-dir and --port out of --up"));
             }
             let subject = UsedStore::new(launch);
-            if !subject.has_contents && self.state.is_none() {
+            if !subject.has_contents && self.state.is_none() && needs_data {
                 let error = CliError::usage(
                     "a crash test can only read the data of a single node of postgres, redis or valkey",
                 );
@@ -237,7 +276,12 @@ impl Crashtest {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         // A point that mostly waits leaves its core to others.
         let waits = self.settle.is_some() || self.stop_when_idle.is_some();
-        let jobs = if waits { JOBS_PER_CORE * cores } else { cores };
+        let jobs = match waits {
+            // The copies of a server want the same port, and often the same files.
+            _ if self.stop_when_listening => 1,
+            true => JOBS_PER_CORE * cores,
+            false => cores,
+        };
         Setup {
             subjects,
             boot: |launch| TemporaryCluster::boot_unique(launch, Default::default()).boxed_local(),
@@ -250,7 +294,16 @@ impl Crashtest {
                 .state
                 .as_ref()
                 .map(|line| client_of_all(shell(line), subjects, false)),
+            check: self
+                .check
+                .as_ref()
+                .map(|line| client_of_all(shell(line), subjects, true)),
             filter: Filter::new(&self.only, &self.ignore),
+            allows_repeats: self.allow_repeats,
+            needs_every_copy: self.every_copy,
+            accepted: &self.accept,
+            shard: self.shard,
+            stops_when_listening: self.stop_when_listening,
             faults: if self.faults.is_empty() {
                 CommandFault::value_variants()
             } else {
@@ -270,13 +323,19 @@ impl Crashtest {
     }
 
     fn repeat_command(&self, setup: &Setup, point: Point) -> String {
-        let lines = [("before", &self.before), ("state", &self.state)].into_iter();
+        let lines = [
+            ("before", &self.before),
+            ("state", &self.state),
+            ("check", &self.check),
+        ]
+        .into_iter();
         let lines = lines.filter_map(|(name, line)| Some((name, setup.mask(line.as_ref()?))));
         let patterns = self
             .only
             .iter()
             .map(|it| ("only", it.clone()))
-            .chain(self.ignore.iter().map(|it| ("ignore", it.clone())));
+            .chain(self.ignore.iter().map(|it| ("ignore", it.clone())))
+            .chain(self.accept.iter().map(|it| ("accept", it.clone())));
         let times = [
             ("stop-when-idle", self.stop_when_idle),
             ("settle", self.settle),
@@ -288,6 +347,9 @@ impl Crashtest {
             .repeat(self.up.as_deref(), CommandLine::new("crashtest"))
             .options(self.keep_env.given())
             .options(lines.chain(patterns).chain(times).collect())
+            .flag("allow-repeats", self.allow_repeats)
+            .flag("every-copy", self.every_copy)
+            .flag("stop-when-listening", self.stop_when_listening)
             .option("point", point)
             .then_command(&setup.subjects[0].launch.mask_words(&self.command))
             .to_string()

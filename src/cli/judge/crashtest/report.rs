@@ -14,9 +14,10 @@ use crate::front::views::junit::TestCase;
 use crate::model::wire::triggers::ClientRequest;
 use crate::trials::crashtest::Setup;
 use crate::trials::crashtest::baseline::Baseline;
+use crate::trials::crashtest::comparison::Extent;
 use crate::trials::crashtest::comparison::difference::{Difference, Kind};
 use crate::trials::crashtest::faults::Story;
-use crate::trials::crashtest::point::{CommandFault, Point};
+use crate::trials::crashtest::point::{CommandFault, Point, Shard};
 use crate::trials::crashtest::result::{CrashtestResult, Finding, Outcome};
 use crate::trials::sweep::limits::Limits;
 use crate::trials::sweep::result::Verdict;
@@ -36,6 +37,9 @@ pub(super) struct Failure<'a> {
     pub(super) differences: &'a [Difference],
     pub(super) output: Vec<String>,
     pub(super) points: Vec<String>,
+    /// The data in which the other points of this entry differ.
+    #[serde(rename = "alsoIn")]
+    pub(super) also_in: BTreeSet<String>,
     /// The options that leave these differences out.
     pub(super) ignore: Option<String>,
     pub(super) repeat: String,
@@ -64,7 +68,13 @@ pub(super) struct Summary<'a> {
     commits: usize,
     #[serde(flatten)]
     limits: &'a Limits,
+    /// `None` with `--check`.
+    pub(super) compared: Option<Extent>,
+    pub(super) compared_roughly: BTreeSet<String>,
     pub(super) not_compared: Vec<String>,
+    pub(super) not_covered: Vec<&'static str>,
+    shard: Option<Shard>,
+    accepted: usize,
     points: Vec<PointSummary>,
     left_out: usize,
     pub(super) failures: Vec<Failure<'a>>,
@@ -73,7 +83,13 @@ pub(super) struct Summary<'a> {
 
 impl Report<'_> {
     pub(super) fn summary(&self) -> ending::Summary {
-        let (result, groups) = (&self.result, self.result.groups());
+        let (result, groups) = (&self.result, self.result.groups(&self.baseline.trace));
+        let comparison = self.baseline.comparison.borrow();
+        let [reduced, uncompared] = comparison.reduced_and_uncompared();
+        let overlaps = result
+            .points
+            .keys()
+            .any(|it| it.fault == CommandFault::Overlap);
         let summary = Summary {
             verdict: result.verdict(),
             interrupted: result.is_interrupted,
@@ -88,7 +104,20 @@ impl Report<'_> {
                 .collect(),
             commits: self.baseline.plan.commits,
             limits: &result.limits,
-            not_compared: self.not_compared(),
+            compared: self.setup.check.is_none().then(|| comparison.extent()),
+            compared_roughly: reduced,
+            not_compared: self.not_compared(uncompared),
+            not_covered: [
+                overlaps.then_some("races inside one request"),
+                self.setup
+                    .stops_when_listening
+                    .then_some("what the command does after it has opened its port"),
+            ]
+            .into_iter()
+            .flatten()
+            .collect(),
+            shard: self.setup.shard,
+            accepted: result.count_accepted(),
             points: result
                 .points
                 .iter()
@@ -109,17 +138,22 @@ impl Report<'_> {
     }
 
     fn fault(&self, point: Point) -> String {
-        let what = match point.fault {
-            CommandFault::Crash => "the command was killed",
-            CommandFault::Overlap => "a second copy ran",
-        };
         let request = &self.baseline.trace.steps[point.request - 1].logged.request;
-        format!("{what} after request {}, {request}", point.request)
+        let what = match point.fault {
+            CommandFault::Crash => "the command was killed after",
+            CommandFault::Overlap => "a second copy ran after",
+            CommandFault::Cancel => "we cancelled",
+        };
+        format!("{what} request {}, {request}", point.request)
     }
 
     fn point(&self, point: Point, outcome: &Outcome, took: Duration) -> PointSummary {
         let (kind, what) = match outcome {
-            Outcome::Passed(_) => (None, format!("{}; the data was right", self.fault(point))),
+            Outcome::Accepted(what, _) => (
+                None,
+                format!("{}; {what}; --accept matches that", self.fault(point)),
+            ),
+            Outcome::Passed(..) => (None, format!("{}; the data was right", self.fault(point))),
             Outcome::Found(story, finding) => (
                 Some(finding.kind()),
                 self.failure(story, finding, &[point]).what,
@@ -145,7 +179,15 @@ impl Report<'_> {
             .map(|it| &it.pattern)
             .filter(|it| !it.is_empty());
         let options = BTreeSet::from_iter(patterns.map(|it| shell::option("ignore", it)));
+        let of_point = |point| match self.result.points.get(point) {
+            Some((Outcome::Found(_, it), _)) => it.differences(),
+            _ => &[],
+        };
+        let places =
+            |all: &[Difference]| BTreeSet::from_iter(all.iter().map(|it| it.pattern.clone()));
+        let all = BTreeSet::from_iter(points.iter().map(of_point).flat_map(places));
         Failure {
+            also_in: &all - &places(finding.differences()),
             kind: finding.kind(),
             what: format!(
                 "{}; {}",
@@ -153,22 +195,18 @@ impl Report<'_> {
                 finding.sentence(points[0].fault, story, self.setup.settle)
             ),
             differences: finding.differences(),
-            output: match finding {
-                Finding::Unreadable(error) => error.lines().map(str::to_owned).collect(),
-                _ => story
-                    .failure
-                    .iter()
-                    .flat_map(|it| it.error.excerpt.clone())
-                    .collect(),
-            },
+            output: finding.output(story),
             points: points.iter().map(Point::to_string).collect(),
             ignore: (!options.is_empty()).then(|| join(&options, " ")),
             repeat: self.args.repeat_command(self.setup, points[0]),
         }
     }
 
-    fn not_compared(&self) -> Vec<String> {
-        let mut names = Vec::from_iter(self.baseline.comparison.borrow().uncompared());
+    fn not_compared(&self, varying: BTreeSet<String>) -> Vec<String> {
+        if self.setup.check.is_some() {
+            return Vec::new();
+        }
+        let mut names = Vec::from_iter(varying);
         let seen = self.setup.filter.seen.borrow();
         names.extend(seen.expiring.iter().map(|key| format!("{key} (expires)")));
         for (library, patterns) in &seen.libraries {
@@ -187,11 +225,15 @@ impl Report<'_> {
     }
 
     fn hints(&self) -> Vec<&'static str> {
+        let is_cancel = |point: &Point| point.fault == CommandFault::Cancel;
         let has = |kind| {
-            self.result
+            let mut others = self
+                .result
                 .findings()
-                .any(|(.., it)| it.differences().iter().any(|it| it.kind == kind))
+                .filter(|(point, ..)| !is_cancel(point));
+            others.any(|(.., it)| it.differences().iter().any(|it| it.kind == kind))
         };
+        let cancel = "an interrupted CREATE INDEX CONCURRENTLY leaves an invalid index, which IF NOT EXISTS takes for a finished one; drop such an index before you create it";
         let missing = match self.setup.settle {
             None => {
                 "the missing work may still be done after a lease or a lock expires; to wait for that, add --settle 10s"
@@ -207,7 +249,11 @@ impl Report<'_> {
         let may_be_worker = is_worker || !self.baseline.trace.changes_schema();
         let is_repeated = has(Kind::Twice) || has(Kind::Differs);
         let hints = [
-            (has(Kind::Missing), missing),
+            (
+                self.result.findings().any(|(point, ..)| is_cancel(&point)),
+                cancel,
+            ),
+            (has(Kind::Missing) && may_be_worker, missing),
             (is_repeated && !is_worker, migration),
             (is_repeated && may_be_worker, job),
         ];
@@ -223,7 +269,7 @@ impl Report<'_> {
                 Outcome::Found(story, finding) => {
                     self.failure(story, finding, &[*point]).evidence()
                 }
-                Outcome::Passed(_) | Outcome::Unknown(_) => Vec::new(),
+                _ => Vec::new(),
             };
             if outcome.verdict() != Verdict::Passed {
                 details.push(repeat_line(&self.args.repeat_command(self.setup, *point)));

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use crate::base::text::{clean, format_count, join};
 use crate::cli::judge::crashtest::report::{Failure, Report, Summary};
 use crate::cli::shared::report::{MAX_LISTED, also, repeat_line, shortened};
-use crate::trials::crashtest::result::Outcome;
+use crate::trials::crashtest::comparison::Extent;
+use crate::trials::crashtest::result::{Finding, Outcome};
 use crate::trials::sweep::result::Verdict;
 
 /// The text shows so many differences of a finding, and so many names of what is not compared.
@@ -14,6 +15,36 @@ const SHOWN_NAMES: usize = 60;
 
 fn rest(all: usize, shown: usize) -> Option<String> {
     (all > shown).then(|| format!("… and {} more, which --json lists", all - shown))
+}
+
+fn list<'a>(label: &str, names: impl ExactSizeIterator<Item = &'a String>) -> Option<String> {
+    let count = names.len();
+    let shown = names
+        .take(SHOWN_NAMES)
+        .cloned()
+        .chain(rest(count, SHOWN_NAMES));
+    (count > 0).then(|| format!("  {label}: {}", join(shown, ", ")))
+}
+
+fn extent_line(extent: &Extent) -> String {
+    let tables = format_count(extent.tables, "table", "tables");
+    let parts = [
+        (
+            extent.tables,
+            format!("{tables} with {}", format_count(extent.rows, "row", "rows")),
+        ),
+        (extent.definitions, "the schema".to_owned()),
+        (
+            extent.keys,
+            format_count(extent.keys, "key or field", "keys and fields"),
+        ),
+        (extent.lines, format_count(extent.lines, "line", "lines")),
+    ];
+    let parts = Vec::from_iter(parts.into_iter().filter(|it| it.0 > 0).map(|it| it.1));
+    match parts.is_empty() {
+        true => "  compared: that the data is empty".to_owned(),
+        false => format!("  compared: {}", parts.join(", ")),
+    }
 }
 
 impl Failure<'_> {
@@ -33,6 +64,7 @@ impl Failure<'_> {
         let mut lines = vec![String::new(), format!("✗ {}", self.what)];
         lines.extend(self.evidence());
         lines.extend(also(&self.points));
+        lines.extend(list("those also differ in", self.also_in.iter()));
         let ignore = self
             .ignore
             .iter()
@@ -55,15 +87,17 @@ impl Report<'_> {
         );
         lines.extend(rest(summary.failures.len(), MAX_LISTED));
         lines.extend(self.unknown_lines());
-        let (limits, names) = (&self.result.limits, &summary.not_compared);
+        let limits = &self.result.limits;
         let mut last = Vec::from_iter(limits.doubts.iter().map(|it| format!("  gap:   {it}")));
         last.extend(limits.notes.iter().map(|it| format!("  note:  {it}")));
-        let shown = names
+        last.extend(summary.compared.iter().map(extent_line));
+        last.extend(list("compared roughly", summary.compared_roughly.iter()));
+        last.extend(list("not compared", summary.not_compared.iter()));
+        let claims = summary
+            .not_covered
             .iter()
-            .take(SHOWN_NAMES)
-            .cloned()
-            .chain(rest(names.len(), SHOWN_NAMES));
-        last.extend((!names.is_empty()).then(|| format!("  not compared: {}", join(shown, ", "))));
+            .filter(|_| self.result.verdict() == Verdict::Passed);
+        last.extend(claims.map(|it| format!("  not covered: {it}")));
         last.extend(summary.hints.iter().map(|it| format!("  hint:  {it}")));
         lines.extend((lines.len() > 1 && !last.is_empty()).then(String::new));
         join(lines.iter().chain(&last).map(|line| clean(line)), "\n")
@@ -74,10 +108,21 @@ impl Report<'_> {
         let failed = result.count(Verdict::Failed);
         let wrong = result
             .findings()
-            .filter(|(.., it)| !it.differences().is_empty())
+            .filter(|(.., it)| it.is_about_data())
+            .count();
+        let accepted = result.count_accepted();
+        let right = result.count(Verdict::Passed) - accepted;
+        let copies = result
+            .findings()
+            .filter(|(.., it)| matches!(it, Finding::CopyFails))
             .count();
         let what = match result.verdict() {
             Verdict::Failed if wrong == failed => format!("FAILED: wrong data at {wrong}"),
+            Verdict::Failed if copies == failed => format!("FAILED: a copy failed at {failed}"),
+            Verdict::Failed if copies > 0 => format!(
+                "FAILED: a copy failed at {copies}, and there are other findings at {}",
+                failed - copies
+            ),
             Verdict::Failed if wrong == 0 => {
                 format!("FAILED: the command did not recover at {failed}")
             }
@@ -85,8 +130,8 @@ impl Report<'_> {
                 "FAILED: wrong data at {wrong}, and no recovery at {}",
                 failed - wrong
             ),
-            Verdict::Passed => format!("PASSED: right data at {}", result.planned),
-            Verdict::Unknown => format!("UNKNOWN: right data at {}", result.count(Verdict::Passed)),
+            Verdict::Passed => format!("PASSED: right data at {right}"),
+            Verdict::Unknown => format!("UNKNOWN: right data at {right}"),
         };
         let mut facts = format_count(self.baseline.trace.steps.len(), "request", "requests");
         if self.setup.subjects.iter().all(|it| it.has_contents) {
@@ -106,14 +151,25 @@ impl Report<'_> {
             count => format!("; {} not tried", points(count)),
         };
         let tried = points(result.points.len());
-        format!("{what} of {tried} ({facts}){untried}{interrupted}")
+        let accepted = String::from_iter((accepted > 0).then(|| format!("; {accepted} accepted")));
+        let all = points(self.baseline.plan.of_all_shards);
+        let shard = String::from_iter(
+            self.setup
+                .shard
+                .map(|it| format!("; shard {}/{} of {all}", it.number, it.of)),
+        );
+        format!("{what} of {tried} ({facts}){accepted}{shard}{untried}{interrupted}")
     }
 
     fn unknown_lines(&self) -> Vec<String> {
-        let mut causes = BTreeMap::<&str, Vec<String>>::new();
+        let mut causes = BTreeMap::<_, (&str, Vec<String>)>::new();
         for (point, (outcome, _)) in &self.result.points {
             if let Outcome::Unknown(why) = outcome {
-                causes.entry(why).or_default().push(point.to_string());
+                // The other lines are the evidence of this point.
+                let cause = causes
+                    .entry(why.lines().next())
+                    .or_insert((why, Vec::new()));
+                cause.1.push(point.to_string());
             }
         }
         let lines = |(why, points): (&str, Vec<String>)| {
@@ -127,7 +183,7 @@ impl Report<'_> {
             )
         };
         causes
-            .into_iter()
+            .into_values()
             .take(MAX_LISTED)
             .flat_map(lines)
             .collect()

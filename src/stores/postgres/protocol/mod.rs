@@ -104,6 +104,7 @@ pub(crate) fn describe(
             after: after.as_ref().map(|after| after.name.clone()),
             is_write: statement.is_write || after.as_ref().is_some_and(|after| after.is_write),
             changes_schema: statement.changes_schema,
+            has_steps: statement.has_steps,
         })),
         access: match statement.may_write() || after.as_ref().is_some_and(|it| it.may_write()) {
             true if statement.overwrites => Access::Overwrites,

@@ -45,6 +45,8 @@ pub(crate) struct Statement {
     /// Whether it only sets columns to the values that it carries.
     pub(crate) overwrites: bool,
     pub(crate) changes_schema: bool,
+    /// Whether it commits in several steps, so that an error can leave it half done.
+    pub(crate) has_steps: bool,
     /// Whether it changes the schema only `IF EXISTS` or `IF NOT EXISTS`.
     pub(crate) is_conditional: bool,
     /// The hashes of the names that it sets, releases or rolls back to, in their order.
@@ -200,6 +202,7 @@ fn name_part(tokens: &[Token]) -> Option<Statement> {
             && (verb == "UPDATE" || carries_its_key(tokens)),
         // A temporary table belongs to the work of an application.
         changes_schema: is_schema_write && !has("TEMP") && !has("TEMPORARY"),
+        has_steps: (is_schema_write || verb == "REINDEX") && has("CONCURRENTLY"),
         is_conditional: is_schema_write && has("EXISTS"),
         savepoints: Vec::from_iter(savepoint),
         keeps_transaction,

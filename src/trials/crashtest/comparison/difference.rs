@@ -8,6 +8,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use serde::Serialize;
 
 use super::names::without_numbers;
+use super::noise::Level;
 use super::view::{Group, GroupName, Member, Role, View};
 use crate::base::text::{cut, format_count, join};
 use crate::stores::contents::{NULL, Rows, TableKind};
@@ -17,6 +18,8 @@ const SHOWN_CELLS: usize = 3;
 const SHOWN_CHARACTERS: usize = 60;
 /// So many rows are candidates for the one that is most alike.
 const CANDIDATES: usize = 10_000;
+/// Stands for a column, or a part of JSON, that one of two rows lacks.
+const ABSENT: &str = "\u{1d}";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -33,19 +36,27 @@ pub(crate) struct Difference {
     pub(crate) what: String,
     /// The value of `--ignore` that leaves this out. Equal findings have equal patterns.
     pub(crate) pattern: String,
+    /// Whether a row has another value, as a random choice would give it.
+    #[serde(skip)]
+    pub(crate) has_other_value: bool,
 }
 
 #[derive(Clone, Copy)]
-struct Row<'a> {
+pub(super) struct Row<'a> {
     member: &'a Member<'a>,
     text: &'a str,
-    hash: u64,
+    pub(super) hash: u64,
 }
 
+/// A cell, or the leaves of its JSON that have one path.
 struct Cell<'a> {
     column: &'a str,
-    value: &'a str,
-    role: Role,
+    path: String,
+    value: String,
+    /// What is compared of it.
+    reduced: Vec<String>,
+    /// `None` for a foreign key.
+    level: Option<Level>,
 }
 
 pub(super) fn all(start: &View, expected: &View, found: &View) -> Vec<Difference> {
@@ -60,9 +71,18 @@ pub(super) fn all(start: &View, expected: &View, found: &View) -> Vec<Difference
                 }
             })
         };
+        // A key that is missing also lacks its expiry.
+        let has_key = |view: &View, name: &str| {
+            let fields = (TableKind::Key, format!("{name}."))..(TableKind::Key, format!("{name}/"));
+            view.groups.contains_key(&(TableKind::Key, name.to_owned()))
+                || view.groups.range(fields).next().is_some()
+        };
+        let is_told = |(kind, name): &GroupName| {
+            *kind == TableKind::Expiry && has_key(expected, name) != has_key(found, name)
+        };
         let names = names
             .iter()
-            .filter(|name| digest(expected, *name) != digest(found, *name));
+            .filter(|name| digest(expected, *name) != digest(found, *name) && !is_told(name));
         Vec::from_iter(
             names.map(|name| Sides::new(name, [start, expected, found], links).describe()),
         )
@@ -73,7 +93,7 @@ pub(super) fn all(start: &View, expected: &View, found: &View) -> Vec<Difference
         .unwrap_or_else(|| with(true))
 }
 
-fn rows<'a>(group: Option<&'a Group<'a>>, links: bool) -> impl Iterator<Item = Row<'a>> {
+pub(super) fn rows<'a>(group: Option<&'a Group<'a>>, links: bool) -> impl Iterator<Item = Row<'a>> {
     group
         .into_iter()
         .flat_map(|it| &it.members)
@@ -92,7 +112,7 @@ fn rows<'a>(group: Option<&'a Group<'a>>, links: bool) -> impl Iterator<Item = R
         })
 }
 
-fn surplus<'a>(
+pub(super) fn surplus<'a>(
     rows: impl Iterator<Item = Row<'a>>,
     others: impl Iterator<Item = Row<'a>>,
 ) -> Vec<Row<'a>> {
@@ -108,10 +128,13 @@ fn surplus<'a>(
 }
 
 fn show(value: &str) -> String {
-    match value {
+    // A string of JSON has its quotes.
+    let unquoted = value.strip_prefix('"').and_then(|it| it.strip_suffix('"'));
+    match unquoted.unwrap_or(value) {
         NULL => "null".to_owned(),
+        ABSENT => "absent".to_owned(),
         _ if value.len() <= SHOWN_CHARACTERS && value.parse::<f64>().is_ok() => value.to_owned(),
-        _ => format!("{:?}", cut(value, SHOWN_CHARACTERS)),
+        value => format!("{:?}", cut(value, SHOWN_CHARACTERS)),
     }
 }
 
@@ -137,32 +160,64 @@ fn show_both(found: &str, expected: &str) -> String {
 }
 
 impl<'a> Row<'a> {
-    fn cells(self) -> impl Iterator<Item = Cell<'a>> {
-        let columns = self.member.table.columns.iter().zip(&self.member.roles);
-        let cells = columns.zip(Rows::cells(self.text));
-        cells.map(|((column, role), value)| Cell {
-            column: &column.name,
-            value,
-            role: *role,
-        })
+    fn cells(self) -> Vec<Cell<'a>> {
+        let (columns, mut cells) = (&self.member.table.columns, Vec::<(usize, Cell)>::new());
+        let mut add = |at: usize, path: &str, value: &str, reduced: &str, level| {
+            let path = path.trim_end_matches('.');
+            if let Some((_, cell)) = cells.iter_mut().find(|it| it.1.path == path) {
+                cell.value.extend([", ", value]);
+                return cell.reduced.push(reduced.to_owned());
+            }
+            let (path, value, reduced) =
+                (path.to_owned(), value.to_owned(), vec![reduced.to_owned()]);
+            cells.push((
+                at,
+                Cell {
+                    column: &columns[at].name,
+                    path,
+                    value,
+                    reduced,
+                    level,
+                },
+            ));
+        };
+        self.member.leaves(self.text, &mut |at, leaf| {
+            let reduced = leaf.reduced(self.member.period, |_| {});
+            add(at, leaf.path, leaf.value, &reduced, Some(leaf.level));
+        });
+        for (at, (value, role)) in Rows::cells(self.text).zip(&self.member.roles).enumerate() {
+            if *role == Role::ForeignKey {
+                add(at, &columns[at].name, value, value, None);
+            }
+        }
+        cells.sort_by_key(|(at, _)| *at);
+        cells.iter_mut().for_each(|(_, cell)| cell.reduced.sort());
+        cells.into_iter().map(|(_, cell)| cell).collect()
     }
 
     fn line(self) -> String {
         Rows::cells(self.text).collect()
     }
 
-    /// Shows the first cells that count, without the columns in `others`.
-    fn label(self, others: &[&str]) -> String {
-        let cells = self.cells().filter(|it| {
-            matches!(it.role, Role::Compared | Role::ForeignKey) && !others.contains(&it.column)
-        });
-        let shown = cells
-            .take(SHOWN_CELLS)
-            .map(|it| format!("{} = {}", it.column, show(it.value)));
+    /// Shows the first cells that are compared exactly, without the paths in `others`.
+    fn label(self, others: &[Change]) -> String {
+        let is_shown = |cell: &Cell| {
+            cell.level.is_none_or(|it| it == Level::Exact)
+                && others.iter().all(|it| it.path != cell.path)
+        };
+        let shown = self.cells().into_iter().filter(is_shown).take(SHOWN_CELLS);
+        let shown = shown.map(|it| format!("{} = {}", it.path, show(&it.value)));
         Some(join(shown, ", "))
             .filter(|it| !it.is_empty())
             .map_or(String::new(), |it| format!(" ({it})"))
     }
+}
+
+/// A path at which two rows differ, with the value that was found and the expected one.
+struct Change<'a> {
+    column: &'a str,
+    path: String,
+    values: [String; 2],
 }
 
 struct Sides<'a> {
@@ -205,92 +260,77 @@ impl<'a> Sides<'a> {
     fn describe(self) -> Difference {
         let (kind, (table_kind, name)) = (self.kind(), self.name);
         let mut pattern = match table_kind {
-            TableKind::Key => without_numbers(name),
+            TableKind::Key | TableKind::Expiry => without_numbers(name),
             TableKind::Lines => String::new(),
             _ => name.clone(),
         };
         let mut parts = Vec::new();
-        if let Some((found, expected, columns)) = self.most_alike() {
-            parts.push(self.change(found, expected, &columns));
-            if let ([column], TableKind::Table, true) = (
-                &*columns,
-                table_kind,
-                self.missing.len() == self.extra.len(),
-            ) {
+        if let Some((found, expected, changes)) = self.most_alike() {
+            parts.push(self.change(found, expected, &changes));
+            let columns = BTreeSet::from_iter(changes.iter().map(|it| it.column));
+            if let (Some(column), 1, TableKind::Table) =
+                (columns.first(), columns.len(), table_kind)
+                && self.missing.len() == self.extra.len()
+            {
                 pattern = format!("{name}.{column}");
             }
         }
         parts.extend(self.counts(kind, parts.is_empty()));
         let what = match table_kind {
             TableKind::Lines => format!("--state{}", parts.concat()),
+            TableKind::Expiry if self.extra.is_empty() => {
+                format!("{name}: the key never expires, but it does without faults")
+            }
+            TableKind::Expiry if self.missing.is_empty() => {
+                format!("{name}: the key expires, but it does not without faults")
+            }
             _ => format!("{}{}", cut(name, 2 * SHOWN_CHARACTERS), parts.concat()),
         };
         Difference {
             kind,
             what,
             pattern,
+            has_other_value: self.missing.len() == self.extra.len(),
         }
     }
 
-    /// Returns a row that was found, the missing row that is most like it, and the columns in which they differ.
-    fn most_alike(&self) -> Option<(Row<'a>, Row<'a>, Vec<&'a str>)> {
+    /// Returns a row that was found, the missing row that is most like it, and how they differ.
+    fn most_alike(&self) -> Option<(Row<'a>, Row<'a>, Vec<Change<'a>>)> {
         let found = *self.extra.first()?;
+        let own = found.cells();
         let differing = |expected: Row<'a>| {
-            let differs = |cell: &Cell| {
-                let other = expected.cells().find(|it| it.column == cell.column);
-                other.is_none_or(|other| {
-                    self.views[1].masks.apply(other.value) != self.views[2].masks.apply(cell.value)
+            let others = expected.cells();
+            let is_new = |other: &&Cell| own.iter().all(|it| it.path != other.path);
+            let change = |cell: &Cell<'a>| {
+                let both = [&own, &others].map(|all| all.iter().find(|it| it.path == cell.path));
+                let [mine, theirs] = both.map(|it| it.map(|it| &it.reduced));
+                (cell.level.is_none() == self.links && mine != theirs).then(|| Change {
+                    column: cell.column,
+                    path: cell.path.clone(),
+                    values: both.map(|it| it.map_or(ABSENT, |it| &it.value).to_owned()),
                 })
             };
-            let roles: &[Role] = if self.links {
-                &[Role::ForeignKey]
-            } else {
-                &[Role::Compared, Role::Masked]
-            };
-            let cells = found
-                .cells()
-                .filter(|cell| roles.contains(&cell.role) && differs(cell));
-            (
-                found,
-                expected,
-                Vec::from_iter(cells.map(|cell| cell.column)),
-            )
+            let cells = own.iter().chain(others.iter().filter(is_new));
+            (found, expected, Vec::from_iter(cells.filter_map(change)))
         };
-        self.missing
-            .iter()
-            .take(CANDIDATES)
-            .copied()
+        let candidates = self.missing.iter().take(CANDIDATES).copied();
+        candidates
             .map(differing)
-            .min_by_key(|(.., columns)| columns.len())
+            .min_by_key(|(.., changes)| changes.len())
     }
 
-    fn change(&self, found: Row, expected: Row, columns: &[&str]) -> String {
-        let value = |row: Row, column: &str| {
-            row.cells()
-                .find(|it| it.column == column)
-                .map_or(NULL, |it| it.value)
-                .to_owned()
-        };
-        let one = |column: &&str| {
-            format!(
-                "{column} {}",
-                show_both(&value(found, column), &value(expected, column))
-            )
-        };
+    fn change(&self, found: Row, expected: Row, changes: &[Change]) -> String {
+        let one = |it: &Change| format!("{} {}", it.path, show_both(&it.values[0], &it.values[1]));
         match self.name.0 {
             TableKind::Lines => format!(": a line {}", show_both(&found.line(), &expected.line())),
             _ if self.links => format!(
-                "{}: a foreign key leads to another row than without faults",
-                found.label(&[])
-            ),
-            _ if columns.is_empty() => format!(
-                "{}: the row has other columns than without faults",
+                "{}: an id does not lead to the same row as without faults",
                 found.label(&[])
             ),
             _ => format!(
                 "{}: {}",
-                found.label(columns),
-                join(columns.iter().take(SHOWN_CELLS).map(one), "; ")
+                found.label(changes),
+                join(changes.iter().take(SHOWN_CELLS).map(one), "; ")
             ),
         }
     }
@@ -302,7 +342,7 @@ impl<'a> Sides<'a> {
             TableKind::Table => format_count(number, "row", "rows"),
             TableKind::Schema => format_count(number, "definition", "definitions"),
             TableKind::Lines => format_count(number, "line", "lines"),
-            TableKind::Key | TableKind::ExpiringKey => format_count(number, "value", "values"),
+            TableKind::Key | TableKind::Expiry => format_count(number, "value", "values"),
         };
         let (what, row) = match missing.cmp(&extra) {
             std::cmp::Ordering::Equal => {

@@ -18,12 +18,17 @@ pub(crate) struct Filter {
     pub(crate) seen: RefCell<Seen>,
 }
 
-/// The patterns of each library.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Libraries {
-    postgres: BTreeMap<String, Vec<String>>,
-    redis: BTreeMap<String, Vec<String>>,
+    postgres: BTreeMap<String, Library>,
+    redis: BTreeMap<String, Library>,
+}
+
+#[derive(Deserialize)]
+struct Library {
+    signs: Vec<String>,
+    records: Vec<String>,
 }
 
 /// What the filter has met so far.
@@ -31,6 +36,9 @@ struct Libraries {
 pub(crate) struct Seen {
     /// The patterns of `--only` that have matched.
     chosen: BTreeSet<String>,
+    signs: BTreeSet<String>,
+    /// The rules must not change once a state has been accepted.
+    has_all_signs: bool,
     /// The patterns of each library that have matched.
     pub(crate) libraries: BTreeMap<String, BTreeSet<String>>,
     pub(crate) expiring: BTreeSet<String>,
@@ -79,24 +87,38 @@ impl Filter {
         }
     }
 
+    /// Decides whether a table is read.
     pub(crate) fn wants(&self, table: &Table) -> bool {
-        let is_expiring = table.kind == TableKind::ExpiringKey;
+        let mut seen = self.seen.borrow_mut();
+        if !seen.has_all_signs {
+            let signs = self.libraries_of(table).flat_map(|(_, it)| &it.signs);
+            seen.signs
+                .extend(signs.filter(|it| selects(it, table)).cloned());
+        }
         let chosen = self
             .only
             .iter()
             .filter(|it| selects(it, table) || selects_part(it, table));
         let chosen = Vec::from_iter(chosen);
         if (chosen.is_empty() && !self.only.is_empty())
-            || self.is_ignored(|pattern| selects(pattern, table), table)
+            || self.ignore.iter().any(|it| selects(it, table))
         {
             return false;
         }
-        let mut seen = self.seen.borrow_mut();
         seen.chosen.extend(chosen.into_iter().cloned());
-        if is_expiring {
-            seen.expiring.insert(without_numbers(&table.name));
-        }
-        !is_expiring
+        true
+    }
+
+    pub(super) fn close_search_for_libraries(&self) {
+        self.seen.borrow_mut().has_all_signs = true;
+    }
+
+    pub(super) fn is_record_of_library(&self, table: &Table) -> bool {
+        self.is_record(|pattern| selects(pattern, table), table)
+    }
+
+    pub(super) fn note_expiring(&self, key: &str) {
+        self.seen.borrow_mut().expiring.insert(without_numbers(key));
     }
 
     pub(super) fn wants_column(&self, table: &Table, column: &str) -> bool {
@@ -105,24 +127,29 @@ impl Filter {
             .only
             .iter()
             .any(|it| selects(it, table) || selects_it(it));
-        (self.only.is_empty() || is_chosen) && !self.is_ignored(selects_it, table)
+        (self.only.is_empty() || is_chosen)
+            && !self.ignore.iter().any(|it| selects_it(it))
+            && !self.is_record(selects_it, table)
     }
 
-    fn is_ignored(&self, applies: impl Fn(&str) -> bool, table: &Table) -> bool {
-        if self.ignore.iter().any(|pattern| applies(pattern)) {
-            return true;
-        }
+    fn libraries_of(&self, table: &Table) -> impl Iterator<Item = (&String, &Library)> {
         let libraries = match table.kind {
-            TableKind::Table => self.libraries.postgres.iter(),
-            TableKind::Key | TableKind::ExpiringKey => self.libraries.redis.iter(),
+            TableKind::Table => Some(&self.libraries.postgres),
+            TableKind::Key | TableKind::Expiry => Some(&self.libraries.redis),
             // The definitions of a library's tables must be right, whatever their rows are.
-            TableKind::Schema | TableKind::Lines => return false,
+            TableKind::Schema | TableKind::Lines => None,
         };
-        let mut patterns = libraries.flat_map(|(name, all)| all.iter().map(move |it| (name, it)));
-        let Some((library, pattern)) = patterns.find(|(_, pattern)| applies(pattern)) else {
+        libraries.into_iter().flatten()
+    }
+
+    fn is_record(&self, applies: impl Fn(&str) -> bool, table: &Table) -> bool {
+        let mut seen = self.seen.borrow_mut();
+        let is_used = |(_, it): &(_, &Library)| it.signs.iter().all(|it| seen.signs.contains(it));
+        let used = self.libraries_of(table).filter(is_used);
+        let patterns = used.flat_map(|(name, it)| it.records.iter().map(move |it| (name, it)));
+        let Some((library, pattern)) = { patterns }.find(|(_, pattern)| applies(pattern)) else {
             return false;
         };
-        let mut seen = self.seen.borrow_mut();
         seen.libraries
             .entry(library.clone())
             .or_default()

@@ -1,8 +1,8 @@
 //! Matches keys whose names contain a random part, such as `session:x7Kp`.
 //!
-//! A name consists of words. Once two runs without faults have left different names, a word counts only if all those
-//! runs have it behind the same earlier words. `*` stands for any other word. The keys that then have one name are
-//! compared as one table.
+//! A name consists of words. Where two runs without faults have left different words behind the same earlier ones, a word
+//! counts only if all those runs have it. `*` stands for any other word. The keys that then have one name are compared as
+//! one table.
 
 use std::collections::HashSet;
 
@@ -10,8 +10,10 @@ const SEPARATORS: [char; 4] = [':', '.', '/', ' '];
 
 #[derive(Default)]
 pub(super) struct Names {
-    /// The shared beginnings of names, such as `session:*:user`. `None` as long as all names agree.
-    beginnings: Option<HashSet<String>>,
+    /// The beginnings behind which a word has varied, such as `session:`.
+    open: HashSet<String>,
+    /// The beginnings that all runs have, such as `session:count`.
+    shared: HashSet<String>,
 }
 
 /// `keeps` gets the name up to a word, and that word.
@@ -33,53 +35,55 @@ fn replace_words(name: &str, mut keeps: impl FnMut(&str, &str) -> bool) -> Strin
 
 /// Returns one pattern for keys such as `job:1` and `job:2`.
 pub(super) fn without_numbers(name: &str) -> String {
-    replace_words(name, |_, word| {
-        !word.contains(|c: char| c.is_ascii_digit() || c == '<')
-    })
+    replace_words(name, |_, word| !word.contains(|c: char| c.is_ascii_digit()))
 }
 
-/// Returns the beginnings of `names` that end with the word at `position`. `shared` has the shorter ones.
-fn beginnings(
-    names: &HashSet<String>,
-    position: usize,
-    shared: &HashSet<String>,
-) -> HashSet<String> {
-    let mut found = HashSet::new();
-    for name in names {
-        let mut positions = 0..;
-        replace_words(name, |beginning, _| {
-            found.extend((positions.next() == Some(position)).then(|| beginning.to_owned()));
-            shared.contains(beginning)
-        });
-    }
-    found
+/// Returns the words of `name` for which `general` has a `*`.
+pub(super) fn replaced_words<'a>(name: &'a str, general: &'a str) -> impl Iterator<Item = &'a str> {
+    let pairs = name.split(SEPARATORS).zip(general.split(SEPARATORS));
+    pairs.filter(|(own, general)| own != general).map(|it| it.0)
+}
+
+fn without_last_word(beginning: &str) -> &str {
+    &beginning[..beginning.rfind(SEPARATORS).map_or(0, |at| at + 1)]
 }
 
 impl Names {
+    /// Returns the beginnings of `names` that end with the word at `position`.
+    fn beginnings(&self, names: &HashSet<String>, position: usize) -> HashSet<String> {
+        let mut found = HashSet::new();
+        for name in names {
+            let mut positions = 0..;
+            replace_words(name, |beginning, _| {
+                found.extend((positions.next() == Some(position)).then(|| beginning.to_owned()));
+                self.keeps(beginning)
+            });
+        }
+        found
+    }
+
     /// Takes the names that two runs without faults have left.
     pub(super) fn learn(&mut self, one: &HashSet<String>, other: &HashSet<String>) {
-        if one == other {
-            return;
-        }
-        let mut shared = HashSet::new();
-        for position in 0.. {
-            let [one, other] = [one, other].map(|names| beginnings(names, position, &shared));
+        for position in (0..).take_while(|_| one != other) {
+            let [one, other] = [one, other].map(|names| self.beginnings(names, position));
             if one.is_empty() {
                 break;
             }
-            shared.extend(
+            let shared = Vec::from_iter(
                 one.intersection(&other)
                     .filter(|it| self.keeps(it))
                     .cloned(),
             );
+            self.shared.extend(shared);
+            for varied in one.symmetric_difference(&other) {
+                self.shared.remove(varied);
+                self.open.insert(without_last_word(varied).to_owned());
+            }
         }
-        self.beginnings = Some(shared);
     }
 
     fn keeps(&self, beginning: &str) -> bool {
-        self.beginnings
-            .as_ref()
-            .is_none_or(|all| all.contains(beginning))
+        !self.open.contains(without_last_word(beginning)) || self.shared.contains(beginning)
     }
 
     pub(super) fn general(&self, name: &str) -> String {

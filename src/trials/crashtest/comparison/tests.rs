@@ -2,8 +2,10 @@ use std::time::{Duration, SystemTime};
 
 use super::difference::Kind;
 use super::filter::Filter;
+use super::repeats::Repeat;
+use super::values::Period;
 use super::{Comparison, State, lines};
-use crate::stores::contents::{Reference, Table, TableKind};
+use crate::stores::contents::{Expiry, NULL, Reference, Table, TableKind};
 
 const UUIDS: [&str; 3] = [
     "0b0e7a52-9f0c-4c0e-8d55-1f6c8f6f0001",
@@ -44,12 +46,15 @@ fn state(tables: &[&str]) -> State {
 fn of_tables(tables: Vec<Table>) -> State {
     State {
         tables,
-        read_at: SystemTime::UNIX_EPOCH + BEGAN + Duration::from_secs(60),
+        period: Period {
+            began: SystemTime::UNIX_EPOCH + BEGAN,
+            ended: SystemTime::UNIX_EPOCH + BEGAN + Duration::from_secs(60),
+        },
     }
 }
 
 fn comparison(filter: &Filter, start: State, [one, other]: [State; 2]) -> Comparison<'_> {
-    let mut comparison = Comparison::new(filter, SystemTime::UNIX_EPOCH + BEGAN, start, true);
+    let mut comparison = Comparison::new(filter, start, true, Duration::ZERO);
     comparison.accept(one);
     comparison.learn(&other);
     comparison
@@ -58,6 +63,7 @@ fn comparison(filter: &Filter, start: State, [one, other]: [State; 2]) -> Compar
 fn sentences(comparison: &Comparison, found: &State) -> Vec<String> {
     comparison
         .differences(found)
+        .0
         .into_iter()
         .map(|it| it.what)
         .collect()
@@ -66,8 +72,9 @@ fn sentences(comparison: &Comparison, found: &State) -> Vec<String> {
 /// Compares with two equal runs without faults.
 fn differences(start: &[&str], clean: &[&str], found: &[&str]) -> Vec<(Kind, String)> {
     let filter = Filter::new(&[], &[]);
-    let found =
-        comparison(&filter, state(start), [state(clean), state(clean)]).differences(&state(found));
+    let found = comparison(&filter, state(start), [state(clean), state(clean)])
+        .differences(&state(found))
+        .0;
     found.into_iter().map(|it| (it.kind, it.what)).collect()
 }
 
@@ -136,33 +143,184 @@ fn foreign_key_counts_by_the_row_that_it_leads_to() {
     assert!(
         swapped[0]
             .1
-            .starts_with("bill (@user = 1, cents = 10): a foreign key leads to another row"),
+            .starts_with("bill (@user = 1, cents = 10): an id does not lead to the same row"),
         "{swapped:?}"
     );
     let wrong_parent = differences(&[], &clean, &["user id name: 1 ann, 2 eve", clean[1]]);
     assert_eq!(wrong_parent.len(), 1, "{wrong_parent:?}");
 }
 
-#[test]
-fn only_new_uuids_and_recent_times_are_masked() {
-    let differs = |clean: &str, found: &str| {
-        let [start, clean, found] =
-            [UUIDS[0], clean, found].map(|value| format!("t value: x={value};"));
-        !differences(&[&start], &[&clean], &[&found]).is_empty()
+/// Takes the value of one cell: at the start, after two runs without faults, and after a fault.
+fn differs([start, one, other]: [&str; 3], found: &str) -> bool {
+    let filter = Filter::new(&[], &[]);
+    let cell = |value: &str| {
+        let mut table = Table::new(TableKind::Table, "t".to_owned(), &["value"]);
+        table.rows.push([value]);
+        of_tables(vec![table])
     };
-    assert!(!differs(UUIDS[1], UUIDS[2]));
-    assert!(differs(UUIDS[0], UUIDS[1]));
+    let comparison = comparison(&filter, cell(start), [cell(one), cell(other)]);
+    !sentences(&comparison, &cell(found)).is_empty()
+}
+
+#[test]
+fn varying_value_must_be_new() {
+    assert!(!differs(UUIDS, "0b0e7a52-9f0c-4c0e-8d55-1f6c8f6f0004"));
+    for wrong in [UUIDS[0], NULL, ""] {
+        assert!(differs(UUIDS, wrong), "{wrong:?}");
+    }
+    assert!(differs(["000000", "271828", "314159"], "000000"));
+    let texts = ["", "order 1 paid 500", "order 1001 paid 500"];
+    assert!(!differs(texts, "order 500 paid 500"));
+    assert!(differs(texts, "order 3 paid 1000"));
+}
+
+#[test]
+fn varying_time_counts_by_its_distance_in_any_zone() {
+    for hour in ["08:00", "09:00", "13:45"] {
+        let [old, one, other, right] =
+            ["00.1", "01.5", "20.5", "40.5"].map(|it| format!("2027-01-15 {hour}:{it}"));
+        let times = [&*old, &one, &other];
+        assert!(!differs(times, &right));
+        for wrong in [&old, NULL, "2027-02-15 08:00:40.5"] {
+            assert!(differs(times, wrong), "{hour} {wrong:?}");
+        }
+    }
     assert!(!differs(
-        "2027-01-15T08:00:01.25Z",
-        "2027-01-15T13:30:30+05:30"
+        ["", "1800000001.5", "2027-01-15T13:30:30+05:30"],
+        "1800000042000"
     ));
-    assert!(!differs("1800000001.5", "1800000042000"));
-    assert!(differs("2020-02-01T00:00:00Z", "2020-03-01T00:00:00Z"));
-    assert!(differs("2027-01-15T09:00:00Z", "2027-01-15T10:00:00Z"));
     assert!(differs(
-        "d41d8cd98f00b204e9800998ecf8427e",
-        "0cc175b9c0f1b6a831c399e269772661"
+        ["", "2020-02-01T00:00:00Z", "2020-02-01T00:00:00Z"],
+        "2020-03-01T00:00:00Z"
     ));
+}
+
+#[test]
+fn json_is_compared_leaf_by_leaf() {
+    let doc =
+        |cents: u32, took: u32| format!(r#"{{"cents": {cents}, "steps": [{{"ms": {took}}}]}}"#);
+    let docs = ["{}", &doc(500, 3), &doc(500, 4)];
+    assert!(!differs(docs, &doc(500, 500)));
+    assert!(differs(docs, &doc(1000, 3)));
+    assert!(differs(docs, r#"{"cents": 500, "steps": []}"#));
+    let by_id = UUIDS.map(|id| format!(r#"{{"{id}": 5}}"#));
+    assert!(!differs(["{}", &by_id[0], &by_id[1]], &by_id[2]));
+    assert!(differs(
+        ["{}", &by_id[0], &by_id[1]],
+        &by_id[2].replace(": 5", ": 6")
+    ));
+}
+
+#[test]
+fn secret_among_settings_hides_no_other_setting() {
+    let filter = Filter::new(&[], &[]);
+    let run = |secret: &str, version: u32| {
+        state(&[&format!(
+            "setting name value: secret {secret}, version {version}"
+        )])
+    };
+    let comparison = comparison(&filter, state(&[]), [run(UUIDS[0], 3), run(UUIDS[1], 3)]);
+    assert!(sentences(&comparison, &run(UUIDS[2], 3)).is_empty());
+    assert_eq!(
+        sentences(&comparison, &run(UUIDS[2], 4)),
+        [r#"setting (name = "version"): value is 4, and 3 without faults"#]
+    );
+}
+
+#[test]
+fn values_in_other_rows_reduce_only_their_column() {
+    let filter = Filter::new(&[], &[]);
+    let [one, other] =
+        ["ann t, bob f", "ann f, bob t"].map(|it| state(&[&format!("t name flag: {it}")]));
+    let comparison = comparison(&filter, state(&[]), [one, other]);
+    assert!(sentences(&comparison, &state(&["t name flag: ann t, bob t"])).is_empty());
+    assert_eq!(
+        sentences(&comparison, &state(&["t name flag: ann t, ann f"])).len(),
+        1
+    );
+}
+
+#[test]
+fn new_id_must_lead_to_its_row() {
+    let filter = Filter::new(&[], &[]);
+    let run = |order: &str, copy: &str| {
+        state(&[&format!("orders key: {order}"), &format!("=cart: {copy}")])
+    };
+    let clean = [UUIDS[0], UUIDS[1]].map(|it| run(it, it));
+    let by_uuid = comparison(&filter, state(&[]), clean);
+    assert!(sentences(&by_uuid, &run(UUIDS[2], UUIDS[2])).is_empty());
+    assert!(!sentences(&by_uuid, &run(UUIDS[2], UUIDS[0])).is_empty());
+    let run = |ann: u32, bob: u32, boss: u32| {
+        state(&[
+            &format!("user id name: {ann} ann, {bob} bob"),
+            &format!("team boss: {boss}"),
+        ])
+    };
+    let by_serial = comparison(&filter, state(&[]), [run(1, 2, 1), run(1001, 1002, 1001)]);
+    assert!(sentences(&by_serial, &run(2, 3, 2)).is_empty());
+    assert!(!sentences(&by_serial, &run(2, 3, 3)).is_empty());
+}
+
+#[test]
+fn key_that_lasts_is_compared_but_a_lock_that_remains_is_not() {
+    let filter = Filter::new(&[], &[]);
+    let run = |keys: &[&str]| {
+        let mut state = state(keys);
+        for table in &mut state.tables {
+            let left = Duration::from_secs(if table.name == "beat" { 30 } else { 86_400 });
+            table.expiry = Some(Expiry {
+                key: table.name.clone(),
+                left,
+            });
+        }
+        state
+    };
+    let clean = ["=usage: 2", "=beat: 1"];
+    let comparison = comparison(&filter, run(&["=cache: 1"]), [run(&clean), run(&clean)]);
+    assert!(sentences(&comparison, &run(&["=usage: 2", "=lock: 1"])).is_empty());
+    assert_eq!(
+        sentences(&comparison, &run(&["=usage: 3", "=cache: 1"])).len(),
+        2
+    );
+}
+
+#[test]
+fn second_run_explains_only_what_it_does() {
+    let repeat = |states: [&str; 3], found: &str| {
+        let filter = Filter::new(&[], &[]);
+        let [start, first, second] = states.map(|it| state(&[it]));
+        let mut comparison = Comparison::new(&filter, start, true, Duration::ZERO);
+        comparison.accept(first);
+        comparison.accept(second);
+        comparison.learn(&state(&[states[1]]));
+        let (differences, repeat) = comparison.differences(&state(&[found]));
+        (!differences.is_empty()).then_some(repeat)
+    };
+    let transfer = [
+        "t name cents: a 10, b 0",
+        "t name cents: a 9, b 1",
+        "t name cents: a 8, b 2",
+    ];
+    assert_eq!(repeat(transfer, transfer[2]), Some(Some(Repeat::Again)));
+    assert_eq!(repeat(transfer, "t name cents: a 8, b 1"), Some(None));
+    let batches = [
+        "t n runs: 1 0, 2 0, 3 0",
+        "t n runs: 1 1, 2 0, 3 0",
+        "t n runs: 1 1, 2 1, 3 1",
+    ];
+    assert_eq!(
+        repeat(batches, "t n runs: 1 1, 2 1, 3 0"),
+        Some(Some(Repeat::Again))
+    );
+    assert_eq!(repeat(batches, "t n runs: 1 2, 2 1, 3 0"), Some(None));
+    let list = ["=list: a", "=list: a, b", "=list: a, b, c"];
+    assert_eq!(repeat(list, "=list: b"), Some(None));
+    let stamps = [
+        "t n at: 0 \u{1e}",
+        "t n at: 1 \u{1e}",
+        "t n at: 1 1800000001.5",
+    ];
+    assert_eq!(repeat(stamps, "t n at: 1 1800000030.5"), None);
 }
 
 #[test]
@@ -180,7 +338,10 @@ fn noise_is_left_out_and_named_but_hides_nothing_else() {
         state(&[]),
         [run("abc", 1, "a"), run("xyz", 1, "a, a")],
     );
-    assert_eq!(Vec::from_iter(comparison.uncompared()), ["log", "t.token"]);
+    assert_eq!(
+        comparison.reduced_and_uncompared().map(Vec::from_iter),
+        [["t.token"], ["log"]]
+    );
     assert!(sentences(&comparison, &run("new", 1, "b")).is_empty());
     assert_eq!(
         sentences(&comparison, &run("new", 2, "b")),
@@ -209,7 +370,7 @@ fn random_word_in_one_line_does_not_hide_another_line() {
     let comparison = comparison(
         &filter,
         state(&[]),
-        [run("a", "08:00:01", 100), run("b", "08:00:01", 100)],
+        [run("a", "08:00:01", 100), run("b", "08:00:02", 100)],
     );
     assert!(sentences(&comparison, &run("c", "08:00:30", 100)).is_empty());
     assert!(
@@ -228,11 +389,14 @@ fn patterns_choose_tables_and_columns() {
             let mut state = state(&[
                 &format!("t a b: 1 {value}"),
                 &format!("=rq:workers: {value}"),
+                "=rq:queues: default",
             ]);
             state.tables.retain(|table| filter.wants(table));
             state
         };
-        let found = comparison(&filter, state(&[]), [run(1), run(1)]).differences(&run(2));
+        let found = comparison(&filter, state(&[]), [run(1), run(1)])
+            .differences(&run(2))
+            .0;
         Vec::from_iter(found.into_iter().map(|it| it.pattern))
     };
     assert_eq!(found(&[], &[]), ["t.b"]);
@@ -272,10 +436,25 @@ fn null_foreign_key_leads_to_no_row() {
 }
 
 #[test]
-fn pattern_for_keys_of_a_library_spares_a_table() {
+fn pattern_of_a_library_needs_its_signs() {
     assert_eq!(
         differences(&[], &["processes n: 1"], &["processes n: 1, 1"]).len(),
         1
     );
-    assert!(Filter::new(&[], &[]).wants(&state(&["processes n: 1"]).tables[0]));
+    let is_record = |keys: &[&str]| {
+        let (filter, state) = (Filter::new(&[], &[]), state(keys));
+        assert!(state.tables.iter().all(|it| filter.wants(it)));
+        filter.is_record_of_library(&state.tables[0])
+    };
+    assert!(!is_record(&["=processes: a"]));
+    assert!(!is_record(&[
+        "processes n: a",
+        "=queues: a",
+        "=stat:processed:2027-01-15: 1"
+    ]));
+    assert!(is_record(&[
+        "=processes: a",
+        "=queues: a",
+        "=stat:processed:2027-01-15: 1"
+    ]));
 }
