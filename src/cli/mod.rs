@@ -43,7 +43,7 @@ use crate::cli::run::{
 };
 use crate::cli::shared::runtime::{block_on, serve};
 use crate::cli::shared::{CliError, GlobalArgs, ending, error, notices, up_args};
-use crate::os::process;
+use crate::os::{namespaces, process};
 
 /// Run, break, watch and judge a replicated key-value store on one machine, in one process.
 #[derive(Parser)]
@@ -130,7 +130,7 @@ enum Command {
 ///
 /// Call this first in your `main`: the executable starts itself again as the supervisor of each child process.
 pub fn main() -> ExitCode {
-    if let Some(code) = process::supervise_if_asked() {
+    if let Some(code) = process::supervise_if_asked().or_else(namespaces::serve_if_asked) {
         return code;
     }
     CompleteEnv::with_factory(command).complete();

@@ -2,10 +2,12 @@
 //!
 //! | module | contents |
 //! |---|---|
+//! | `namespaces` | a private network and root directory for a program |
 //! | `sockets` | the table of TCP sockets, and the processes that hold them |
 //! | `process` | child processes that never outlive this one, and their output |
 //! | `text_file` | reads a small file of settings |
 
+pub(crate) mod namespaces;
 pub(crate) mod process;
 pub(crate) mod sockets;
 pub(crate) mod text_file;

@@ -1,9 +1,11 @@
 //! Asks Linux for its TCP sockets: through `sock_diag(7)`, or through the much slower tables in `/proc/net`.
 
 use std::net::{IpAddr, SocketAddr};
+use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use crate::base::sync::Mutex;
 use crate::os::process::{as_owner_of, table};
 
 pub(crate) const IPV4_TABLE: &str = "/proc/net/tcp";
@@ -22,6 +24,25 @@ pub(crate) struct Socket {
     pub(crate) state: u8,
     /// 0 if no process holds the socket: it is closed, or not yet accepted.
     pub(crate) inode: u64,
+}
+
+/// The sockets of the network namespace in which a `sock_diag` socket was opened.
+pub(crate) struct Table(Mutex<OwnedFd>);
+
+impl Table {
+    pub(crate) fn new(kernel: impl Into<OwnedFd>) -> Table {
+        Table(Mutex::new(kernel.into()))
+    }
+
+    pub(crate) fn listening(&self) -> io::Result<Vec<Socket>> {
+        diag::all_in(&self.0.lock(), 1 << LISTENING)
+    }
+
+    /// Whether a socket would accept a connection to `address`. The kernel looks as it does for a SYN.
+    pub(crate) fn has_listener(&self, address: SocketAddr) -> bool {
+        let found = diag::one_in(&self.0.lock(), address, ([0; 4], 0).into());
+        found.is_ok_and(|sockets| sockets.iter().any(|it| it.state == LISTENING))
+    }
 }
 
 /// Returns the inode of the socket that is connected from `local` to `remote`, if a process still holds it.
@@ -152,6 +173,14 @@ mod diag {
     type Ends = [u8; 36];
 
     pub(super) fn one(local: SocketAddr, remote: SocketAddr) -> io::Result<Vec<Socket>> {
+        one_in(&open()?, local, remote)
+    }
+
+    pub(super) fn one_in(
+        kernel: &OwnedFd,
+        local: SocketAddr,
+        remote: SocketAddr,
+    ) -> io::Result<Vec<Socket>> {
         let mut ends = [0; 36];
         for (end, port_at, ip_at) in [(local, 0, 4), (remote, 2, 20)] {
             ends[port_at..][..2].copy_from_slice(&end.port().to_be_bytes());
@@ -161,14 +190,18 @@ mod diag {
             }
         }
         let family = if local.is_ipv4() { AF_INET } else { AF_INET6 };
-        query(family, Some(ends), u32::MAX)
+        query(kernel, family, Some(ends), u32::MAX)
     }
 
     /// `states` has one bit for each wanted state.
     pub(super) fn all(states: u32) -> io::Result<Vec<Socket>> {
+        all_in(&open()?, states)
+    }
+
+    pub(super) fn all_in(kernel: &OwnedFd, states: u32) -> io::Result<Vec<Socket>> {
         Ok([
-            query(AF_INET, None, states)?,
-            query(AF_INET6, None, states)?,
+            query(kernel, AF_INET, None, states)?,
+            query(kernel, AF_INET6, None, states)?,
         ]
         .concat())
     }
@@ -194,17 +227,26 @@ mod diag {
         .concat()
     }
 
-    fn query(family: u8, ends: Option<Ends>, states: u32) -> io::Result<Vec<Socket>> {
-        let kernel = net::socket_with(
-            AddressFamily::NETLINK,
+    fn open() -> io::Result<OwnedFd> {
+        let (family, protocol) = (AddressFamily::NETLINK, Some(netlink::SOCK_DIAG));
+        Ok(net::socket_with(
+            family,
             SocketType::DGRAM,
             SocketFlags::CLOEXEC,
-            Some(netlink::SOCK_DIAG),
-        )?;
-        net::send(&kernel, &request(family, ends, states), SendFlags::empty())?;
+            protocol,
+        )?)
+    }
+
+    fn query(
+        kernel: &OwnedFd,
+        family: u8,
+        ends: Option<Ends>,
+        states: u32,
+    ) -> io::Result<Vec<Socket>> {
+        net::send(kernel, &request(family, ends, states), SendFlags::empty())?;
         let (mut datagram, mut sockets) = (vec![0; MAX_DATAGRAM_BYTES], Vec::new());
         loop {
-            let (length, _) = net::recv(&kernel, &mut datagram[..], RecvFlags::empty())?;
+            let (length, _) = net::recv(kernel, &mut datagram[..], RecvFlags::empty())?;
             let is_done = parse_datagram(&datagram[..length], &mut sockets)
                 .ok_or(io::ErrorKind::InvalidData)?;
             if is_done || ends.is_some() {
@@ -261,6 +303,14 @@ mod diag {
 
     pub(super) fn all(_states: u32) -> io::Result<Vec<Socket>> {
         Err(io::ErrorKind::Unsupported.into())
+    }
+
+    pub(super) fn one_in(_: &OwnedFd, _: SocketAddr, _: SocketAddr) -> io::Result<Vec<Socket>> {
+        all(u32::MAX)
+    }
+
+    pub(super) fn all_in(_: &OwnedFd, states: u32) -> io::Result<Vec<Socket>> {
+        all(states)
     }
 }
 

@@ -16,6 +16,8 @@ use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::{CliError, GlobalArgs, out, target, up_option};
 use crate::client::registry::{self, ClusterName};
 use crate::hosts::compose::Located;
+use crate::model::wire::programs::Networking;
+use crate::os::namespaces;
 
 /// Run the project in this folder with Docker Compose's commands
 ///
@@ -46,6 +48,9 @@ struct Line {
     /// Name of the project [default: the name of its folder]
     #[arg(short, long, value_name = "NAME")]
     project_name: Option<ClusterName>,
+    /// How the services reach each other [default: private, where the system allows it]
+    #[arg(long, value_name = "KIND", global = true)]
+    network: Option<Networking>,
     #[command(subcommand)]
     command: Command,
 }
@@ -103,6 +108,7 @@ struct Up {
 
 struct Project {
     located: Located,
+    network: Option<Networking>,
     /// Names the cluster of the project.
     global: GlobalArgs,
     dispatch: Dispatch,
@@ -130,6 +136,7 @@ pub(in crate::cli) fn run(
     };
     let project = Project {
         located,
+        network: line.network,
         global,
         dispatch,
     };
@@ -219,6 +226,23 @@ impl Project {
         }
     }
 
+    fn network(&self) -> Result<Networking, CliError> {
+        match (self.network, self.located.stored_network()) {
+            (Some(wanted), Some(stored)) if wanted != stored => {
+                let message = format!("the project has data of nodes that need --network {}", stored.name());
+                Err(CliError::new("other-network", message).hint("remove that data: cluster compose down -v; or name another project: cluster compose -p NAME up"))
+            }
+            (Some(network), _) | (None, Some(network)) => Ok(network),
+            (None, None) => Ok(namespaces::check().map_or_else(
+                |why| {
+                    out::note(&self.global, &format!("note: the nodes share the machine's network, because this system does not allow private ones: {why}"));
+                    Networking::Shared
+                },
+                |()| Networking::Private,
+            )),
+        }
+    }
+
     fn start(&self, args: &Up) -> Result<(), CliError> {
         let Located { file, name, .. } = &self.located;
         let mut line = words(["--detach", "--control-port=0", "--compose"]);
@@ -231,20 +255,18 @@ impl Project {
             }
             .into(),
         );
+        line.push(format!("--network={}", self.network()?.name()).into());
         let only = args.services.iter().filter(|_| !self.is_running());
         line.extend(only.map(|it| format!("--start-only={it}").into()));
         let up = up_option::of_words(&line)?;
         // A build that fails leaves the running project alone.
         let launch = up.launch(&self.global)?;
-        let nodes = launch
-            .engine()
-            .and_then(|it| it.listed_nodes())
-            .unwrap_or_default();
-        self.located.check_services(nodes)?;
+        let services = launch.engine().map(|it| it.services()).unwrap_or_default();
+        self.located.check_services(&services)?;
         if self.is_running() {
             self.call(words(["down"]))?;
         }
-        self.located.prepare_data(nodes, args.build)?;
+        self.located.prepare_data(&services, args.build)?;
         let line = [words(["up", &format!("--cluster={}", name.as_str())]), line].concat();
         let start = detach::Start {
             words: line,

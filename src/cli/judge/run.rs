@@ -143,6 +143,7 @@ async fn play(
         }
         false => play_live(&scenario, nodes, seed, args.html.is_some(), global, &log).await?,
     };
+    ending.name_network(store.as_ref(), Lang::En);
     let (mut outcome, not_checked) = match &store {
         Some(store) => judge_on_store(&scenario, &plan, &played, store),
         None => (judge(&scenario, &plan, &played), Vec::new()),

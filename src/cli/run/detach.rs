@@ -8,6 +8,7 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::Instant;
 
+use crate::base::event::event_text::Lang;
 use crate::base::shell;
 use crate::base::text::clean;
 use crate::cli::run::up::{CLIENTS_REACH, USE_PROXY, WithControl, addresses, control_address};
@@ -178,6 +179,9 @@ pub(crate) async fn start(
         ))?;
     }
     out::print(&format!("  {}", control_address(state)))?;
+    if let Some(line) = store.as_ref().and_then(|it| it.describe_network(Lang::En)) {
+        out::print(&line)?;
+    }
     if how.is_compose {
         return out::print(
             "to see its output: cluster compose logs -f; to stop it: cluster compose down",

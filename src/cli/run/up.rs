@@ -190,6 +190,9 @@ fn banner(global: &GlobalArgs, cluster: &dyn NodeHost, state: &StateFile) -> Str
     if let Some(store) = store.as_ref().filter(|it| it.subject().has_sites()) {
         head.push_str(&format!("\n  {}", describe_sites(store)));
     }
+    if let Some(line) = store.as_ref().and_then(|it| it.describe_network(Lang::En)) {
+        head.push_str(&format!("\n  {line}"));
+    }
     let command = |name| CommandLine::for_cluster(global, name);
     if has_servers {
         return format!(

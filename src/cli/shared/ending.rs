@@ -14,12 +14,15 @@ use clap::{Args, ValueHint};
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use crate::base::event::event_text::Lang;
 use crate::base::secrets::mask_passwords;
 use crate::base::text::join;
 use crate::cli::shared::report::{BROKEN, INTERRUPTED, REPEAT, UNKNOWN};
 use crate::cli::shared::{CliError, GlobalArgs, notices, out};
 use crate::front::views::junit::{self, Outcome, TestCase};
 use crate::hosts::launch::Launch;
+use crate::model::wire::programs::Networking;
+use crate::model::wire::store::StoreInfo;
 use crate::os::process;
 pub(crate) use crate::trials::sweep::result::Verdict;
 
@@ -75,6 +78,14 @@ impl Summary {
         }
     }
 
+    fn add_line(&mut self, line: &str) {
+        let end = self
+            .text
+            .rfind(&format!("\n{REPEAT}"))
+            .unwrap_or(self.text.len());
+        self.text.insert_str(end, &format!("\n  {line}"));
+    }
+
     /// Returns the cases, with one more if a CI service would otherwise read another verdict from them.
     fn take_cases(&mut self, took: Duration) -> Vec<TestCase> {
         let (mut cases, outcome) = (std::mem::take(&mut self.cases), outcome_of(self.verdict));
@@ -107,6 +118,8 @@ pub(crate) struct Ending<'a> {
     global: &'a GlobalArgs,
     /// Their secrets are masked.
     launches: RefCell<Vec<Launch>>,
+    /// Which network a Compose project has, and the line that says so.
+    network: RefCell<Option<(Networking, String)>>,
     results: RefCell<Results>,
 }
 
@@ -134,6 +147,7 @@ pub(crate) fn judge(
     let ending = Ending {
         global,
         launches: RefCell::default(),
+        network: RefCell::default(),
         results: RefCell::new(Results {
             suite,
             cases: Vec::new(),
@@ -194,6 +208,12 @@ impl Ending<'_> {
         self.launches.borrow_mut().push(launch.clone());
     }
 
+    /// Lets all later results name the network of `store`.
+    pub(crate) fn name_network(&self, store: Option<&StoreInfo>, lang: Lang) {
+        self.network
+            .replace(store.and_then(|it| it.network().zip(it.describe_network(lang))));
+    }
+
     pub(crate) fn is_interrupted(&self) -> bool {
         self.results.borrow().exits.contains(&INTERRUPTED)
     }
@@ -228,10 +248,12 @@ impl Ending<'_> {
         let mut errors = std::mem::take(&mut summary.errors);
         errors.retain(|error| !error.is_broken_pipe());
         let is_passed = summary.verdict == Verdict::Passed;
-        if let Some(limit) = summary.not_tried.as_ref().filter(|_| is_passed) {
-            let end = summary.text.rfind(&format!("\n{REPEAT}"));
-            let line = format!("\n  {limit}");
-            (summary.text).insert_str(end.unwrap_or(summary.text.len()), &line);
+        if let Some((network, line)) = &*self.network.borrow() {
+            summary.add_line(line);
+            summary.json["network"] = json!(network);
+        }
+        if let Some(limit) = summary.not_tried.take().filter(|_| is_passed) {
+            summary.add_line(&limit);
             summary.json["notTried"] = json!(limit);
         }
         // A part of the output is missing, so the command as a whole has not passed.

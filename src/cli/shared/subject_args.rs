@@ -22,13 +22,15 @@ use crate::hosts::compose;
 use crate::hosts::compose::Building;
 use crate::hosts::engines::EngineSpec;
 use crate::hosts::servers::{Environment, mask_addresses};
+use crate::model::wire::programs::Networking;
 
 const USUAL_FILE: &str = ".env";
 
 /// Flags that need one of some other flags.
-pub(super) const NEEDS: [(&str, &[&str]); 5] = [
+pub(super) const NEEDS: [(&str, &[&str]); 6] = [
     ("settings", &["engine"]),
     ("services", &["compose"]),
+    ("network", &["compose"]),
     ("routes", &["exec", "compose"]),
     ("contract", &["exec", "compose"]),
     ("failover", &["exec", "compose"]),
@@ -68,9 +70,12 @@ pub(crate) struct ProgramArgs {
     /// For `cluster compose up SERVICE`: the other services do not start yet.
     #[arg(long, hide = true)]
     start_only: Vec<String>,
-    /// Run only these services of the Compose file
+    /// How the services of --compose reach each other [default: shared, or private if only that can run them]
+    #[arg(long, value_name = "KIND")]
+    network: Option<Networking>,
+    /// Only these services of the Compose file are nodes
     ///
-    /// By default, all services run, except those whose program exists only in a Docker image.
+    /// With --network private, gateways and other services that the nodes need run beside them.
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     services: Vec<String>,
     /// Use the HTTP API that this file describes, instead of the course chapter's API
@@ -199,7 +204,7 @@ impl ProgramArgs {
                     (false, true) => Building::Last,
                     (false, false) => Building::No,
                 };
-                let mut compose = compose::load(file, &self.services, building)?;
+                let mut compose = compose::load(file, &self.services, building, self.network)?;
                 for note in &compose.notes {
                     out::note(global, &clean_lines(note));
                 }
@@ -221,6 +226,7 @@ impl ProgramArgs {
             ("exec", self.exec.clone()),
             ("compose", path(&self.compose)),
             ("build", self.build.then(|| NO_VALUE.to_owned())),
+            ("network", self.network.map(name_of)),
             ("services", services),
             ("routes", path(&self.routes)),
         ])
@@ -379,6 +385,7 @@ impl SubjectArgs {
         store.settings.extend(settings);
         store.program.exec = store.program.exec.take().or(program.exec);
         store.program.compose = store.program.compose.take().or(program.compose);
+        store.program.network = store.program.network.or(program.network);
         store.program.build |= program.build;
         store.program.services.extend(program.services);
         store.program.routes = store.program.routes.take().or(program.routes);

@@ -4,6 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use comfy_table::{CellAlignment, ColumnConstraint, ContentArrangement, Table};
 
+use crate::base::event::event_text::Lang;
 use crate::base::event::event_text::lost_keys;
 use crate::base::shell::CommandLine;
 use crate::base::text::{clean, join, join_names};
@@ -168,6 +169,7 @@ fn describe_engine(store: &StoreInfo, reach: Option<&RecordingReach>) -> String 
     let mut lines = vec![clean(&store.engine) + attached];
     let promise = Some(&store.promise.text).filter(|it| !it.is_empty());
     lines.extend(promise.map(|it| format!("promised: {}", clean(it))));
+    lines.extend(store.describe_network(Lang::En));
     if subject.has_sites() {
         lines.push(describe_sites(store));
     }

@@ -48,6 +48,12 @@ impl ReservedPort {
         Ok(ReservedPort(socket))
     }
 
+    /// Binds a socket of another network.
+    pub(crate) fn of(socket: Socket, address: SocketAddr) -> io::Result<ReservedPort> {
+        socket.bind(&address.into())?;
+        Ok(ReservedPort(socket))
+    }
+
     /// Reserves `address` again after its listener was closed.
     pub async fn rebind(address: SocketAddr) -> io::Result<ReservedPort> {
         let deadline = tokio::time::Instant::now() + RELEASE_TIMEOUT;

@@ -13,6 +13,8 @@ pub(crate) const ELECTION_HINT: &str = "`cluster grade` says what the election l
 #[derive(Debug, Clone)]
 pub(crate) enum Warning {
     AllAddresses(IpAddr),
+    /// In a private network.
+    OnlyLoopback,
     SlowStart {
         node: NodeId,
         seconds: u64,
@@ -34,19 +36,25 @@ pub(crate) enum Warning {
         output: String,
     },
     NoLeader,
+    /// A service that is no node has failed.
+    ServiceEnded {
+        service: NodeId,
+        end: String,
+    },
 }
 
 impl Warning {
     /// Two warnings with one topic differ only in their details. The topics give the order of warnings.
     pub(crate) fn topic(&self) -> (u8, Option<NodeId>) {
         match self {
-            Warning::AllAddresses(_) => (0, None),
+            Warning::AllAddresses(_) | Warning::OnlyLoopback => (0, None),
             Warning::SlowStart { .. } => (1, None),
             Warning::OtherRoutes { .. } => (2, None),
             Warning::UnknownHost(_) => (3, None),
             Warning::NoStatus { node, .. } => (4, Some(node.clone())),
             Warning::Flood { node, .. } => (5, Some(node.clone())),
             Warning::NoLeader => (6, None),
+            Warning::ServiceEnded { service, .. } => (7, Some(service.clone())),
         }
     }
 
@@ -65,6 +73,11 @@ impl Warning {
                 "the program listens on all addresses ({ip}), so other machines can read and write its keys; outside Docker, listen on 127.0.0.1",
                 "le programme écoute sur toutes les adresses ({ip}), donc d'autres machines peuvent lire et écrire ses clés ; hors de Docker, écoutez sur 127.0.0.1"
             ),
+            Warning::OnlyLoopback => say!(
+                lang,
+                "the program listens only on 127.0.0.1, where Docker would not reach it; in a container, listen on 0.0.0.0",
+                "le programme n'écoute que sur 127.0.0.1, où Docker ne l'atteindrait pas ; dans un conteneur, écoutez sur 0.0.0.0"
+            ),
             Warning::SlowStart { node, seconds } => say!(
                 lang,
                 "{node} took {seconds} s to listen, and each revive will take as long; build the program beforehand if you can",
@@ -72,8 +85,8 @@ impl Warning {
             ),
             Warning::UnknownHost(node) => say!(
                 lang,
-                "{node} looks up a host that does not exist outside Docker, so it may not reach its peers; use the addresses in PEERS as they are",
-                "{node} cherche un hôte qui n'existe pas hors de Docker, et n'atteint peut-être pas ses pairs ; utilisez les adresses de PEERS telles quelles"
+                "{node} looks up a host that does not exist outside Docker, so it may not reach its peers; use the addresses in PEERS as they are, or run a Compose file with --network private",
+                "{node} cherche un hôte qui n'existe pas hors de Docker, et n'atteint peut-être pas ses pairs ; utilisez les adresses de PEERS telles quelles, ou lancez un fichier Compose avec --network private"
             ),
             Warning::NoStatus {
                 node,
@@ -99,6 +112,11 @@ impl Warning {
                     "{node} inonde sa sortie, ce qui ralentit tous les nœuds ; seules les dernières lignes sont gardées"
                 ) + &quote(output)
             }
+            Warning::ServiceEnded { service, end } => say!(
+                lang,
+                "the service {service} {end}",
+                "le service {service} est arrêté : {end}"
+            ),
             // Only `grade` shows warnings in French, and it shows neither of these.
             Warning::OtherRoutes { node, answer } => format!(
                 "{node} fails at GET /status: {answer}; faults, logs and the page work, but roles, put, get and verdicts need --routes FILE; for a file to fill in, type: cluster init routes"

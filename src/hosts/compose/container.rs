@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::dockerfile::{self, Image};
+use super::dockerfile::{self, BIN_DIRECTORIES, Image};
 use super::layers::Layers;
+use super::private::images::Server;
 use super::service::{Service, Volume};
 use super::{Env, Project, paths, patterns};
 use crate::base::event::event_text::Lang;
@@ -18,11 +19,16 @@ const CODE_ENDINGS: [&str; 8] = ["class", "go", "java", "js", "mjs", "py", "rb",
 /// What is installed in the user's home directory, and has no variable that leads a tool there.
 const HOME_PACKAGES: [&str; 3] = [".gem", ".local/share/gem", "Library/Python"];
 
+/// The images of Go and Rust also have these in `PATH`.
+const INSTALL_DIRECTORIES: [&str; 2] = ["/go/bin", "/usr/local/cargo/bin"];
+
 /// Why a service cannot become a node.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Unfit {
     /// Such a service is left out by default.
-    #[error("its program is in the image {0}, and only Docker runs images; add `build`")]
+    #[error(
+        "its program is in the image {0}, and only Docker runs images; add `build: .` if your Dockerfile makes it"
+    )]
     InImage(String),
     #[error("{0}")]
     Mistake(String),
@@ -60,15 +66,19 @@ pub(super) struct Container {
     pub(super) volumes: Vec<PathBuf>,
     /// The volume for which the node's data directory stands.
     pub(super) data: Option<PathBuf>,
+    /// The installed program that stands in for the image, in a private network.
+    pub(super) server: Option<&'static Server>,
 }
 
 impl Container {
     pub(super) fn new(service: &Service, project: &mut Project) -> Result<Container, Unfit> {
         let build = service.build.as_ref();
-        let image = build
+        let mut image = build
             .map(dockerfile::image)
             .transpose()?
             .unwrap_or_default();
+        let server = server(service, &image).filter(|it| project.is_private && it.is_installed());
+        server.iter().for_each(|it| it.complete(&mut image));
         let mut env = image.env.clone();
         env.extend(service.env.clone());
         let mut container = Container {
@@ -90,6 +100,7 @@ impl Container {
             build_lines: BuildLines::default(),
             volumes: image.volumes.clone(),
             data: None,
+            server,
             env,
             port: None,
             published_port: None,
@@ -123,6 +134,7 @@ impl Container {
                 container.note_missing(&layers.missing, project);
                 project.ignored.extend(image.ignored);
             }
+            None if server.is_some() => {}
             None => container.use_mounted_program(service, project)?,
         }
         if container.command.is_empty() {
@@ -167,6 +179,35 @@ impl Container {
                 self.files.insert(&inside, entry(origin));
             }
         }
+    }
+
+    /// Returns the directories in which the container looks for programs.
+    pub(super) fn image_path(&self) -> impl Iterator<Item = &Path> {
+        let given = self.env.get("PATH").into_iter();
+        let given = given.flat_map(|path| path.split(':'));
+        given
+            .chain(INSTALL_DIRECTORIES)
+            .chain(BIN_DIRECTORIES)
+            .map(Path::new)
+    }
+
+    /// Returns the path of a program that `COPY` should bring, and that is not there.
+    pub(super) fn missing_copy(&self, word: &str) -> Option<PathBuf> {
+        let is_target = |path: &Path| self.copy_targets.iter().any(|target| target == path);
+        if !word.contains('/') {
+            let mut places = self.image_path().map(|directory| directory.join(word));
+            return places.find(|place| is_target(place));
+        }
+        let path = paths::join(&self.workdir, word);
+        // A directory of programs also has those of the base image.
+        let parent = path
+            .parent()
+            .filter(|it| !it.ends_with("bin") && !it.ends_with("sbin"));
+        (is_target(&path) || parent.is_some_and(is_target)).then_some(path)
+    }
+
+    pub(super) fn is_in_workdir(&self, path: &Path) -> bool {
+        self.workdir.parent().is_some() && path.starts_with(&self.workdir)
     }
 
     fn data_dir(&self) -> Option<PathBuf> {
@@ -296,7 +337,15 @@ impl Container {
     }
 }
 
-fn command(service: &Service, image: &Image) -> Vec<String> {
+/// Returns the server whose image the service runs, or builds on.
+pub(super) fn server(service: &Service, image: &Image) -> Option<&'static Server> {
+    match service.build {
+        Some(_) => Server::of(&image.base),
+        None => Server::of(service.image.as_ref()?),
+    }
+}
+
+pub(super) fn command(service: &Service, image: &Image) -> Vec<String> {
     let (entrypoint, default) = match &service.entrypoint {
         Some(entrypoint) => (entrypoint.as_slice(), &[][..]),
         None => (image.entrypoint.as_slice(), image.command.as_slice()),
@@ -327,7 +376,7 @@ impl Container {
                 .extend(port.published.map(|outer| (outer, port.target)));
             if self.published_port.is_none() && Some(port.target) == self.port {
                 self.published_port = port.published;
-            } else if let Some(outer) = port.published {
+            } else if let Some(outer) = port.published.filter(|_| !project.is_private) {
                 project.ignored.insert(format!(
                     "port {outer}:{} (a node publishes only its PORT, once)",
                     port.target

@@ -44,6 +44,8 @@ pub(super) struct Image {
     /// Whether a build line changes this stage itself.
     pub(super) has_own_runs: bool,
     pub(super) ignored: BTreeSet<String>,
+    /// The image that the first `FROM` of this stage names.
+    pub(super) base: String,
     name: String,
     pub(super) args: Env,
     shell: Vec<String>,
@@ -270,6 +272,7 @@ impl Builder<'_> {
         let words = self.words(text)?;
         let base = words.first().ok_or("FROM names no image")?;
         self.image = self.stage(base).unwrap_or_else(|| Image {
+            base: base.clone(),
             workdir: "/".into(),
             shell: vec!["/bin/sh".to_owned(), "-c".to_owned()],
             ignored: [format!("FROM {base}")].into(),

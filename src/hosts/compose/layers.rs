@@ -145,7 +145,9 @@ impl Layers {
                 path.display()
             ));
         }
-        for path in &self.linked {
+        // In a private network they are read-only.
+        let is_private = project.is_private;
+        for path in self.linked.iter().filter(|_| !is_private) {
             project.note(format!(
                 "warning: {} is too large to copy, so the nodes share it, and what they change there changes your project",
                 path.display()

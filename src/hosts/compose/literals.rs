@@ -94,7 +94,7 @@ fn reads_data_dir(text: &str) -> bool {
 }
 
 /// Returns the user's own text files that the program may read, without their lines of comments.
-fn texts(own: &Container) -> Vec<(&Path, String)> {
+pub(super) fn texts(own: &Container) -> Vec<(&Path, String)> {
     let is_own = |(inside, _): &(&Path, &Path)| {
         let name = inside.file_name().unwrap_or_default();
         let name = name.to_string_lossy().to_lowercase();

@@ -14,8 +14,9 @@ use super::{FILE_NAMES, Project, building, parse_yaml, read, shell_variables};
 use crate::base::shell::quote_path;
 use crate::client::registry::ClusterName;
 use crate::hosts::engines::StartError;
-use crate::hosts::engines::layout::forget_ports;
+use crate::hosts::engines::layout::{forget_ports, stored_network};
 use crate::hosts::student::StudentNode;
+use crate::model::wire::programs::Networking;
 
 const OVERRIDES: [&str; 4] = [
     "compose.override.yml",
@@ -123,6 +124,11 @@ impl Located {
 
     pub(crate) fn has_data(&self) -> bool {
         self.data().exists()
+    }
+
+    /// The nodes may have stored each other's addresses, so their data keeps its kind of network.
+    pub(crate) fn stored_network(&self) -> Option<Networking> {
+        stored_network(&self.data())
     }
 
     fn list(&self) -> PathBuf {

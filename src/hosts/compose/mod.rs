@@ -1,4 +1,7 @@
 //! Turns the services of a Compose file into nodes that run as local processes.
+//!
+//! `service` and `dockerfile` read the files, and `container` combines them as Docker does. For private networks,
+//! `private` then adds addresses and host names. For a shared network, `rewrite` replaces the addresses and paths.
 
 mod building;
 mod container;
@@ -11,6 +14,7 @@ mod located;
 mod paths;
 mod patterns;
 mod ports;
+mod private;
 mod rewrite;
 mod runs;
 mod scalars;
@@ -26,9 +30,11 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use crate::hosts::engines::layout::MAX_NODES;
+use crate::hosts::engines::layout::most_nodes;
 use crate::hosts::engines::{EngineSpec, StartError};
 use crate::hosts::student::StudentNode;
+use crate::model::wire::programs::Networking;
+use crate::os::namespaces;
 use crate::os::text_file::read;
 pub(crate) use building::Building;
 use container::Container;
@@ -52,6 +58,8 @@ type Env = BTreeMap<String, String>;
 pub(crate) struct Compose {
     /// In the order of their ids.
     pub(crate) nodes: Vec<StudentNode>,
+    /// The services that run although they are no nodes.
+    beside: Vec<StudentNode>,
     /// What the user must read before the nodes start: what is missing, and what differs from Docker.
     pub(crate) notes: Vec<String>,
 }
@@ -59,7 +67,8 @@ pub(crate) struct Compose {
 impl Compose {
     /// Without any `names`, all services start.
     pub(crate) fn start_only(&mut self, names: &[String]) -> Result<(), StartError> {
-        let all = Vec::from_iter(self.nodes.iter().filter_map(|it| it.alias.clone()));
+        let services = self.nodes.iter().chain(&self.beside);
+        let all = Vec::from_iter(services.filter_map(|it| it.alias.clone()));
         if let Some(name) = names.iter().find(|it| !all.contains(it)) {
             return Err(StartError::invalid(
                 format!("no such service: {name}"),
@@ -77,7 +86,7 @@ impl Compose {
         for node in &mut self.nodes {
             node.published_port = node.published_port.filter(|_| keeps_ports);
         }
-        EngineSpec::of_nodes(self.nodes)
+        EngineSpec::of_services(self.nodes, self.beside, keeps_ports)
     }
 }
 
@@ -88,11 +97,48 @@ pub(super) fn shell_variables() -> Env {
 }
 
 /// Reads a Compose file, or the one in a directory. Without `chosen` services, each one that can run becomes a node.
-/// Only a build runs or writes anything.
+/// Only a build runs or writes anything. Without a `network`, it is shared unless that cannot run the project.
 pub(crate) fn load(
     path: &Path,
     chosen: &[String],
     building: Building,
+    network: Option<Networking>,
+) -> Result<Compose, StartError> {
+    let load = |is_private| load_for(path, chosen, building, is_private);
+    if network == Some(Networking::Private) {
+        namespaces::check().map_err(|why| StartError::no_namespaces(&why))?;
+        return load(true);
+    }
+    let (message, hint) = match load(false) {
+        Err(StartError::Invalid { message, hint }) => (message, hint),
+        loaded => return loaded,
+    };
+    // If both kinds refuse the project, the reason for private networks is the one that the user must remove.
+    let trial = load_for(path, chosen, Building::No, true);
+    let advice = match (namespaces::check(), trial) {
+        (Ok(()), Err(error)) if network.is_none() => return Err(error),
+        (_, Err(_)) => return Err(StartError::Invalid { message, hint }),
+        (Ok(()), Ok(_)) if network.is_none() => {
+            let mut compose = load(true)?;
+            let note = format!(
+                "note: each service gets a private network, because a shared one cannot run this project: {message}"
+            );
+            compose.notes.insert(0, note);
+            return Ok(compose);
+        }
+        (Ok(()), Ok(_)) => "--network private runs the project unchanged".to_owned(),
+        (Err(why), Ok(_)) => format!(
+            "--network private would run the project unchanged, but this system does not allow it ({why})"
+        ),
+    };
+    Err(StartError::invalid(message, format!("{hint}; {advice}")))
+}
+
+fn load_for(
+    path: &Path,
+    chosen: &[String],
+    building: Building,
+    is_private: bool,
 ) -> Result<Compose, StartError> {
     let inside = FILE_NAMES
         .iter()
@@ -117,10 +163,22 @@ pub(crate) fn load(
         )
     };
     let (mut project, mut services) =
-        read_services(file, shell_variables(), chosen).map_err(invalid)?;
-    for build in services.iter_mut().filter_map(|it| it.build.as_mut()) {
-        building::apply(building, build, &mut project)?;
+        read_services(file, shell_variables(), chosen, is_private).map_err(invalid)?;
+    let mut unbuilt = Vec::new();
+    for service in &mut services {
+        let mut build = service.build.iter_mut();
+        match build.try_for_each(|build| building::apply(building, build, &mut project)) {
+            Err(why) if !service.is_node => {
+                project.note(format!(
+                    "warning: left out: service {}: {why}",
+                    service.name
+                ));
+                unbuilt.push(service.name.clone());
+            }
+            built => built?,
+        }
     }
+    services.retain(|it| !unbuilt.contains(&it.name));
     let mut compose = project.finish(file, &services).map_err(invalid)?;
     // A user who names a file with several nodes needs no other one.
     let others = others.filter(|_| inside.is_some() || compose.nodes.len() == 1);
@@ -134,10 +192,12 @@ fn read_services(
     path: &Path,
     shell: Env,
     chosen: &[String],
+    is_private: bool,
 ) -> Result<(Project, Vec<Service>), String> {
     let text = read(path)?;
     let mut project = Project::open(path, shell)?;
     (project.chosen, project.pasting_mistake) = (chosen.to_vec(), pasting_mistake(&text));
+    project.is_private = is_private;
     let services = project.services(&text);
     let services = services.map_err(|why| project.in_file(path, &why))?;
     Ok((project, services))
@@ -147,6 +207,7 @@ fn read_services(
 #[derive(Default)]
 struct Project {
     directory: PathBuf,
+    is_private: bool,
     /// The variables of the shell and of `.env`.
     variables: Env,
     interpolator: Interpolator,
@@ -199,11 +260,14 @@ impl Project {
     }
 
     fn finish(mut self, path: &Path, services: &[Service]) -> Result<Compose, String> {
-        let nodes = self
-            .nodes(services)
-            .map_err(|why| self.in_file(path, &why))?;
+        let all = match self.is_private {
+            true => self.isolate(services),
+            false => self.nodes(services).map(|nodes| [nodes, Vec::new()]),
+        };
+        let [nodes, beside] = all.map_err(|why| self.in_file(path, &why))?;
         Ok(Compose {
             nodes,
+            beside,
             notes: self.into_notes(),
         })
     }
@@ -234,7 +298,7 @@ impl Project {
                 .map_err(in_service(&own.name))?;
         }
         if !has_links && nodes.len() > 1 {
-            self.note("warning: no variable or argument has the address of another service, so without [setup] in the routes the nodes cannot reach each other; add one such as PEERS=http://node2:4000".to_owned());
+            self.note("warning: no variable or argument has the address of another service, so without [setup] in the routes the nodes cannot reach each other; add one such as PEERS=http://node2:4000, or add --network private".to_owned());
         }
         Ok(nodes)
     }
@@ -254,12 +318,18 @@ impl Project {
             .collect();
         let name = self.name(&file)?;
         self.variables.insert(PROJECT_NAME.to_owned(), name);
-        self.ignore_others(&file, "", &["name", "services", "version", "volumes"]);
+        let used = ["name", "services", "version", "volumes", "networks"];
+        self.ignore_others(
+            &file,
+            "",
+            &used[..used.len() - usize::from(!self.is_private)],
+        );
         let services = self.select(entries)?;
+        let most = most_nodes(self.is_private);
         match services.len() {
-            1..=MAX_NODES => Ok(services),
+            count if (1..=most).contains(&count) => Ok(services),
             count => Err(format!(
-                "it starts {count} services, and a cluster of processes has 1 to {MAX_NODES} nodes"
+                "it starts {count} services, and a cluster of processes has 1 to {most} nodes"
             )),
         }
     }

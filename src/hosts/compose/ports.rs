@@ -156,7 +156,7 @@ impl Container {
     }
 
     /// Returns the ports that the settings have after one of `hosts`, or in a companion of such a host.
-    fn ports_of(&self, hosts: &[String]) -> Vec<u16> {
+    pub(super) fn ports_of(&self, hosts: &[String]) -> Vec<u16> {
         let is_host = |word: &str| hosts.iter().any(|host| host.eq_ignore_ascii_case(word));
         let texts = self.command.iter().chain(self.env.values());
         let words = texts

@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use super::Project;
 use super::container::Container;
-use super::dockerfile::BIN_DIRECTORIES;
 use super::hosts::{Alone, HOST_WORDS, ID_WORDS, PEER_WORDS};
 use super::paths::{self, DATA_WORDS, names};
 use super::ports::{OWN_HOSTS, suggests_port};
@@ -19,8 +18,6 @@ const LOOPBACK: &str = "127.0.0.1:";
 const DATA_ROOTS: [&str; 9] = [
     "/data", "/home", "/mnt", "/opt", "/root", "/run", "/srv", "/tmp", "/var",
 ];
-/// The images of Go and Rust also have these in `PATH`.
-const INSTALL_DIRECTORIES: [&str; 2] = ["/go/bin", "/usr/local/cargo/bin"];
 const SYSTEM_ROOTS: [&str; 5] = ["/bin", "/etc", "/lib", "/sbin", "/usr"];
 /// These words in the name of a variable or an option say that its value is a directory.
 const DIRECTORY_WORDS: [&str; 4] = ["dir", "datadir", "directory", "folder"];
@@ -101,6 +98,7 @@ pub(super) fn node(
         fixed_paths: Vec::new(),
         build_lines: own.build_lines.clone(),
         starts_later: false,
+        isolation: None,
     };
     Ok((node, rewriter.alone))
 }
@@ -130,37 +128,10 @@ impl<'a> Rewriter<'a> {
         Ok(env)
     }
 
-    /// Returns the directories in which the container looks for programs.
-    fn image_path(&self) -> impl Iterator<Item = &'a Path> + use<'a> {
-        let given = self.own.env.get("PATH").into_iter();
-        let given = given.flat_map(|path| path.split(':'));
-        given
-            .chain(INSTALL_DIRECTORIES)
-            .chain(BIN_DIRECTORIES)
-            .map(Path::new)
-    }
-
-    /// Returns those of them that the project fills.
+    /// Returns the directories of the container's `PATH` that the project fills.
     fn program_directories(&self) -> impl Iterator<Item = &'a Path> + use<'a> {
         let own = self.own;
-        self.image_path()
-            .filter(|path| own.files.is_directory(path))
-    }
-
-    /// Returns the path of a program that `COPY` should bring, and that is not there.
-    fn missing_copy(&self, word: &str) -> Option<PathBuf> {
-        let targets = &self.own.copy_targets;
-        let is_target = |path: &Path| targets.iter().any(|target| target == path);
-        if !word.contains('/') {
-            let mut places = self.image_path().map(|directory| directory.join(word));
-            return places.find(|place| is_target(place));
-        }
-        let path = paths::join(&self.own.workdir, word);
-        // A directory of programs also has those of the base image.
-        let parent = path
-            .parent()
-            .filter(|it| !it.ends_with("bin") && !it.ends_with("sbin"));
-        (is_target(&path) || parent.is_some_and(is_target)).then_some(path)
+        own.image_path().filter(|path| own.files.is_directory(path))
     }
 
     /// The programs of the base image come from this machine's `PATH`.
@@ -209,7 +180,7 @@ impl<'a> Rewriter<'a> {
             let mut directories = self.program_directories();
             directories.any(|directory| self.own.files.contains(&directory.join(name)))
         } else {
-            let is_missing = !word.starts_with('/') || self.is_in_workdir(&path);
+            let is_missing = !word.starts_with('/') || self.own.is_in_workdir(&path);
             self.own.files.contains(&path) || is_missing && !is_python
         };
         if is_ours {
@@ -217,7 +188,7 @@ impl<'a> Rewriter<'a> {
             let stays = name == word || source == Source::Script && !word.starts_with('/');
             return (!stays).then(|| in_copy(&path, ""));
         }
-        if let Some(path) = self.missing_copy(word) {
+        if let Some(path) = self.own.missing_copy(word) {
             return Some(in_copy(&path, ""));
         }
         match name {
@@ -601,10 +572,6 @@ impl<'a> Rewriter<'a> {
                 .any(|name| name.eq_ignore_ascii_case(self.unlinked(host)))
     }
 
-    fn is_in_workdir(&self, path: &Path) -> bool {
-        self.own.workdir.parent().is_some() && path.starts_with(&self.own.workdir)
-    }
-
     /// A relative path stays, since the node works in its copy. `is_file` says that the word cannot be anything else.
     fn path(&mut self, word: Word, is_file: bool) -> Option<Text> {
         let text = word.text;
@@ -662,7 +629,7 @@ impl<'a> Rewriter<'a> {
         }
         if is_file
             || self.own.files.contains(path)
-            || self.is_in_workdir(path)
+            || self.own.is_in_workdir(path)
             || ours.any(|root| path.starts_with(root))
         {
             return true;
@@ -683,6 +650,10 @@ impl<'a> Rewriter<'a> {
 fn out_of_reach(other: &Container, host: &str, port: u16, for_clients: u16) -> String {
     let name = &other.name;
     match other.published_as(port).filter(|inner| *inner != port) {
+        Some(inner) if other.ports_of(&other.hosts).contains(&port) => format!(
+            "{host}:{port} is out of reach: {name} has {port} as a port of its own, and also publishes its port {inner} as {port}; \
+            a shared network cannot tell the two apart, so change one of the numbers"
+        ),
         Some(inner) => format!(
             "{host}:{port} is out of reach: {port} is published only for your machine, and {name} listens on {inner}; write {host}:{inner}"
         ),

@@ -17,6 +17,9 @@ impl Project {
                 "--services names {unknown:?}, which is no service (services: {names})"
             ));
         }
+        if self.is_private {
+            return self.select_with_helpers(entries);
+        }
         let (mut services, mut builders, mut images) = (Vec::new(), Vec::new(), Vec::new());
         for (name, mut entry) in entries {
             let hosts = service::hosts(&name, &entry).unwrap_or(vec![name.clone()]);
@@ -72,10 +75,11 @@ impl Project {
     }
 
     /// Returns a project whose notes are thrown away.
-    fn scratch(&self) -> Project {
+    pub(super) fn scratch(&self) -> Project {
         Project {
             directory: self.directory.clone(),
             variables: self.variables.clone(),
+            is_private: self.is_private,
             ..Project::default()
         }
     }

@@ -1,11 +1,13 @@
 //! Reads one entry of `services`, in the short and the long spellings of its settings.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
 use serde_json::Value;
 
 use super::{Env, Project, env_file, paths, read, words};
+use crate::hosts::student::Condition;
 
 const USED: [&str; 15] = [
     "build",
@@ -24,6 +26,7 @@ const USED: [&str; 15] = [
     "volumes",
     "working_dir",
 ];
+const USED_IN_PRIVATE: [&str; 2] = ["depends_on", "networks"];
 const REFUSED: [(&str, &str); 4] = [
     ("extends", "share settings with a YAML anchor and `<<`"),
     (
@@ -53,6 +56,11 @@ pub(super) struct Service {
     pub(super) env: Env,
     pub(super) ports: Vec<Port>,
     pub(super) volumes: Vec<Volume>,
+    /// Only a private network uses the rest.
+    pub(super) is_node: bool,
+    pub(super) hostname: String,
+    pub(super) addresses: Vec<Ipv4Addr>,
+    pub(super) dependencies: BTreeMap<String, Condition>,
 }
 
 #[derive(Clone)]
@@ -81,7 +89,10 @@ pub(super) struct Volume {
 }
 
 /// Programs may talk through a volume that they share. A mount of the project's code says nothing about that.
-pub(super) fn warn_of_shared_volumes(services: &[Service], project: &mut Project) {
+pub(super) fn warn_of_shared_volumes<'a>(
+    services: impl IntoIterator<Item = &'a Service>,
+    project: &mut Project,
+) {
     let mut users = BTreeMap::new();
     for service in services {
         for volume in &service.volumes {
@@ -145,7 +156,13 @@ impl Service {
                 "`network_mode: {mode}` is not supported: faults need peers that are named as SERVICE:PORT"
             ));
         }
-        project.ignore_others(entry, "", &USED);
+        let more = if project.is_private {
+            &USED_IN_PRIVATE[..]
+        } else {
+            &[]
+        };
+        project.ignore_others(entry, "", &[&USED, more].concat());
+        let hosts = hosts(name, entry)?;
         if !entry["tmpfs"].is_null() {
             project.note(TMPFS_WARNING.to_owned());
         }
@@ -155,7 +172,11 @@ impl Service {
         Ok(Some(Service {
             volumes: volumes.collect::<Result<_, _>>()?,
             name: name.to_owned(),
-            hosts: hosts(name, entry)?,
+            is_node: true,
+            hostname: text(entry, "hostname")?.unwrap_or(name.to_owned()),
+            addresses: hosts.iter().filter_map(|it| it.parse().ok()).collect(),
+            dependencies: dependencies(&entry["depends_on"]),
+            hosts,
             links: texts(entry, "links")?,
             image: text(entry, "image")?,
             build: build(&entry["build"], project)?,
@@ -166,6 +187,20 @@ impl Service {
             ports: ports(entry, project)?,
         }))
     }
+}
+
+fn dependencies(entry: &Value) -> BTreeMap<String, Condition> {
+    let listed = items(entry).iter().filter_map(Value::as_str);
+    let mut all = BTreeMap::from_iter(listed.map(|name| (name.to_owned(), Condition::Started)));
+    for (name, settings) in entry.as_object().into_iter().flatten() {
+        let condition = match settings["condition"].as_str() {
+            Some("service_healthy") => Condition::Healthy,
+            Some("service_completed_successfully") => Condition::Completed,
+            _ => Condition::Started,
+        };
+        all.insert(name.clone(), condition);
+    }
+    all
 }
 
 fn is_started(name: &str, entry: &Value, project: &Project) -> Result<bool, String> {

@@ -15,7 +15,8 @@ use crate::hosts::engines::failure::NodeFailure;
 use crate::hosts::engines::host::ProcessHost;
 use crate::hosts::engines::layout::{Layout, ReservedFronts, loopback};
 use crate::hosts::engines::node::{Environment, NodeProcesses};
-use crate::hosts::engines::own_program::{ROUTES_HINT, SERVICE_HINT, START_HINT};
+use crate::hosts::engines::own_program::{ROUTES_HINT, SERVICE_HINT, START_HINT, TRY_PRIVATE};
+use crate::hosts::engines::private::{self, Private};
 use crate::hosts::engines::programs::guardian_for;
 use crate::hosts::engines::recipe::{CLIENT_PORT, Client};
 use crate::hosts::engines::startup::{self, POLL_INTERVAL, Step};
@@ -34,7 +35,9 @@ pub(crate) async fn boot(
     options: &ClusterOptions,
     notify: fn(String),
 ) -> Result<Arc<dyn NodeHost>, StartError> {
-    let hint = if spec.is_service() || spec.students.is_some() && spec.has_routes() {
+    let hint = if spec.is_private() {
+        private::START_HINT
+    } else if spec.is_service() || spec.students.is_some() && spec.has_routes() {
         SERVICE_HINT
     } else if spec.students.is_some() {
         START_HINT
@@ -59,7 +62,9 @@ pub(crate) async fn boot(
         .map_err(|error| failed(format!("cannot start a process: {error}").into()))?;
     let (layout, fronts) = Layout::create(&spec, options, &guardian, user)?;
     let net = Network::default();
+    let proxy = Proxy::new(net.clone());
     let environment = Arc::new(Environment {
+        private: Private::start(&spec, options, &proxy).await?,
         backends: layout
             .nodes
             .iter()
@@ -73,14 +78,17 @@ pub(crate) async fn boot(
         layout,
         guardian,
         user,
-        proxy: Proxy::new(net.clone()),
+        proxy,
         output: OutputLog::default(),
     });
     if let Some(recorder) = &options.recorder {
         environment.proxy.record_into(recorder.clone());
     }
     let started = async {
-        let mut nodes = start_nodes(&environment, fronts).await?;
+        let (mut nodes, ()) = tokio::try_join!(
+            start_nodes(&environment, fronts),
+            environment.start_beside()
+        )?;
         let notices = startup::finish_boot(&mut nodes).into_iter();
         notices.chain(unreachable_descendants()).for_each(notify);
         Ok::<_, NodeFailure>((nodes, connect(&environment).await?))
@@ -145,7 +153,12 @@ async fn try_routes(environment: &Environment, nodes: &[NodeProcesses]) -> Resul
     for node in nodes {
         // A crash explains more than the answers that it has cost.
         if let Err(failure) = node.check_running(None).await {
-            let hint = SERVICE_HINT.to_owned();
+            let hint = if environment.spec.is_private() {
+                private::START_HINT
+            } else {
+                SERVICE_HINT
+            };
+            let hint = environment.spec.with_advice(hint);
             return Err(StartError::Node { failure, hint });
         }
         if environment.spec.students.is_some() {
@@ -174,7 +187,7 @@ fn refuse_shared_data(spec: &EngineSpec, began: SystemTime) -> Result<(), StartE
                 "the nodes have written into {} of this machine",
                 path.display()
             ),
-            problem,
+            format!("{problem}; {TRY_PRIVATE}"),
         )),
         None => Ok(()),
     }
@@ -313,6 +326,22 @@ pub(super) fn routes_client(
     is_raft: bool,
 ) -> Result<RoutesClient, String> {
     let Environment { spec, backends, .. } = environment;
+    let isolation = |position: usize| spec.listed_nodes()?[position].isolation.as_ref();
+    // In a private network, a node knows only the ports of the Compose file.
+    let own_ports = |position| {
+        let own = isolation(position);
+        let is_unique = |port: &u16| {
+            (0..backends.len())
+                .filter(|it| isolation(*it).and_then(|it| it.port) == Some(*port))
+                .count()
+                == 1
+        };
+        let published = own
+            .into_iter()
+            .flat_map(|it| &it.publications)
+            .map(|(outer, _)| *outer);
+        published.chain(own.and_then(|it| it.port).filter(is_unique))
+    };
     let node = |(position, ports): (usize, &NodePorts)| HttpNode {
         id: spec.id(position),
         alias: spec
@@ -323,9 +352,13 @@ pub(super) fn routes_client(
             Side::Private => backends[position].subscribe(),
         },
         private: backends[position].subscribe(),
+        hosts: isolation(position)
+            .map(|it| it.hosts.clone())
+            .unwrap_or_default(),
         advertised: ports
             .values()
             .flat_map(|pair| [pair.front, pair.private])
+            .chain(own_ports(position))
             .collect(),
     };
     let nodes = environment.layout.nodes.iter().enumerate().map(node);

@@ -56,6 +56,14 @@ pub(super) enum Cause {
         address: SocketAddr,
         others: Vec<SocketAddr>,
     },
+    /// In a private network, the program listens only on `listeners`, and not where its clients connect.
+    Unreachable {
+        port: Option<u16>,
+        listeners: Vec<SocketAddr>,
+        waited: Duration,
+    },
+    /// A private network has only one user.
+    ChangesUser,
     NoStatus(ProbeFailure),
     /// The machine or the recipe has a problem. The text is in English.
     Other(String),
@@ -89,8 +97,9 @@ impl NodeFailure {
             | Cause::NotListening(..)
             | Cause::ListensElsewhere(..)
             | Cause::IgnoresFurtherPort { .. }
+            | Cause::Unreachable { .. }
             | Cause::NoStatus(_) => true,
-            Cause::Other(_) => false,
+            Cause::ChangesUser | Cause::Other(_) => false,
         }
     }
 
@@ -169,8 +178,8 @@ impl Cause {
                 let (further, exit) = (join(further, ", "), describe_exit_in(lang, *status));
                 say!(
                     lang,
-                    "asked for a port that is taken; it must read both its port for clients and its port {further} from variables or arguments. The program {exit}",
-                    "a demandé un port déjà pris ; il doit lire son port pour les clients et son port {further} dans des variables ou des arguments. Le programme {exit}"
+                    "asked for a port that is taken; it must read both its port for clients and its port {further} from variables or arguments, and both must be TCP: only a private network carries UDP. The program {exit}",
+                    "a demandé un port déjà pris ; il doit lire son port pour les clients et son port {further} dans des variables ou des arguments, et les deux doivent être en TCP : seul un réseau privé transporte UDP. Le programme {exit}"
                 )
             }
             Cause::OnlyFurtherPort {
@@ -217,6 +226,31 @@ impl Cause {
                     "a reçu {address} à la place du port {port}, auquel ses pairs se connectent, mais n'écoute que sur {others} ; il doit lire ce port dans une variable ou un argument"
                 )
             }
+            Cause::Unreachable {
+                port,
+                listeners,
+                waited,
+            } => {
+                let address = port.map_or("0.0.0.0".to_owned(), |port| format!("0.0.0.0:{port}"));
+                let (others, seconds) = (join(listeners, ", "), waited.as_secs());
+                match listeners.is_empty() {
+                    true => say!(
+                        lang,
+                        "did not listen on {address} within {seconds} s",
+                        "n'a pas écouté sur {address} en {seconds} s"
+                    ),
+                    false => say!(
+                        lang,
+                        "listens on {others}, but its clients need {address}, as in Docker",
+                        "écoute sur {others}, mais ses clients ont besoin de {address}, comme dans Docker"
+                    ),
+                }
+            }
+            Cause::ChangesUser => say!(
+                lang,
+                "seems to change its user or the owner of a file, which cannot work here, because only one user exists; let it run as root",
+                "semble changer d'utilisateur ou de propriétaire d'un fichier, ce qui est impossible ici, car il n'existe qu'un utilisateur ; laissez-le tourner en root"
+            ),
             Cause::NoStatus(ProbeFailure::Silent(limit)) => say!(
                 lang,
                 "hangs: it accepts connections, but did not finish an answer to GET /status within {limit:?}",

@@ -191,6 +191,10 @@ impl ProcessHost {
 
     /// Returns the first bypass that was ever seen.
     async fn find_bypasses(&self) -> Option<String> {
+        // A private network has no way around the proxy.
+        if self.environment.private.is_some() {
+            return None;
+        }
         let found = self.environment.proxy.bypasses().await;
         let known = &mut self.store.lock().bypasses;
         for bypass in found {
@@ -239,6 +243,7 @@ impl ProcessHost {
                 .map(|slot| async { slot.processes.lock().await.stop(grace).await }),
         )
         .await;
+        self.environment.stop_beside(grace).await;
         let escapes = self.environment.escapes.borrow().clone();
         escapes.into_iter().for_each(self.environment.notify);
         self.environment.guardian.stop().await;

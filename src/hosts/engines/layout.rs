@@ -20,19 +20,26 @@ use crate::hosts::engines::programs::{check_reach, temporary_directory};
 use crate::hosts::engines::recipe::CLIENT_PORT;
 use crate::hosts::engines::template::{NodePorts, PortPair};
 use crate::hosts::engines::{EngineSpec, StartError};
+use crate::model::wire::programs::Networking;
 use crate::os::process::{Guardian, User};
 
 /// Marks a data directory as made by this program for an engine.
 const MANIFEST: &str = "engine.json";
 /// Below the ports of outgoing connections, one of which could otherwise take the port of a dead process.
 const PORTS: Range<u16> = 20_000..32_000;
-pub(crate) const MAX_NODES: usize = 25;
 const OTHER_DIRECTORY: &str = "nothing was changed; choose another --data-dir";
+
+/// In a shared network, each pair of nodes takes ports of the machine.
+pub(crate) fn most_nodes(is_private: bool) -> usize {
+    if is_private { 100 } else { 25 }
+}
 
 #[derive(Serialize, Deserialize)]
 struct Manifest {
     engine: String,
     nodes: Vec<NodePorts>,
+    #[serde(default)]
+    network: Networking,
 }
 
 pub(super) struct Layout {
@@ -102,6 +109,10 @@ pub(crate) fn stored_engine(directory: &Path) -> Option<(String, usize)> {
     Some((manifest.engine, manifest.nodes.len()))
 }
 
+pub(crate) fn stored_network(directory: &Path) -> Option<Networking> {
+    Some(read_manifest(directory).ok()?.network)
+}
+
 /// Lets the next cluster in `directory` have any number of nodes.
 pub(crate) fn forget_ports(directory: &Path) -> io::Result<()> {
     let manifest = Manifest {
@@ -125,8 +136,9 @@ impl Layout {
         user: Option<User>,
     ) -> Result<(Layout, Vec<ReservedFronts>), StartError> {
         let wanted = spec.listed_nodes().map(<[_]>::len).or(options.nodes);
-        if wanted.is_some_and(|nodes| nodes > MAX_NODES) {
-            let message = format!("a cluster of processes has at most {MAX_NODES} nodes");
+        let most = most_nodes(spec.is_private());
+        if wanted.is_some_and(|nodes| nodes > most) {
+            let message = format!("a cluster of processes has at most {most} nodes");
             return Err(StartError::invalid(message, "choose fewer --nodes"));
         }
         if let Some(nodes) = spec
@@ -182,6 +194,7 @@ impl Layout {
         let manifest = Manifest {
             engine: spec.recipe.name.clone(),
             nodes: layout.nodes.clone(),
+            network: spec.network().unwrap_or_default(),
         };
         let manifest = serde_json::to_vec_pretty(&manifest).expect("names and numbers are JSON");
         fs::write(layout.root.join(MANIFEST), manifest).map_err(unusable(&layout.root))?;
@@ -212,7 +225,8 @@ impl Layout {
             fronts.insert(name.clone(), reserved);
         }
         let has_front = |from| from != position || spec.has_shared_front(position);
-        for from in (0..count).filter(|from| spec.students.is_some() && has_front(*from)) {
+        let has_links = spec.students.is_some() && !spec.is_private();
+        for from in (0..count).filter(|from| has_links && has_front(*from)) {
             let (front, reserved) = self.claim_port()?;
             ports.insert(
                 link_port(from),
@@ -320,7 +334,11 @@ fn stored_ports(
     if fs::read_dir(root).map_err(unusable(root))?.next().is_none() {
         return Ok(Vec::new());
     }
-    let Manifest { engine, nodes } = read_manifest(root).map_err(|error| {
+    let Manifest {
+        engine,
+        nodes,
+        network,
+    } = read_manifest(root).map_err(|error| {
         refuse(
             "foreign-disk",
             format!(
@@ -335,6 +353,14 @@ fn stored_ports(
             "foreign-disk",
             format!("holds the data of another recipe, called {engine}"),
         ));
+    }
+    // The nodes may have stored each other's addresses.
+    if network != spec.network().unwrap_or_default() {
+        let why = format!(
+            "holds the data of nodes that need --network {}",
+            network.name()
+        );
+        return Err(refuse("other-network", why));
     }
     match wanted {
         Some(wanted) if wanted != nodes.len() && !nodes.is_empty() => Err(refuse(

@@ -10,6 +10,7 @@ pub(super) mod layout;
 mod node;
 mod own_program;
 mod preview;
+mod private;
 mod programs;
 pub(crate) mod recipe;
 mod spec;
@@ -61,6 +62,13 @@ impl StartError {
 
     pub(crate) fn failed(code: &'static str, message: String, hint: impl AsRef<str>) -> StartError {
         StartError::new(code, message, Some(hint.as_ref()))
+    }
+
+    pub(crate) fn no_namespaces(why: &str) -> StartError {
+        let message = format!("this system does not allow private networks: {why}");
+        let hint =
+            "use --network shared; for the systems that allow them, see: cluster manual compose";
+        StartError::failed("no-namespaces", message, hint)
     }
 
     /// Wraps an error of the operating system. `failure` says what did not work.

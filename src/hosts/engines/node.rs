@@ -20,6 +20,7 @@ use crate::hosts::engines::EngineSpec;
 use crate::hosts::engines::failure::{Cause, NodeFailure};
 use crate::hosts::engines::layout::{Layout, ReservedFronts, link_port, loopback};
 use crate::hosts::engines::own_program::is_further_port;
+use crate::hosts::engines::private::Private;
 use crate::hosts::engines::programs::{create_directory, create_file};
 use crate::hosts::engines::recipe::{CLIENT_PORT, ProcessRecipe, SETTINGS};
 use crate::hosts::engines::startup::{Boot, Progress, Step, listens};
@@ -40,6 +41,7 @@ pub(super) struct Environment {
     /// As whom the processes run, unless that is our own user.
     pub(super) user: Option<User>,
     pub(super) proxy: Arc<Proxy>,
+    pub(super) private: Option<Private>,
     pub(super) output: OutputLog,
     /// Where each node listens for clients at present.
     pub(super) backends: Vec<watch::Sender<SocketAddr>>,
@@ -69,6 +71,10 @@ impl Environment {
         port: ReservedPort,
         backend: SocketAddr,
     ) -> std::io::Result<Front> {
+        if let Some(private) = &self.private {
+            // The start of the node finds its port.
+            return private.switch.publish(position, port, 0, true);
+        }
         let to = self.spec.id(position);
         if self.spec.students.is_none() {
             let postgres = Postgres::of(self.spec.recipe.protocol());
@@ -81,6 +87,12 @@ impl Environment {
             port,
             backend,
         )
+    }
+
+    /// The services beside the nodes have the positions after theirs.
+    pub(super) fn directory(&self, position: usize) -> PathBuf {
+        // An id from a compose file could name any path.
+        self.layout.root.join(NodeId::nth(position + 1).as_str())
     }
 
     pub(super) fn fill(&self, position: usize, template: &str) -> String {
@@ -96,6 +108,11 @@ impl Environment {
 /// Returns a command without the variables that `recipe` unsets.
 pub(super) fn command_for(program: impl AsRef<OsStr>, recipe: &ProcessRecipe) -> Command {
     let mut command = Command::new(program);
+    remove_unset(&mut command, recipe);
+    command
+}
+
+pub(super) fn remove_unset(command: &mut Command, recipe: &ProcessRecipe) {
     for (name, _) in std::env::vars_os() {
         if recipe
             .unset
@@ -105,7 +122,6 @@ pub(super) fn command_for(program: impl AsRef<OsStr>, recipe: &ProcessRecipe) ->
             command.env_remove(name);
         }
     }
-    command
 }
 
 pub(super) struct NodeProcesses {
@@ -152,11 +168,7 @@ impl NodeProcesses {
     }
 
     pub(super) fn directory(&self) -> PathBuf {
-        // An id from a compose file could name any path.
-        self.environment
-            .layout
-            .root
-            .join(NodeId::nth(self.position + 1).as_str())
+        self.environment.directory(self.position)
     }
 
     pub(super) fn fill(&self, template: &str) -> String {
@@ -176,6 +188,9 @@ impl NodeProcesses {
 
     /// Starts the next process. Only for a user's own program does this wait until it listens.
     pub(super) async fn start(&mut self, recipe: &ProcessRecipe) -> Result<(), NodeFailure> {
+        if let Some(private) = &self.environment.clone().private {
+            return self.start_private(private).await;
+        }
         if let Some(students) = &self.environment.clone().spec.students {
             return self.start_student(students).await;
         }
@@ -424,9 +439,16 @@ impl NodeProcesses {
         }
     }
 
+    async fn close_fronts(&self) {
+        if let Some(private) = &self.environment.private {
+            private.switch.close(self.position).await;
+        }
+        join_all(self.fronts.values().map(Front::close)).await;
+    }
+
     /// Closes the fronts first, so that a client never connects to a node that is already dead.
     pub(super) async fn kill(&mut self) {
-        join_all(self.fronts.values().map(Front::close)).await;
+        self.close_fronts().await;
         join_all(self.running.iter().map(Process::kill)).await;
         // Without a subreaper, only its port reveals a daemon.
         if !reaches_descendants() && listens(self.backend(CLIENT_PORT)).await {
@@ -438,7 +460,7 @@ impl NodeProcesses {
 
     /// Ends the node for good, and frees its ports. Its processes have `grace` to stop by themselves.
     pub(super) async fn stop(&mut self, grace: Duration) {
-        join_all(self.fronts.values().map(Front::close)).await;
+        self.close_fronts().await;
         join_all(self.running.iter().map(|process| process.stop(grace))).await;
         self.forget_processes();
         self.fronts.clear();

@@ -15,7 +15,7 @@ use crate::hosts::engines::StartError;
 use crate::hosts::engines::commands::Prepared;
 use crate::hosts::engines::recipe::{Client, ProcessRecipe, Recipe, SETTINGS};
 use crate::hosts::engines::template::{NodePorts, PortPair, Variables};
-use crate::hosts::student::Students;
+use crate::hosts::student::{StudentNode, Students};
 use crate::stores::known::{self, BUILT_IN};
 use crate::stores::routes::Routes;
 
@@ -38,6 +38,10 @@ pub(crate) struct EngineSpec {
     pub(super) prepared: Prepared,
     /// Replaces the command of the recipe with a user's own programs.
     pub(super) students: Option<Students>,
+    /// The services of a Compose file that run although they are no nodes.
+    pub(super) beside: Vec<StudentNode>,
+    /// Whether clients get the ports that a Compose file publishes.
+    pub(super) keeps_ports: bool,
     /// What the client of the kind `Chapter` sends.
     pub(super) routes: Arc<Routes>,
     /// Whether programs that lack the chapter's status run without a store client.
@@ -56,6 +60,8 @@ impl EngineSpec {
             setting_lines: BTreeMap::new(),
             prepared: Prepared::default(),
             students: None,
+            beside: Vec::new(),
+            keeps_ports: false,
             routes: Routes::chapter().into(),
             may_lack_status: false,
             lang: Lang::En,

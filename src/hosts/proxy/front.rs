@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::mem::MaybeUninit;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -28,6 +28,7 @@ use crate::base::sync::Mutex;
 use crate::base::types::NodeId;
 use crate::base::{own_connections, task};
 use crate::hosts::cluster::sockets::{ReservedPort, port_taken};
+use crate::os::namespaces::PrivateNetwork;
 use crate::stores::postgres::protocol::Postgres;
 
 /// Further connections wait in the backlog of the port.
@@ -62,12 +63,19 @@ pub(crate) enum Senders {
     One(Sender),
 }
 
+/// The way to a node in a private network, which sees `source` as the sender.
+pub(super) struct Dialer {
+    pub(super) network: Arc<PrivateNetwork>,
+    pub(super) source: Ipv4Addr,
+}
+
 pub(super) struct Route {
     pub(super) proxy: Arc<Proxy>,
     senders: Senders,
     pub(super) postgres: Postgres,
     pub(super) node: NodeId,
     backend: Mutex<SocketAddr>,
+    pub(super) dialer: OnceLock<Dialer>,
     /// The connections that were opened during a cut, oldest first. Dropping an entry resets its connection.
     held: Mutex<BTreeMap<Sender, VecDeque<oneshot::Sender<()>>>>,
     /// Cancelled when the front is dropped. From then on, another program may have the port of the node.
@@ -107,6 +115,7 @@ impl Front {
                 postgres,
                 node,
                 backend: Mutex::new(backend),
+                dialer: OnceLock::new(),
                 held: Mutex::default(),
                 gone,
             }),
@@ -114,8 +123,34 @@ impl Front {
         })
     }
 
+    pub(super) fn through(self, dialer: Dialer) -> Front {
+        let _ = self.route.dialer.set(dialer);
+        self
+    }
+
     pub(crate) fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// Whether the front carries a connection, or holds a message.
+    pub(super) fn is_in_use(&self) -> bool {
+        let is_open = self
+            .state
+            .try_lock()
+            .is_ok_and(|it| matches!(*it, State::Open(..)));
+        // The front has the route, and so has the task that accepts.
+        Arc::strong_count(&self.route) > 1 + usize::from(is_open)
+    }
+
+    /// Like [`open`](Front::open), for a front in a private network. Only a closed one asks for its `port`.
+    pub(super) async fn open_on(
+        &self,
+        port: impl Future<Output = io::Result<ReservedPort>>,
+    ) -> io::Result<()> {
+        if let State::Closed(reserved) = &mut *self.state.lock().await {
+            *reserved = Some(port.await?);
+        }
+        self.open().await
     }
 
     /// Passes later connections on to another private port.
@@ -152,12 +187,13 @@ impl Front {
             State::Open(stop, task) => {
                 drop(stop);
                 let _ = task.await;
-                // If another program has taken the port, `open` reports that.
-                State::Closed(
-                    ReservedPort::for_dead_node(self.address)
+                // If another program has taken the port, `open` reports that. In a private network, none can.
+                State::Closed(match self.address.ip().is_loopback() {
+                    true => ReservedPort::for_dead_node(self.address)
                         .await
                         .unwrap_or(None),
-                )
+                    false => None,
+                })
             }
             closed => closed,
         };
@@ -165,8 +201,19 @@ impl Front {
 }
 
 impl Route {
-    pub(super) fn backend(&self) -> SocketAddr {
-        *self.backend.lock()
+    pub(super) async fn connect(&self) -> io::Result<TcpStream> {
+        let backend = *self.backend.lock();
+        match self.dialer.get() {
+            Some(Dialer { network, source }) => network.connect(*source, backend).await,
+            None => own_connections::connect(backend).await,
+        }
+    }
+
+    pub(super) async fn reuse_or_connect(&self, open: Option<TcpStream>) -> io::Result<TcpStream> {
+        match open {
+            Some(stream) => Ok(stream),
+            None => self.connect().await,
+        }
     }
 
     async fn accept(self: Arc<Self>, listener: TcpListener, mut stopped: oneshot::Receiver<()>) {
@@ -209,17 +256,18 @@ impl Route {
             Senders::Clients => Sender::Client,
             _ => self.proxy.sender(source, front).await,
         };
-        self.pass_bytes(sender, None, &[], &mut stream).await;
+        self.pass_bytes(sender, None, &[], &mut stream, None).await;
     }
 
     /// Passes on `read` and the rest of `stream`, whatever their protocol. `http` numbers a connection on which the
-    /// caller has tried to read HTTP.
+    /// caller has tried to read HTTP. `inner` is a connection to the node that is open already.
     pub(super) async fn pass_bytes(
         &self,
         sender: Sender,
         http: Option<u64>,
         read: &[u8],
         stream: &mut TcpStream,
+        inner: Option<TcpStream>,
     ) {
         if sender == Sender::Client {
             self.proxy.net.requests().note_connection(&self.node);
@@ -230,7 +278,7 @@ impl Route {
         let outward = inward.reversed();
         let mut relay = std::pin::pin!(async {
             inward.wait_while_cut().await;
-            match own_connections::connect(self.backend()).await {
+            match self.reuse_or_connect(inner).await {
                 Ok(inner) => self.splice(&sender, http, read, stream, inner).await,
                 Err(_) if self.senders == Senders::Clients => {
                     self.proxy

@@ -200,7 +200,10 @@ async fn connections(ports: Vec<u16>) -> Vec<Connection> {
 impl Route {
     /// Returns who opened `stream` on the front that was made for `owner`.
     pub(super) async fn true_sender(&self, owner: Sender, stream: &TcpStream) -> Sender {
-        let (Ok(source), Ok(front)) = (stream.peer_addr(), stream.local_addr()) else {
+        // In a private network, only the owner reaches a front.
+        let (None, Ok(source), Ok(front)) =
+            (self.dialer.get(), stream.peer_addr(), stream.local_addr())
+        else {
             return owner;
         };
         let leaks = &self.proxy.leaks;

@@ -3,6 +3,7 @@
 //! Each node listens on a private port and advertises a `front`, a port of the proxy. For each connection to a front,
 //! `sender` finds out which node opened it, and `link` or `http` carries its bytes or messages under the faults of that
 //! link. `requests` reads what clients send, for triggers and sweeps. `bypass` finds connections that avoid the fronts.
+//! In private networks, the `switch` opens the fronts, and each has one sender.
 
 mod bypass;
 mod front;
@@ -14,6 +15,7 @@ mod listeners;
 mod processes;
 mod requests;
 mod sender;
+mod switch;
 #[cfg(all(test, target_os = "linux"))]
 mod tests;
 
@@ -38,6 +40,7 @@ pub(crate) use front::Front;
 pub(crate) use front::Senders;
 pub(crate) use gate::Gate;
 use sender::Sender;
+pub(crate) use switch::{Service, Switch};
 
 /// The ids of the programs and the supervisors of each node. A node consists of these and their descendants.
 type Groups = BTreeMap<NodeId, Vec<u32>>;

@@ -23,6 +23,7 @@ pub(crate) enum Entry {
     /// A copy of this file of the machine.
     File(PathBuf),
     Link(PathBuf),
+    Text(String),
     /// The node's data directory.
     Data,
 }
@@ -38,6 +39,10 @@ pub(crate) struct Files {
     pub(crate) lasting: Vec<(PathBuf, bool)>,
     /// A directory of the machine, with the packages and programs that `--build` has installed.
     pub(crate) tools: Option<PathBuf>,
+    /// The node has the copy as its root directory, and its data directory is mounted there.
+    is_root: bool,
+    /// The directories of the machine that such a node sees at their own paths.
+    same_paths: Vec<PathBuf>,
 }
 
 /// Returns where the copy at `root` has a path of the container.
@@ -65,6 +70,43 @@ impl Files {
             self.empty(path);
         }
         self.entries.insert(path.to_owned(), entry)
+    }
+
+    /// Does nothing if the path exists, or lies in what is no directory of the copy.
+    pub(crate) fn add_directory(&mut self, path: &Path) {
+        let nearest = path.ancestors().find(|it| self.contains(it));
+        if nearest.is_none_or(|it| self.is_directory(it)) {
+            self.insert(path, Entry::Directory);
+        }
+    }
+
+    /// Prepares the copy to be the node's root directory. Only what it lists hides a directory of the machine.
+    pub(crate) fn become_root(&mut self) {
+        self.is_root = true;
+        for (path, _) in self.outputs.clone() {
+            self.add_directory(&path);
+        }
+        // Such a link would lead to itself.
+        self.entries.retain(|path, entry| {
+            let is_same = matches!(entry, Entry::Link(target) if target == path);
+            self.same_paths.extend(is_same.then(|| path.clone()));
+            !is_same
+        });
+    }
+
+    /// Returns the paths outside the copy to which it leads.
+    pub(super) fn links(&self) -> impl Iterator<Item = PathBuf> {
+        let targets = self.entries.values().filter_map(|entry| match entry {
+            Entry::Link(target) if !self.contains(target) => Some(target),
+            _ => None,
+        });
+        targets.chain(&self.same_paths).cloned()
+    }
+
+    /// Returns where the container has the node's data directory.
+    pub(crate) fn data_path(&self) -> Option<&Path> {
+        let found = self.entries.iter().find(|(_, it)| **it == Entry::Data);
+        found.map(|(path, _)| &**path)
     }
 
     pub(crate) fn empty(&mut self, directory: &Path) {
@@ -135,11 +177,22 @@ impl Files {
         let predates_copies = data.exists() && !root.exists();
         for (path, entry) in &self.entries {
             let named = |error: io::Error| io::Error::other(format!("{}: {error}", path.display()));
-            place(entry, &within(root, path), data).map_err(named)?;
+            let entry = if self.is_root && *entry == Entry::Data {
+                &Entry::Directory
+            } else {
+                entry
+            };
+            let seen_at = if self.is_root {
+                path.clone()
+            } else {
+                within(root, path)
+            };
+            place(entry, &within(root, path), &seen_at, data).map_err(named)?;
         }
         fs::create_dir_all(data)?;
         for (path, is_directory) in &self.outputs {
-            let target = within(root, path);
+            let in_data = self.data_path().and_then(|it| path.strip_prefix(it).ok());
+            let target = in_data.map_or(within(root, path), |rest| data.join(rest));
             if target.symlink_metadata().is_ok() {
                 continue;
             }
@@ -157,7 +210,8 @@ impl Files {
     }
 }
 
-fn place(entry: &Entry, target: &Path, data: &Path) -> io::Result<()> {
+/// `seen_at` is the path by which the node knows `target`.
+fn place(entry: &Entry, target: &Path, seen_at: &Path, data: &Path) -> io::Result<()> {
     let changed = |file: &Metadata| (file.ctime(), file.ctime_nsec());
     if let Ok(present) = target.symlink_metadata() {
         let is_outdated = match entry {
@@ -177,23 +231,24 @@ fn place(entry: &Entry, target: &Path, data: &Path) -> io::Result<()> {
         Entry::File(origin) if !origin.exists() => Ok(()),
         Entry::File(origin) => {
             fs::copy(origin, target)?;
-            relocate_script(origin, target)?;
+            relocate_script(origin, target, seen_at)?;
             // `make` compares these times.
             File::open(target)?.set_modified(fs::metadata(origin)?.modified()?)
         }
         Entry::Link(path) => symlink(path, target),
+        Entry::Text(text) => fs::write(target, text),
         Entry::Data => symlink(data, target),
     }
 }
 
 /// The scripts of a virtual environment name it by its absolute path, so a copy of `pip` would change the original.
-fn relocate_script(origin: &Path, target: &Path) -> io::Result<()> {
+fn relocate_script(origin: &Path, target: &Path, seen_at: &Path) -> io::Result<()> {
     let environment = |script: &Path| {
         let bin = script.parent().filter(|parent| parent.ends_with("bin"))?;
         Some(bin.parent()?.to_owned())
     };
     let old = environment(origin).filter(|old| old.join("pyvenv.cfg").exists());
-    let (Some(old), Some(new)) = (old, environment(target)) else {
+    let (Some(old), Some(new)) = (old, environment(seen_at)) else {
         return Ok(());
     };
     let old = old.canonicalize()?.display().to_string();

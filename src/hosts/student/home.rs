@@ -3,7 +3,7 @@
 //! `HOME` is the `/root` of the copy. The tools that stand in for the base image find their installations and caches
 //! through their own variables.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use tokio::process::Command;
 
@@ -31,6 +31,8 @@ const TOOLS: [(&str, &str); 21] = [
     ("UV_PYTHON_INSTALL_DIR", ".local/share/uv/python"),
     ("VOLTA_HOME", ".volta"),
 ];
+/// A tool must be able to write into these.
+pub(crate) const CACHES: [&str; 3] = ["GOCACHE", "NPM_CONFIG_CACHE", "UV_CACHE_DIR"];
 const USERS_PLACES: [&str; 7] = [
     "GIT_DIR",
     "GIT_INDEX_FILE",
@@ -40,6 +42,15 @@ const USERS_PLACES: [&str; 7] = [
     "XDG_DATA_HOME",
     "XDG_STATE_HOME",
 ];
+
+/// Returns where the user's tools may be installed.
+pub(super) fn installations() -> impl Iterator<Item = PathBuf> {
+    let home = std::env::home_dir().unwrap_or_default();
+    let tools = TOOLS.into_iter().filter(|(name, _)| !CACHES.contains(name));
+    tools.map(move |(name, default)| {
+        std::env::var_os(name).map_or(home.join(default), PathBuf::from)
+    })
+}
 
 /// Puts what a build has installed into `tools` before the user's own programs and packages.
 pub(crate) fn use_tools(command: &mut Command, tools: &Path) {

@@ -5,6 +5,8 @@
 mod build_lines;
 pub(super) mod files;
 pub(super) mod home;
+mod isolation;
+pub(super) mod machine;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -14,6 +16,7 @@ use crate::base::types::NodeId;
 
 pub(crate) use build_lines::BuildLines;
 pub(crate) use files::{Entry, Files};
+pub(crate) use isolation::{Condition, Isolation};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct StudentNode {
@@ -38,6 +41,8 @@ pub(crate) struct StudentNode {
     pub(crate) build_lines: BuildLines,
     /// The cluster begins as if this node were killed.
     pub(crate) starts_later: bool,
+    /// Present in a private network. Each text is then one literal, and the start adds none of the variables above.
+    pub(crate) isolation: Option<Isolation>,
 }
 
 /// A text with parts that are known only when the node starts.
@@ -95,6 +100,7 @@ impl Students {
             fixed_paths: Vec::new(),
             build_lines: BuildLines::default(),
             starts_later: false,
+            isolation: None,
         }
     }
 }

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::event::event_text::{Lang, say};
+use crate::base::text::{clean, join};
 use crate::base::types::NodeId;
 use crate::model::wire::store::StoreInfo;
 
@@ -14,9 +16,59 @@ pub(crate) struct Programs {
     pub(crate) aliases: BTreeMap<String, NodeId>,
     /// What is wrong with the programs, in sentences.
     pub(crate) warnings: Vec<String>,
+    /// How the services of a Compose file reach each other.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) network: Option<Networking>,
+    /// The services that run although they are no nodes. No fault reaches them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) beside: Vec<NodeId>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, clap::ValueEnum)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Networking {
+    /// Each service has its own network and files, and runs unchanged. This needs Linux's user namespaces
+    Private,
+    /// All nodes use the machine's network, and cluster rewrites the addresses in their variables and arguments
+    #[default]
+    Shared,
+}
+
+impl Networking {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Networking::Private => "private",
+            Networking::Shared => "shared",
+        }
+    }
 }
 
 impl StoreInfo {
+    pub(crate) fn network(&self) -> Option<Networking> {
+        self.programs.as_ref()?.network
+    }
+
+    /// Returns the line that every result about a Compose project has.
+    pub(crate) fn describe_network(&self, lang: Lang) -> Option<String> {
+        let line = match self.network()? {
+            Networking::Private => say!(lang, "network: private", "réseau : private"),
+            Networking::Shared => say!(
+                lang,
+                "network: shared, with rewritten addresses; --network private rewrites nothing",
+                "réseau : shared, avec des adresses réécrites ; --network private ne réécrit rien"
+            ),
+        };
+        Some(match clean(&join(&self.programs.as_ref()?.beside, ", ")) {
+            beside if beside.is_empty() => line,
+            beside => say!(
+                lang,
+                "{line}; no fault reaches {beside}, or what the nodes exchange through it",
+                "{line} ; aucune panne n'atteint {beside}, ni ce que les nœuds y échangent"
+            ),
+        })
+    }
+
     pub(crate) fn program_warnings(&self) -> &[String] {
         self.programs
             .as_ref()

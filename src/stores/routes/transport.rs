@@ -29,6 +29,8 @@ pub(crate) struct HttpNode {
     pub(crate) id: NodeId,
     /// The name of its service in a Compose file.
     pub(crate) alias: Option<String>,
+    /// Its names and addresses in a private network.
+    pub(crate) hosts: Vec<String>,
     /// A revived program may listen elsewhere.
     pub(crate) dial: watch::Receiver<SocketAddr>,
     pub(crate) private: watch::Receiver<SocketAddr>,
@@ -162,9 +164,11 @@ impl Transport {
             Ok(port) if is_local => {
                 node.advertised.contains(&port) || node.private.borrow().port() == port
             }
-            _ => [name, host]
-                .iter()
-                .any(|it| node.id.as_str() == *it || node.alias.as_deref() == Some(it)),
+            _ => [name, host].iter().any(|it| {
+                node.id.as_str() == *it
+                    || node.alias.as_deref() == Some(it)
+                    || node.hosts.iter().any(|own| own == it)
+            }),
         };
         let mut nodes = self.nodes.values().map(|(node, _)| node);
         nodes.find(is_meant).map(|node| node.id.clone())

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use serde_json::json;
 
+use crate::base::event::event_text::Lang;
 use crate::base::text::{clean, format_count};
 use crate::cli::judge::chaos::Chaos;
 use crate::cli::shared::args::seed_or_random;
@@ -47,6 +48,7 @@ pub(super) async fn run(
     }
     let launch = up.launch(global)?;
     ending.hide_secrets_of(&launch);
+    ending.name_network(launch.store().as_ref(), Lang::En);
     let (engine, options) = (launch.engine(), &launch.options);
     if launch.servers().is_some() {
         let message =

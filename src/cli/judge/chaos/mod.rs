@@ -253,6 +253,7 @@ async fn run_chaos(args: &Chaos, global: &GlobalArgs, ending: &Ending<'_>) -> Re
     };
     let store = config.as_ref().and_then(|config| config.store.clone());
     let store = store.or(launch.as_ref().and_then(Launch::store));
+    ending.name_network(store.as_ref(), Lang::En);
     let subject = Subject::of(store.as_ref());
     if let Some(why) = why_not_simulated(subject).filter(|_| args.sim) {
         let hint = "leave out --sim, or simulate the built-in store: --sim --up '--raft'";

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use clap::{Args, ValueHint};
 use futures_util::FutureExt;
 
+use crate::base::event::event_text::Lang;
 use crate::base::text::format_count;
 use crate::cli::judge::sweep::report::Report;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
@@ -152,6 +153,7 @@ async fn sweep(args: &Sweep, global: &GlobalArgs, ending: &Ending<'_>) -> Result
     let guard = Launch::guard(vec![&mut launch], args.keep_env.names()?, notify)?;
     let launch = &launch;
     ending.hide_secrets_of(launch);
+    ending.name_network(launch.store().as_ref(), Lang::En);
     announce_servers(
         launch,
         "the sweep repeats the writes of the command there many times",

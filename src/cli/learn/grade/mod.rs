@@ -109,6 +109,7 @@ pub(crate) fn run(args: &Grade, global: &GlobalArgs) -> Result<(), CliError> {
 
 async fn grade(args: &Grade, global: &GlobalArgs, ending: &Ending<'_>) -> Result<(), CliError> {
     let program = args.program(global)?;
+    ending.name_network(Some(&program.store()), args.lang);
     let checks = folder::load(args.checks.as_deref(), &program, args.level, args.seed)?;
     let checks = args.select(checks)?;
     let stop = ShutdownSignal::new()?.into_token();

@@ -43,7 +43,7 @@ fn try_load(yaml: &str, files: &[(&str, &str)]) -> Result<First, String> {
     }
     let shell = [("SET", "shell"), ("EMPTY", ""), ("PATH", "/bin")]
         .map(|(name, value)| (name.into(), value.into()));
-    let Compose { nodes, notes } = load_with(&root.join("compose.yml"), shell.into(), &[])?;
+    let Compose { nodes, notes, .. } = load_with(&root.join("compose.yml"), shell.into(), &[])?;
     let short = |text: &str| text.replace(&format!("{}/", root.display()), "");
     let part = |part: &Part| match part {
         Part::Literal(text) => short(text),
@@ -801,6 +801,6 @@ fn only_chosen_services_run_and_the_other_files_are_named() {
 }
 
 fn load_with(path: &Path, shell: Env, chosen: &[String]) -> Result<Compose, String> {
-    let (project, services) = read_services(path, shell, chosen)?;
+    let (project, services) = read_services(path, shell, chosen, false)?;
     project.finish(path, &services)
 }

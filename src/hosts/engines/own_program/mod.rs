@@ -15,10 +15,11 @@ use crate::hosts::engines::{EngineSpec, StartError};
 use crate::hosts::student::{StudentNode, Students};
 use crate::model::faults::target::Target;
 use crate::model::wire::data::Consistency;
-use crate::model::wire::programs::Programs;
+use crate::model::wire::programs::{Networking, Programs};
 use crate::stores::routes::Routes;
 
 pub(super) use further_ports::{further_port, is_further_port};
+pub(super) use start::with_own_directory;
 
 pub(super) const START_HINT: &str = "the program must keep running, listen on 127.0.0.1 at the port in the variable PORT, and answer \
     GET /status with JSON (a store with other routes needs --routes FILE, and any other service --contract none); for a node to start from, type: cluster init python";
@@ -28,6 +29,9 @@ pub(super) const SERVICE_HINT: &str =
 
 pub(super) const ROUTES_HINT: &str = "no verdict is possible until the routes work without faults; to look at the store, start it with `cluster up` and without --routes; see: cluster manual routes";
 
+pub(super) const TRY_PRIVATE: &str =
+    "if the project works in Docker, add --network private, which runs it unchanged";
+
 impl EngineSpec {
     /// Runs `command` with `sh -c` in the current directory, once for each node.
     pub(crate) fn exec(command: &str) -> EngineSpec {
@@ -35,8 +39,32 @@ impl EngineSpec {
     }
 
     /// Runs exactly these nodes, whatever number the options ask for.
-    pub(crate) fn of_nodes(nodes: Vec<StudentNode>) -> EngineSpec {
-        EngineSpec::of_students(Students::Listed(nodes))
+    pub(crate) fn of_services(
+        nodes: Vec<StudentNode>,
+        beside: Vec<StudentNode>,
+        keeps_ports: bool,
+    ) -> EngineSpec {
+        EngineSpec {
+            beside,
+            keeps_ports,
+            ..EngineSpec::of_students(Students::Listed(nodes))
+        }
+    }
+
+    /// Returns the nodes of a Compose file, and then the services beside them.
+    pub(crate) fn services(&self) -> Vec<StudentNode> {
+        [self.listed_nodes().unwrap_or_default(), &self.beside].concat()
+    }
+
+    pub(super) fn network(&self) -> Option<Networking> {
+        Some(match self.listed_nodes()?[0].isolation {
+            Some(_) => Networking::Private,
+            None => Networking::Shared,
+        })
+    }
+
+    pub(super) fn is_private(&self) -> bool {
+        self.network() == Some(Networking::Private)
     }
 
     fn of_students(students: Students) -> EngineSpec {
@@ -88,8 +116,10 @@ impl EngineSpec {
 
     /// A Compose file may also have clients and dashboards.
     pub(super) fn with_advice(&self, hint: &str) -> String {
-        match self.listed_nodes() {
-            Some(_) => format!("{hint}; if a service is no node, choose the nodes with --services"),
+        let choice = "if a service is no node, choose the nodes with --services";
+        match self.network() {
+            Some(Networking::Private) => format!("{hint}; {choice}"),
+            Some(Networking::Shared) => format!("{hint}; {choice}; {TRY_PRIVATE}"),
             None => hint.to_owned(),
         }
     }
@@ -138,6 +168,8 @@ impl EngineSpec {
         Some(Programs {
             aliases: nodes.iter().filter_map(alias).collect(),
             warnings: Vec::new(),
+            network: self.network(),
+            beside: self.beside.iter().map(|it| it.id.clone()).collect(),
         })
     }
 

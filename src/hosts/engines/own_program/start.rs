@@ -1,6 +1,6 @@
 //! Starts a user's program, and names the cause if it does not become a node.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::io;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -82,7 +82,7 @@ impl NodeProcesses {
     }
 
     /// The variables of a setup are the id of this node, and the address of each node by its id or its service.
-    async fn send_setup(&self, port: u16) -> Result<(), String> {
+    pub(in crate::hosts::engines) async fn send_setup(&self, port: u16) -> Result<(), String> {
         let (spec, count) = (&self.environment.spec, self.environment.layout.nodes.len());
         if !spec.has_routes() {
             return Ok(());
@@ -91,7 +91,12 @@ impl NodeProcesses {
         let variable = |name: &str| match (0..count)
             .find(|at| spec.id(*at).as_str() == name || alias(*at) == Some(name))
         {
-            Some(to) => Ok(self.address_of(to, port).to_string()),
+            Some(to) => Ok(
+                match spec.listed_nodes().and_then(|it| it[to].isolation.as_ref()) {
+                    Some(other) => format!("{}:{}", other.hosts[0], other.port.unwrap_or(port)),
+                    None => self.address_of(to, port).to_string(),
+                },
+            ),
             None if name == "id" => Ok(self.id.to_string()),
             None => Err(format!(
                 "[setup] has the variable {{{{{name}}}}}, but no node has that name"
@@ -200,7 +205,11 @@ impl NodeProcesses {
             .args(words)
             .env("NODE_ID", self.id.as_str())
             .env("PYTHONUNBUFFERED", "1")
-            .envs(search_path().map(|path| ("PATH", path)))
+            .envs(
+                std::env::var_os("PATH")
+                    .and_then(|it| with_own_directory(&it))
+                    .map(|path| ("PATH", path)),
+            )
             .envs(self.peer_ids(node, port).map(|ids| ("PEER_IDS", ids)))
             .envs(
                 node.env
@@ -331,11 +340,12 @@ impl NodeProcesses {
             };
             self.check_running(None).await?;
             match failure {
-                _ if began.elapsed() <= WRONG_ANSWER_TIMEOUT => sleep(ANSWER_INTERVAL).await,
+                // A program that is still preparing itself answers with a server error.
                 ProbeFailure::OtherRoutes(answer) if self.environment.spec.may_lack_status => {
                     let node = self.id.clone();
                     break Some(Warning::OtherRoutes { node, answer });
                 }
+                _ if began.elapsed() <= WRONG_ANSWER_TIMEOUT => sleep(ANSWER_INTERVAL).await,
                 failure => return Err(self.program_failure(Cause::NoStatus(failure)).await),
             }
         };
@@ -353,15 +363,15 @@ impl NodeProcesses {
         }
     }
 
-    pub(super) async fn program_failure(&self, cause: Cause) -> NodeFailure {
+    pub(in crate::hosts::engines) async fn program_failure(&self, cause: Cause) -> NodeFailure {
         self.with_output(self.recipe(), cause).await
     }
 }
 
 /// Appends the directory of this program, so that `cluster node` works before `cluster` is installed.
-fn search_path() -> Option<OsString> {
+pub(in crate::hosts::engines) fn with_own_directory(path: &OsStr) -> Option<OsString> {
     let own = std::env::current_exe().ok()?.parent()?.to_owned();
-    std::env::join_paths(std::env::split_paths(&std::env::var_os("PATH")?).chain([own])).ok()
+    std::env::join_paths(std::env::split_paths(path).chain([own])).ok()
 }
 
 /// A program that listens on `localhost` may get either address.

@@ -28,8 +28,11 @@ impl Environment {
         &self,
         monitor: Option<&Arc<Monitor>>,
     ) -> Vec<Warning> {
-        self.warn_of_unknown_hosts();
+        if self.private.is_none() {
+            self.warn_of_unknown_hosts();
+        }
         let (mut warnings, has_routes) = (self.warnings.borrow().clone(), self.spec.has_routes());
+        warnings.extend(self.failed_services());
         for (node, failure) in monitor.iter().flat_map(|monitor| monitor.failing_probes()) {
             let output = self.quote(&node);
             warnings.push(Warning::NoStatus {
@@ -67,7 +70,7 @@ impl Environment {
     }
 
     /// A warning takes one line.
-    fn quote(&self, node: &NodeId) -> String {
+    pub(in crate::hosts::engines) fn quote(&self, node: &NodeId) -> String {
         let mut lines = self
             .output
             .latest(node, &self.spec.recipe.processes[0].name, QUOTED_LINES);

@@ -11,8 +11,8 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use super::framing::{Frame, Framing, Reader, RequestHead, Stop};
+use crate::base::task;
 use crate::base::types::NodeId;
-use crate::base::{own_connections, task};
 use crate::hosts::cluster::holds::Held;
 use crate::hosts::proxy::Proxy;
 use crate::hosts::proxy::front::Route;
@@ -116,6 +116,7 @@ impl Exchange {
         request: Frame,
         outer: &mut Reader<TcpStream>,
         is_held: &AtomicBool,
+        inner: Option<TcpStream>,
     ) -> Result<Response, Lost> {
         let Passage {
             duplicate,
@@ -132,7 +133,7 @@ impl Exchange {
             task::spawn(self.clone().deliver_copy(request.clone(), copy));
         }
         let response = tokio::select! {
-            response = self.call(HttpPart::Request, request) => response,
+            response = self.call(HttpPart::Request, request, inner) => response,
             () = async { outer.closed().await; sleep(ABANDONED_TIMEOUT).await } => Response::RESET,
         };
         if let Some(held) = held.filter(|_| response.frame.is_some()) {
@@ -272,8 +273,11 @@ impl Exchange {
             .await
             .is_some()
         {
-            let response =
-                timeout(ABANDONED_TIMEOUT, self.call(HttpPart::Duplicate, request)).await;
+            let response = timeout(
+                ABANDONED_TIMEOUT,
+                self.call(HttpPart::Duplicate, request, None),
+            )
+            .await;
             if response.is_ok_and(|response| response.frame.is_some()) {
                 copy.arrive(true);
             }
@@ -290,12 +294,16 @@ impl Exchange {
         {
             return;
         }
-        let _ = timeout(ABANDONED_TIMEOUT, self.call(HttpPart::Duplicate, request)).await;
+        let _ = timeout(
+            ABANDONED_TIMEOUT,
+            self.call(HttpPart::Duplicate, request, None),
+        )
+        .await;
     }
 
     /// Opens a connection for this request alone: a server with one thread serves no other while one is open.
-    async fn call(&self, part: HttpPart, request: Arc<Frame>) -> Response {
-        let Ok(mut inner) = own_connections::connect(self.route.backend()).await else {
+    async fn call(&self, part: HttpPart, request: Arc<Frame>, open: Option<TcpStream>) -> Response {
+        let Ok(mut inner) = self.route.reuse_or_connect(open).await else {
             self.record(part, &request, self.began, DeliveryStatus::Unreachable);
             return Response::RESET;
         };

@@ -24,6 +24,17 @@ const MAX_READ_BYTES: u64 = 16 << 10;
 /// How long a first line may stay incomplete. A word of another protocol can look like the beginning of a method.
 const FIRST_LINE_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// A short message of another protocol, such as `PING`, must not wait for the rest of a line.
+fn may_be_request(bytes: &[u8]) -> bool {
+    let starts = [
+        "DELETE /", "GET /", "HEAD /", "OPTIONS ", "PATCH /", "POST /", "PUT /",
+    ];
+    let bytes = bytes.trim_ascii_start();
+    starts
+        .iter()
+        .any(|start| start.bytes().zip(bytes).all(|(a, b)| a == *b))
+}
+
 /// Why the bytes are no whole message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::hosts::proxy) enum Stop {
@@ -318,7 +329,12 @@ impl<S: AsyncRead + Unpin> Reader<S> {
             if self.is_empty() {
                 self.fill().await?;
             }
-            match timeout(FIRST_LINE_TIMEOUT, self.parse(RequestHead::parse)).await {
+            let patience = if may_be_request(&self.bytes) {
+                FIRST_LINE_TIMEOUT
+            } else {
+                Duration::ZERO
+            };
+            match timeout(patience, self.parse(RequestHead::parse)).await {
                 Ok(head) => return head,
                 Err(_) if self.bytes.trim_ascii_start().contains(&b'\n') => {}
                 Err(_) => return Err(Stop::Opaque),

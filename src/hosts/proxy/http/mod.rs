@@ -7,6 +7,7 @@
 
 mod exchange;
 pub(super) mod framing;
+mod greeting;
 mod operation;
 #[cfg(test)]
 mod tests;
@@ -23,6 +24,7 @@ use crate::hosts::cluster::requests::Interruption;
 use crate::model::wire::effect::Answer;
 use exchange::{Ending, Exchange, Lost, Response};
 use framing::{Reader, RequestHead, Stop};
+use greeting::{Speaker, first_speaker};
 
 /// Sets `is_held` while a message of the connection waits in a hold.
 pub(super) async fn serve(
@@ -33,8 +35,16 @@ pub(super) async fn serve(
 ) {
     let sender = route.true_sender(sender, &stream).await;
     if sender == Sender::Unknown {
-        return route.pass_bytes(sender, None, &[], &mut stream).await;
+        return route.pass_bytes(sender, None, &[], &mut stream, None).await;
     }
+    let mut inner = match first_speaker(&route, &sender, &stream).await {
+        Speaker::Sender(inner) => inner,
+        Speaker::Node(inner) => {
+            return route
+                .pass_bytes(sender, None, &[], &mut stream, Some(inner))
+                .await;
+        }
+    };
     let front = stream.local_addr().map_or(0, |front| front.port());
     let mut outer = Reader::new(stream, &route.proxy.memory);
     let connection = route.proxy.net.requests().new_connection();
@@ -50,7 +60,7 @@ pub(super) async fn serve(
                 watch_both(&route, &sender).await;
                 let read = outer.take_all();
                 return route
-                    .pass_bytes(sender, Some(connection), &read.bytes, outer.stream())
+                    .pass_bytes(sender, Some(connection), &read.bytes, outer.stream(), inner)
                     .await;
             }
         };
@@ -58,7 +68,7 @@ pub(super) async fn serve(
         let describe = || head.describe(&route.node, &route.proxy.net, outer.buffered());
         let watched = is_counted.then(|| route.proxy.net.requests().begin(connection, describe));
         let exchange = Exchange::new(route.clone(), &sender, front, head);
-        let running = exchange.run(outer.take(), &mut outer, &is_held);
+        let running = exchange.run(outer.take(), &mut outer, &is_held, inner.take());
         let result = match watched.flatten() {
             Some(watched) => {
                 let read = |result: &Result<Response, Lost>| match result.as_ref().ok()? {

@@ -1,0 +1,98 @@
+//! The images for which an installed server stands in, and how their containers start that server.
+
+use std::path::Path;
+
+use crate::hosts::compose::dockerfile::Image;
+use crate::hosts::student::{Entry, Files};
+use crate::os::process::find_program;
+
+pub(in crate::hosts::compose) struct Server {
+    image: &'static str,
+    /// The program and its default arguments.
+    command: &'static [&'static str],
+    /// What the image has in its configuration or its build, and the installed program lacks.
+    options: &'static [&'static str],
+    port: u16,
+    /// The first one is the working directory.
+    directories: &'static [&'static str],
+    /// The machine's configuration, which the image does not have.
+    hidden: &'static [&'static str],
+}
+
+const REDIS: Server = Server {
+    image: "redis",
+    command: &["redis-server"],
+    options: &["--protected-mode", "no"],
+    port: 6379,
+    directories: &["/data"],
+    hidden: &[],
+};
+const SERVERS: [Server; 4] = [
+    REDIS,
+    Server {
+        image: "valkey",
+        command: &["valkey-server"],
+        ..REDIS
+    },
+    Server {
+        image: "etcd",
+        command: &["etcd"],
+        options: &[],
+        port: 2379,
+        directories: &["/"],
+        hidden: &[],
+    },
+    Server {
+        image: "nginx",
+        command: &["nginx", "-g", "daemon off;"],
+        options: &[],
+        port: 80,
+        directories: &["/", "/var/cache/nginx", "/var/lib/nginx", "/var/log/nginx"],
+        hidden: &["/etc/nginx/sites-enabled"],
+    },
+];
+
+impl Server {
+    /// Reads a name such as `docker.io/library/redis:7-alpine`.
+    pub(in crate::hosts::compose) fn of(image: &str) -> Option<&'static Server> {
+        let name = image.rsplit('/').next()?.split([':', '@']).next()?;
+        SERVERS.iter().find(|server| server.image == name)
+    }
+
+    pub(in crate::hosts::compose) fn program(&self) -> &'static str {
+        self.command[0]
+    }
+
+    pub(in crate::hosts::compose) fn is_installed(&self) -> bool {
+        find_program(self.program()).is_some()
+    }
+
+    /// Adds what `image` would inherit.
+    pub(in crate::hosts::compose) fn complete(&self, image: &mut Image) {
+        if image.command.is_empty() && image.entrypoint.is_empty() {
+            image.command = Vec::from_iter(self.command.iter().map(|&it| it.to_owned()));
+        }
+        if image.workdir.parent().is_none() {
+            image.workdir = self.directories[0].into();
+        }
+        image.exposed.push(self.port);
+    }
+
+    /// Does what the script at the entry of the image does.
+    pub(super) fn prepare(&self, command: &mut Vec<String>, files: &mut Files) {
+        if command[0].starts_with('-') || command[0].ends_with(".conf") {
+            command.insert(0, self.program().to_owned());
+        }
+        if Path::new(&command[0]).ends_with(self.program()) {
+            command.extend(self.options.iter().map(|&it| it.to_owned()));
+        }
+        for directory in self.directories {
+            files.add_directory(Path::new(directory));
+        }
+        for path in self.hidden.iter().map(Path::new) {
+            if !files.contains(path) {
+                files.insert(path, Entry::Text(String::new()));
+            }
+        }
+    }
+}

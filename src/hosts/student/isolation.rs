@@ -1,0 +1,34 @@
+//! What a service needs besides its command and its files, if it runs in a private network.
+
+use std::net::Ipv4Addr;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Isolation {
+    pub(crate) hostname: String,
+    /// All names and addresses under which other services know this one.
+    pub(crate) hosts: Vec<String>,
+    pub(crate) addresses: Vec<Ipv4Addr>,
+    pub(crate) gateway: Ipv4Addr,
+    /// The port for clients, if the files have one. Unless it is published, the program may listen on another.
+    pub(crate) port: Option<u16>,
+    /// Each port of the machine, with the port of the service behind it.
+    pub(crate) publications: Vec<(u16, u16)>,
+    /// By their positions: first come the nodes, and then the services beside them.
+    pub(crate) dependencies: Vec<(usize, Condition)>,
+    /// An installed server stands in for its image. As root, it would try to change its user.
+    pub(crate) is_installed: bool,
+}
+
+/// The `condition` of `depends_on`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Condition {
+    Started,
+    Healthy,
+    Completed,
+}
+
+impl Isolation {
+    pub(crate) fn publishes(&self, port: u16) -> bool {
+        self.publications.iter().any(|(_, inner)| *inner == port)
+    }
+}

@@ -1,0 +1,151 @@
+//! Joins a network of the keeper, mounts the files of a [`Plan`], and then becomes the program.
+//!
+//! The arguments are the id of the keeper, its descriptor of the network, the file of the plan, and the command. The
+//! mounts exist only for the program and its descendants, and vanish with them.
+
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::ffi::OsStringExt;
+use std::os::unix::fs::FileExt;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode};
+
+use nix::sched::{CloneFlags, setns, unshare};
+use rustix::fs::{StatVfsMountFlags, statvfs};
+use rustix::mount::{
+    MountFlags, MountPropagationFlags, mount, mount_bind, mount_bind_recursive, mount_change,
+    mount_remount,
+};
+
+use super::{EntryFailure, Plan, become_user, step};
+
+const NOBODY: u32 = 65_534;
+/// The exit code of shells for a program that cannot start.
+const CANNOT_START: u8 = 127;
+
+pub(super) fn run() -> ExitCode {
+    let words = Vec::from_iter(std::env::args_os().skip(2));
+    if let [keeper, descriptor, file, program, arguments @ ..] = words.as_slice()
+        && let Ok(file) = File::options().read(true).write(true).open(file)
+    {
+        let keeper = Path::new("/proc").join(keeper);
+        let failure = match enter(&keeper, descriptor, &file) {
+            Ok(()) => {
+                let error = Command::new(program).args(arguments).exec();
+                EntryFailure::Program(error.raw_os_error().unwrap_or_default())
+            }
+            Err(error) => EntryFailure::Namespaces(error.to_string()),
+        };
+        let text = serde_json::to_vec(&failure).unwrap_or_default();
+        let _ = file.set_len(0).and_then(|()| file.write_all_at(&text, 0));
+    }
+    ExitCode::from(CANNOT_START)
+}
+
+/// From now on, no mount of this process appears on the machine.
+pub(super) fn own_mounts() -> io::Result<()> {
+    step("make a mount namespace", unshare(CloneFlags::CLONE_NEWNS))?;
+    let private = MountPropagationFlags::PRIVATE | MountPropagationFlags::REC;
+    step("set up a mount namespace", mount_change("/", private))
+}
+
+fn enter(keeper: &Path, descriptor: &OsString, file: &File) -> io::Result<()> {
+    let plan: Plan = serde_json::from_reader(io::BufReader::new(file))?;
+    let join = |path: PathBuf, kind| File::open(path).and_then(|it| Ok(setns(it, kind)?));
+    let joined = join(keeper.join("ns/user"), CloneFlags::CLONE_NEWUSER)
+        .and_then(|()| join(keeper.join("fd").join(descriptor), CloneFlags::CLONE_NEWNET));
+    step("join its network", joined)?;
+    step("make a UTS namespace", unshare(CloneFlags::CLONE_NEWUTS))?;
+    step(
+        "set its host name",
+        rustix::system::sethostname(plan.hostname.as_bytes()),
+    )?;
+    own_mounts()?;
+    mount_all(&plan)?;
+    if !plan.is_root {
+        become_user(NOBODY)?;
+    }
+    step(
+        "change its root directory",
+        std::os::unix::fs::chroot(&plan.root),
+    )?;
+    step(
+        "enter its working directory",
+        std::env::set_current_dir(&plan.directory),
+    )
+}
+
+fn mount_all(plan: &Plan) -> io::Result<()> {
+    let inside = |path: &Path| plan.root.join(path.strip_prefix("/").unwrap_or(path));
+    let show = |path: &Path| {
+        let what = format!("mount {}", path.display());
+        step(&what, mount_bind_recursive(path, inside(path)))
+    };
+    plan.shown.iter().try_for_each(|path| show(path))?;
+    // A shown directory may contain further mounts.
+    for point in mount_points()?
+        .iter()
+        .filter(|it| it.starts_with(&plan.root))
+    {
+        step(
+            &format!("protect {}", point.display()),
+            make_read_only(point),
+        )?;
+    }
+    for path in ["/dev", "/proc", "/sys"].map(Path::new) {
+        fs::create_dir_all(inside(path))?;
+        show(path)?;
+    }
+    // The nodes must not share memory. A machine may lack this directory.
+    let _ = mount(
+        "tmpfs",
+        inside("/dev/shm".as_ref()),
+        "tmpfs",
+        MountFlags::empty(),
+        None,
+    );
+    let mut data = plan.data.iter();
+    data.try_for_each(|(origin, path)| step("mount its data", mount_bind(origin, inside(path))))
+}
+
+fn make_read_only(point: &Path) -> io::Result<()> {
+    // What we cannot reach, the program cannot either.
+    let Ok(present) = statvfs(point) else {
+        return Ok(());
+    };
+    let mut flags = MountFlags::BIND | MountFlags::RDONLY;
+    // A user namespace may not clear these.
+    for (has, keep) in [
+        (StatVfsMountFlags::NOSUID, MountFlags::NOSUID),
+        (StatVfsMountFlags::NODEV, MountFlags::NODEV),
+        (StatVfsMountFlags::NOEXEC, MountFlags::NOEXEC),
+    ] {
+        flags.set(keep, present.f_flag.contains(has));
+    }
+    match mount_remount(point, flags, "") {
+        // Another mount hides this one.
+        Err(rustix::io::Errno::INVAL) => Ok(()),
+        done => Ok(done?),
+    }
+}
+
+fn mount_points() -> io::Result<Vec<PathBuf>> {
+    let table = fs::read("/proc/self/mountinfo")?;
+    let lines = table.split(|byte| *byte == b'\n');
+    let fields = lines.filter_map(|line| line.split(|byte| *byte == b' ').nth(4));
+    Ok(fields.map(unescaped).collect())
+}
+
+/// The table has a space as `\040`.
+fn unescaped(field: &[u8]) -> PathBuf {
+    let mut parts = field.split(|byte| *byte == b'\\');
+    let mut path = parts.next().unwrap_or_default().to_vec();
+    for part in parts {
+        let (digits, rest) = part.split_at(part.len().min(3));
+        path.push(digits.iter().fold(0, |code, digit| code << 3 | digit & 7));
+        path.extend(rest);
+    }
+    OsString::from_vec(path).into()
+}
