@@ -34,6 +34,8 @@ class Case:
     seed: int = 1
     checks: str | None = None
     routes: str | None = None
+    # A project and its network, in place of the command.
+    compose: tuple[str, str] | None = None
 
 
 @dataclass(frozen=True)
@@ -68,7 +70,8 @@ def outcome_of(output: str, exit_code: int) -> str:
 
 def grade(case: Case) -> Run:
     """Grades a node once, and keeps all files of a surprising run."""
-    command = [CLUSTER, "grade", "--exec", case.command, "--level", case.level, "--seed", str(case.seed), "--json"]
+    program = ["--compose", case.compose[0], "--network", case.compose[1]] if case.compose else ["--exec", case.command]
+    command = [CLUSTER, "grade", *program, "--level", case.level, "--seed", str(case.seed), "--json"]
     command += ["--check", case.check] if case.check else []
     command += ["--checks", case.checks] if case.checks else []
     command += ["--routes", case.routes] if case.routes else []
@@ -137,6 +140,12 @@ def read_mistakes() -> list[Case]:
     ]
 
 
+def classic_mistakes() -> list[Case]:
+    known = read_mistakes()
+    names = [case.name for case in known]
+    return known[names.index("accepts-old-term") : names.index("vote-in-memory") + 1]
+
+
 def mistakes(options: Namespace) -> None:
     cases = read_mistakes()
     whole_runs = grade_all(options, [replace(case, check=None) for case in cases])
@@ -187,9 +196,7 @@ def four_apis() -> Iterator[list[Case]]:
 
 def routes(options: Namespace) -> None:
     """Grades the correct node through routes, and runs the check for each of eight well-known mistakes."""
-    known = read_mistakes()
-    names = [case.name for case in known]
-    eight = known[names.index("accepts-old-term") : names.index("vote-in-memory") + 1]
+    eight = classic_mistakes()
     with four_apis() as apis:
         for api in apis:
             wrong = [

@@ -25,7 +25,7 @@ use crate::os::namespaces;
 /// of its folder, so status, partition, watch and open work on it too.
 #[derive(Args)]
 #[command(
-    override_usage = "cluster compose [-f FILE] [-p NAME] up [-d] [--build] [--wait] [SERVICE…]
+    override_usage = "cluster compose [-f FILE] [-p NAME] [--network KIND] up [-d] [--build] [--wait] [SERVICE…]
        cluster compose stop | start | restart | kill | pause | unpause [SERVICE…]
        cluster compose ps | logs [-f] [--tail N] [SERVICE…] | down [-v]"
 )]
@@ -174,7 +174,12 @@ impl Project {
                 .hint("to start it: cluster compose up")),
             Command::Ps { .. } => self.call(words(["status"])),
             Command::Logs(logs) => {
-                let logs = logs.with_nodes(|names| target::named_nodes(&self.global, names))?;
+                let aliases = target::aliases(&target::find_running(&self.global)?);
+                let id =
+                    |name: &String| aliases.get(name).map_or(name.clone(), ToString::to_string);
+                let logs = logs.with_nodes(|names| {
+                    Ok(names.iter().filter(|it| *it != "all").map(id).collect())
+                })?;
                 block_on(Box::pin(watch::logs(&logs, &self.global)))
             }
             Command::Stop(stop) => self.call(stop.line()),

@@ -171,7 +171,8 @@ pub(crate) async fn start(
         }
     }
     for node in &state.nodes {
-        let name = Some(format!("  ({})", node.id)).filter(|_| how.is_compose);
+        let name = Some(format!("  ({})", node.id))
+            .filter(|_| how.is_compose || store.as_ref().is_some_and(|it| it.network().is_some()));
         out::print(&format!(
             "  {}{}",
             addresses(node, store.as_ref()),

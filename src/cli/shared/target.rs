@@ -235,9 +235,22 @@ pub(crate) fn named_nodes(global: &GlobalArgs, names: &[String]) -> Result<Vec<S
     Ok(ids)
 }
 
+/// Finds a service of a Compose project that is no node.
+pub(crate) async fn service_beside(name: &str, running: &RunningCluster) -> Option<NodeId> {
+    let mut all = running.store().await.ok()??.programs?.beside.into_iter();
+    all.find(|id| id.as_str() == name)
+}
+
 pub(crate) async fn resolve_node(name: &str, running: &RunningCluster) -> Result<NodeId, CliError> {
     let Some(role) = Target::role(name) else {
-        return find_node(name, &running.state.nodes).map_err(|error| error.hint(ROLES_HINT));
+        let found = find_node(name, &running.state.nodes).map_err(|error| error.hint(ROLES_HINT));
+        if found.is_err() && service_beside(name, running).await.is_some() {
+            let error = CliError::usage(format!(
+                "{name} runs beside the nodes, and no fault reaches it"
+            ));
+            return Err(error.hint("to make it a node, name it with the other nodes in: cluster up --compose . --services NAMES"));
+        }
+        return found;
     };
     let seed = getrandom::u64().unwrap_or_default();
     let node = running.status().await?.resolve(&role, seed);

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::dockerfile::{self, BIN_DIRECTORIES, Image};
 use super::layers::Layers;
-use super::private::images::Server;
+use super::private::images::{self, Server};
 use super::service::{Service, Volume};
 use super::{Env, Project, paths, patterns};
 use crate::base::event::event_text::Lang;
@@ -134,7 +134,7 @@ impl Container {
                 container.note_missing(&layers.missing, project);
                 project.ignored.extend(image.ignored);
             }
-            None if server.is_some() => {}
+            None if server.is_some() || project.is_private && images::is_plain(service) => {}
             None => container.use_mounted_program(service, project)?,
         }
         if container.command.is_empty() {
@@ -319,7 +319,11 @@ impl Container {
         let is_empty = |path: &&PathBuf| !self.files.has_contents(path);
         let first = self.volumes.iter().find(is_empty).cloned();
         self.data = self.data_dir().filter(is_data).or(first);
-        if let Some(path) = &self.data {
+        if project.is_private {
+            self.files
+                .outputs
+                .extend(self.data.clone().map(|path| (path, true)));
+        } else if let Some(path) = &self.data {
             if let Some((file, _)) = self
                 .files
                 .origins()

@@ -16,6 +16,7 @@ use crate::client::registry::ClusterName;
 use crate::hosts::engines::StartError;
 use crate::hosts::engines::layout::{forget_ports, stored_network};
 use crate::hosts::student::StudentNode;
+use crate::hosts::student::files::remove_all;
 use crate::model::wire::programs::Networking;
 
 const OVERRIDES: [&str; 4] = [
@@ -218,7 +219,7 @@ impl Located {
                 .paths
                 .retain(|_, is_removable| !(with_volumes && *is_removable));
             if stored.paths.is_empty() {
-                return fs::remove_dir_all(self.folder()).map(|()| false);
+                return remove_all(&self.folder()).map(|()| false);
             }
             let kept = Vec::from_iter(stored.paths.keys().map(|it| self.data().join(it)));
             prune(&self.data(), &kept, true)?;
@@ -241,7 +242,7 @@ fn prune(directory: &Path, kept: &[PathBuf], is_top: bool) -> io::Result<()> {
             true if is_top || kept.iter().any(|it| it.starts_with(&path)) => {
                 prune(&path, kept, false)?
             }
-            true => fs::remove_dir_all(path)?,
+            true => remove_all(&path)?,
             // These files keep the ports, by which the nodes may know each other.
             false if is_top => {}
             false => fs::remove_file(path)?,

@@ -86,7 +86,10 @@ impl Compose {
         for node in &mut self.nodes {
             node.published_port = node.published_port.filter(|_| keeps_ports);
         }
-        EngineSpec::of_services(self.nodes, self.beside, keeps_ports)
+        for service in self.beside.iter_mut().filter(|_| !keeps_ports) {
+            service.published_port = None;
+        }
+        EngineSpec::of_services(self.nodes, self.beside)
     }
 }
 
@@ -281,7 +284,7 @@ impl Project {
         containers.sort_by(|a, b| a.id.cmp(&b.id));
         container::check_distinct(&containers)?;
         ports::find_further(&mut containers)?;
-        service::warn_of_shared_volumes(services, self);
+        service::warn_of_shared_volumes(services, &[], self);
         let mut rewritten = Vec::new();
         for own in &containers {
             rewritten.push(rewrite::node(own, &containers, self).map_err(in_service(&own.name))?);

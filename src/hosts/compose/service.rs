@@ -59,6 +59,7 @@ pub(super) struct Service {
     /// Only a private network uses the rest.
     pub(super) is_node: bool,
     pub(super) hostname: String,
+    pub(super) restarts: bool,
     pub(super) addresses: Vec<Ipv4Addr>,
     pub(super) dependencies: BTreeMap<String, Condition>,
 }
@@ -91,6 +92,7 @@ pub(super) struct Volume {
 /// Programs may talk through a volume that they share. A mount of the project's code says nothing about that.
 pub(super) fn warn_of_shared_volumes<'a>(
     services: impl IntoIterator<Item = &'a Service>,
+    except: &[&str],
     project: &mut Project,
 ) {
     let mut users = BTreeMap::new();
@@ -100,6 +102,7 @@ pub(super) fn warn_of_shared_volumes<'a>(
             if is_data
                 && !volume.is_read_only
                 && !volume.name.is_empty()
+                && !except.contains(&volume.name.as_str())
                 && *users.entry(&volume.name).or_insert(&service.name) != &service.name
             {
                 project.note(format!(
@@ -173,6 +176,7 @@ impl Service {
             volumes: volumes.collect::<Result<_, _>>()?,
             name: name.to_owned(),
             is_node: true,
+            restarts: entry["restart"].as_str().is_some_and(|it| it != "no"),
             hostname: text(entry, "hostname")?.unwrap_or(name.to_owned()),
             addresses: hosts.iter().filter_map(|it| it.parse().ok()).collect(),
             dependencies: dependencies(&entry["depends_on"]),

@@ -85,6 +85,8 @@ pub(crate) async fn boot(
         environment.proxy.record_into(recorder.clone());
     }
     let started = async {
+        let made = environment.make_lent_volumes();
+        made.map_err(|error| format!("cannot make a volume: {error}"))?;
         let (mut nodes, ()) = tokio::try_join!(
             start_nodes(&environment, fronts),
             environment.start_beside()

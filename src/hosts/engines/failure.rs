@@ -236,8 +236,8 @@ impl Cause {
                 match listeners.is_empty() {
                     true => say!(
                         lang,
-                        "did not listen on {address} within {seconds} s",
-                        "n'a pas écouté sur {address} en {seconds} s"
+                        "did not listen for TCP on {address} within {seconds} s",
+                        "n'a pas écouté en TCP sur {address} en {seconds} s"
                     ),
                     false => say!(
                         lang,

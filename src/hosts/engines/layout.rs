@@ -96,7 +96,12 @@ pub(crate) fn claim_port() -> Result<(u16, ReservedPort, UdpSocket), StartError>
 fn client_port(spec: &EngineSpec, first_port: u16, position: usize) -> Option<u16> {
     match spec.listed_nodes() {
         _ if first_port == 0 => None,
-        Some(nodes) if nodes.iter().any(|node| node.published_port.is_some()) => {
+        Some(nodes)
+            if nodes
+                .iter()
+                .chain(&spec.beside)
+                .any(|node| node.published_port.is_some()) =>
+        {
             nodes[position].published_port
         }
         _ => first_port.checked_add(position as u16),

@@ -133,6 +133,8 @@ pub(super) struct NodeProcesses {
     pub(super) fronts: BTreeMap<String, Front>,
     /// In the order of the recipe; empty while the node is dead.
     pub(super) running: Vec<Process>,
+    /// In a private network, the port for clients that the first start has found.
+    pub(super) client_port: Option<u16>,
     pub(super) is_paused: bool,
     /// How often the node has died.
     pub(super) deaths: u64,
@@ -160,6 +162,7 @@ impl NodeProcesses {
             fronts,
             running: Vec::new(),
             claim: None,
+            client_port: None,
             is_paused: false,
             deaths: 0,
             progress: Progress::default(),

@@ -40,8 +40,6 @@ pub(crate) struct EngineSpec {
     pub(super) students: Option<Students>,
     /// The services of a Compose file that run although they are no nodes.
     pub(super) beside: Vec<StudentNode>,
-    /// Whether clients get the ports that a Compose file publishes.
-    pub(super) keeps_ports: bool,
     /// What the client of the kind `Chapter` sends.
     pub(super) routes: Arc<Routes>,
     /// Whether programs that lack the chapter's status run without a store client.
@@ -61,7 +59,6 @@ impl EngineSpec {
             prepared: Prepared::default(),
             students: None,
             beside: Vec::new(),
-            keeps_ports: false,
             routes: Routes::chapter().into(),
             may_lack_status: false,
             lang: Lang::En,

@@ -160,6 +160,13 @@ impl NodeProcesses {
         Ok(())
     }
 
+    async fn has_listener(&self, port: &str) -> bool {
+        match self.environment.private.as_ref().zip(self.client_port) {
+            Some((private, port)) => private.switch.backend(self.position, port).is_some(),
+            None => listens(self.backend(port)).await,
+        }
+    }
+
     /// Tells a daemon from what a server leaves behind when it shuts down: a daemon keeps a port.
     async fn end_orphans(&mut self) {
         let recipes = &self.environment.spec.recipe.processes;
@@ -171,7 +178,7 @@ impl NodeProcesses {
             self.register();
             let (mut had_port, mut has_port) = (false, false);
             for port in (recipe.ports.iter()).filter(|port| self.progress.open.contains(*port)) {
-                (had_port, has_port) = (true, has_port || listens(self.backend(port)).await);
+                (had_port, has_port) = (true, has_port || self.has_listener(port).await);
             }
             if had_port && !has_port && !self.is_paused {
                 process.kill().await;

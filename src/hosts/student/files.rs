@@ -6,12 +6,15 @@
 //! node-1.files/data       a symbolic link to node-1/, for the volume /data
 //! ```
 //!
+//! In a private network, the copy is the node's root directory and holds all its volumes. `node-1/` then stays empty,
+//! and only its absence tells of a wipe.
+//!
 //! Dependencies are copied too unless they are huge: `npm install` or `rm` would write through a link.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata};
 use std::io;
-use std::os::unix::fs::{MetadataExt, symlink};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -39,7 +42,7 @@ pub(crate) struct Files {
     pub(crate) lasting: Vec<(PathBuf, bool)>,
     /// A directory of the machine, with the packages and programs that `--build` has installed.
     pub(crate) tools: Option<PathBuf>,
-    /// The node has the copy as its root directory, and its data directory is mounted there.
+    /// The node has the copy as its root directory.
     is_root: bool,
     /// The directories of the machine that such a node sees at their own paths.
     same_paths: Vec<PathBuf>,
@@ -48,6 +51,22 @@ pub(crate) struct Files {
 /// Returns where the copy at `root` has a path of the container.
 pub(crate) fn within(root: &Path, path: &Path) -> PathBuf {
     root.join(path.strip_prefix("/").unwrap_or(path))
+}
+
+/// Removes a directory of a node. As root of its namespace, a node can fill one that the user may not enter.
+pub(crate) fn remove_all(directory: &Path) -> io::Result<()> {
+    fn open_up(directory: &Path) -> io::Result<()> {
+        fs::set_permissions(directory, fs::Permissions::from_mode(0o700))?;
+        let entries = fs::read_dir(directory)?.flatten();
+        let mut inner = entries.filter(|it| it.file_type().is_ok_and(|kind| kind.is_dir()));
+        inner.try_for_each(|it| open_up(&it.path()))
+    }
+    match fs::remove_dir_all(directory) {
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+            open_up(directory).and_then(|()| fs::remove_dir_all(directory))
+        }
+        removed => removed,
+    }
 }
 
 /// Whether a directory of the machine, or an entry of it, has changed after `time`.
@@ -101,12 +120,6 @@ impl Files {
             _ => None,
         });
         targets.chain(&self.same_paths).cloned()
-    }
-
-    /// Returns where the container has the node's data directory.
-    pub(crate) fn data_path(&self) -> Option<&Path> {
-        let found = self.entries.iter().find(|(_, it)| **it == Entry::Data);
-        found.map(|(path, _)| &**path)
     }
 
     pub(crate) fn empty(&mut self, directory: &Path) {
@@ -172,16 +185,11 @@ impl Files {
     /// gets the files that the user has changed since.
     pub(crate) fn copy(&self, root: &Path, data: &Path) -> io::Result<()> {
         if !data.exists() && root.exists() {
-            fs::remove_dir_all(root)?;
+            remove_all(root)?;
         }
         let predates_copies = data.exists() && !root.exists();
         for (path, entry) in &self.entries {
             let named = |error: io::Error| io::Error::other(format!("{}: {error}", path.display()));
-            let entry = if self.is_root && *entry == Entry::Data {
-                &Entry::Directory
-            } else {
-                entry
-            };
             let seen_at = if self.is_root {
                 path.clone()
             } else {
@@ -191,8 +199,7 @@ impl Files {
         }
         fs::create_dir_all(data)?;
         for (path, is_directory) in &self.outputs {
-            let in_data = self.data_path().and_then(|it| path.strip_prefix(it).ok());
-            let target = in_data.map_or(within(root, path), |rest| data.join(rest));
+            let target = within(root, path);
             if target.symlink_metadata().is_ok() {
                 continue;
             }

@@ -52,7 +52,9 @@ pub(super) fn own_mounts() -> io::Result<()> {
 }
 
 fn enter(keeper: &Path, descriptor: &OsString, file: &File) -> io::Result<()> {
-    let plan: Plan = serde_json::from_reader(io::BufReader::new(file))?;
+    let mut plan: Plan = serde_json::from_reader(io::BufReader::new(file))?;
+    // The table of mounts has no links in its paths.
+    plan.root = plan.root.canonicalize()?;
     let join = |path: PathBuf, kind| File::open(path).and_then(|it| Ok(setns(it, kind)?));
     let joined = join(keeper.join("ns/user"), CloneFlags::CLONE_NEWUSER)
         .and_then(|()| join(keeper.join("fd").join(descriptor), CloneFlags::CLONE_NEWNET));
@@ -83,20 +85,22 @@ fn mount_all(plan: &Plan) -> io::Result<()> {
         let what = format!("mount {}", path.display());
         step(&what, mount_bind_recursive(path, inside(path)))
     };
-    plan.shown.iter().try_for_each(|path| show(path))?;
-    // A shown directory may contain further mounts.
-    for point in mount_points()?
-        .iter()
-        .filter(|it| it.starts_with(&plan.root))
-    {
-        step(
-            &format!("protect {}", point.display()),
-            make_read_only(point),
-        )?;
-    }
     for path in ["/dev", "/proc", "/sys"].map(Path::new) {
         fs::create_dir_all(inside(path))?;
         show(path)?;
+    }
+    // If root runs `cluster`, a program could change the settings of the machine there.
+    show("/proc/sys".as_ref())?;
+    plan.shown.iter().try_for_each(|path| show(path))?;
+    // A shown directory may contain further mounts.
+    let (devices, processes) = (inside("/dev".as_ref()), inside("/proc".as_ref()));
+    for point in mount_points()? {
+        if point.starts_with(&plan.root) && !point.starts_with(&devices) && point != processes {
+            step(
+                &format!("protect {}", point.display()),
+                make_read_only(&point),
+            )?;
+        }
     }
     // The nodes must not share memory. A machine may lack this directory.
     let _ = mount(
@@ -106,8 +110,8 @@ fn mount_all(plan: &Plan) -> io::Result<()> {
         MountFlags::empty(),
         None,
     );
-    let mut data = plan.data.iter();
-    data.try_for_each(|(origin, path)| step("mount its data", mount_bind(origin, inside(path))))
+    let mut volumes = plan.borrowed.iter();
+    volumes.try_for_each(|(origin, path)| step("mount a volume", mount_bind(origin, inside(path))))
 }
 
 fn make_read_only(point: &Path) -> io::Result<()> {

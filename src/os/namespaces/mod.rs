@@ -71,8 +71,8 @@ pub(crate) struct Plan {
     pub(crate) root: PathBuf,
     /// Each path of the machine that appears under `root` at the same place, read-only.
     pub(crate) shown: Vec<PathBuf>,
-    /// A directory of the machine, and where the program may write into it.
-    pub(crate) data: Option<(PathBuf, PathBuf)>,
+    /// The volumes of other programs: each directory of the machine, and where this program sees it.
+    pub(crate) borrowed: Vec<(PathBuf, PathBuf)>,
     pub(crate) hostname: String,
     pub(crate) directory: PathBuf,
     /// Otherwise the program runs as `nobody`. Either name stands for the user who runs `cluster`.

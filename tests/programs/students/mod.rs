@@ -5,5 +5,6 @@ mod exec;
 mod grade;
 mod init;
 mod links;
+mod private_networks;
 mod reports;
 mod routes;

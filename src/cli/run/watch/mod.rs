@@ -279,7 +279,10 @@ pub(crate) async fn logs(args: &Logs, global: &GlobalArgs) -> Result<(), CliErro
     let running = target::find_running(global)?;
     let mut nodes = Vec::new();
     for name in &args.nodes {
-        nodes.push(resolve_node(name, &running).await?);
+        nodes.push(match target::service_beside(name, &running).await {
+            Some(service) => service,
+            None => resolve_node(name, &running).await?,
+        });
     }
     let mut printer = LogPrinter::new(&running, nodes, global).await?;
     let mut source = Source::choose(&running, !args.events, global.verbose, global).await?;

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use crate::hosts::compose::dockerfile::Image;
+use crate::hosts::compose::service::Service;
 use crate::hosts::student::{Entry, Files};
 use crate::os::process::find_program;
 
@@ -52,10 +53,26 @@ const SERVERS: [Server; 4] = [
     },
 ];
 
+/// These images bring only a shell or an interpreter, which the machine has too.
+const PLAIN: [&str; 7] = [
+    "alpine", "bash", "busybox", "debian", "node", "python", "ubuntu",
+];
+
+/// Reads a name such as `docker.io/library/redis:7-alpine`.
+fn short_name(image: &str) -> Option<&str> {
+    image.rsplit('/').next()?.split([':', '@']).next()
+}
+
+/// Whether the service runs a command of its own in such an image.
+pub(in crate::hosts::compose) fn is_plain(service: &Service) -> bool {
+    let name = service.image.as_deref().and_then(short_name);
+    name.is_some_and(|it| PLAIN.contains(&it))
+        && (service.command.is_some() || service.entrypoint.is_some())
+}
+
 impl Server {
-    /// Reads a name such as `docker.io/library/redis:7-alpine`.
     pub(in crate::hosts::compose) fn of(image: &str) -> Option<&'static Server> {
-        let name = image.rsplit('/').next()?.split([':', '@']).next()?;
+        let name = short_name(image)?;
         SERVERS.iter().find(|server| server.image == name)
     }
 

@@ -63,7 +63,12 @@ impl Project {
         let count = services.iter().filter(|it| it.is_node).count();
         containers.iter_mut().for_each(prefer_published_port);
         container::check_distinct(&containers[..count])?;
-        service::warn_of_shared_volumes(services.iter().copied(), self);
+        let lent = lent_volumes(&services);
+        service::warn_of_shared_volumes(
+            services.iter().copied(),
+            &Vec::from_iter(lent.keys().copied()),
+            self,
+        );
         check_order(&services)?;
         let (addresses, gateway) = addresses(&services)?;
         variables::complete(&mut containers, self);
@@ -78,6 +83,15 @@ impl Project {
                 addresses: addresses[position].clone(),
                 gateway,
                 port: own.port,
+                is_port_certain: own.published_port.is_some() || own.env.contains_key("PORT"),
+                restarts: service.restarts,
+                borrowed: Vec::from_iter(service.volumes.iter().filter_map(|volume| {
+                    let (owner, place) = lent
+                        .get(volume.name.as_str())
+                        .filter(|it| it.0 != position)?;
+                    own.files.add_directory(&volume.target);
+                    Some((*owner, place.to_path_buf(), volume.target.clone()))
+                })),
                 publications: own.publications.clone(),
                 dependencies: dependencies
                     .filter_map(|(name, it)| Some((place(name)?, *it)))
@@ -126,6 +140,8 @@ impl Project {
                 Entry::Text(format!("{}\n", isolation.hostname)),
             ),
             ("/etc/hosts", Entry::Text(hosts)),
+            // Several services may have one alias.
+            ("/etc/host.conf", Entry::Text("multi on\n".to_owned())),
             // Nothing listens there, so an unknown name fails at once.
             (
                 "/etc/resolv.conf",
@@ -265,7 +281,7 @@ fn addresses(services: &[&Service]) -> Result<(Vec<Vec<Ipv4Addr>>, Ipv4Addr), St
     Ok((all, gateway))
 }
 
-/// The first line for a name counts, so the service's own names and its `links` come first.
+/// The service's own host name leads only to itself, even if others have it too.
 fn hosts_file(
     own: usize,
     services: &[&Service],
@@ -273,12 +289,13 @@ fn hosts_file(
     gateway: Ipv4Addr,
 ) -> String {
     let mut text = "127.0.0.1 localhost\n::1 ip6-localhost ip6-loopback\n".to_owned();
-    let mut known = BTreeSet::new();
     for position in [own]
         .into_iter()
         .chain((0..services.len()).filter(|it| *it != own))
     {
         let service = services[position];
+        let mut known =
+            BTreeSet::from_iter((position != own).then_some(services[own].hostname.as_str()));
         let links = services[own].links.iter();
         let aliases = links.filter_map(|it| it.strip_prefix(&service.name)?.strip_prefix(':'));
         let names = [&service.hostname]
@@ -297,6 +314,33 @@ fn hosts_file(
         text += &format!("{} {names}\n", addresses[position][0]);
     }
     text + &format!("{gateway} host.docker.internal\n")
+}
+
+/// Returns the named volumes that a service beside the nodes shares with others, each with that service and its path
+/// there. A volume that is one node's own disk stays with that node, so that a wipe reaches it.
+fn lent_volumes<'a>(services: &[&'a Service]) -> BTreeMap<&'a str, (usize, &'a Path)> {
+    let mut lent = BTreeMap::new();
+    for (position, service) in services.iter().enumerate().filter(|(_, it)| !it.is_node) {
+        for volume in service
+            .volumes
+            .iter()
+            .filter(|it| it.source.is_none() && !it.name.is_empty())
+        {
+            let of_nodes = services
+                .iter()
+                .filter(|it| it.is_node)
+                .flat_map(|it| &it.volumes);
+            if of_nodes
+                .filter(|it| it.name == volume.name && !it.is_read_only)
+                .count()
+                != 1
+            {
+                lent.entry(volume.name.as_str())
+                    .or_insert((position, &*volume.target));
+            }
+        }
+    }
+    lent
 }
 
 fn check_order(services: &[&Service]) -> Result<(), String> {

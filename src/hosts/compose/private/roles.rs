@@ -84,7 +84,7 @@ impl Sketch<'_> {
         }
         // Replicas that know each other, and not this service, are a store without it.
         let is_outside = others().any(|a| others().any(|b| a.program == b.program && a.names(b)));
-        let is_client = !self.has_port() && others().any(Sketch::has_port);
+        let is_client = !self.has_port() && others().filter(|it| it.has_port()).count() > 1;
         !is_outside && !is_client
     }
 

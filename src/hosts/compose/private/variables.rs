@@ -8,7 +8,6 @@ use std::path::Path;
 use crate::base::text::join;
 use crate::hosts::compose::container::Container;
 use crate::hosts::compose::{Project, literals};
-use crate::hosts::student::Entry;
 
 const DEFAULT_PORT: u16 = 4000;
 const DEFAULT_DATA: &str = "/.cluster/data";
@@ -42,7 +41,7 @@ pub(super) fn complete(all: &mut [Container], project: &mut Project) {
                 "PORT" => own.port.get_or_insert(DEFAULT_PORT).to_string(),
                 _ => {
                     let path = own.data.get_or_insert(Path::new(DEFAULT_DATA).to_owned());
-                    own.files.insert(path, Entry::Data);
+                    own.files.add_directory(path);
                     path.display().to_string()
                 }
             };

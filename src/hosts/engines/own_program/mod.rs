@@ -39,14 +39,9 @@ impl EngineSpec {
     }
 
     /// Runs exactly these nodes, whatever number the options ask for.
-    pub(crate) fn of_services(
-        nodes: Vec<StudentNode>,
-        beside: Vec<StudentNode>,
-        keeps_ports: bool,
-    ) -> EngineSpec {
+    pub(crate) fn of_services(nodes: Vec<StudentNode>, beside: Vec<StudentNode>) -> EngineSpec {
         EngineSpec {
             beside,
-            keeps_ports,
             ..EngineSpec::of_students(Students::Listed(nodes))
         }
     }

@@ -29,6 +29,8 @@ const MAX_SEARCHES_WITH_OTHER_PORT: usize = 8;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// A program may answer with errors while it prepares itself.
 const WRONG_ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+/// A program may listen a moment before it knows its routes. Each start of a store with other routes takes this time.
+const OTHER_ROUTES_TIMEOUT: Duration = Duration::from_millis(500);
 const ANSWER_INTERVAL: Duration = Duration::from_millis(100);
 /// A program that has opened no port after a second gets this line, and then the end of its input.
 const MAELSTROM_INIT: &[u8] =
@@ -340,8 +342,10 @@ impl NodeProcesses {
             };
             self.check_running(None).await?;
             match failure {
-                // A program that is still preparing itself answers with a server error.
-                ProbeFailure::OtherRoutes(answer) if self.environment.spec.may_lack_status => {
+                ProbeFailure::OtherRoutes(answer)
+                    if self.environment.spec.may_lack_status
+                        && began.elapsed() > OTHER_ROUTES_TIMEOUT =>
+                {
                     let node = self.id.clone();
                     break Some(Warning::OtherRoutes { node, answer });
                 }

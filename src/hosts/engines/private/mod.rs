@@ -8,7 +8,7 @@ mod node;
 
 use std::io;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,11 +22,11 @@ use super::{EngineSpec, StartError};
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::boot::reserve_port;
 use crate::hosts::proxy::{Front, Proxy, Service, Switch};
-use crate::hosts::student::{Condition, Isolation, Part, StudentNode, Text, home, machine};
+use crate::hosts::student::{Condition, Isolation, Part, StudentNode, Text, files, home, machine};
 use crate::os::namespaces::Plan;
 
-pub(super) const START_HINT: &str = "the program must keep running, and listen on 0.0.0.0 at the port that its service publishes; \
-    it gets only the variables of its service, while --network shared also sets PORT, NODE_ID and DATA_DIR";
+pub(super) const START_HINT: &str = "a node must keep running, and serve its clients over TCP (without HTTP, add --contract none); \
+    if it expects cluster to set PORT, NODE_ID or DATA_DIR, set them in the Compose file";
 /// Docker takes a while to start the next container, and many projects rely on that. So a service waits until its
 /// dependency listens, but not for longer than this: the dependency may in turn wait for the service.
 const HEAD_START: Duration = Duration::from_secs(2);
@@ -43,7 +43,7 @@ const SHELL_VARIABLES: [&str; 8] = [
 ];
 
 /// How far the boot has brought a service.
-#[derive(Clone, Copy, PartialEq, PartialOrd)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
     Waiting,
     Started,
@@ -55,6 +55,7 @@ pub(super) struct Private {
     pub(super) switch: Arc<Switch>,
     /// First the nodes, and then the services beside them.
     services: Vec<StudentNode>,
+    nodes: usize,
     phases: watch::Sender<Vec<Phase>>,
     /// A judge opens only a free port for each node.
     opens_all_ports: bool,
@@ -102,14 +103,16 @@ impl Private {
         Ok(Some(Private {
             switch: switch.map_err(|error| StartError::no_namespaces(&error.to_string()))?,
             phases: watch::Sender::new(services.iter().map(phase).collect()),
-            opens_all_ports: spec.keeps_ports && options.port != 0,
+            opens_all_ports: options.port != 0,
             beside: beside::Running::default(),
             services,
+            nodes: count,
         }))
     }
 
     fn reach(&self, position: usize, phase: Phase) {
-        self.phases.send_modify(|all| all[position] = phase);
+        self.phases
+            .send_modify(|all| all[position] = all[position].max(phase));
     }
 
     /// Each dependency has a time limit of its own, and its failure ends the boot.
@@ -127,8 +130,9 @@ impl Private {
                 Condition::Started => {
                     drop(tokio::time::timeout(HEAD_START, reached(other, Phase::Listening)).await)
                 }
-                Condition::Healthy => reached(other, Phase::Listening).await,
-                Condition::Completed => reached(other, Phase::Ended).await,
+                Condition::Completed if other >= self.nodes => reached(other, Phase::Ended).await,
+                // A node keeps running.
+                Condition::Healthy | Condition::Completed => reached(other, Phase::Listening).await,
             }
         }
     }
@@ -144,6 +148,20 @@ impl Private {
 }
 
 impl Environment {
+    fn path_of(&self, position: usize, inside: &Path) -> PathBuf {
+        files::within(&self.directory(position).with_extension("files"), inside)
+    }
+
+    /// A service may start before the one whose volume it uses.
+    pub(super) fn make_lent_volumes(&self) -> io::Result<()> {
+        let services = self.private.iter().flat_map(|it| &it.services);
+        for (owner, inside, _) in services.flat_map(|it| &isolation(it).borrowed) {
+            std::fs::create_dir_all(self.directory(*owner))?;
+            std::fs::create_dir_all(self.path_of(*owner, inside))?;
+        }
+        Ok(())
+    }
+
     fn plan_file(&self, position: usize) -> PathBuf {
         self.directory(position).with_extension("plan")
     }
@@ -164,9 +182,11 @@ impl Environment {
         let mut plan = Plan {
             root: root.clone(),
             shown: Vec::new(),
-            data: files
-                .data_path()
-                .map(|path| (data.clone(), path.to_owned())),
+            borrowed: isolation(service)
+                .borrowed
+                .iter()
+                .map(|(owner, there, here)| (self.path_of(*owner, there), here.clone()))
+                .collect(),
             hostname: isolation(service).hostname.clone(),
             directory: service.directory.clone(),
             is_root: !isolation(service).is_installed,

@@ -20,6 +20,8 @@ const OBSERVER: &str = "observer";
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// How long a program may listen only elsewhere, before we take that port in place of an unpublished one.
 const OTHER_PORT_DELAY: Duration = Duration::from_secs(1);
+const MAX_ATTEMPTS: u32 = 5;
+const RESTART_DELAY: Duration = Duration::from_millis(300);
 /// What programs print when they fail to change their user or the owner of a file.
 const USER_CHANGES: [&str; 11] = [
     "chown",
@@ -41,18 +43,28 @@ impl NodeProcesses {
         private: &Private,
     ) -> Result<(), NodeFailure> {
         let (environment, position) = (self.environment.clone(), self.position);
-        let is_boot = !self.fronts.contains_key(OBSERVER);
+        let is_boot = self.client_port.is_none();
         if is_boot {
             private.await_dependencies(position).await;
         }
-        let command = environment.container(private, position, is_boot).await;
-        let command =
-            command.map_err(|error| self.problem(format!("cannot make its files: {error}")))?;
-        private.switch.open(position).await;
-        let spawned = self.spawn(command, &environment.spec.recipe.processes[0]);
-        spawned.map_err(|error| self.problem(format!("cannot start a process: {error}")))?;
-        private.reach(position, Phase::Started);
-        let backend = self.await_port(private).await?;
+        let mut attempts = 1;
+        let backend = loop {
+            self.spawn_private(private, is_boot && attempts == 1)
+                .await?;
+            let may_restart = is_boot
+                && attempts < MAX_ATTEMPTS
+                && isolation(&private.services[position]).restarts;
+            match self.await_port(private).await {
+                // Such a project may rely on its restart, because a peer is not ready yet.
+                Err(failure) if may_restart && matches!(*failure.cause, Cause::Ended(_)) => {
+                    self.running.clear()
+                }
+                found => break found?,
+            }
+            sleep(RESTART_DELAY * attempts).await;
+            attempts += 1;
+        };
+        self.client_port = Some(backend.port());
         if backend.ip().is_loopback() {
             environment.warn(Warning::OnlyLoopback);
         }
@@ -60,6 +72,18 @@ impl NodeProcesses {
         opened.map_err(|error| self.problem(format!("cannot open its ports: {error}")))?;
         private.reach(position, Phase::Listening);
         Ok(self.send_setup(backend.port()).await?)
+    }
+
+    async fn spawn_private(&mut self, private: &Private, is_boot: bool) -> Result<(), NodeFailure> {
+        let (environment, position) = (self.environment.clone(), self.position);
+        let command = environment.container(private, position, is_boot).await;
+        let command =
+            command.map_err(|error| self.problem(format!("cannot make its files: {error}")))?;
+        private.switch.open(position).await;
+        let spawned = self.spawn(command, &environment.spec.recipe.processes[0]);
+        spawned.map_err(|error| self.problem(format!("cannot start a process: {error}")))?;
+        private.reach(position, Phase::Started);
+        Ok(())
     }
 
     async fn open_private_fronts(
@@ -74,11 +98,11 @@ impl NodeProcesses {
                 OBSERVER.to_owned(),
                 private.switch.publish(position, outer, 0, false)?,
             );
-            let others = self.environment.publish(
-                private,
-                position,
-                private.services[position].published_port,
-            );
+            // With `--port`, the ports of the file do not count.
+            let own = private.services[position].published_port;
+            let others = own
+                .map(|own| self.environment.publish(private, position, Some(own)))
+                .unwrap_or_default();
             self.fronts.extend(
                 others
                     .into_iter()
@@ -98,14 +122,12 @@ impl NodeProcesses {
     /// Returns the address for clients once it listens.
     async fn await_port(&self, private: &Private) -> Result<SocketAddr, NodeFailure> {
         let (isolation, position) = (isolation(&private.services[self.position]), self.position);
-        let is_certain = isolation.port.is_some_and(|port| isolation.publishes(port));
+        let port = self.client_port.or(isolation.port);
+        let is_certain = self.client_port.is_some() || isolation.is_port_certain;
         let (began, limit) = (Instant::now(), self.environment.spec.recipe.timers.start);
         let mut first_port = None;
         while began.elapsed() < limit {
-            if let Some(backend) = isolation
-                .port
-                .and_then(|port| private.switch.backend(position, port))
-            {
+            if let Some(backend) = port.and_then(|port| private.switch.backend(position, port)) {
                 return Ok(backend);
             }
             if self.exit().is_some() {
@@ -113,14 +135,14 @@ impl NodeProcesses {
             }
             if !is_certain && let Some(&other) = private.backends(position).first() {
                 let waited = first_port.get_or_insert_with(Instant::now).elapsed();
-                if isolation.port.is_none() || waited > OTHER_PORT_DELAY {
+                if port.is_none() || waited > OTHER_PORT_DELAY {
                     return Ok(other);
                 }
             }
             sleep(POLL_INTERVAL).await;
         }
         let cause = Cause::Unreachable {
-            port: isolation.port,
+            port,
             listeners: private.switch.listeners(position),
             waited: began.elapsed(),
         };

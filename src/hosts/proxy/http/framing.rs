@@ -30,9 +30,10 @@ fn may_be_request(bytes: &[u8]) -> bool {
         "DELETE /", "GET /", "HEAD /", "OPTIONS ", "PATCH /", "POST /", "PUT /",
     ];
     let bytes = bytes.trim_ascii_start();
-    starts
-        .iter()
-        .any(|start| start.bytes().zip(bytes).all(|(a, b)| a == *b))
+    bytes.contains(&b'\n')
+        || starts
+            .iter()
+            .any(|start| start.bytes().zip(bytes).all(|(a, b)| a == *b))
 }
 
 /// Why the bytes are no whole message.

@@ -244,7 +244,12 @@ impl Switch {
                     ..
                 } = &sender.service;
                 let node = is_node.then(|| Sender::Node(id.clone()));
-                let front = self.front(node, addresses[0], to, port().await?, backend)?;
+                let source = if *dialled.ip() == self.gateway {
+                    self.gateway
+                } else {
+                    addresses[0]
+                };
+                let front = self.front(node, source, to, port().await?, backend)?;
                 front.open().await?;
                 fronts.insert(key, (front, Instant::now()));
             }
