@@ -66,6 +66,8 @@ fn on_new_syn(if_new: SockFilter, or_else: SockFilter) -> [SockFilter; 7] {
 struct Pair {
     program: File,
     front: File,
+    /// The sockets of a test. Closing one would delay the start.
+    tried: Vec<Socket>,
 }
 
 pub(super) fn run() -> io::Result<()> {
@@ -111,10 +113,13 @@ fn make_all(addresses: &[Vec<Ipv4Addr>]) -> io::Result<Vec<Pair>> {
     become_user(0)?;
     entry::own_mounts()?;
     let pairs = addresses.iter().map(|it| Pair::make(it));
-    let pairs = pairs.collect::<io::Result<Vec<_>>>()?;
-    if let Some(pair) = pairs.first() {
+    let mut pairs = pairs.collect::<io::Result<Vec<_>>>()?;
+    if let Some(pair) = pairs.first_mut() {
         for kind in [Kind::Listener, Kind::Packets, Kind::Inward] {
-            step("open a socket in a network namespace", pair.open(kind))?;
+            let socket = step("open a socket in a network namespace", pair.open(kind))?;
+            // It must not collect packets for good.
+            let _ = socket.attach_filter(&[DROP]);
+            pair.tried.push(socket);
         }
         let table = pair
             .open(Kind::Table)
@@ -148,7 +153,11 @@ impl Pair {
         )?;
         setns(&program, CloneFlags::CLONE_NEWNET)?;
         step("set up a veth pair", netlink::set_up_program(addresses))?;
-        Ok(Pair { program, front })
+        Ok(Pair {
+            program,
+            front,
+            tried: Vec::new(),
+        })
     }
 
     fn open(&self, kind: Kind) -> io::Result<Socket> {

@@ -94,14 +94,18 @@ impl EntryFailure {
 }
 
 struct Keeper {
-    child: Child,
+    id: u32,
+    child: Option<Child>,
     socket: Mutex<UnixStream>,
 }
 
 impl Drop for Keeper {
     fn drop(&mut self) {
         let _ = self.socket.lock().shutdown(Shutdown::Both);
-        let _ = self.child.wait();
+        // The kernel takes a while to remove the networks, and no start should wait for that.
+        if let Some(mut child) = self.child.take() {
+            let _ = std::thread::Builder::new().spawn(move || child.wait());
+        }
     }
 }
 
@@ -152,7 +156,14 @@ impl PrivateNetwork {
                 .process_group(0)
                 .spawn()?;
             let socket = Mutex::new(socket);
-            let (keeper, mut line) = (Keeper { child, socket }, String::new());
+            let (keeper, mut line) = (
+                Keeper {
+                    id: child.id(),
+                    child: Some(child),
+                    socket,
+                },
+                String::new(),
+            );
             send_line(&keeper.socket.lock(), &addresses)?;
             BufReader::new(&*keeper.socket.lock()).read_line(&mut line)?;
             Ok((keeper, serde_json::from_str(&line)?))
@@ -232,10 +243,7 @@ impl PrivateNetwork {
     pub(crate) fn command(&self, plan: &Plan, file: &Path) -> io::Result<Command> {
         std::fs::write(file, serde_json::to_vec(plan)?)?;
         let mut command = Command::new(OWN_EXECUTABLE);
-        let ids = [
-            self.keeper.child.id().to_string(),
-            self.descriptor.to_string(),
-        ];
+        let ids = [self.keeper.id.to_string(), self.descriptor.to_string()];
         command.arg(ENTRY).args(ids).arg(file);
         Ok(command)
     }
