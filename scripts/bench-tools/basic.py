@@ -1,4 +1,7 @@
-"""Rows about speed, memory and start times, compared with a plain axum server and with the chapter's program."""
+"""Rows about speed, memory and start times, compared with a plain axum server and with the chapter's program.
+
+The row `chapter` takes its program from the text of the course chapter. Put the path of that file into COURSE.
+"""
 import http.client, json, os, random, re, shutil, statistics, subprocess, tempfile, time
 
 from kit import CLUSTER, ROOT, Up, bare, compare, end, pairs, preload, report, spawn, wrk

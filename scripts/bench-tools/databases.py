@@ -93,6 +93,10 @@ def points(_options: Namespace) -> None:
 
 
 def pgbench(options: Namespace) -> None:
+    """Compares the rate through the proxy with the direct rate, on the same server.
+
+    The proxy shares the cores with the server and pgbench, and each statement passes the kernel two more times.
+    """
     for fsync in ("fsync=on", "fsync=off"):
         pgbench_with(options, fsync)
 

@@ -42,7 +42,10 @@ def with_syncs(side, run, seconds, rates):
 
 
 def disk(options):
-    """Raft on disk, compared with etcd on the same disk."""
+    """Raft on disk, compared with etcd on the same disk.
+
+    h2load sends all writes to one key. etcd does more work for each, because it keeps every revision of a key.
+    """
     folder = tempfile.mkdtemp(dir=os.path.join(ROOT, "target"))
     ours, etcd = Up(3, "--raft", "--data-dir", os.path.join(folder, "ours")), Etcd(folder)
     leader = ours.settle()
@@ -66,7 +69,10 @@ def disk(options):
 
 
 def nodes(options):
-    """Throughput with more nodes."""
+    """Throughput with more nodes. The sizes run one after the other, not in pairs.
+
+    Each node parses and stores every write, and all nodes share the cores. So more nodes are slower.
+    """
     base = None
     for count in (3, 5, 9):
         rates = {}
@@ -82,7 +88,10 @@ def nodes(options):
 
 
 def elections(options):
-    """The time from a leader's death to the next acknowledged write, in a raft cluster of five."""
+    """The time from a leader's death to the next acknowledged write, in a raft cluster of five.
+
+    The short timeouts, 12 to 24 ms, are those of figure 16 in the Raft paper.
+    """
     for flags, low, asked in ((USUAL, 150, "median 1.5 T"), (FAST, 12, "mean 35 ms, worst 152 ms")):
         up, times = Up(5, "--raft", *flags), []
         for turn in range(options.kills):

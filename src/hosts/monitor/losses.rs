@@ -1,4 +1,14 @@
 //! Reads the acknowledged writes back after a change of leader, and decides which of them are evidently lost.
+//!
+//! The check begins when the running nodes agree on a leader. The latest acknowledged write of a key is lost if:
+//!
+//! 1. All nodes run, and on each the key is absent or has the value of an earlier write.
+//! 2. No concurrent write, and no write with an unknown outcome, explains that state (`ledger`).
+//! 3. No later leader can have received the write: a fault blocked the link, that leader already led when the write
+//!    began, or it began to lead with a wiped disk.
+//!
+//! The third condition is needed because we do not see other clients, and one of them may have deleted the key. Without
+//! it, the key counts only as changed. While the node that acknowledged the write is dead, the write counts as missing.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, SystemTime};

@@ -1,4 +1,7 @@
 //! Watches a store that reports nothing by itself: its roles come from probes, and its operations from our clients.
+//!
+//! A change of role is dated by the probe that shows it. So an event can be one interval late, and a role that lasts
+//! less than an interval can be missed.
 
 mod ledger;
 mod losses;

@@ -1,4 +1,12 @@
 //! Finds connections between nodes that do not pass the proxy, and that no fault would reach.
+//!
+//! A scan joins the table of TCP sockets with the sockets that each process holds. It reports each established
+//! connection whose ends belong to two different nodes. The host scans at its start, before it injects a fault of a
+//! link, and at regular intervals.
+//!
+//! A scan misses UDP, Unix sockets, and connections that have ended. Two other checks cover a part of that: `leaks`
+//! follows a private port that a node has told others, and `trials/chaos/reach.rs` allows no verdict if a run had
+//! faults of links but no message between the nodes passed the proxy.
 
 use std::collections::{BTreeSet, HashMap};
 use std::io;

@@ -1,4 +1,11 @@
 //! Finds out who opened a connection.
+//!
+//! A shared front must know the sender to apply the faults of the right link. It asks Linux for the socket at the other
+//! end, and then searches `/proc` for the process that holds this socket. The descendants of a node's programs belong
+//! to that node, and any other process is a client. If the socket is already closed, the sender stays unknown, and the
+//! faults of all links of the front's node apply.
+//!
+//! The sockets of another user are hidden. So each connection of such a client waits for `CLOSE_TIME`.
 
 use std::cmp::Reverse;
 use std::net::SocketAddr;

@@ -10,6 +10,14 @@
 //!   [`append`] adds what the clients saw and the verdict (`run.rs`).
 //! - The senders of messages and the ports of nodes hand over each message and operation (`traffic.rs`).
 //! - `page` shows a recording in a browser. In Rust, [`Record`] reads a line and [`State`] adds the lines up.
+//!
+//! # Space
+//!
+//! Four layers share the limit of a recording, and each drops its oldest parts. The tape takes up to a half, messages
+//! up to a quarter, and operations up to an eighth. Inputs take what these leave. They are off by default, because they
+//! slow writes down, and no command or page needs them. [`Recording::restore`] rebuilds a node from them.
+//!
+//! `manual/schemas/recording.json` describes the lines that a reader gets. Inputs are not among them.
 
 mod cluster_view;
 pub(crate) mod http_messages;

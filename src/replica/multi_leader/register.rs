@@ -1,4 +1,13 @@
 //! The state of one key, and the two rules that join such states.
+//!
+//! A state has the versions that nothing has replaced, and the set of all writes that it has seen. A join unites these
+//! sets, and chooses the versions by the cluster's rule:
+//!
+//! - With last-write-wins, only the version with the latest timestamp stays. Its dot decides between equal timestamps.
+//! - With siblings, a version stays unless one side has seen it and no longer holds it.
+//!
+//! A delete is a version without a value, a tombstone. Without it, a node that missed the delete would keep the old
+//! value.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

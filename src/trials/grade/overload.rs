@@ -3,6 +3,10 @@
 //! Late heartbeats depose the leaders of a correct program, and late answers let a wrong one pass. There are two signs
 //! of a busy machine: the timers of this process end late, or a thread that computes gets little time on a core. The
 //! second sign is needed because the system prefers a process that mostly sleeps, as this one does.
+//!
+//! For the first sign, a task sleeps in short ticks during the check, and the ticks that take too long count as stalls.
+//! For the second, a thread reads the clock in a loop. A gap between two readings is time in which it did not run, so
+//! its share of a core estimates how many processes compete for each core.
 
 use std::time::{Duration, Instant};
 

@@ -62,7 +62,7 @@ fn each_case_gets_its_verdict() {
 }
 
 #[test]
-#[ignore = "needs the folder that SHARED_HISTORIES names; see `cluster manual check`"]
+#[ignore = "needs the folder that SHARED_HISTORIES names; see tests/offline/check/mod.rs"]
 fn published_histories_of_knossos_get_the_verdicts_of_its_authors() {
     let shared = shared_histories();
     for (folder, exit) in [("knossos/good", 0), ("knossos/bad", 1)] {

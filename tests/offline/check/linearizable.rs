@@ -25,7 +25,7 @@ fn read_known_histories() -> Vec<(String, History, bool)> {
 }
 
 #[test]
-#[ignore = "needs the folder that SHARED_HISTORIES names; see `cluster manual check`"]
+#[ignore = "needs the folder that SHARED_HISTORIES names; see tests/offline/check/mod.rs"]
 fn published_histories_get_their_known_verdicts() {
     let histories = read_known_histories();
     assert!(!histories.is_empty());
@@ -57,7 +57,7 @@ fn an_explanation_is_a_violation_and_without_any_one_of_its_operations_it_is_non
 }
 
 #[test]
-#[ignore = "needs the folder that SHARED_HISTORIES names; see `cluster manual check`"]
+#[ignore = "needs the folder that SHARED_HISTORIES names; see tests/offline/check/mod.rs"]
 fn published_histories_get_the_smallest_explanations() {
     check_explanations(read_known_histories());
 }

@@ -1,4 +1,26 @@
 //! The history checker: known verdicts, and a comparison with an exhaustive search.
+//!
+//! `CASES=20000 cargo test --test offline check::` compares more generated histories than usual.
+//!
+//! # The folder that `SHARED_HISTORIES` names
+//!
+//! The ignored tests check histories whose verdicts other people have published: 57 from the tests of
+//! [porcupine](https://github.com/anishathalye/porcupine), and some from the data of Jepsen's checker Knossos. These
+//! files are not part of the checkout. Put them into one folder:
+//!
+//! | in the folder | content |
+//! |---|---|
+//! | `NAME.jsonl` | a history of porcupine, converted to JSON lines |
+//! | `expected.tsv` | a line for each of these: `NAME`, a tab, and `true` if it is linearizable or else `false` |
+//! | `knossos/good` | the linearizable histories of Knossos, unchanged |
+//! | `knossos/bad` | its histories that are not linearizable, unchanged |
+//!
+//! ```text
+//! SHARED_HISTORIES=FOLDER cargo test --test offline check:: -- --include-ignored
+//! ```
+//!
+//! `scripts/test` uses `../shared/histories` if the variable is not set. `scripts/bench check` always reads that
+//! folder.
 
 mod command;
 mod exhaustive;

@@ -4,6 +4,12 @@
 //! sender ─▶ whole request ─▶ lost? ─▶ delay ─▶ connect, write ─▶ node
 //! sender ◀─ delay ◀─ lost? ◀─ close ◀─ whole response ◀───────────┘
 //! ```
+//!
+//! The front connects to the node only when the whole request is due, and closes as soon as it has the response. So a
+//! node with one thread never waits for an idle sender or for a delayed message.
+//!
+//! Some traffic cannot pass as whole messages: another protocol, an upgrade, a message beyond the limits, or a response
+//! that is a stream. The rest of such a connection passes as bytes, and is not recorded.
 
 mod exchange;
 pub(super) mod framing;
