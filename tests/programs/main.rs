@@ -12,4 +12,5 @@ mod docker;
 mod endings;
 mod engines;
 mod readme;
+mod schemas;
 mod students;
