@@ -13,6 +13,8 @@ mod preview;
 mod private;
 mod programs;
 pub(crate) mod recipe;
+#[cfg(test)]
+mod schema;
 mod spec;
 mod startup;
 mod template;

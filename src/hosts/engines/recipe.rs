@@ -1,4 +1,6 @@
 //! The format of a recipe, and the checks that need no running process.
+//!
+//! The doc comments of the types are the descriptions in `manual/schemas/recipe.json`, so they are written for users.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,44 +12,68 @@ use crate::model::wire::data::Consistency;
 use crate::model::wire::store::{ClientCapabilities, Promise, Timers};
 use crate::model::wire::triggers::Protocol;
 
+/// A TOML file for `--engine`, in UTF-8 and of at most 1 MiB. It says how to start the nodes of a database. A recipe
+/// runs programs with your rights, so read a recipe from someone else before you use it.
+///
+/// `command`, `prepare`, `setup`, `env`, `files`, `creates` and `ready` may contain variables. `{{port.NAME}}` is the
+/// private port on which a process listens. `{{front.NAME}}` is the proxy port that leads to it. Give only proxy ports
+/// to other nodes and to clients, because no network fault reaches a private port. `{{id}}` is the id of the node, such
+/// as `node-1`, and `{{number}}` is its number, such as 1. `{{dir}}` is the directory of the node, and `{{recipe-dir}}`
+/// is that of the recipe. `{{nodes}}` is the number of nodes, `{{others}}` is one less, and `{{majority}}` is the
+/// number of nodes that form a majority. `lists` defines more variables. Two opening braces always begin a variable.
+/// The empty variable `{{}}` gives the text `{{`.
 #[derive(Debug, Clone, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, schemars(title = "The recipe of an engine"))]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub(crate) struct Recipe {
+    /// The name of the engine, made of ASCII letters, digits, `-`, `_` and `.`.
     pub(crate) name: String,
+    /// Any text about the engine.
     #[serde(default)]
     pub(crate) description: String,
-    /// A command whose first line of output names the version.
+    /// A command that prints the version of the database, such as `["etcd", "--version"]`. The report of a hunt shows
+    /// the first line of its output.
     #[serde(default)]
     pub(super) version: Vec<String>,
-    /// The scheme of the URLs that `up` prints.
+    /// How the addresses that `up` prints begin. Default: `tcp`, for `tcp://…`.
     #[serde(default = "tcp")]
     pub(super) scheme: String,
-    /// Templates with `{{address}}`, for the ports that need more than that scheme.
+    /// The URL that `up` prints for a port, if `scheme` is not enough. `{{address}}` is the host and the port, as in `{
+    /// client = "postgresql://postgres@{{address}}/postgres" }`.
     #[serde(default)]
     pub(super) urls: BTreeMap<String, String>,
-    /// The only number of nodes that works.
+    /// The number of nodes, if the recipe works only with this number.
+    #[cfg_attr(test, schemars(range(min = 1)))]
     pub(crate) nodes: Option<usize>,
-    /// Where programs may be besides `PATH`.
+    /// Directories in which `cluster` searches for programs, after `PATH`. A `*` stands for the name of one directory,
+    /// as in `/usr/lib/postgresql/*/bin`. If several directories match, the highest version comes first.
     #[serde(default)]
     pub(super) path: Vec<String>,
-    /// As whom root runs the programs.
+    /// The user that runs the programs if `cluster` runs as root. This user also owns the directories of the nodes.
     pub(super) user: Option<String>,
-    /// A command that runs once all nodes are up for the first time.
+    /// A command that runs once, when all nodes are up for the first time. It runs in the directory of the first node.
     #[serde(default)]
     pub(super) setup: Vec<String>,
-    /// The ports that `up` prints besides `client`.
+    /// The ports whose addresses `up` prints, in addition to the port `client`.
     #[serde(default)]
     pub(super) show_ports: Vec<String>,
-    /// Why a node cannot return with an empty directory.
+    /// Why a node cannot start again without its data. `cluster` then refuses `kill --wipe`, and gives this reason.
     pub(super) no_wipe: Option<String>,
-    /// In the order of their start.
+    /// The processes of each node. `cluster` starts the first process on all nodes, and waits until these are ready.
+    /// Then it starts the second process on all nodes, and so on.
     #[serde(rename = "process")]
     pub(crate) processes: Vec<ProcessRecipe>,
+    /// Your own variables, by their names. Use them for the addresses of the other nodes.
     #[serde(default)]
     pub(super) lists: BTreeMap<String, List>,
+    /// How `cluster` reads and writes. Without it, faults and logs work, but `put`, `get` and `chaos` do not, and
+    /// `cluster` cannot show which node leads.
     pub(super) client: Option<Client>,
+    /// What `cluster chaos` demands of the database. Set each part that the database guarantees to true.
     #[serde(default)]
     pub(super) promise: PromiseRecipe,
+    /// How slow the database is. Each time is from `1ms` to `1h`.
     #[serde(default)]
     pub(super) timers: TimersRecipe,
 }
@@ -62,93 +88,146 @@ fn tcp() -> String {
     "tcp".to_owned()
 }
 
+/// One process of a node. It starts in the directory of the node.
 #[derive(Debug, Clone, Default, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, schemars(rename = "Process"))]
+#[cfg_attr(test, schemars(extend("required" = ["name", "command"])))]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub(crate) struct ProcessRecipe {
+    /// The name of the process, made of ASCII letters, digits, `-`, `_` and `.`. No two processes have the same name.
     pub(super) name: String,
+    /// The program and its arguments. A relative path to the program, such as `./server`, starts at the directory of
+    /// the recipe. No shell reads the command, so `$HOME`, `*` and `>` have no special meaning.
     pub(crate) command: Vec<String>,
-    /// How to get the program.
+    /// The hint that `cluster` prints if the program is missing.
     pub(crate) install: Option<String>,
+    /// The names of its TCP ports. A name occurs only once in a recipe. One process must have the port `client`, at
+    /// which clients reach the node. `up` waits until `client` listens on every node, and each other port on at least
+    /// one node.
     pub(super) ports: Vec<String>,
-    /// Those of `ports` that no start waits for.
+    /// Those of `ports` that may open late. `cluster` never waits for them.
     late_ports: Vec<String>,
+    /// Environment variables for the process. No shell reads them.
     pub(super) env: BTreeMap<String, String>,
-    /// Inherited variables with these prefixes do not reach the process.
+    /// The process does not inherit environment variables whose names begin with one of these texts.
     pub(super) unset: Vec<String>,
-    /// Templates of files in the directory of the node, by their names.
+    /// The text of each file that `cluster` writes into the directory of the node, if the file is missing. The name of
+    /// a file is made of ASCII letters, digits, `-`, `_` and `.`.
     pub(super) files: BTreeMap<String, String>,
-    /// The arguments that one `--set` adds.
+    /// The arguments that each `--set NAME=VALUE` adds to the command, such as `["--{{name}}", "{{value}}"]`.
+    /// `{{json}}` is the value for JSON or YAML: a number stays a number, `true`, `on` and `yes` become true, `false`,
+    /// `off` and `no` become false, and any other text gets quotes.
     pub(super) setting: Vec<String>,
-    /// Or the line that it adds to `{{settings}}` in the files.
+    /// In place of `setting`, and with the same variables: the line that each `--set` adds to a file, such as
+    /// `"{{name}}: {{json}}"`. One of `files` must contain `{{settings}}`, which `cluster` replaces with these lines.
     pub(super) setting_line: Option<String>,
-    /// The names that `--set` accepts; empty: all.
+    /// The names that `--set` accepts. Default: all names.
     pub(super) settings: Vec<String>,
-    /// Further programs that the process runs.
+    /// Further programs that must be installed.
     pub(super) needs: Vec<String>,
-    /// A command that runs in the directory of the node before the first start.
+    /// A command that runs in the directory of the node before its first start, and again after a wipe.
     pub(super) prepare: Vec<String>,
-    /// Whether that runs only once, in an empty directory, of which each node gets a copy.
+    /// With true, `prepare` runs only once, in an empty directory, and each node gets a copy of that directory.
+    /// `prepare` can then use no variable except `{{recipe-dir}}`.
     pub(super) prepare_once: bool,
-    /// A path that must exist before the front ports open.
+    /// A file or directory that the process creates when it starts, such as `data/member/wal`. The proxy ports of the
+    /// process stay closed until it exists, so that no other node connects too early. When the cluster starts, it must
+    /// exist on every node.
     pub(super) creates: Option<String>,
+    /// A test that shows when the process is ready.
     pub(super) ready: Option<Ready>,
 }
 
-/// An answer that the first port of a process gives on every node before the boot continues.
+/// When the cluster starts, `cluster` sends a text to the first port of the process on every node.
 #[derive(Debug, Clone, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Ready {
+    /// The text to send. Default: nothing.
     #[serde(default)]
     pub(super) send: String,
-    /// The answer must contain one of these.
+    /// The process is ready when its answer contains one of these texts.
     pub(super) expect: Vec<String>,
 }
 
-/// A text with one part for each of some nodes.
+/// A text with one part for each selected node.
 #[derive(Debug, Clone, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct List {
+    /// The part for one node, with the variables of that node, such as `"127.0.0.1:{{front.peer}}"`.
     pub(super) each: String,
+    /// The selected nodes. Default: `all`.
     #[serde(default)]
     pub(super) of: Selection,
+    /// The text between the parts. Default: a comma.
     pub(super) join: Option<String>,
 }
 
+/// Which nodes a list selects.
 #[derive(Debug, Clone, Copy, Default, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Selection {
+    /// Every node.
     #[default]
     All,
+    /// Every node except the node that gets the text.
     Others,
+    /// The first node.
     First,
+    /// The first node, but no node on the first node itself. Use it if all other nodes must connect to the first node.
     FirstUnlessSelf,
 }
 
+/// The field `kind` chooses the client.
 #[derive(Debug, Clone, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "kind", deny_unknown_fields, rename_all = "kebab-case")]
 pub(super) enum Client {
+    /// The built-in client for etcd.
     Etcd {},
+    /// The built-in client for Redis with Sentinel. The recipe needs a port with the name `sentinel`.
     Redis {},
+    /// The built-in client for PostgreSQL.
     Postgres {},
+    /// The HTTP API that your own node offers by default.
     Chapter {
+        /// Whether the nodes also offer linearizable reads, as the level `raft` demands.
         #[serde(default)]
         raft: bool,
     },
+    /// Your own program. `cluster manual --schema client-program` describes its requests and responses.
     Program(ClientProgram),
-    /// Loading the recipe reads the file, and turns this into `Chapter` with those routes.
+    // Loading the recipe reads the file, and turns this into `Chapter` with those routes.
+    /// The HTTP requests that you describe in a file. `cluster manual --schema routes` describes that file.
     Routes {
+        /// The path of the file, relative to the directory of the recipe.
         file: String,
     },
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, schemars(extend("required" = ["command", "reads"])))]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub(super) struct ClientProgram {
+    /// The program and its arguments. It runs in the directory of the recipe.
     pub(super) command: Vec<String>,
+    /// The kinds of reads that the program offers. `local` returns the node's own data. `leader` returns the data of a
+    /// node that believes that it leads. `linearizable` includes every write that finished before the read began.
+    #[cfg_attr(test, schemars(with = "Vec<String>"))]
+    #[cfg_attr(test, schemars(extend("items" = {"enum": ["local", "leader", "linearizable"]})))]
     reads: Vec<Consistency>,
+    /// The program can write a key on the condition that the key has a certain version. It then gets `cas` requests,
+    /// and its responses to reads and writes have `version`.
     compare_and_set: bool,
+    /// The program can write at any node, and not only at the leader.
     forwards_writes: bool,
+    /// The response to a probe has `leader`, so `cluster` knows which node leads.
     leaders: bool,
+    /// The response to a probe has `term`, so chaos can check that no two nodes lead in the same term.
     terms: bool,
 }
 
@@ -168,24 +247,38 @@ impl ClientProgram {
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, schemars(rename = "Promise"))]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub(super) struct PromiseRecipe {
+    /// The database behaves as if there were only one copy of the data. This includes `no-lost-acks`.
     pub(super) linearizable: bool,
+    /// No write is lost after the database has told the client that it succeeded.
     no_lost_acks: bool,
+    /// No two nodes lead in the same term. A term is a number that grows with each election.
     pub(super) one_leader_per_term: bool,
+    /// Some time after the last fault, the nodes have equal data.
     pub(super) converges: bool,
+    /// The promise in your own words. Default: a list of the parts that are true.
     pub(super) text: Option<String>,
 }
 
 #[derive(Debug, Clone, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, schemars(rename = "Timers"))]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct TimersRecipe {
-    /// The longest time that one process may take to get ready.
+    /// The time limit for the start of a process, and for `prepare` and `setup`. Default: `25s`.
     #[serde(deserialize_with = "duration")]
+    #[cfg_attr(test, schemars(with = "String"))]
     pub(super) start: Duration,
+    /// The time that the database usually needs to replace its leader. Default: `5s`.
     #[serde(deserialize_with = "duration")]
+    #[cfg_attr(test, schemars(with = "String"))]
     pub(super) failover: Duration,
+    /// The time that the nodes get to agree after the last fault. Default: `60s`.
     #[serde(deserialize_with = "duration")]
+    #[cfg_attr(test, schemars(with = "String"))]
     pub(super) settle: Duration,
 }
 

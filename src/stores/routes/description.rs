@@ -306,3 +306,56 @@ fn method_and_path(request: &str) -> Option<(Method, String)> {
     let is_path = path.starts_with('/') && !path.contains(|c: char| c == '#' || c.is_control());
     is_path.then(|| (method, path.to_owned()))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn schema() -> Json {
+        serde_json::from_str(include_str!("../../manual/schemas/routes.json")).expect("JSON")
+    }
+
+    fn keys_of(table: &Json) -> BTreeSet<String> {
+        let properties = table["properties"].as_object().expect("properties");
+        properties.keys().cloned().collect()
+    }
+
+    /// Returns the words that the parser names as expected in place of a wrong one.
+    fn expected(text: &str) -> BTreeSet<String> {
+        let error = Routes::parse("", text).expect_err("a wrong word");
+        let (_, words) = error.split_once("expected").expect(&error);
+        let words = words.split('`').skip(1).step_by(2);
+        words.map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn schema_has_the_same_keys_as_the_parser() {
+        let schema = schema();
+        let tables = &schema["properties"];
+        assert_eq!(expected("zzz = 1"), keys_of(&schema));
+        assert_eq!(expected("[answers]\nzzz = 1"), keys_of(&tables["answers"]));
+        let values = serde_json::from_value(tables["values"]["enum"].clone());
+        assert_eq!(Some(expected("values = 'zzz'")), values.ok());
+
+        // All routes share one table, so each key is tried in each route.
+        let keys = expected("[put]\nzzz = 1");
+        for (name, path) in [
+            ("put", "/{{key}}/{{value}}"),
+            ("get", "/{{key}}"),
+            ("delete", "/{{key}}"),
+            ("status", "/"),
+            ("setup", "/"),
+        ] {
+            let is_accepted = |key: &&String| {
+                ["'/'", "true", "['a']", "{}"].iter().any(|value| {
+                    let text = format!("request = 'GET {path}'\n{key} = {value}");
+                    let table = toml::from_str::<Table>(&text);
+                    table.is_ok_and(|table| Source(&text).route(name, &table).is_ok())
+                })
+            };
+            let mut accepted = BTreeSet::from_iter(keys.iter().filter(is_accepted).cloned());
+            accepted.insert("request".to_owned());
+            assert_eq!(accepted, keys_of(&tables[name]), "{name}");
+        }
+    }
+}
