@@ -20,7 +20,10 @@ pub const KEYS_NAMED: usize = 100;
 )]
 pub enum Event {
     /// The node's port accepts requests.
-    Listening { url: String },
+    Listening {
+        /// The address of the node, such as `http://127.0.0.1:4001`.
+        url: String,
+    },
     /// The node heard no leader for an election timeout and starts an election.
     #[serde(rename = "election")]
     ElectionStarted {
@@ -29,15 +32,27 @@ pub enum Event {
     },
     /// A node that has precedence as a leader is alive, so this node waits for it.
     #[serde(rename = "waiting")]
-    WaitingForLeader { leader: NodeId },
+    WaitingForLeader {
+        /// The node that it waits for.
+        leader: NodeId,
+    },
     /// The node became leader.
-    Leader { term: Term },
+    Leader {
+        /// The term in which it leads.
+        term: Term,
+    },
     /// The node follows a new leader.
-    Following { leader: NodeId, term: Term },
+    Following {
+        /// The new leader.
+        leader: NodeId,
+        /// The term of the new leader.
+        term: Term,
+    },
     /// The leader saw a higher term, or a leader that precedes it in the same term, and stepped down.
     SteppedDown {
         /// The term that it saw.
         term: Term,
+        /// The new leader; null if the node does not know it.
         leader: Option<NodeId>,
     },
     /// The leader heard no majority for an election timeout and stepped down.
@@ -50,7 +65,10 @@ pub enum Event {
         of: usize,
     },
     /// The leader hears a majority, but its entries do not reach one. So it asked another node to lead.
-    HandingOver { to: NodeId },
+    HandingOver {
+        /// The node that was asked to lead.
+        to: NodeId,
+    },
     /// The node truncated entries that it had not applied, because its leader's log differs.
     #[serde(rename = "discarded")]
     TailTruncated {
@@ -71,7 +89,10 @@ pub enum Event {
         by: Option<NodeId>,
     },
     /// A change of members is committed.
-    MembersChanged { voters: Vec<NodeId> },
+    MembersChanged {
+        /// The members that may vote from now on.
+        voters: Vec<NodeId>,
+    },
     /// The disk failed. The node takes no part in the protocol until the disk works again.
     DiskFailed {
         /// The error of the operating system.
@@ -83,9 +104,15 @@ pub enum Event {
     /// The disk works again, and the node restarted from it.
     DiskRecovered,
     /// The node stored entries from its leader. Under load one event stands for many appends.
-    Replicated { entries: u64, from: NodeId },
+    Replicated {
+        /// The number of entries.
+        entries: u64,
+        /// The leader that sent the entries.
+        from: NodeId,
+    },
     /// The node replaced its store by a snapshot from its leader.
     Snapshot {
+        /// The leader that sent the snapshot.
         from: NodeId,
         /// The number of keys in the snapshot.
         keys: u64,
@@ -94,11 +121,12 @@ pub enum Event {
     },
     /// The node received the whole map of a leader that runs the course chapter's program.
     Merged {
+        /// The leader that sent the map.
         from: NodeId,
         /// The number of keys in the map.
         keys: u64,
     },
-    /// Writes are lost: see [`Loss`].
+    /// Acknowledged writes are lost: no node holds them any more.
     Lost(Loss),
     /// The node received writes that counted as lost. They were in flight when the last disk that held them was lost.
     Found {
@@ -106,31 +134,41 @@ pub enum Event {
         count: u64,
         /// Those of the writes whose keys are known.
         writes: Vec<LostWrite>,
+        /// The log entries of the writes.
         entries: Vec<EntryRange>,
     },
     /// A client's write, as the chapter's programs log it (only with `--course`).
     Set {
+        /// The key that was written.
         key: Key,
         /// The value as JSON text.
         value: String,
     },
     /// A client's read (only with `--course`).
     Get {
+        /// The key that was read.
         key: Key,
-        /// As JSON text; none if the key does not exist.
+        /// The value as JSON text; null if the key does not exist.
         value: Option<String>,
     },
     /// A client's delete (only with `--course`).
-    Delete { key: Key, existed: bool },
+    Delete {
+        /// The key to delete.
+        key: Key,
+        /// Whether the key existed before the request.
+        existed: bool,
+    },
     /// The node rejected a peer in another mode or with the data of another cluster. Reported once for each peer.
     #[serde(rename = "refused")]
     PeerRejected {
+        /// The node that was rejected.
         peer: NodeId,
         /// The reason as a sentence.
         why: String,
     },
     /// A follower restarted with fewer entries than it had confirmed to this leader, so its disk holds an old copy.
     OldDisk {
+        /// The follower that restarted.
         peer: NodeId,
         /// The last entry of the follower's log.
         last: Index,
@@ -147,7 +185,12 @@ pub enum Event {
     /// The node's disk was wiped on request, or its directory was deleted or moved.
     Wiped,
     /// The node's disk was last used in another mode.
-    OtherMode { was: String, is: String },
+    OtherMode {
+        /// The mode in which the disk was last used.
+        was: String,
+        /// The mode in which the node runs now.
+        is: String,
+    },
     /// The node is no longer a member and was stopped.
     Removed,
     /// The node was started again on request.
@@ -155,10 +198,11 @@ pub enum Event {
     /// A fault was injected, or now affects other links.
     #[serde(rename = "fault-set")]
     FaultInjected {
+        /// The name of the fault, such as `delay-1`.
         name: String,
         /// The effect in words.
         what: String,
-        /// When the fault heals by itself.
+        /// When the fault heals by itself (RFC 3339 in UTC); null if it has no duration.
         until: Option<String>,
         /// Who injected it, as free text.
         by: String,
@@ -166,6 +210,7 @@ pub enum Event {
     /// A fault was healed.
     #[serde(rename = "fault-undone")]
     FaultHealed {
+        /// The name of the fault, such as `delay-1`.
         name: String,
         /// The effect in words.
         what: String,
@@ -174,6 +219,7 @@ pub enum Event {
     },
     /// A client disconnected before the answer to its request for a change.
     ClientLeft {
+        /// The requested change in words, such as `kill node-1`.
         request: String,
         /// Why it failed; none if it was carried out.
         error: Option<String>,
@@ -199,7 +245,7 @@ pub enum Event {
 pub struct Loss {
     /// The number of writes: first all that the node discarded, then only the lost ones.
     pub count: u64,
-    /// Those of the writes whose keys are known. The cluster serves only the first [`KEYS_NAMED`].
+    /// Those of the writes whose keys are known. The cluster serves only the first 100.
     pub writes: Vec<LostWrite>,
     /// The entries from the first to the last of the writes, with everything between them.
     #[serde(default)]
@@ -225,8 +271,9 @@ impl Loss {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LostWrite {
+    /// The key of the put or delete.
     pub key: Key,
-    /// Its log entry; `None` for a delete whose entry was compacted.
+    /// Its log entry; null for a delete whose entry was compacted.
     pub entry: Option<EntryId>,
 }
 
@@ -234,11 +281,16 @@ pub struct LostWrite {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct EntryRange {
+    /// The term in which the leader wrote the entries.
     pub term: Term,
+    /// The leader that wrote the entries.
     pub leader: NodeId,
+    /// A random number that the leader got when it started. Each start gives it a new one.
     #[serde(rename = "boot")]
     pub incarnation: Incarnation,
+    /// The index of the first entry.
     pub first: Index,
+    /// The index of the last entry, which belongs to the range.
     pub last: Index,
 }
 

@@ -38,10 +38,13 @@ impl PartialOrd for LeaderTerm {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct EntryId {
+    /// The position of the entry in the log. The first entry has the index 1.
     pub index: Index,
     /// The term in which the leader wrote the entry.
     pub term: Term,
+    /// The leader that wrote the entry.
     pub leader: NodeId,
+    /// A random number that the leader got when it started. Each start gives it a new one.
     #[serde(rename = "boot")]
     pub incarnation: Incarnation,
 }

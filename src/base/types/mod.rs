@@ -48,6 +48,7 @@ pub enum Role {
     Leader,
     /// Follows a leader, or waits for one.
     Follower,
+    /// Tries to become the leader in an election.
     Candidate,
 }
 

@@ -31,13 +31,15 @@ struct Window {
 
 impl Listing {}
 
-/// Programs read the counts in both places.
+/// The answer to `GET /api/messages`.
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct Messages {
     #[serde(flatten)]
     counts: MessageCounts,
+    /// The same numbers as `heartbeats` and `others`, as one object. Programs read them in both places.
     counted: MessageCounts,
+    /// The connections and requests of nodes and of clients; null if the cluster does not count them.
     traffic: Option<Traffic>,
     #[serde(flatten)]
     list: MessageList,
@@ -85,6 +87,7 @@ pub(super) async fn http<E: Engine>(State(shared): Shared<E>) -> Response {
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct ListRestarted {
+    /// For how many seconds the list can be read.
     seconds: u64,
 }
 

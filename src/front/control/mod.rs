@@ -464,6 +464,7 @@ fn panicked(what: &str) -> Response {
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 struct Stopping {
+    /// Always true: the cluster has begun to stop.
     stopping: bool,
 }
 

@@ -32,15 +32,65 @@ use crate::model::wire::triggers::{Trigger, TriggerList, TriggerState};
 struct FaultWithExtras {
     #[serde(flatten)]
     request: FaultRequest,
-    /// With the kind `links`: the delay rises evenly from zero during this time.
+    /// With the kind `links`: the delay rises evenly from zero to `delayMs` during this many milliseconds.
     grow_ms: Option<std::num::NonZeroU32>,
     /// With the kind `links`: these messages wait until the fault is healed.
     hold: Option<crate::model::faults::Hold>,
     /// With the kind `links`, between your own programs: only requests of the leader to other nodes are duplicated.
+    /// A duplicate of a forwarded write could make a correct leader apply the write twice.
     spare_leader: Option<bool>,
     /// With the kind `client`, on a user's server: its port resets the connections, and refuses new ones.
     outage: Option<bool>,
 }
+
+const CONTROL_API: &str = "\
+    Each POST needs the header `Authorization: Bearer TOKEN`, except `POST /api/session`. Its body has at most 1 \
+    MiB.\n\n\
+    Errors: 400, the request is invalid; 401, the token is missing (with the header `WWW-Authenticate`); 403, \
+    the header `Host` is not accepted; 404, no node, fault or route has this name; 405, the method is wrong (the \
+    header `Allow` lists the right ones); 409, the change is impossible at the moment; 501, the mode or the \
+    store does not offer this.\n\n\
+    A change may have to wait for an earlier change. If the client disconnects while its change waits, the \
+    server cancels the change. If the change has begun, the server completes it, and `cluster logs` shows the \
+    result.";
+
+const NODE_API: &str = "\
+    Every node answers reads, but only the leader accepts writes. An answer may have more fields than this \
+    document shows. Every answer has the header `Access-Control-Allow-Origin: *`. `OPTIONS` gets 200, and an \
+    unknown route gets 404.\n\n\
+    A node ignores an unknown or repeated parameter, and explains that in the field `warning` and the header \
+    `X-Cluster-Warning`. If a client disconnects before the node begins its request, the node does not execute \
+    the request.\n\n\
+    Limits: a key has at most 4,095 bytes (414), and a value at most `--max-value` bytes, by default 1 MiB \
+    (413). A condition has at most 64 versions and 4 KiB (431), and a write has only one of `If-Match` and \
+    `If-None-Match` (400). An idempotency key has 1 to 128 ASCII characters, and the cluster keeps the last \
+    10,000. A leader answers 504 after `--write-timeout` (by default 2 seconds), or at once if it loses its \
+    leadership.\n\n\
+    A client has 10 seconds for the request line and the headers, and then 10 seconds for each 16 KiB of the \
+    body. After an early refusal, the node discards the rest of the body for up to 10 seconds. About 1,000 \
+    clients can be connected; for one more, the node closes the connection that has been idle longest.\n\n\
+    The routes under `/internal` are for other nodes, such as `POST /internal/heartbeat` and `POST \
+    /internal/replicate` of the course chapter. They answer 200 with `{\"success\":true}`, 400 to an invalid \
+    request, 403 to a request with the header `Origin`, and 409 to a node of another cluster or mode. With the \
+    elections `bully` and `raft`, the chapter's nodes also get 409, because they count no votes.";
+
+const KEYS: &str = "\
+    The key is the whole rest of the path, and its percent-encoding is decoded once. It may be empty, and it may \
+    contain `/`. An invalid encoding gets 400.";
+
+const GATEWAY: &str = "\
+    This route is for an external store, and needs the token even for a read. `id` is the name of a node, not a \
+    role. If the store does not support the request, the answer is 501.";
+
+const ONE_NODE: &str = "\
+    `id` is the name of a node, or one of the roles `leader`, `follower` and `random`. To act on a group such as \
+    `all`, use `POST /api/faults`.";
+
+const MEMBERS: &str = "\
+    Without the election `raft`, the answer is 501. After 504 with the code `outcome-unknown`, the change may or may \
+    not take effect.";
+
+const NO_RECORDING: &str = "With `--record 0`, the answer is 404 with the code `no-recording`.";
 
 struct Document {
     /// For answers. Requests have other required fields, so their schemas stand inline.
@@ -95,12 +145,23 @@ impl Document {
     fn key_routes(&mut self, prefix: &str, finish: fn(Operation) -> Operation) {
         let route = |method| format!("{method} {prefix}/key/{{key}}");
         let levels = json!({"type": "string", "enum": ["local", "leader", "linearizable", "eventual", "strong", "read_your_writes"]});
-        let get = self.add("get", &route("GET"), "Read a key").parameter(
-            "query",
-            "consistency",
-            levels,
-            "How fresh the value must be",
-        );
+        let get = self
+            .add("get", &route("GET"), "Read a key")
+            .rules(
+                "`local` (the default) returns the node's own copy, which may be stale. `leader` \
+                 does the same, but a node that does not lead answers 503. `linearizable` \
+                 includes every write that was committed before the request. It gets 503 without \
+                 a majority, and 501 if the store does not offer it: the built-in store needs the \
+                 election `raft` with the replication `quorum` or `sync`. `eventual` means \
+                 `local`, and `strong` means `linearizable`. `read_your_writes` means \
+                 `linearizable` if the store offers it, and otherwise `leader`.",
+            )
+            .parameter(
+                "query",
+                "consistency",
+                levels,
+                "How fresh the value must be",
+            );
         finish(
             get.answer::<ReadResponse>("200", "The value")
                 .answer::<KeyError>("404", "No such key")
@@ -109,6 +170,10 @@ impl Document {
         );
         let put = self
             .add("put", &route("PUT"), "Write a key")
+            .rules(
+                "The body is any JSON text. It gets 400 if it has more than 128 levels of \
+                 nesting, or half of a Unicode surrogate pair.",
+            )
             .body::<Value>();
         finish(
             put.write()
@@ -124,11 +189,12 @@ impl Document {
         );
     }
 
-    fn finish(mut self, title: &str, mut components: Json) -> String {
+    fn finish(mut self, title: &str, rules: &str, mut components: Json) -> String {
         components["schemas"] = self.schemas.take_definitions(true).into();
         let info = json!({"title": title, "version": env!("CARGO_PKG_VERSION")});
         let mut document = json!({"openapi": "3.1.0", "info": info, "paths": self.paths, "components": components});
         shorten_descriptions(&mut document);
+        document["info"]["description"] = rules.into();
         // One line for each operation and each schema keeps the file short and its diffs readable.
         format!("{}\n", lines(&document, 3))
     }
@@ -169,6 +235,13 @@ fn lines(json: &Json, depth: usize) -> String {
 }
 
 impl Operation<'_> {
+    /// Adds sentences to the description of the route.
+    fn rules(self, text: &str) -> Self {
+        let before = self.json["description"].as_str().unwrap_or_default();
+        self.json["description"] = format!("{before} {text}").trim_start().into();
+        self
+    }
+
     fn answer<T: JsonSchema>(self, status: &str, meaning: &str) -> Self {
         let schema = self.schemas.subschema_for::<T>();
         self.content(status, meaning, "application/json", schema.into())
@@ -248,6 +321,11 @@ impl Operation<'_> {
         headers
             .into_iter()
             .fold(self, add)
+            .rules(
+                "After 200, the write has happened. After 400 to 499, 501 or 503, it has not \
+                 happened and never will. After 504, any other status, a timeout or a broken \
+                 connection, the outcome is unknown.",
+            )
             .answer::<WriteResponse>("200", "The write took effect")
             .answer::<VersionError>("412", "The condition does not hold; nothing was written")
             .answer::<KeyError>("422", "The idempotency key belongs to another write")
@@ -280,12 +358,21 @@ fn node_document() -> String {
         "GET /status",
         "The role, the term and the log of the node",
     )
+    .rules(
+        "The answer also names the leader and all keys. If the node has many keys, add \
+         `keys=no`.",
+    )
     .query("keys", "no: leave out the keys")
     .ok::<NodeStatus>();
     api.add(
         "keys",
         "GET /keys",
         "One page of the node's keys, ordered by their bytes",
+    )
+    .rules(
+        "Give the field `next` of a page as `after` to get the following page. On the \
+         last page, `next` is null. A page also ends after 1 MiB, so it can have fewer \
+         keys than `limit`.",
     )
     .query("prefix", "Only keys that begin with this text")
     .query("after", "The field next of the page before")
@@ -296,19 +383,40 @@ fn node_document() -> String {
     )
     .ok::<EntryPage<Listed>>()
     .answer::<Error>("400", "A parameter is invalid");
-    api.key_routes("", |operation| operation);
+    api.key_routes("", |operation| operation.rules(KEYS));
     api.add("openapi", "GET /openapi.json", "This document")
+        .rules(
+            "The format is OpenAPI 3.1. The document is generated from the types of the \
+             answers.",
+        )
         .ok::<Json>();
-    api.finish("A node of cluster", json!({}))
+    api.finish("A node of cluster", NODE_API, json!({}))
 }
 
 fn control_document() -> String {
     let mut api = Document::new();
     api.control("info", "GET /api/info", "What does not change")
+        .rules(
+            "The name, the process id, the mode, the timing and the nodes. The server asks no \
+             node for this answer.",
+        )
         .ok::<ClusterInfo>();
     api.control("status", "GET /api/status", "What the nodes answer now")
+        .rules(
+            "The server asks each node, and waits up to 1 second for its answer. `cluster \
+             status --json` prints the same object.",
+        )
         .ok::<ClusterStatus>();
     api.control("wait", "GET /api/wait", "Wait until conditions hold")
+        .rules(
+            "The conditions are those of `cluster wait`; the default is `leader`. STATE is \
+             `leader`, `follower`, `candidate`, `up` or `killed`. As soon as all conditions \
+             hold, the answer is the status. If the time runs out first, the answer is 504 \
+             with the code `timeout`. The default of `timeoutMs` is 10 seconds, or \
+             `timers.settleMs` of an external store if that is longer. The maximum is one \
+             day. An unknown parameter gets 400, and a condition that the store cannot show \
+             gets 501.",
+        )
         .query("for", "leader, equal or NODE=STATE, separated by commas")
         .number("timeoutMs", "After this time the answer is 504")
         .ok::<ClusterStatus>();
@@ -317,11 +425,20 @@ fn control_document() -> String {
         "GET /api/store",
         "What an external store offers; null for the built-in store",
     )
+    .rules(
+        "An external store is any store other than the built-in one: an engine such as \
+         etcd, your own nodes, or your own servers. If the answer is not null, do not \
+         rely on `mode` in `/api/info`.",
+    )
     .ok::<Option<StoreInfo>>();
     api.control(
         "lost",
         "GET /api/lost",
         "The lost writes, with their causes",
+    )
+    .rules(
+        "For each lost write, the answer says which node acknowledged it, which nodes \
+         discarded it, and why. `cluster lost --json` prints the same.",
     )
     .ok::<LostWrites>();
     api.control(
@@ -329,14 +446,17 @@ fn control_document() -> String {
         "GET /api/lost/{key}",
         "The lost writes of one key",
     )
+    .rules("Like `/api/lost`, for one key. Percent-encode the key.")
     .ok::<LostWrites>();
     api.control("down", "POST /api/down", "Stop the cluster")
+        .rules("The server answers at once, and the cluster stops afterwards.")
         .ok::<Stopping>();
     fault_routes(&mut api);
     observation_routes(&mut api);
     engine_routes(&mut api);
     api.finish(
         "The control server of cluster",
+        CONTROL_API,
         json!({"securitySchemes": {"token": {"type": "http", "scheme": "bearer"}}}),
     )
 }
@@ -347,6 +467,12 @@ fn fault_routes(api: &mut Document) {
         "POST /api/nodes/{id}/kill",
         "Kill a node, given by name or role",
     )
+    .rules(
+        "`disk=lose-unsynced` loses the data that had not yet reached the disk, as a \
+         power failure does. `disk=tear-tail` leaves the last write incomplete. \
+         `disk=wipe` destroys the whole disk. Without `disk`, the disk stays unchanged.",
+    )
+    .rules(ONE_NODE)
     .query("disk", "lose-unsynced, tear-tail or wipe")
     .ok::<NodeChanged>();
     api.control(
@@ -354,6 +480,8 @@ fn fault_routes(api: &mut Document) {
         "POST /api/nodes/{id}/stop",
         "Kill a node, but send SIGTERM to its processes first",
     )
+    .rules("The disk stays unchanged.")
+    .rules(ONE_NODE)
     .number(
         "grace",
         "The time between SIGTERM and SIGKILL, in milliseconds; by default 10000",
@@ -364,19 +492,46 @@ fn fault_routes(api: &mut Document) {
         "POST /api/nodes/{id}/revive",
         "Start a killed node again",
     )
+    .rules(
+        "`id` is the name of a node, or `random` for any dead node. `bootstrap=yes` lets \
+         a node vote although it has lost its disk. If the node did not need this \
+         permission, the answer has a `note`.",
+    )
     .query("bootstrap", "yes: let it vote without its disk")
     .ok::<NodeChanged>();
     api.control("pause", "POST /api/nodes/{id}/pause", "Pause a node")
+        .rules("The node accepts connections, but answers nothing until you resume it.")
+        .rules(ONE_NODE)
         .ok::<NodeChanged>();
     api.control(
         "resume",
         "POST /api/nodes/{id}/resume",
         "Resume a paused node",
     )
+    .rules(
+        "`id` is the name of a node, or the role by which you paused it. For example, \
+         `/api/nodes/leader/resume` undoes `/api/nodes/leader/pause`.",
+    )
     .ok::<NodeChanged>();
     api.control("faults", "GET /api/faults", "The active faults")
+        .rules(
+            "The oldest fault comes first. A fault that happens only once, such as the jump \
+             of a clock, is not listed.",
+        )
         .ok::<FaultList>();
     api.control("inject", "POST /api/faults", "Inject a fault")
+        .rules(
+            "`kind` chooses the fault. Give nodes by name or by role, times in milliseconds, \
+             and probabilities in percent. An unknown field gets 400, and a fault that the \
+             store cannot have gets 501. A fault of the kind `links` selects messages with \
+             `from`, `to`, `oneWay` and `only`. Then it does one of three things: `cut` lets \
+             no message pass, `hold` lets the messages wait until you heal the fault, or the \
+             other fields make the link slow or unreliable. `growMs` needs `delayMs`, and \
+             `spareLeader` needs `duplicate`. The kind `client` takes `cut`, `delayMs`, \
+             `jitterMs`, `loss` and `burst`, or `outage` for your own server. Example: \
+             `{\"kind\":\"links\",\"from\":[\"leader\"],\"to\":[\"all\"], \
+             \"delayMs\":100,\"oneWay\":true}`.",
+        )
         .body::<FaultWithExtras>()
         .ok::<InjectedFaults>();
     api.control(
@@ -384,11 +539,23 @@ fn fault_routes(api: &mut Document) {
         "GET /api/triggers",
         "The triggers, waiting or fired",
     )
+    .rules(
+        "The list has the latest 100 triggers. `fired` is null while a trigger waits, and \
+         `injected` is null until its faults are in place.",
+    )
     .ok::<TriggerList>();
     api.control(
         "arm",
         "POST /api/triggers",
         "Let a fault wait for a request or an event",
+    )
+    .rules(
+        "Only `fault` is required. `node`, `from` and `only` limit what the trigger \
+         reacts to, like the options of `cluster trigger`. `from` and `only` need the \
+         moment `delivered`. The fault `delay` needs `forMs`. At most 100 triggers can \
+         wait. This example kills a node for 2 seconds once it has applied the first PUT \
+         of the key `n`: `{\"fault\":\"kill\",\"at\":\"applied\",\"method\":\"PUT\", \
+         \"key\":\"n\",\"nth\":1,\"forMs\":2000}`.",
     )
     .body::<Trigger>()
     .ok::<TriggerState>();
@@ -397,25 +564,52 @@ fn fault_routes(api: &mut Document) {
         "GET /api/holds",
         "What has become of held messages",
     )
+    .rules(
+        "A hold is a fault of the kind `links` with the field `hold`. The list has the \
+         active holds and the latest 100 healed ones.",
+    )
     .ok::<HoldList>();
     api.control(
         "letPass",
         "POST /api/holds/{name}/pass",
         "Let later messages pass a hold",
     )
+    .rules(
+        "The hold catches no new messages. The messages that it has already caught wait \
+         until you heal it.",
+    )
     .ok::<HoldState>();
     api.control("heal", "POST /api/heal", "Heal faults")
+        .rules(
+            "`{}` heals all faults, and removes the triggers that still wait. \
+             `{\"names\":[\"cut-1\"]}` heals the faults with these names; an unknown name \
+             gets 404. `{\"between\":[\"node-1\",\"node-2\"]}` heals the faults between these \
+             two nodes. In the answer, `undone` lists the faults that are healed completely, \
+             and `eased` those that still affect other links.",
+        )
         .body::<HealRequest>()
         .ok::<Healed>();
     api.control("addMember", "POST /api/members", "Add a node (raft)")
+        .rules("The server answers once the new node can vote.")
+        .rules(MEMBERS)
         .ok::<NodeAddress>();
     api.control(
         "removeMember",
         "POST /api/members/{id}/remove",
         "Remove a node (raft)",
     )
+    .rules(
+        "`id` is the name of a node, or one of the roles `leader`, `follower` and \
+         `random`.",
+    )
+    .rules(MEMBERS)
     .ok::<NodeRemoved>();
     api.control("transfer", "POST /api/transfer", "Hand the leadership over")
+        .rules(
+            "`to` is the name of a node, or one of the roles `leader`, `follower` and \
+             `random`. Without `to`, the server chooses the node that has the most data. The \
+             built-in store needs the election `raft`; otherwise the answer is 501.",
+        )
         .query("to", "The next leader")
         .ok::<LeadershipTransferred>();
 }
@@ -426,6 +620,11 @@ fn observation_routes(api: &mut Document) {
         "events",
         "GET /api/events",
         "The events, as server-sent events",
+    )
+    .rules(
+        "The stream stays open for new events, unless you give `follow=no`. The id of \
+         each event is its number. To continue an interrupted stream, send the last id in \
+         the header `Last-Event-ID`, which then replaces `from`.",
     )
     .number("from", "Only events with a higher number")
     .query("follow", "no: end after the known events")
@@ -438,6 +637,13 @@ fn observation_routes(api: &mut Document) {
         "GET /api/recording",
         "What happened, and what follows",
     )
+    .rules(
+        "The recording holds the past states, messages and requests of the cluster. Give \
+         at most one of `from`, `last` and `after`. The stream stays open for new \
+         records, unless you give `follow=no`. It ends if the client reads too slowly; \
+         continue it with `after`.",
+    )
+    .rules(NO_RECORDING)
     .number("from", "Begin at this time, in microseconds")
     .number("after", "Continue after the record with this time")
     .query("traffic", "no: leave out the past messages and operations")
@@ -452,6 +658,12 @@ fn observation_routes(api: &mut Document) {
         "GET /api/messages",
         "Count and list the messages between nodes",
     )
+    .rules(
+        "Without `from`, the server only counts the messages. With `from`, it also lists \
+         up to 5,000 of them. A message gets its number only once the cluster knows \
+         whether it arrives or is lost. The list comes from the recording, so it is empty \
+         with `--record 0`.",
+    )
     .number("from", "List the messages from this number on")
     .ok::<Messages>();
     api.control(
@@ -459,14 +671,28 @@ fn observation_routes(api: &mut Document) {
         "POST /api/messages",
         "Restart the list of messages",
     )
+    .rules(
+        "The list starts again at number 0. Read it within `seconds`; afterwards it is \
+         empty until you send this request again. `seconds` is required, and at most \
+         86,400 (one day). With 0, the list becomes empty at once.",
+    )
+    .rules(NO_RECORDING)
     .number("seconds", "How long to list them")
     .ok::<ListRestarted>();
     api.control("page", "GET /", "The live page")
+        .rules(
+            "The page is for a browser. It gets the token or a ticket in its address, after \
+             the `#`.",
+        )
         .text("text/html", "The page");
     api.control(
         "createTicket",
         "POST /api/tickets",
         "A ticket for the live page",
+    )
+    .rules(
+        "`cluster open` gives the browser a ticket in place of the token. A ticket works \
+         only once, and only within two minutes.",
     )
     .ok::<Ticket>();
     let session = api
@@ -475,12 +701,28 @@ fn observation_routes(api: &mut Document) {
             "POST /api/session",
             "Exchange a ticket for the token",
         )
+        .rules("The body is a ticket from `POST /api/tickets`. A used or old ticket gets 401.")
         .ok::<Session>();
     session.json["requestBody"] =
         json!({"required": true, "content": {"text/plain": {"schema": {"type": "string"}}}});
     api.control("metrics", "GET /metrics", "The status, for Prometheus")
+        .rules(
+            "Every name begins with `cluster_`. These metrics have the label `node`: \
+             `node_up` (1 if the node answers), `node_leader` (1 if it reports that it \
+             leads), `node_term`, `node_keys`, `node_syncs_total` (syncs of its disk), \
+             `node_log_index` (its last entry), `node_commit_index` (its last committed \
+             entry) and `node_lag_entries` (how far it is behind the leader). The whole \
+             cluster has `active_faults`, `lost_writes`, `events_total` and `messages_total` \
+             (between nodes, with the label `kind`: `heartbeat` or `other`). A node that does \
+             not answer has only `node_up` and `node_leader`. An external store has only the \
+             metrics for which it reports values.",
+        )
         .text("text/plain", "The text format, version 0.0.4");
     api.control("openapi", "GET /openapi.json", "This document")
+        .rules(
+            "The format is OpenAPI 3.1. The document is generated from the types of the \
+             answers.",
+        )
         .ok::<Json>();
 }
 
@@ -490,6 +732,7 @@ fn engine_routes(api: &mut Document) {
         "GET /api/output",
         "Lines that the processes of an external store printed",
     )
+    .rules("One answer has at most 1,000 lines. To get more, give the last `seq` as `from`.")
     .number("from", "Only lines with a higher number")
     .ok::<Vec<OutputLine>>();
     api.control(
@@ -497,11 +740,17 @@ fn engine_routes(api: &mut Document) {
         "GET /api/messages/http",
         "The latest requests between your own nodes",
     )
+    .rules("The list has the latest 5,000 recorded HTTP requests, oldest first.")
+    .rules(NO_RECORDING)
     .ok::<Vec<HttpMessage>>();
     api.control(
         "unchecked",
         "GET /api/unchecked",
         "The writes to an external store that are not checked",
+    )
+    .rules(
+        "How many writes `cluster lost` could not check for loss. The answer is null for \
+         the built-in store.",
     )
     .ok::<Option<UncheckedWrites>>();
     api.control(
@@ -509,12 +758,21 @@ fn engine_routes(api: &mut Document) {
         "POST /api/equal",
         "Whether the nodes of an external store hold the same data",
     )
+    .rules(
+        "The answer is null for the built-in store, and if the data cannot be compared. \
+         It is 503 if the server cannot read one of the nodes.",
+    )
     .ok::<Option<bool>>();
     api.control(
         "nodeStatus",
         "GET /api/nodes/{id}/status",
         "The status of a node of an external store",
     )
+    .rules(
+        "The answer has the form of `GET /status` of a built-in node. `?keys=no` leaves \
+         out the keys.",
+    )
+    .rules(GATEWAY)
     .with_token()
     .ok::<NodeStatus>();
     api.control(
@@ -522,6 +780,11 @@ fn engine_routes(api: &mut Document) {
         "GET /api/nodes/{id}/keys",
         "One page of the keys of an external store",
     )
+    .rules(
+        "Give the field `next` of a page as `after` to get the following page. On the \
+         last page, `next` is null.",
+    )
+    .rules(GATEWAY)
     .with_token()
     .query("prefix", "Only keys that begin with this text")
     .query("after", "The field next of the page before")
@@ -531,10 +794,17 @@ fn engine_routes(api: &mut Document) {
         "PUT /api/nodes/{id}/keys",
         "Write keys to an external store",
     )
+    .rules(
+        "The body is an array of entries, and has at most 16 MiB. The answer is \
+         `{\"written\":N}`, where N is the number of entries.",
+    )
+    .rules(GATEWAY)
     .body::<Vec<Entry>>()
     .ok::<Json>();
     api.key_routes("/api/nodes/{id}", |operation| {
         operation
+            .rules(KEYS)
+            .rules(GATEWAY)
             .with_token()
             .answer::<ErrorBody>("401", "The token is missing")
     });
@@ -572,4 +842,54 @@ fn each_route_of_the_control_server_is_described() {
             "{path}"
         );
     }
+}
+
+/// Returns the paths of the properties in `json` that have no description, neither their own nor that of their type.
+fn undescribed(document: &Json, json: &Json, path: &str) -> Vec<String> {
+    let is_described = |schema: &Json| {
+        let target = schema["$ref"]
+            .as_str()
+            .and_then(|to| document.pointer(to.strip_prefix('#')?));
+        schema.get("const").is_some()
+            || schema["description"].is_string()
+            || target.is_some_and(|target| target["description"].is_string())
+    };
+    let children: Vec<(String, &Json)> = match json {
+        Json::Array(items) => items.iter().map(|item| (path.to_owned(), item)).collect(),
+        Json::Object(fields) => fields
+            .iter()
+            .map(|(name, field)| (format!("{path}/{name}"), field))
+            .collect(),
+        _ => Vec::new(),
+    };
+    let mut found = Vec::new();
+    for (child_path, child) in children {
+        if path.ends_with("/properties") && !is_described(child) {
+            found.push(child_path.clone());
+        }
+        found.extend(undescribed(document, child, &child_path));
+    }
+    found
+}
+
+#[test]
+fn each_property_and_each_operation_has_a_description() {
+    for text in [control_document(), node_document()] {
+        let document: Json = serde_json::from_str(&text).expect("JSON");
+        let missing = undescribed(&document, &document, "");
+        assert!(
+            missing.is_empty(),
+            "add doc comments, with no link in the first paragraph: {missing:#?}"
+        );
+        for (path, operations) in document["paths"].as_object().expect("paths") {
+            for (method, operation) in operations.as_object().expect("operations") {
+                assert!(
+                    operation["description"].is_string(),
+                    "{method} {path} needs `rules`"
+                );
+            }
+        }
+    }
+    let bare = json!({"oneOf": [{"properties": {"a": {"type": "string"}, "b": {"const": 1}}}]});
+    assert_eq!(undescribed(&bare, &bare, ""), ["/oneOf/properties/a"]);
 }

@@ -47,11 +47,14 @@ use crate::model::faults::{DiskDamage, LinkFault, MessageClass, json};
 pub enum Fault {
     /// Messages are cut, delayed, lost, duplicated, reordered or throttled.
     Links {
+        /// The nodes at one end of the affected links. With `oneWay`, they are the senders.
         from: Vec<Target>,
+        /// The nodes at the other end of the affected links. With `oneWay`, they are the receivers.
         to: Vec<Target>,
         #[serde(flatten, with = "json::LinkFaultJson")]
         fault: LinkFault,
-        /// The affected classes of messages; empty: all.
+        /// The affected classes of messages; empty: all. Between your own nodes, a request may also give HTTP paths
+        /// here.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         only: Vec<MessageClass>,
         /// Whether messages from `to` to `from` are unaffected.
@@ -60,6 +63,7 @@ pub enum Fault {
     },
     /// Nodes of different groups do not hear each other. All nodes that no group names form one more group.
     Partition {
+        /// The groups, each as a list of nodes.
         groups: Vec<Vec<Target>>,
         /// Whether only messages from a group to later groups are lost.
         #[serde(default)]
@@ -81,55 +85,76 @@ pub enum Fault {
     Ring,
     /// Each of these nodes hears no other node.
     Isolate {
+        /// The nodes that are cut off from all others.
         nodes: Vec<Target>,
+        /// Which messages are lost: those from the node (`out`), those to it (`in`), or `both` (the default).
         #[serde(default)]
         #[serde(rename = "way")]
         direction: Direction,
     },
     /// Affects requests of clients to these nodes and the responses, but no messages between nodes.
     Client {
+        /// The nodes whose clients are affected.
         nodes: Vec<Target>,
         /// Only `cut`, `delay`, `jitter`, `loss` and `burst` have an effect.
         #[serde(flatten, with = "json::LinkFaultJson")]
         fault: LinkFault,
     },
     /// The nodes freeze, as under SIGSTOP: their ports accept connections and answer nothing.
-    Pause { nodes: Vec<Target> },
+    Pause {
+        /// The nodes that are paused.
+        nodes: Vec<Target>,
+    },
     /// The nodes' clocks run fast or slow.
     #[serde(rename = "skew")]
     ClockSkew {
+        /// The nodes whose clocks change their speed.
         nodes: Vec<Target>,
-        /// The speed in millionths: 2,000,000 is twice as fast.
+        /// The speed in parts per million: 1,000,000 is normal, and 2,000,000 is twice as fast.
         rate_ppm: u32,
     },
     /// The nodes' clocks jump ahead, once. This cannot be healed, because the clocks are monotonic.
     #[serde(rename = "jump")]
     ClockJump {
+        /// The nodes whose clocks jump.
         nodes: Vec<Target>,
+        /// How far the clocks jump ahead (in JSON: milliseconds).
         #[serde(rename = "byMs", with = "json::millis")]
         #[cfg_attr(test, schemars(with = "f64"))]
         by: Duration,
     },
     /// Every synced write takes longer.
     SlowDisk {
+        /// The nodes whose disks are slow.
         nodes: Vec<Target>,
-        /// The added time for each write.
+        /// The added time for each write (in JSON: milliseconds).
         #[serde(rename = "byMs", with = "json::millis")]
         #[cfg_attr(test, schemars(with = "f64"))]
         by: Duration,
     },
     /// The next write fails, and the node takes no part until the fault is healed, which restarts it.
-    FullDisk { nodes: Vec<Target> },
+    FullDisk {
+        /// The nodes whose disks are full.
+        nodes: Vec<Target>,
+    },
     /// The next sync fails, once.
-    FailSync { nodes: Vec<Target> },
+    FailSync {
+        /// The nodes whose next sync fails.
+        nodes: Vec<Target>,
+    },
     /// The nodes are killed.
     Kill {
+        /// The nodes that are killed.
         nodes: Vec<Target>,
+        /// What happens to their disks; by default `keep`.
         #[serde(default)]
         disk: DiskDamage,
     },
     /// The nodes are killed during a write, which tears the end of their logs.
-    CorruptTail { nodes: Vec<Target> },
+    CorruptTail {
+        /// The nodes that are killed.
+        nodes: Vec<Target>,
+    },
 }
 
 /// A pattern for all faults of links. A match on a fault has no `_` arm, so that a new fault cannot pass unnoticed.
@@ -166,6 +191,7 @@ pub(crate) use of_nodes;
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Direction {
+    /// The node hears no other node, and no other node hears it.
     #[default]
     Both,
     /// The node hears others, but no other node hears it.
@@ -179,7 +205,9 @@ pub enum Direction {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Link {
+    /// The node that sends.
     pub from: NodeId,
+    /// The node that receives.
     pub to: NodeId,
 }
 

@@ -11,8 +11,10 @@ use crate::model::faults::{LinkFault, Permille};
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(remote = "LinkFault", rename_all = "camelCase")]
 pub(super) struct LinkFaultJson {
+    /// Whether all messages are lost.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     cut: bool,
+    /// The delay of each message, in milliseconds.
     #[serde(
         default,
         rename = "delayMs",
@@ -21,6 +23,7 @@ pub(super) struct LinkFaultJson {
     )]
     #[cfg_attr(test, schemars(with = "f64"))]
     delay: Duration,
+    /// The upper limit of a random delay that is added to `delayMs`, in milliseconds.
     #[serde(
         default,
         rename = "jitterMs",
@@ -29,18 +32,23 @@ pub(super) struct LinkFaultJson {
     )]
     #[cfg_attr(test, schemars(with = "f64"))]
     jitter: Duration,
+    /// The probability that a message is lost, in percent.
     #[serde(default, with = "percent", skip_serializing_if = "is_none")]
     #[cfg_attr(test, schemars(with = "f64"))]
     loss: Permille,
+    /// The probability of a loss directly after another loss, in percent. It needs `loss`.
     #[serde(default, with = "percent", skip_serializing_if = "is_none")]
     #[cfg_attr(test, schemars(with = "f64"))]
     burst: Permille,
+    /// The probability that a message arrives twice, in percent. Not for the kind `client`.
     #[serde(default, with = "percent", skip_serializing_if = "is_none")]
     #[cfg_attr(test, schemars(with = "f64"))]
     duplicate: Permille,
+    /// The probability that a message arrives after later messages, in percent. Not for the kind `client`.
     #[serde(default, with = "percent", skip_serializing_if = "is_none")]
     #[cfg_attr(test, schemars(with = "f64"))]
     reorder: Permille,
+    /// The bandwidth of each link; 0 (the default) means unlimited. Not for the kind `client`.
     #[serde(
         default,
         rename = "bytesPerSecond",

@@ -10,7 +10,8 @@ use crate::base::rng::{STEP, mix};
 use crate::base::types::{InvalidNodeId, NodeId};
 use crate::model::faults::{Fault, of_nodes};
 
-/// A node's name, or a role. Roles are resolved when the fault is injected.
+/// A node's name, or a role: `leader`, `follower`, `random`, `minority`, `majority` or `all`. Roles are resolved when
+/// the fault is injected.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(try_from = "String", into = "String")]
@@ -142,7 +143,9 @@ pub fn targets(nodes: &[NodeId]) -> Vec<Target> {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct ResolvedRole {
+    /// The role that the request gave, such as `leader`.
     pub role: Target,
+    /// The nodes that the server chose for the role.
     pub nodes: Vec<NodeId>,
 }
 

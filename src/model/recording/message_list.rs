@@ -21,6 +21,7 @@ pub(crate) struct Origin {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct MessageList {
+    /// Up to 5,000 messages, starting with the number `from`; empty without that parameter.
     noted: Vec<ListedMessage>,
     /// How many of the oldest messages the recording has dropped.
     forgotten: u64,
@@ -28,22 +29,33 @@ pub(crate) struct MessageList {
     left_out: u64,
 }
 
-/// Times are in microseconds since 1970.
+/// A message from one node to another.
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 struct ListedMessage {
+    /// The position in the list, counted from 0. A message gets it once its fate is known.
     number: u64,
+    /// The sender.
     from: NodeId,
+    /// The receiver.
     to: NodeId,
+    /// The kind of message, such as `heartbeat`, `append` or `vote`; `http` between your own nodes.
     #[cfg_attr(test, schemars(with = "String"))]
     kind: Kind,
+    /// Whether the message answers another message.
     is_answer: bool,
+    /// Whether the message is a duplicate that a fault has made.
     is_copy: bool,
+    /// When the message was sent, in microseconds since 1970.
     sent: u64,
+    /// When the message arrived, or would have arrived, in microseconds since 1970.
     arrives: u64,
+    /// Whether the message arrived.
     fate: DeliveryStatus,
+    /// The content in words.
     says: String,
+    /// The content in a few words; null for routine messages such as heartbeats.
     label: Option<String>,
 }
 

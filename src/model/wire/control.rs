@@ -22,29 +22,37 @@ pub const VERSION_HEADER: &str = "x-cluster-version";
 pub struct ClusterInfo {
     /// The version of the program.
     pub program: String,
+    /// The name of the cluster.
     pub name: String,
+    /// The id of the process that runs the cluster.
     pub pid: u32,
     /// Random, and also in the state file: this proves that file and server belong together.
     pub nonce: String,
-    /// RFC 3339 in UTC.
+    /// When the cluster started (RFC 3339 in UTC).
     pub started_at: String,
+    /// How the nodes elect a leader and copy writes. For an external store, this is only the most similar built-in
+    /// mode, so do not rely on it.
     pub mode: ModeInfo,
     /// `memory`, or the data directory.
     pub storage: String,
+    /// The time between two heartbeats of the leader, in milliseconds.
     pub heartbeat_ms: u64,
+    /// How long a node hears no leader before it starts an election, in milliseconds.
     pub election_timeout_ms: u64,
     /// Whether log lines use the course chapter's wording.
     pub course: bool,
     /// The language of log lines: `en` or `fr`.
     pub lang: String,
-    /// In order of their ids.
+    /// The present nodes, in order of their ids.
     pub nodes: Vec<NodeAddress>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ModeInfo {
+    /// How the leader is elected.
     pub election: Election,
+    /// When a write is acknowledged.
     pub replication: Replication,
     /// One sentence: what the mode guarantees and what it does not.
     pub promise: String,
@@ -70,34 +78,38 @@ impl ModeInfo {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NodeAddress {
+    /// The name of the node, such as `node-1`.
     pub id: NodeId,
-    /// Such as `http://127.0.0.1:4001`.
+    /// The address of the node, such as `http://127.0.0.1:4001`.
     pub url: String,
 }
 
-/// `GET /api/status`.
+/// The answer to `GET /api/status`, which `cluster status --json` also prints.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterStatus {
+    /// The version of this format, which is 1. Later releases may add fields and keep this number, but they do not
+    /// remove or change a field.
     pub version: u32,
     #[serde(flatten)]
     pub info: ClusterInfoBrief,
-    /// The leader with the highest term, if several nodes claim to lead.
+    /// The leader; null if there is none. If several nodes claim to lead, it is the one with the highest term.
     pub leader: Option<NodeId>,
-    /// The leader's term.
+    /// The leader's term; null without a leader.
     pub term: Option<Term>,
     /// How many nodes answered.
     pub up: usize,
+    /// How many nodes exist.
     pub total: usize,
-    /// In order of their ids.
+    /// One object for each node, in order of their ids.
     pub nodes: Vec<NodeRow>,
     /// Acknowledged or applied writes lost since the cluster started.
     pub lost: LostTotals,
     /// The active faults, oldest first.
     #[serde(default)]
     pub faults: Vec<ActiveFault>,
-    /// Such as several leaders, no majority, or nodes that do not answer.
+    /// Warnings in words, such as several leaders, no majority, or nodes that do not answer.
     pub warnings: Vec<String>,
     /// The number of the last event.
     pub last_event: u64,
@@ -111,13 +123,16 @@ pub struct ClusterStatus {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct RecordingReach {
-    /// What people look at.
+    /// How far back the states of the nodes reach, in milliseconds.
     pub views_ms: u64,
+    /// How far back the requests of clients reach, in milliseconds.
     #[serde(default)]
     pub operations_ms: u64,
+    /// How far back the messages between nodes reach, in milliseconds.
     #[serde(default)]
     pub messages_ms: u64,
-    /// All inputs of all nodes, for an exact replay; null without `--record-inputs`, or if they do not fit.
+    /// How far back the inputs for an exact replay reach, in milliseconds; null without `--record-inputs`, or if they
+    /// do not fit.
     pub inputs_ms: Option<u64>,
 }
 
@@ -173,10 +188,13 @@ impl ClusterStatus {
 pub struct ClusterInfoBrief {
     /// The version of the program.
     pub program: String,
+    /// The name of the cluster.
     pub name: String,
+    /// The id of the process that runs the cluster; null with `--peers`.
     pub pid: Option<u32>,
-    /// RFC 3339 in UTC.
+    /// When the cluster started (RFC 3339 in UTC); null with `--peers`.
     pub started_at: Option<String>,
+    /// How the nodes elect a leader and copy writes; null for an external store, and with `--peers`.
     pub mode: Option<ModeInfo>,
     /// `memory`, or the data directory.
     pub storage: Option<String>,
@@ -186,8 +204,11 @@ pub struct ClusterInfoBrief {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct NodeRow {
+    /// The name of the node, such as `node-1`.
     pub id: NodeId,
+    /// The address of the node, such as `http://127.0.0.1:4001`.
     pub url: String,
+    /// Whether the node answers, and if not, why.
     pub state: NodeState,
     /// When the node was last started or killed (RFC 3339 in UTC); null with `--peers`.
     pub since: Option<String>,
@@ -220,6 +241,7 @@ impl NodeRow {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum NodeState {
+    /// The node answers.
     Up,
     /// Killed on request; its port refuses connections.
     Killed,
@@ -235,9 +257,9 @@ pub enum NodeState {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LostTotals {
-    /// Each write counts once, however many nodes discarded it.
+    /// The number of lost writes. Each write counts once, however many nodes discarded it.
     pub count: u64,
-    /// The latest of them, at most a hundred.
+    /// The latest lost writes, at most 100.
     pub writes: Vec<LostWrite>,
     /// Acknowledged writes that only dead nodes hold.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -251,8 +273,9 @@ pub struct LostTotals {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct GoneEntries {
+    /// The index of the first of these entries.
     pub first: Index,
-    /// `None`: it is not known whether these disks held entries that the others lack.
+    /// The index of the last one; null if it is not known whether these disks held entries that the others lack.
     pub last: Option<Index>,
     /// The nodes whose disks held the last of them.
     pub nodes: Vec<NodeId>,
@@ -263,7 +286,9 @@ pub struct GoneEntries {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct MissingWrites {
+    /// The number of these writes.
     pub count: u64,
+    /// The dead nodes that hold them.
     pub nodes: Vec<NodeId>,
 }
 
@@ -272,11 +297,11 @@ pub struct MissingWrites {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct EventRecord {
-    /// Counts from 1, without gaps.
+    /// The number of the event. It counts from 1, without gaps.
     pub seq: u64,
-    /// RFC 3339 in UTC with milliseconds.
+    /// When the event happened (RFC 3339 in UTC with milliseconds).
     pub time: String,
-    /// Null for events of the whole cluster.
+    /// The node of the event; null for events of the whole cluster.
     pub node: Option<NodeId>,
     #[serde(flatten)]
     pub event: Event,
@@ -308,9 +333,11 @@ pub fn parse_damage_query(query: &str) -> Option<DiskDamage> {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NodeChanged {
+    /// The name of the node, even if the request gave a role.
     pub node: NodeId,
     /// False if the node was already in that state.
     pub changed: bool,
+    /// The state of the node after the request.
     pub state: NodeState,
     /// What was not done, and why.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -321,6 +348,7 @@ pub struct NodeChanged {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NodeRemoved {
+    /// The name of the removed node.
     pub node: NodeId,
 }
 
@@ -328,6 +356,7 @@ pub struct NodeRemoved {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LeadershipTransferred {
+    /// The new leader.
     pub leader: NodeId,
 }
 
@@ -343,6 +372,7 @@ pub struct Ticket {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Session {
+    /// The token of the cluster, for the header `Authorization: Bearer TOKEN`.
     pub token: String,
 }
 
@@ -350,6 +380,7 @@ pub struct Session {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ErrorBody {
+    /// What went wrong.
     pub error: ErrorDetail,
 }
 

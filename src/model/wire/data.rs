@@ -20,17 +20,20 @@ pub const MAX_LISTED_MEMBERS: usize = 100;
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct NodeStatus {
+    /// The name of the node, such as `node-1`.
     #[serde(alias = "node_id")]
     pub node_id: NodeId,
+    /// The role that the node believes it has.
     pub role: Role,
-    /// The highest term the node has seen.
+    /// The highest term the node has seen. A term is a number that grows with each election.
     pub term: Term,
     /// The leader the node follows, itself if it leads, or null.
     #[serde(alias = "leader_id")]
     pub leader_id: Option<NodeId>,
+    /// How many keys the node holds.
     #[serde(alias = "total_keys")]
     pub total_keys: u64,
-    /// In order of first insertion; absent from `GET /status?keys=no`.
+    /// The names of the keys, in order of first insertion; absent from `GET /status?keys=no`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<Vec<Key>>,
     /// Absent if the node runs the chapter's program.
@@ -51,10 +54,11 @@ impl NodeStatus {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct NodeDetail {
-    /// Such as `lowest-id + async`.
+    /// How the node elects a leader and copies writes, such as `lowest-id + async`.
     pub mode: String,
     /// The last entry of the log. Nodes with the same last entry hold the same data.
     pub last_entry: Option<EntryId>,
+    /// The index of the last entry in the log. The log is the node's numbered list of changes.
     pub last_index: Index,
     /// The highest index that the node knows to be committed.
     #[serde(default)]
@@ -63,7 +67,7 @@ pub struct NodeDetail {
     pub applied_index: Index,
     /// The highest index compacted into the store.
     pub compacted_index: Index,
-    /// The last index of the latest snapshot; 0 if there is none.
+    /// The last index of the latest snapshot (a copy of all keys that replaces older entries); 0 if there is none.
     #[serde(default)]
     pub snapshot_index: Index,
     /// The candidate that the node voted for in its term.
@@ -79,13 +83,13 @@ pub struct NodeDetail {
     /// Why the disk failed, or null. A node with a failed disk takes no part in the protocol.
     #[serde(default)]
     pub disk: Option<String>,
-    /// Completed syncs of the disk; 0 in memory.
+    /// How often the node has flushed its data to disk (`fsync`); 0 if it keeps its data in memory.
     #[serde(default)]
     pub syncs: u64,
     /// Messages received from peers since the start, without responses.
     #[serde(default)]
     pub received: u64,
-    /// At most [`MAX_LISTED_MEMBERS`]. Only a leader knows how far each member is.
+    /// The members of the cluster, at most 100. Only a leader knows how far each member is.
     #[serde(default)]
     pub members: Vec<MemberState>,
     /// Milliseconds since the last message of the leader; null without a leader.
@@ -102,8 +106,9 @@ pub struct NodeDetail {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct MemberState {
+    /// The name of the member, such as `node-1`.
     pub id: NodeId,
-    /// False for a learner.
+    /// Whether the member may vote; false for a learner, which only receives entries.
     pub voter: bool,
     /// The highest index known to be on the member's disk; null if unknown, and on nodes that do not lead.
     pub match_index: Option<Index>,
@@ -174,7 +179,9 @@ impl std::str::FromStr for Consistency {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct ReadResponse {
+    /// The key of the request.
     pub key: Key,
+    /// The value, exactly as it was written.
     pub value: Value,
     /// The role of the node that answered. Clients do not need it, so they accept any text and none.
     #[serde(default, alias = "node_role")]
@@ -187,7 +194,10 @@ pub struct ReadResponse {
 pub struct FailedResponse {
     /// `Outcome unknown`, `Unavailable` or `Not promised`.
     pub error: String,
+    /// The key of the request.
     pub key: Key,
+    /// Why the request failed, or why its outcome is unknown. With `--replication sync`, it names the nodes that have
+    /// not confirmed the write.
     pub reason: String,
 }
 
@@ -198,9 +208,10 @@ pub struct FailedResponse {
 pub struct NotLeaderResponse {
     /// `Not the leader`.
     pub error: String,
+    /// The role of the node that refuses, such as `follower`.
     #[serde(alias = "current_role")]
     pub current_role: String,
-    /// `Unknown` without a leader.
+    /// The name of the leader, or `Unknown` if the node knows no leader.
     #[serde(alias = "leader_id")]
     pub leader_id: String,
 }
@@ -212,7 +223,7 @@ pub struct NotLeaderResponse {
 pub(crate) struct Redirection {
     #[serde(flatten)]
     pub(crate) refusal: NotLeaderResponse,
-    /// Absent if the node knows no leader.
+    /// The address of the leader; absent if the node knows no leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) leader_url: Option<String>,
 }
@@ -222,9 +233,13 @@ pub(crate) struct Redirection {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct WriteResponse<'a> {
+    /// Always true.
     pub(crate) success: bool,
+    /// The key of the request.
     pub(crate) key: &'a Key,
+    /// The value that was written; absent for a DELETE.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) value: Option<&'a Value>,
+    /// The node that accepted the write.
     pub(crate) leader_id: &'a NodeId,
 }

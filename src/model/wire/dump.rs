@@ -31,8 +31,9 @@ pub(crate) enum Content {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct EntryPage<E = Entry> {
+    /// The keys of this page.
     pub(crate) entries: Vec<E>,
-    /// The `after` of the next page; `None` on the last one.
+    /// The parameter `after` for the next page; null on the last page.
     pub(crate) next: Option<String>,
     /// The largest value that a built-in node accepts, in bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -86,16 +87,23 @@ impl Serialize for Entry {
     }
 }
 
+/// A key with its value: one of `key` and `keyBase64`, and one of `value`, `valueText` and `valueBase64`.
+///
 /// Other fields are an error: the JSON of `etcdctl` also has `key` and `value`, but in base64.
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct Fields {
+    /// The key as text.
     key: Option<String>,
+    /// The bytes of the key in base64, for a key that is not UTF-8.
     key_base64: Option<String>,
+    /// The value as JSON.
     #[serde(default, deserialize_with = "including_null")]
     value: Option<Value>,
+    /// The exact bytes of the value, as text.
     value_text: Option<String>,
+    /// The exact bytes of the value in base64, for binary data.
     value_base64: Option<String>,
 }
 

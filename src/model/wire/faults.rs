@@ -21,7 +21,7 @@ pub(crate) const NO_PATHS: &str = "a path selects messages only between nodes of
 pub struct FaultRequest {
     #[serde(flatten)]
     pub fault: Fault,
-    /// Heals the fault after this time.
+    /// The server heals the fault after this many milliseconds, from 1 to one day. Without it, the fault stays.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub for_ms: Option<u64>,
     /// Who injects the fault, as free text for lists of faults.
@@ -141,11 +141,12 @@ fn allowed_fields(kind: &str) -> Option<String> {
     Some(format!("kind forMs by seed {fields}").trim_end().to_owned())
 }
 
+/// A fault that was injected. It has the fields of its request, with the names of nodes in place of roles.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct ActiveFault {
-    /// Such as `partition-1`; unique while the cluster runs.
+    /// The name of the fault, such as `partition-1`; unique while the cluster runs.
     pub name: String,
     /// The effect and the affected nodes, in words.
     #[serde(rename = "what")]
@@ -155,7 +156,7 @@ pub struct ActiveFault {
     /// The fault, with roles replaced by node names.
     #[serde(flatten)]
     pub fault: Fault,
-    /// In order of their ids.
+    /// The affected nodes, in order of their ids.
     #[serde(rename = "struck")]
     pub affected_nodes: Vec<NodeId>,
     /// The affected links between nodes; empty for faults of single nodes.
@@ -164,7 +165,7 @@ pub struct ActiveFault {
     /// The nodes that each role selected.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub roles: Vec<ResolvedRole>,
-    /// RFC 3339 in UTC with milliseconds.
+    /// When the fault began (RFC 3339 in UTC with milliseconds).
     pub since: String,
     /// When the fault heals by itself; null: never.
     pub until: Option<String>,
@@ -209,6 +210,7 @@ impl ActiveFault {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct InjectedFaults {
+    /// The faults that the request has injected.
     pub set: Vec<ActiveFault>,
 }
 
@@ -217,7 +219,7 @@ pub struct InjectedFaults {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct FaultList {
-    /// From the oldest to the newest.
+    /// The active faults, from the oldest to the newest.
     pub faults: Vec<ActiveFault>,
 }
 
@@ -232,6 +234,7 @@ pub(crate) struct HoldState {
     pub(crate) lets_pass: bool,
     /// The messages, or the pieces of a stream, that have not arrived yet.
     pub(crate) waiting: u64,
+    /// The messages, or the pieces of a stream, that have arrived after they waited.
     pub(crate) delivered: u64,
     /// The answers and bytes whose receiver had closed its connection. A request needs no open connection.
     pub(crate) abandoned: u64,
@@ -250,6 +253,7 @@ pub(crate) struct HoldList {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct HealRequest {
+    /// Heals the faults with these names, such as `cut-1`. It is ignored if `between` is given.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub names: Option<Vec<String>>,
     /// Heals every fault on the links between these two nodes, in both directions.

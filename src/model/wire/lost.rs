@@ -17,7 +17,7 @@ pub struct LostWrites {
     /// How many writes are lost in all. `writes` and `causes` lack those that were acknowledged too long ago, or before
     /// this process started.
     pub count: u64,
-    /// The most frequent cause first.
+    /// The causes of the losses, with the most frequent cause first.
     pub causes: Vec<CauseSummary>,
     /// The latest lost writes, oldest first.
     pub writes: Vec<ExplainedLoss>,
@@ -28,13 +28,13 @@ pub struct LostWrites {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct UncheckedWrites {
-    /// The leader has changed, and the nodes have not settled since.
+    /// How many writes wait for their check, because the leader has changed and the nodes have not settled since.
     pub(crate) waiting: u64,
-    /// Their keys differ, and another client may have changed them.
+    /// How many writes have a key with another value now, which another client may have written.
     pub(crate) changed: u64,
-    /// The latest of those keys.
+    /// The latest of the keys that `changed` counts.
     pub(crate) changed_keys: Vec<Key>,
-    /// They made room for later writes.
+    /// How many writes the cluster has forgotten, to make room for later writes.
     pub(crate) forgotten: u64,
 }
 
@@ -43,12 +43,15 @@ pub(crate) struct UncheckedWrites {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct CauseSummary {
+    /// Why the writes were lost.
     pub cause: Cause,
     /// The cause as a sentence.
     pub because: String,
+    /// How many writes were lost for this reason.
     pub count: u64,
-    /// When the first and the last of these writes were lost, RFC 3339 in UTC with milliseconds.
+    /// When the first of these writes was lost (RFC 3339 in UTC with milliseconds).
     pub first: String,
+    /// When the last of these writes was lost (RFC 3339 in UTC with milliseconds).
     pub last: String,
 }
 
@@ -57,6 +60,7 @@ pub struct CauseSummary {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct ExplainedLoss {
+    /// The key of the put or delete.
     pub key: Key,
     /// The beginning of the value as JSON; null for a delete.
     pub value: Option<String>,
@@ -66,6 +70,7 @@ pub struct ExplainedLoss {
     pub acknowledged_at: String,
     /// The first five nodes that discarded the write, in this order. They held it before.
     pub discarded: Vec<Discard>,
+    /// Why the write was lost.
     pub cause: Cause,
     /// The cause as a sentence.
     pub because: String,
@@ -78,10 +83,11 @@ pub struct ExplainedLoss {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Discard {
+    /// The node that discarded the write.
     pub node: NodeId,
     /// The leader whose log replaced the node's; null if its disk was wiped.
     pub leader: Option<NodeId>,
-    /// RFC 3339 in UTC with milliseconds.
+    /// When the node discarded the write (RFC 3339 in UTC with milliseconds).
     pub at: String,
 }
 
@@ -96,6 +102,7 @@ pub struct Discard {
 pub enum Cause {
     /// A fault kept the write from the node whose log replaced it.
     Fault {
+        /// The name of the fault, such as `partition-1`.
         name: String,
         /// The effect of the fault in words.
         what: String,
@@ -103,13 +110,25 @@ pub enum Cause {
         node: NodeId,
     },
     /// The leader stopped before another node had copied the write.
-    LeaderStopped { node: NodeId },
+    LeaderStopped {
+        /// The leader that stopped.
+        node: NodeId,
+    },
     /// The disks of all nodes that held the write were wiped.
-    DiskWiped { nodes: Vec<NodeId> },
+    DiskWiped {
+        /// The nodes whose disks were wiped.
+        nodes: Vec<NodeId>,
+    },
     /// A node that lacked the write became leader while others held it.
-    StaleLeader { leader: NodeId },
+    StaleLeader {
+        /// The new leader, which lacked the write.
+        leader: NodeId,
+    },
     /// No other node had copied the write when `leader` took over.
-    NotCopied { leader: NodeId },
+    NotCopied {
+        /// The new leader.
+        leader: NodeId,
+    },
 }
 
 impl fmt::Display for Cause {

@@ -19,8 +19,9 @@ const MAX_LABELLED_ENTRIES: usize = 8;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct MessageCounts {
-    /// Heartbeats and their responses, which are sent all the time.
+    /// The number of heartbeats and their responses, which are sent all the time.
     pub heartbeats: u64,
+    /// The number of all other messages between nodes.
     pub others: u64,
 }
 
@@ -29,9 +30,9 @@ pub struct MessageCounts {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Traffic {
-    /// From one node to another, where faults can reach them.
+    /// The connections and requests from one node to another, as far as faults can affect them.
     pub(crate) of_nodes: u64,
-    /// From clients, without the probes of `cluster`.
+    /// The connections and requests from clients, without the probes of `cluster`.
     pub(crate) of_clients: u64,
     /// How many connections of clients the proxy has passed as bytes to each node.
     #[serde(default)]
@@ -69,6 +70,7 @@ pub fn is_heartbeat(kind: MessageKind) -> bool {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub enum DeliveryStatus {
+    /// The message reached its receiver.
     #[serde(rename = "arrived")]
     Delivered,
     /// Lost by the network.

@@ -34,13 +34,17 @@ pub(crate) const NOT_OUR_SERVER: &str = "cluster does not run that server, and c
 pub(crate) struct StoreInfo {
     /// The name of the engine, for people.
     pub(crate) engine: String,
+    /// What the store supports.
     pub(crate) capabilities: Capabilities,
+    /// What the store guarantees.
     pub(crate) promise: Promise,
+    /// How much time the store needs after a fault.
     pub(crate) timers: Timers,
     /// Further addresses of each node for clients, by name, such as that of its sentinel.
     pub(crate) addresses: BTreeMap<NodeId, BTreeMap<String, String>>,
     /// Each connection or process that faults miss, as a sentence. With any, no verdict is possible.
     pub(crate) bypasses: Vec<String>,
+    /// Facts about your own programs; null if the nodes are not your own programs.
     pub(crate) programs: Option<super::programs::Programs>,
     /// The nodes of each site, if every site has a leader of its own. Empty for a store with one leader.
     #[serde(default)]
@@ -51,15 +55,17 @@ pub(crate) struct StoreInfo {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Capabilities {
-    /// `None` without a store client: the nodes then take no operations and report no roles.
+    /// What `cluster` can ask the store; null if it has no client for it. The nodes then take no operations and report
+    /// no roles.
     pub(crate) client: Option<ClientCapabilities>,
     /// Whether someone else runs the nodes, so that no fault is possible.
     pub(crate) attached: bool,
     /// Whether each node is a server of the user behind the proxy, so that faults reach only its clients.
     #[serde(default)]
     pub(crate) servers: bool,
+    /// What faults can see of the traffic between nodes.
     pub(crate) links: LinkControl,
-    /// Why a node cannot return with an empty disk; `None` if it can.
+    /// Why a node cannot return with an empty disk; null if it can.
     pub(crate) wipe_refusal: Option<String>,
     /// Whether the nodes run inside `cluster`, which can then break their clocks and disks.
     #[serde(default)]
@@ -73,6 +79,7 @@ pub(crate) struct Capabilities {
 pub(crate) struct ClientCapabilities {
     /// The offered reads, from the weakest to the strongest.
     pub(crate) reads: Vec<Consistency>,
+    /// Whether a write can have a condition (`If-Match` or `If-None-Match: *`).
     pub(crate) compare_and_set: bool,
     /// Whether a write with an unknown outcome may be repeated under its idempotency key.
     pub(crate) idempotency: bool,
@@ -84,7 +91,9 @@ pub(crate) struct ClientCapabilities {
     pub(crate) terms: bool,
     /// Whether the client can list and count keys.
     pub(crate) scan: bool,
+    /// Whether the leadership can be handed to another node.
     pub(crate) transfer: bool,
+    /// Whether the store offers no way to delete a key.
     pub(crate) no_delete: bool,
     /// Whether the leader stays the same, whatever happens to it.
     pub(crate) fixed_leader: bool,
@@ -100,6 +109,7 @@ pub(crate) enum LinkControl {
     /// The proxy cannot tell which node opened a connection.
     #[default]
     None,
+    /// The proxy knows both nodes of a connection, but does not read its bytes as messages.
     Bytes,
     /// Each link has a port of its own, on which the proxy reads HTTP.
     Messages,
@@ -112,7 +122,9 @@ pub(crate) enum LinkControl {
 pub(crate) struct Promise {
     /// Writes and the reads of the level `linearizable` are linearizable.
     pub(crate) linearizable: bool,
+    /// Whether the store promises never to lose an acknowledged write.
     pub(crate) no_lost_acks: bool,
+    /// Whether the store promises that each term has at most one leader.
     pub(crate) one_leader_per_term: bool,
     /// Without faults, all nodes hold the same data in the end.
     pub(crate) converges: bool,
@@ -128,9 +140,9 @@ pub(crate) struct Promise {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Timers {
-    /// The usual time from the loss of a leader to a new one.
+    /// The usual time from the loss of a leader to a new one, in milliseconds.
     pub(crate) failover_ms: u64,
-    /// The longest time from the end of all faults to a settled cluster.
+    /// The longest time from the end of all faults to a settled cluster, in milliseconds.
     pub(crate) settle_ms: u64,
 }
 
@@ -138,12 +150,15 @@ pub(crate) struct Timers {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct OutputLine {
-    /// Counts from 1 over all nodes. Old lines are dropped, which leaves gaps.
+    /// The number of the line. It counts from 1 over all nodes. Old lines are dropped, which leaves gaps.
     pub(crate) seq: u64,
-    /// RFC 3339 in UTC with milliseconds.
+    /// When the line was printed (RFC 3339 in UTC with milliseconds).
     pub(crate) time: String,
+    /// The node to which the process belongs.
     pub(crate) node: NodeId,
+    /// The name of the process that printed the line. A node can have several processes.
     pub(crate) process: String,
+    /// The text of the line.
     pub(crate) text: String,
 }
 
@@ -154,14 +169,19 @@ pub(crate) struct OutputLine {
 pub(crate) struct HttpMessage {
     /// When the request was sent: RFC 3339 in UTC with milliseconds.
     pub(crate) time: String,
+    /// The node that sent the request.
     pub(crate) from: NodeId,
+    /// The node to which the request was sent.
     pub(crate) to: NodeId,
+    /// The HTTP method, such as `POST`.
     pub(crate) method: String,
-    /// With its query.
+    /// The path of the request, with its query.
     pub(crate) path: String,
+    /// The body of the request, cut after about 2 KiB.
     pub(crate) body: String,
-    /// What `to` answered, even if the link then lost it.
+    /// The HTTP status that `to` answered, even if the link then lost the response; null without a response.
     pub(crate) status: Option<u16>,
+    /// The body of the response, cut after about 2 KiB; empty without a response.
     pub(crate) response: String,
     /// Whether the link lost the request.
     pub(crate) was_dropped: bool,

@@ -101,19 +101,21 @@ pub(crate) enum RequestFault {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct Trigger {
+    /// What happens when the trigger fires.
     pub(crate) fault: RequestFault,
+    /// The moment at which the trigger fires; by default `applied`.
     #[serde(default)]
     pub(crate) at: Moment,
     /// An HTTP method, a command of Redis or of SQL, or `turn`, in any case.
     #[serde(default)]
     pub(crate) method: Option<String>,
-    /// Also matches the path of a request that has no key.
+    /// Only requests for this key count. It also matches the path of a request that has no key.
     #[serde(default)]
     pub(crate) key: Option<String>,
-    /// Counts from 1 among the matching requests that reach the moment.
+    /// Which of the matching requests that reach the moment fires the trigger; by default 1, the first.
     #[serde(default = "first")]
     pub(crate) nth: u64,
-    /// The node returns after this time, a delay ends, or the connection of a drop is reset.
+    /// After this many milliseconds the node returns, a delay ends, or the connection of a drop is reset.
     #[serde(default)]
     pub(crate) for_ms: Option<u64>,
     /// The nodes at which the request or the event counts; empty: all. Roles are resolved when the trigger is armed.
@@ -142,12 +144,13 @@ pub(crate) fn first() -> u64 {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct TriggerState {
-    /// Such as `trigger-1`.
+    /// The name of the trigger, such as `trigger-1`.
     pub(crate) name: String,
     /// The trigger in words.
     pub(crate) what: String,
+    /// The fault, and what it waits for.
     pub(crate) trigger: Trigger,
-    /// The request that fired the trigger; null while it waits.
+    /// The request or the event that fired the trigger; null while it waits.
     pub(crate) fired: Option<ClientRequest>,
     /// The names of the faults that it has injected; null until they are in place.
     #[serde(default)]
@@ -162,14 +165,16 @@ pub(crate) struct TriggerState {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct PassedRequest {
+    /// The request that has not fired the trigger.
     pub(crate) request: ClientRequest,
+    /// The last moment that the request reached.
     pub(crate) at: Moment,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct TriggerList {
-    /// From the oldest to the newest.
+    /// The latest 100 triggers, from the oldest to the newest.
     pub(crate) triggers: Vec<TriggerState>,
 }
 
@@ -177,11 +182,13 @@ pub(crate) struct TriggerList {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ClientRequest {
+    /// The node that received the request, or that entered the term.
     pub(crate) node: NodeId,
     /// An HTTP method, a command of Redis or of SQL in capitals, `TURN`, or `MESSAGE` for what the node sends unasked.
     pub(crate) method: String,
     /// The path of an HTTP request, unless it only names the key.
     pub(crate) path: Option<String>,
+    /// The key that the request names; null if it names none.
     pub(crate) key: Option<String>,
     /// Names a script of Redis by its first key, or else by its code. `key` has its text or its hash.
     #[serde(default)]
@@ -189,6 +196,7 @@ pub(crate) struct ClientRequest {
     /// The name of the operation in the body or a header of an HTTP request, as in JSON-RPC or GraphQL.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) operation: Option<String>,
+    /// The protocol of the connection.
     #[serde(default)]
     pub(crate) protocol: Protocol,
     /// Null if the proxy reads the request.

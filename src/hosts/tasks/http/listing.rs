@@ -18,7 +18,9 @@ const PAGE_BYTES: usize = 1 << 20;
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Listed<'a> {
+    /// The name of the key.
     key: &'a Key,
+    /// The value of the key; present only with `values=yes`.
     #[serde(skip_serializing_if = "Option::is_none")]
     value: Option<Value>,
 }

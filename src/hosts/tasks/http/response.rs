@@ -34,28 +34,36 @@ static HEADERS: [(HeaderName, HeaderValue); 4] = [
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Error<'a> {
+    /// What is wrong, such as `Invalid JSON`.
     error: &'a str,
 }
 
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct KeyError<'a> {
+    /// What is wrong, such as `Key not found`.
     error: &'a str,
+    /// The key of the request.
     key: &'a Key,
 }
 
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct VersionError<'a> {
+    /// Always `Precondition failed`.
     error: &'a str,
+    /// The key of the request.
     key: &'a Key,
+    /// The current version of the key; null if the key does not exist.
     version: Option<String>,
 }
 
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct LimitError<'a> {
+    /// What is too large, such as `Value too large`.
     error: &'a str,
+    /// The largest allowed size: in bytes for a key or a value.
     limit: usize,
 }
 
