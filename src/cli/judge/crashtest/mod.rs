@@ -10,6 +10,7 @@ use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, ValueEnum};
 use futures_util::FutureExt;
 
+use crate::base::event::event_text::Lang;
 use crate::base::text::format_count;
 use crate::cli::judge::crashtest::report::Report;
 use crate::cli::shared::args::duration;
@@ -52,11 +53,8 @@ If you also copy rows, their values can appear in reports, and copied jobs repea
 /// After each point, the data must equal the data of the run without faults. So you need no test code. Several runs use
 /// this directory at the same time.
 ///
-/// For a guide: cluster manual migrations. For all details: cluster manual crashtest.
-///
-/// Exit code 0: the data was right at all points; 1: the data was wrong, or your command failed when it ran again; 4:
-/// the verdict is unknown, for example because your command fails without any fault, changes nothing, or did not reach
-/// a point; 130: interrupted.
+/// For a guide: cluster manual migrations.
+/// For the exit codes: cluster manual verdicts.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster crashtest --engine postgres --env DATABASE_URL -- python3 manage.py migrate
@@ -167,6 +165,8 @@ async fn crashtest(
     subjects
         .iter()
         .for_each(|it| ending.hide_secrets_of(&it.launch));
+    let store = subjects.first().and_then(|it| it.launch.store());
+    ending.name_network(store.as_ref(), Lang::En);
     let setup = args.setup(&subjects);
     let mut pool = ServerPool::new(&setup, guard.watch(ShutdownSignal::new()?.into_token()))?;
     let (progress, began) = (ProgressLine::new(global), Instant::now());

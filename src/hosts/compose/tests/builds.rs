@@ -186,7 +186,7 @@ fn results_reach_the_image_and_nothing_else_of_their_folder() {
         fs::create_dir_all(result.parent().unwrap()).unwrap();
         fs::write(&result, "").unwrap();
 
-        let Compose { nodes, notes } = load();
+        let Compose { nodes, notes, .. } = load();
         let files = nodes[0].files.as_ref().unwrap().origins();
         let copies = files.filter(|(_, origin)| *origin == result);
         assert_eq!(Vec::from_iter(copies), [(Path::new(inside), &*result)]);

@@ -402,7 +402,7 @@ fn project_beyond_the_size_limit_is_refused() {
     let modules = project.path().join("node_modules");
     fs::create_dir(&modules).unwrap();
     fs::rename(project.path().join("big"), modules.join("addon")).unwrap();
-    let Compose { nodes, notes } = load_with(&file, Env::new(), &[]).unwrap();
+    let Compose { nodes, notes, .. } = load_with(&file, Env::new(), &[]).unwrap();
     assert!(notes.concat().contains("node_modules is too large to copy"));
     let files = nodes[0].files.as_ref().unwrap();
     let inside = Path::new("/app/node_modules");
@@ -785,8 +785,8 @@ fn only_chosen_services_run_and_the_other_files_are_named() {
     ] {
         fs::write(project.path().join(name), text).unwrap();
     }
-    let chosen = |name: &str| load(project.path(), &[name.to_owned()], Building::No);
-    let Compose { nodes, notes } = chosen("a").unwrap();
+    let chosen = |name: &str| load(project.path(), &[name.to_owned()], Building::No, None);
+    let Compose { nodes, notes, .. } = chosen("a").unwrap();
     assert_eq!(
         (nodes.len(), nodes[0].env["PEERS"].last()),
         (1, Some(&Part::ClosedPort))
