@@ -51,12 +51,12 @@
 // | `check` | the checker of histories; it imports nothing, so it shares no bug with the store |
 // | `base` | ids, values, events, text, tasks |
 //
-// `released.rs` keeps the paths of earlier versions, and `manual` holds the pages that `cluster manual` prints.
+// `released.rs` keeps the paths of earlier versions, and `manual` holds the pages and schemas that `cluster manual` prints.
 //
 // # The course chapter
 //
 // Comments often mention *the course chapter*. The program keeps the HTTP API and the defaults of the key-value store
-// in that chapter, and its nodes understand the chapter's programs: see `manual/exercises.md`.
+// in that chapter, and its nodes understand the chapter's programs: see `manual/start.md`.
 //
 // # Five paths through the code
 //
@@ -87,7 +87,7 @@
 // 4. The winner runs `become_leader` in `replica/protocol/leader.rs`, and its heartbeats make the others follow it
 //    (`accept_leader` in `replica/protocol/node.rs`).
 //
-// `manual/modes.md` ends with a table from questions, such as why a leader steps down, to functions.
+// `replica/protocol/mod.rs` has a table from questions, such as why a leader steps down, to functions.
 //
 // **One point of a sweep**, as in `cluster sweep --engine postgres --point 3:applied:reset -- pytest`.
 //
@@ -135,10 +135,12 @@
 //   node's view (`hosts/tasks/view.rs`). `hosts/tasks/http/reads.rs` copies it to `NodeDetail`, the
 //   JSON of `GET /status`; its field needs `#[serde(default)]`, because older nodes do not send it.
 //   `client/cluster_status.rs` joins the answers to rows and derives values such as `lag`. `front/views/table.rs` has the
-//   columns, and `manual/api.md` describes the JSON.
+//   columns. The field's doc comment becomes its description in `hosts/tasks/http/openapi.json`.
 // - **A command**: a file in its group in `cli`, a variant of `Command` in `cli/mod.rs`, its group in `cli/help.rs`, and a
-//   paragraph in the manual.
-// - **A page of the manual**: a file in `manual`, its topic in `cli/learn/manual/mod.rs`, and a row in the README.
+//   paragraph in the manual, which `cli/learn/manual/contents.rs` opens by the command's name.
+// - **A page of the manual**: a file in `manual`, its topic in `cli/learn/manual/contents.rs`, and a link in the README.
+//   Each fact has one home: a concept in `manual/concepts.md`, a flag in `--help`, a field in its schema, a rare case in the
+//   message that reports it, and how it works in the comment of its module.
 
 #![cfg_attr(feature = "simulator-only", allow(unused))]
 

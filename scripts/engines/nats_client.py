@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A client program for NATS JetStream; `cluster manual recipes` has the protocol.
+"""A client program for NATS JetStream; `cluster manual --schema client-program` has the protocol.
 
 One replicated stream holds all keys. A key is a subject, and its value is the last message of that subject.
 """

@@ -790,7 +790,7 @@ fn type_commands(up: &Up, directory: &Path, commands: &str) {
 
 #[test]
 fn kept_directory_of_any_node_can_be_started_alone_in_every_mode() {
-    let readme = include_str!("../../src/manual/disk.md");
+    let readme = include_str!("../../src/manual/data.md");
     let (_, commands) = readme.split_once("```sh\n").expect("commands");
     let (commands, _) = commands.split_once("```").expect("their end");
     for (flags, node) in [

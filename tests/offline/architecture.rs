@@ -212,17 +212,17 @@ fn protocol_is_pure() {
     );
 }
 
-/// Reads the table at the end of `src/manual/modes.md`, whose rows name functions and their files: ``| question |
+/// Reads the table in the comment of the protocol's module, whose rows name functions and their files: ``| question |
 /// `a` and `b` in `file.rs` |``.
 #[test]
 fn protocol_readme_names_functions_that_exist() {
     let folder = root().join("src/replica/protocol");
-    let readme = fs::read_to_string(root().join("src/manual/modes.md")).expect("a page");
+    let readme = fs::read_to_string(folder.join("mod.rs")).expect("the module");
     let (_, table) = readme
-        .split_once("## Find it in the code")
+        .split_once("# Find it in the code")
         .expect("the table");
     let mut checked = 0;
-    for row in table.lines().filter(|line| line.contains(".rs`")) {
+    for row in table.lines().filter(|line| line.starts_with("//! |")) {
         let mut functions = Vec::new();
         for word in row.split('`').skip(1).step_by(2) {
             if !word.ends_with(".rs") {

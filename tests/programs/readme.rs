@@ -16,6 +16,7 @@ fn root() -> &'static Path {
 fn pages() -> Vec<PathBuf> {
     let entries = std::fs::read_dir(root().join("src/manual")).expect("the manual");
     let mut pages: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
+    pages.retain(|path| path.is_file());
     pages.sort();
     pages
 }
@@ -33,6 +34,12 @@ fn read(path: &Path) -> String {
 enum Step {
     /// Save a block as a file. It follows the comment `<!-- file NAME -->`.
     Save { name: String, text: String },
+    /// Replace lines of a file, as a diff shows. It follows the comment `<!-- change NAME -->`.
+    Change {
+        name: String,
+        old: String,
+        new: String,
+    },
     /// Leave a command running. It follows the comment `<!-- background -->`.
     Start { command: String },
     /// Run a command, and compare its output. `…` stands for any text. The comment `<!-- exit N -->` gives the exit
@@ -58,6 +65,16 @@ fn steps(readme: &str) -> Vec<Step> {
                 steps.push(Step::Save {
                     name: name.to_owned(),
                     text,
+                });
+            } else if let Some(name) = note.strip_prefix("change ") {
+                let without = |mark| {
+                    let kept = block.iter().filter(|line| !line.starts_with(mark));
+                    kept.map(|line| format!("{}\n", &line[1..])).collect()
+                };
+                steps.push(Step::Change {
+                    name: name.to_owned(),
+                    old: without('+'),
+                    new: without('-'),
                 });
             } else if language == "console" {
                 // As in a shell, a backslash continues a command.
@@ -203,6 +220,15 @@ impl Reader {
                 std::fs::write(path, text).expect("a file");
                 Ok(())
             }
+            Step::Change { name, old, new } => {
+                let path = self.home.path().join(name);
+                let text = read(&path);
+                if text.matches(old).count() != 1 {
+                    return Err(format!("{name} must have these lines once:\n{old}"));
+                }
+                std::fs::write(path, text.replace(old, new)).expect("a file");
+                Ok(())
+            }
             Step::Start { command } => {
                 let mut process = self.bash(&format!("exec {command}"));
                 let process = process.stdout(Stdio::null()).stderr(Stdio::null()).spawn();
@@ -229,7 +255,7 @@ impl Drop for Reader {
     }
 }
 
-const GUIDES: [&str; 3] = ["migrations", "own-store", "database"];
+const GUIDES: [&str; 3] = ["own-store", "database", "migrations"];
 
 /// A reader of a guide has no checkout.
 fn follow_guide(topic: &str) {
@@ -300,7 +326,7 @@ fn weaknesses(guarantees: &str) -> Vec<(String, String, String)> {
 
 #[test]
 fn every_mode_shows_the_weakness_that_its_guarantees_name() {
-    let weaknesses = weaknesses(&read(&root().join("src/manual/modes.md")));
+    let weaknesses = weaknesses(&read(&root().join("src/manual/concepts.md")));
     assert_eq!(weaknesses.len(), 9);
     std::thread::scope(|scope| {
         for (options, command, shown) in &weaknesses {
@@ -335,7 +361,7 @@ fn cluster(arguments: &[&str]) -> (Option<i32>, String, String) {
 }
 
 #[test]
-fn manual_shows_every_command() {
+fn name_of_each_command_opens_a_part_that_shows_it() {
     let (_, help, _) = cluster(&["--help"]);
     // The commands are listed before the global options.
     let (commands, _) = help.split_once("Global options:").expect("options");
@@ -344,21 +370,77 @@ fn manual_shows_every_command() {
         .filter_map(|entry| entry.split(' ').next())
         .collect();
     assert!(names.len() > 40, "{help}");
-    let manual: String = pages().iter().map(|page| read(page)).collect();
     let is_shown = |name: &&str| {
+        let (_, part, _) = cluster(&["manual", name]);
         ["cluster ", "`"]
             .iter()
-            .any(|before| manual.contains(&format!("{before}{name}")))
+            .any(|before| part.contains(&format!("{before}{name}")))
     };
     let missing: Vec<&str> = names.into_iter().filter(|name| !is_shown(name)).collect();
     assert_eq!(missing, [""; 0]);
 }
 
 #[test]
+fn released_topics_open_their_sections() {
+    for (topic, heading) in [
+        ("api", "# Use and control a cluster over HTTP"),
+        ("attach", "## An etcd that already runs"),
+        ("compare", "### What a mode costs"),
+        ("control", "## The control API"),
+        ("disk", "# Keep, repair and move data"),
+        ("exercises", "## Exercises"),
+        ("export", "## Export and import"),
+        ("glossary", "# Concepts: leaders, lost writes and promises"),
+        ("hunt", "## The hunt"),
+        ("modes", "## Modes"),
+        ("postgres", "## PostgreSQL"),
+        ("proxy", "## The proxy"),
+        ("recordings", "## The live page"),
+        ("sites", "## Several leaders"),
+    ] {
+        let (_, text, _) = cluster(&["manual", topic]);
+        assert_eq!(text.lines().next(), Some(heading), "{topic}");
+    }
+}
+
+#[test]
+fn manual_stays_short() {
+    let texts = Vec::from_iter(readmes().iter().map(|path| read(path)));
+    assert!(texts[0].lines().count() <= 180);
+    let words = texts.iter().flat_map(|text| text.split_whitespace());
+    assert!(words.count() <= 36_000);
+}
+
+#[test]
+fn program_prints_every_schema_that_the_manual_names() {
+    let list: serde_json::Value =
+        serde_json::from_str(&cluster(&["manual", "--schema", "--json"]).1).expect("JSON");
+    let listed = list.as_array().expect("a list").iter();
+    let listed = Vec::from_iter(listed.map(|it| it["name"].as_str().expect("a name")));
+    for name in &listed {
+        let schema: serde_json::Value =
+            serde_json::from_str(&cluster(&["manual", "--schema", name]).1).expect(name);
+        assert!(schema["$schema"].is_string() || schema["openapi"].is_string());
+    }
+    for file in std::fs::read_dir(root().join("src/manual/schemas")).expect("the schemas") {
+        let path = file.expect("a file").path();
+        let name = path.file_stem().and_then(|stem| stem.to_str());
+        assert!(listed.contains(&name.expect("a name")), "{path:?}");
+    }
+    let manual: String = pages().iter().map(|page| read(page)).collect();
+    for rest in manual.split("--schema ").skip(1) {
+        let name = rest.split(['`', ' ', '\n']).next().expect("a name");
+        assert!(listed.contains(&name), "{name}");
+    }
+    let (code, _, error) = cluster(&["manual", "--schema", "zzz"]);
+    assert_eq!(code, Some(2));
+    assert!(error.contains("cluster manual --schema"), "{error}");
+}
+
+#[test]
 fn program_and_readme_have_every_page() {
     let (_, list, _) = cluster(&["manual"]);
     let readme = read(&root().join("README.md"));
-    assert!(readme.lines().count() <= 220);
     let rows = list.lines().filter(|line| line.starts_with("  "));
     assert_eq!(rows.count(), pages().len(), "{list}");
     for path in pages() {
@@ -389,24 +471,12 @@ fn program_and_readme_have_every_page() {
 }
 
 #[test]
-fn manual_lists_the_guides_and_then_the_groups_of_the_help() {
-    let (list, help) = (cluster(&["manual"]).1, cluster(&["--help"]).1);
-    let groups = |text: &str| -> Vec<String> {
-        let titles = text.lines().filter(|line| line.ends_with(':'));
-        let titles = titles.take_while(|line| *line != "Global options:");
-        // In the manual, the guides serve the first hour.
-        let titles = titles.filter(|line| *line != "The first hour:");
-        titles.map(str::to_owned).collect()
-    };
-    assert_eq!(
-        groups(&list),
-        [vec!["Guides:".to_owned()], groups(&help)].concat()
-    );
-    let first = list
-        .lines()
-        .skip(1)
-        .filter_map(|row| row.split_whitespace().next());
-    assert!(first.take(3).eq(GUIDES), "{list}");
+fn manual_lists_the_start_and_the_guides_first() {
+    let list = cluster(&["manual"]).1;
+    let rows = list.lines().filter(|line| line.starts_with("  "));
+    let first = rows.filter_map(|row| row.split_whitespace().next());
+    let expected = ["start", "concepts"].into_iter().chain(GUIDES);
+    assert!(first.take(5).eq(expected), "{list}");
 }
 
 /// Returns what `cluster manual TOPIC` shows on a terminal of 60 columns.
@@ -435,13 +505,16 @@ fn manual_on_terminal(topic: &str, pager: &str) -> String {
 
 #[test]
 fn terminal_gets_a_fitted_page_through_the_pager() {
-    let shown = manual_on_terminal("glossary", "sed 's/^/>/'");
+    let shown = manual_on_terminal("concepts", "sed 's/^/>/'");
     assert!(shown.lines().all(|line| line.starts_with('>')), "{shown}");
     assert!(
-        shown.contains("(cluster manual modes)") && !shown.contains("]("),
+        shown.contains("(cluster manual verdicts)") && !shown.contains("]("),
         "{shown}"
     );
-    let mut prose = shown.lines().filter(|line| !line.contains("grep"));
+    // Blocks of code keep their lines.
+    let page = read(&root().join("src/manual/concepts.md"));
+    let code = String::from_iter(page.split("```").skip(1).step_by(2));
+    let mut prose = shown.lines().filter(|line| !code.contains(&line[1..]));
     assert_eq!(prose.find(|line| line.chars().count() > 61), None);
 
     let section = manual_on_terminal("chaos#the-verdict", "");

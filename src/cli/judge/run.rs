@@ -52,8 +52,7 @@ const ENGINE_HELP: &str = "Use this database instead of the scenario's store: et
 /// faults, and checks the operations of all clients. Ctrl-C ends the scenario early, and a second Ctrl-C stops at once.
 /// For the format and examples: cluster manual scenarios.
 ///
-/// Exit code 0: everything happened as the file says; 1: something happened differently; 2: the file is not a scenario;
-/// 4: the verdict is unknown; 130: interrupted.
+/// For the exit codes: cluster manual verdicts.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster run mine.toml                     for a first file: cluster manual scenarios
@@ -63,9 +62,7 @@ const ENGINE_HELP: &str = "Use this database instead of the scenario's store: et
   cluster run --check mine.toml             checks the file without running it
   cluster run mine.toml --html page.html    draws nodes, faults and operations")]
 #[command(mut_args(with_needs))]
-#[command(mut_arg("engine", |arg| arg.help(ENGINE_HELP).long_help(format!("{ENGINE_HELP}
-
-FILE.toml is a recipe: a file that says how to start a database. For a guide: cluster manual database."))))]
+#[command(mut_arg("engine", |arg| arg.help(ENGINE_HELP).long_help(Resettable::Reset)))]
 #[command(mut_arg("settings", |arg| arg.requires(Resettable::Reset).help("Pass a setting to the database, after the settings in the scenario").long_help(Resettable::Reset)))]
 pub(crate) struct Run {
     /// The scenario files, which run one after the other

@@ -11,10 +11,10 @@ use crate::cli::shared::command_line::name_of;
 
 #[derive(Args, Clone)]
 pub(crate) struct ModeFlags {
-    /// How the nodes elect a leader [default: lowest-id, or the last one used in --data-dir]
+    /// How the nodes elect a leader [default: lowest-id, or that of the stored data]
     #[arg(long, value_enum, value_name = "HOW")]
     election: Option<Election>,
-    /// When the leader acknowledges a write [default: async, or the last one used in --data-dir]
+    /// When the leader acknowledges a write [default: async, or that of the stored data]
     #[arg(long, value_enum, value_name = "WHEN")]
     replication: Option<Replication>,
     /// Same as --election raft --replication quorum

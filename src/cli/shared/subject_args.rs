@@ -53,15 +53,12 @@ pub(crate) struct ProgramArgs {
     /// your rights, without a sandbox.
     #[arg(long, value_name = "COMMAND", group = "own", conflicts_with = "compose", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) exec: Option<String>,
-    /// Run the services of a Compose file, without Docker
-    ///
-    /// The nodes are local processes, with your rights.
+    /// Run the services of a Compose file with your rights, without Docker
     #[arg(long, value_name = "FILE", group = "own", value_hint = ValueHint::FilePath)]
     pub(crate) compose: Option<PathBuf>,
     /// Build the project of --compose first, in a copy
     ///
-    /// This shows and runs the RUN lines of the Dockerfile, under .cluster-build and with a Python environment of its
-    /// own. They run with your rights, without a sandbox. Other nodes need no build.
+    /// This runs the RUN lines of the Dockerfile with your rights, without a sandbox.
     #[arg(long)]
     build: bool,
     /// For `cluster compose`: use the copy of the last --build, if there is one.
@@ -74,14 +71,11 @@ pub(crate) struct ProgramArgs {
     #[arg(long, value_name = "KIND")]
     network: Option<Networking>,
     /// Only these services of the Compose file are nodes
-    ///
-    /// With --network private, gateways and other services that the nodes need run beside them.
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     services: Vec<String>,
     /// Use the HTTP API that this file describes, instead of the course chapter's API
     ///
-    /// A routes file says which requests read and write a key in your program. `cluster init routes` writes a file to
-    /// start from. For a guide: cluster manual own-store.
+    /// `cluster init routes` writes a file to start from.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub(crate) routes: Option<PathBuf>,
 }
@@ -90,14 +84,12 @@ pub(crate) struct ProgramArgs {
 pub(crate) struct StoreArgs {
     /// Run a real database as the nodes: etcd, redis, valkey, postgres, patroni, or FILE.toml
     ///
-    /// Such a database is called an engine. `cluster engines` lists the engines. FILE.toml is a recipe: a file that
-    /// says how to start a database. For a guide: cluster manual database.
+    /// For the format of the file: cluster manual recipes.
     #[arg(long, value_name = "NAME|FILE", conflicts_with_all = ["exec", "compose", "routes", "contract", "failover"])]
     pub(crate) engine: Option<String>,
     /// Pass a setting to the database of --engine
     ///
-    /// If a node has several processes, the first process gets the setting. For another process, write
-    /// PROCESS.NAME=VALUE.
+    /// A node's first process gets the setting. For another one, write PROCESS.NAME=VALUE.
     #[arg(long = "set", value_name = "NAME=VALUE", conflicts_with_all = ["exec", "compose"])]
     pub(crate) settings: Vec<String>,
     #[command(flatten)]

@@ -305,7 +305,7 @@ impl ControlClient {
         }
     }
 
-    /// Returns the `last` part of the cluster's recording, as `manual/recordings.md` describes.
+    /// Returns the `last` part of the cluster's recording, as `manual/schemas/recording.json` describes.
     pub async fn recorded_text(&self, last: Duration) -> Result<String, ControlError> {
         let client = self.with_timeout(LONG_REQUEST_TIMEOUT);
         self.ping().await?;

@@ -87,7 +87,7 @@ pub(super) async fn heal<E: Engine>(State(shared): Shared<E>, body: Bytes) -> Re
 
 pub(super) fn invalid_json(error: &serde_json::Error) -> Response {
     let message = format!("invalid request body: {error}");
-    let hint = "for each kind and its fields: cluster manual control".to_owned();
+    let hint = "for each kind and its fields: cluster manual --schema control-api".to_owned();
     error_response(StatusCode::BAD_REQUEST, "usage", message, Some(hint))
 }
 

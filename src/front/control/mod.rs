@@ -496,7 +496,7 @@ async fn wrong_method(method: Method) -> Response {
 
 async fn unknown_route() -> Response {
     let message = "unknown route".to_owned();
-    let hint = "for the routes: cluster manual control".to_owned();
+    let hint = "for the routes: cluster manual --schema control-api".to_owned();
     error_response(StatusCode::NOT_FOUND, "unknown-route", message, Some(hint))
 }
 

@@ -26,10 +26,10 @@ use crate::model::faults::{DiskDamage, LinkFault, MessageClass, json};
 /// - **faults of clients**: `check_client` in `src/hosts/cluster/faults/nodes.rs`, if it does not work between clients and
 ///   nodes;
 /// - **how users inject it**: `src/cli/faults/inject.rs` for `cluster link`, and for scenarios `src/trials/scenario/extras.rs`,
-///   `src/trials/scenario/script.rs` and `scripts/scenarios/scenario.schema.json`;
+///   `src/trials/scenario/script.rs` and `src/manual/schemas/scenario.json`;
 /// - **random faults**, if `sim` and `chaos` should inject it: a `FaultKind` in `src/model/plan/mod.rs`, which
 ///   `src/sim/generate.rs` and `src/trials/chaos/plan_generator.rs` turn into faults;
-/// - the pages `manual/control.md`, `manual/faults.md` and `manual/scenarios.md`.
+/// - the page `manual/faults.md`.
 ///
 /// # To add a fault of nodes
 ///

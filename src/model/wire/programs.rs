@@ -28,9 +28,9 @@ pub(crate) struct Programs {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Networking {
-    /// Each service has its own network and files, and runs unchanged. This needs Linux's user namespaces
+    /// Each service has its own network and files (only on Linux)
     Private,
-    /// All nodes use the machine's network, and cluster rewrites the addresses in their variables and arguments
+    /// The nodes use the machine's network, with rewritten addresses
     #[default]
     Shared,
 }

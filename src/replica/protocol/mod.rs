@@ -28,6 +28,27 @@
 //! The others serve these: `durable_state.rs` (what is on disk), `flow.rs` (how much to send at a time), `timers.rs`,
 //! `peers.rs` (a map) and `status.rs`.
 //!
+//! # Find it in the code
+//!
+//! | question | function |
+//! |---|---|
+//! | Where does an input go? | `handle` and `receive` in `node.rs` |
+//! | When does a follower start an election? | `tick` in `node.rs`, then `start_election` in `election/mod.rs` |
+//! | Who gets a vote? | `on_raft_vote_request` in `election/raft.rs`, `on_bully_vote_request` in `election/bully.rs` |
+//! | Who leads without votes (`lowest-id`)? | `start_poll` in `election/lowest_id.rs` |
+//! | What does a new leader do first? | `become_leader` in `leader.rs` |
+//! | Why does a leader without a majority step down? | `check_quorum` in `leader.rs` |
+//! | Why can a leader hand over although its messages arrive? | `check_for_stall` in `stall.rs` |
+//! | When does a leader give way to another leader? | `accept_leader` and `check_still_leader` in `node.rs` |
+//! | What does the leader send to a follower? | `send_missing` in `leader.rs` |
+//! | What does a follower do with entries? | `append` in `follower.rs` |
+//! | When is an entry committed? | `advance_commit` in `writes.rs` |
+//! | When does a client get its reply? | `acknowledge_writes` in `writes.rs` |
+//! | Why is a read not stale? | `confirm_reads` in `read_index.rs` |
+//! | How does a node join or leave? | `change_members` in `membership.rs` |
+//! | When may a node vote again after it lost its disk? | `confirm_recovery` in `rejoin.rs` |
+//! | Which writes were lost? | `find_lost_writes` in `rejoin.rs` |
+//!
 //! # Raft, and the two other elections
 //!
 //! `raft` implements Ongaro's dissertation ("Consensus: Bridging Theory and Practice", 2014). All § and figures refer

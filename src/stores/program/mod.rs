@@ -1,4 +1,5 @@
-//! The store client that passes each operation to a client program. `manual/recipes.md` has the protocol.
+//! The store client that passes each operation to a client program.
+//! `manual/schemas/client-program.json` has the protocol.
 
 mod pool;
 mod protocol;

@@ -1,4 +1,4 @@
-//! `export` and `import`: move keys between clusters as JSON lines. `manual/export.md` describes the format.
+//! `export` and `import`: move keys between clusters as JSON lines. `manual/schemas/export.json` has the format.
 
 pub(crate) mod export;
 pub(crate) mod import;

@@ -69,8 +69,7 @@ fn role(name: &str) -> Result<Target, String> {
 /// CLUSTER_URLS, and gets the other variables of `up -- COMMAND` too. The run ends when your command ends. If your
 /// command takes longer than --for, it continues without faults.
 ///
-/// Exit code 0: the promise was kept; 1: the promise was broken; 4: the verdict is unknown, for example because no
-/// fault took effect or the cluster did not start; 130: interrupted before a promise was broken.
+/// For the exit codes: cluster manual verdicts.
 #[derive(Args, Clone)]
 #[command(after_help = "Examples:
   cluster chaos                                               tests the running cluster for a minute
@@ -143,12 +142,9 @@ pub(crate) struct Chaos {
     sim: bool,
     /// Search for bugs that need late messages or exactly timed faults
     ///
-    /// Random faults seldom find such bugs. The hunt runs short schedules instead, each on a new cluster, so it needs
-    /// flags for that. Each schedule comes from a pattern (a template), such as: pause the leader until another node replaces it.
-    /// The hunt ends when a schedule breaks the promise, or when --for is over. It saves that schedule as a scenario
-    /// file, which `cluster run` repeats.
-    ///
-    /// For a guide: cluster manual database. For all patterns: cluster manual hunt.
+    /// The hunt runs short schedules, each on a new cluster. It ends when a schedule breaks the promise, or when --for
+    /// is over. It saves that schedule as a scenario file, which `cluster run` repeats. For the schedules: cluster
+    /// manual hunt.
     #[arg(long, conflicts_with_all = ["faults", "target", "clients", "rate", "keys", "consistency", "min_availability", "sim", "command"])]
     hunt: bool,
     /// Write the schedule that the hunt finds to this file [default: hunt-SEED.toml]

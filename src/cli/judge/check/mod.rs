@@ -29,13 +29,10 @@ use watchdog::Progress;
 /// all results, and each operation takes effect between its start and its end. `cluster chaos --history FILE` writes
 /// such a history.
 ///
-/// A history consists of events with these fields: process (the client), type (invoke, then ok, fail or info), f (read,
-/// write, delete, cas, append or add), key, value, time. The type info means that the outcome is unknown, and cas means
-/// compare-and-set. The file can be JSON lines, a JSON array, EDN, or Jepsen's history.txt or log. It may be compressed
-/// with gzip.
+/// The file can be JSON lines, a JSON array, EDN, or Jepsen's history.txt or log. It may be compressed with gzip. For
+/// the format: cluster manual check.
 ///
-/// Exit code 0: all histories have the property that --property names; 1: a history does not have it; 2: a file cannot
-/// be read; 4: a history has no answers, or there was not enough time to decide.
+/// For the exit codes: cluster manual verdicts.
 #[derive(Args, Clone)]
 #[command(after_help = "Examples:
   cluster check history.jsonl

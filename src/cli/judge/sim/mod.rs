@@ -36,8 +36,7 @@ use crate::sim::{Tally, TraceEvent, generate_plan, run_seeds, trace_lines};
 /// checks whether the operations of all clients fit the promise. The promise is what the chosen election and
 /// replication guarantee, unless --expect names another promise.
 ///
-/// Exit code 0: every promise was kept; 1: a promise was broken, or too little happened to prove anything; 4: no
-/// promise was broken, but some runs could not be decided; 130: interrupted.
+/// For the exit codes: cluster manual verdicts.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster sim --raft --seeds 1000 --for 1m

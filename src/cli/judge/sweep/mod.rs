@@ -50,10 +50,8 @@ const DEFAULT_UP: &str = "--raft";
 /// If --env or --server names a server that already runs, the sweep uses that server instead, one run at a time. Each
 /// run repeats the writes of your command there, so use a server with test data.
 ///
-/// For a guide: cluster manual migrations. For all details: cluster manual sweep.
-///
-/// Exit code 0: your command succeeded at all points; 1: it failed at a point; 4: the verdict is unknown, for example
-/// because your command fails without any fault, sends no request, or did not reach a point; 130: interrupted.
+/// For a guide: cluster manual migrations.
+/// For the exit codes: cluster manual verdicts.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster sweep --env DATABASE_URL -- pytest tests/test_payments.py

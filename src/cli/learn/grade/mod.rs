@@ -43,8 +43,7 @@ const MIN_NODES: usize = 3;
 ///
 /// For a guide to testing your own store: cluster manual own-store. For what your node must do: cluster manual student.
 ///
-/// Exit code 0: all checks passed; 1: a check failed; 2: the command line or a file is wrong; 4: the verdict is
-/// unknown; 130: interrupted.
+/// For the exit codes: cluster manual verdicts.
 #[derive(Args)]
 #[command(group = ArgGroup::new("subject").args(["exec", "compose", "write_checks", "list"]).required(true).multiple(true))]
 #[command(mut_arg("exec", |arg| arg.value_parser(clap::value_parser!(String))))]

@@ -20,7 +20,7 @@ from urllib.parse import unquote, urlsplit
 
 NODE_ID = os.environ.get("NODE_ID", "node-1")
 PORT = int(os.environ.get("PORT", "4001"))
-# The addresses of the other nodes. An address does not contain the id: ask the peer for its /status.
+# The addresses of the other nodes. The variable PEER_IDS has their ids, in the same order.
 PEERS = [peer for peer in os.environ.get("PEERS", "").split(",") if peer]
 
 # In seconds.

@@ -1,8 +1,9 @@
-//! `manual`: lists the pages of `src/manual`, or prints one. They are compiled in, because an installed program has no
-//! checkout.
+//! `manual`: lists the pages and the schemas of `src/manual`, or prints one. They are compiled in, because an installed
+//! program has no checkout.
 //!
 //! A pipe gets the Markdown of a page. A terminal gets text that fits its width, through the pager.
 
+mod contents;
 mod pager;
 mod terminal;
 
@@ -11,55 +12,26 @@ use clap_complete::{ArgValueCandidates, CompletionCandidate};
 use pulldown_cmark::{Event, Parser, Tag};
 use serde::Serialize;
 
+use self::contents::{OTHER_NAMES, PAGES, SCHEMAS, Source};
 use crate::base::text::{clean_lines, join};
 use crate::cli::shared::{CliError, GlobalArgs, out};
 
-/// List the guides and the pages of the manual, or show one
+/// List the pages of the manual, or show one
 ///
-/// On a terminal, the page opens in your pager: the program in PAGER, or else `less`. Press q to leave it. A pipe or a
-/// file gets the page as Markdown.
+/// On a terminal, the page opens in the program in PAGER, or else in `less`. Press q to leave it. A pipe gets Markdown.
 #[derive(Args)]
 #[command(after_help = "Examples:
-  cluster manual
-  cluster manual migrations                 a guide, from the first command to a fixed bug
-  cluster manual chaos#the-verdict          one section of a page
-  cluster manual glossary | grep -i quorum")]
+  cluster manual start
+  cluster manual chaos#the-verdict
+  cluster manual --schema scenario")]
 pub(crate) struct Manual {
-    /// The page to show
+    /// A page, or the name of a command
     #[arg(value_name = "TOPIC", add = ArgValueCandidates::new(topics))]
     topic: Option<String>,
+    /// Print the schema TOPIC of a file, a report or an API, or list all schemas
+    #[arg(long)]
+    schema: bool,
 }
-
-macro_rules! pages {
-    ($($group:literal: $($topic:literal)*;)*) => {
-        &[$($(Source {
-            group: $group,
-            topic: $topic,
-            text: include_str!(concat!("../../../manual/", $topic, ".md")),
-        },)*)*]
-    };
-}
-
-struct Source {
-    group: &'static str,
-    topic: &'static str,
-    text: &'static str,
-}
-
-/// The guides come first. The other groups are those of `--help`.
-const PAGES: &[Source] = pages![
-    "Guides": "migrations" "own-store" "database";
-    "Run a cluster": "commands" "modes" "sites" "disk" "recordings" "engines" "postgres" "recipes" "attach" "control";
-    "Read and write data": "api" "export";
-    "Inject faults": "faults" "proxy" "servers";
-    "Judge what happened": "chaos" "hunt" "crashtest" "sweep" "scenarios" "compare" "check" "sim" "evidence" "speed";
-    "Learn": "glossary" "exercises" "student" "compose" "routes" "grade";
-];
-
-/// Runs the example in Rust as a test.
-#[cfg(doctest)]
-#[doc = include_str!("../../../manual/sweep.md")]
-struct SweepPage;
 
 #[derive(Serialize)]
 struct Page {
@@ -88,34 +60,72 @@ fn topics() -> Vec<CompletionCandidate> {
 }
 
 pub(crate) fn run(args: &Manual, global: &GlobalArgs) -> Result<(), CliError> {
-    let Some(wanted) = &args.topic else {
-        return list(global);
-    };
+    match (&args.topic, args.schema) {
+        (None, false) => list(global),
+        (None, true) => list_schemas(global),
+        (Some(name), true) => print_schema(name),
+        (Some(wanted), false) => show(wanted, global),
+    }
+}
+
+fn show(wanted: &str, global: &GlobalArgs) -> Result<(), CliError> {
     // Pages link to each other as faults.md or check.md#limits, and readers copy that.
     let link = wanted.to_lowercase();
-    let (name, anchor) = link.split_once('#').unwrap_or((&link, ""));
+    let (name, anchor) = split_link(&link);
     let name = name
         .trim_start_matches("src/manual/")
         .trim_end_matches(".md");
+    let mut others = OTHER_NAMES.iter();
+    let other = others.find(|(_, names)| names.split(' ').any(|other| other == name));
+    let (name, part) = other.map_or((name, ""), |(link, _)| split_link(link));
     let found = PAGES.iter().find(|source| source.topic == name);
     let source = found.ok_or_else(|| no_page(wanted))?;
+    let part = section(source.text, part);
+    let text = part.unwrap_or(source.text);
     if global.json {
         return out::print_json(&Page {
-            text: Some(source.text),
+            text: Some(text),
             ..source.page()
         });
     }
     let Some(width) = out::width() else {
         // The comments are orders to the test of the examples.
-        let lines = source.text.lines();
-        let lines = lines.filter(|line| !line.starts_with("<!-- "));
+        let lines = text.lines().filter(|line| !line.starts_with("<!-- "));
         return out::print_exactly(&join(lines, "\n"), clean_lines);
     };
-    let markdown = match section(source.text, anchor) {
+    let markdown = match section(source.text, anchor).or(part) {
         Some(section) => format!("{section}\n\nFor the whole page: `cluster manual {name}`"),
-        None => source.text.to_owned(),
+        None => text.to_owned(),
     };
     pager::show(&terminal::render(name, &markdown, width))
+}
+
+/// Returns the page and the anchor.
+fn split_link(link: &str) -> (&str, &str) {
+    link.split_once('#').unwrap_or((link, ""))
+}
+
+fn list_schemas(global: &GlobalArgs) -> Result<(), CliError> {
+    if global.json {
+        let rows = SCHEMAS
+            .iter()
+            .map(|it| serde_json::json!({ "name": it.name, "about": it.about }));
+        return out::print_json(&Vec::from_iter(rows));
+    }
+    let rows = SCHEMAS
+        .iter()
+        .map(|it| format!("{:<16}{}", it.name, it.about));
+    out::print(&join(rows, "\n"))?;
+    out::note(global, "to print one: cluster manual --schema NAME");
+    Ok(())
+}
+
+fn print_schema(name: &str) -> Result<(), CliError> {
+    let Some(schema) = SCHEMAS.iter().find(|schema| schema.name == name) else {
+        let error = CliError::usage(format!("there is no schema {name:?}"));
+        return Err(error.hint("to list all schemas: cluster manual --schema"));
+    };
+    out::print_exactly(schema.text.trim_end(), clean_lines)
 }
 
 /// Returns the section with this anchor, up to the next heading of its own or a higher level.
@@ -150,7 +160,7 @@ fn list(global: &GlobalArgs) -> Result<(), CliError> {
     });
     let (text, hint) = (join(groups, "\n\n"), "to read a page: cluster manual TOPIC");
     if out::width().is_some() {
-        // The list is longer than many screens, and the guides must not scroll away.
+        // The list is longer than many screens, and its first pages must not scroll away.
         return pager::show(&format!("{hint}\n\n{text}"));
     }
     out::print(&text)?;
@@ -163,7 +173,9 @@ fn no_page(wanted: &str) -> CliError {
     let word = wanted.trim().to_lowercase();
     let error = CliError::usage(format!("the manual has no page {wanted:?}"));
     let is_alike = |topic: &&str| word.len() > 3 && strsim::osa_distance(topic, &word) == 1;
-    if let Some(topic) = PAGES.iter().map(|source| source.topic).find(is_alike) {
+    let others = OTHER_NAMES.iter().flat_map(|(_, names)| names.split(' '));
+    let mut names = PAGES.iter().map(|source| source.topic).chain(others);
+    if let Some(topic) = names.find(is_alike) {
         return error.hint(format!("try: cluster manual {topic}"));
     }
     let count = |text: &str| text.to_lowercase().matches(&format!(" {word}")).count();

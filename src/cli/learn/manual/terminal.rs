@@ -60,7 +60,8 @@ pub(super) fn render(topic: &str, markdown: &str, width: usize) -> String {
             Event::Code(code) => printer.add_code(&code),
             Event::SoftBreak | Event::HardBreak => printer.add(" "),
             Event::Html(comment) => {
-                let name = comment.trim().strip_prefix("<!-- file ");
+                let orders = ["<!-- file ", "<!-- change "];
+                let name = orders.iter().find_map(|it| comment.trim().strip_prefix(it));
                 printer.file = name.map(|name| name.trim_end_matches(" -->").to_owned());
             }
             _ => {}

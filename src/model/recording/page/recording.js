@@ -15,7 +15,7 @@ const MAX_TRAFFIC = 20_000;
 const AROUND = 200;
 
 /**
- * The format that `manual/recordings.md` describes.
+ * The format that `manual/schemas/recording.json` describes.
  * @typedef {{term: number, leader: string, boot: number, op: string, key?: string, value?: string}} Entry
  * @typedef {{role: string, term: number, leader: string | null, deadline: number | null, votes: string[], asked: string[],
  *   recovering: boolean, commit: number, matched: Record<string, number>, log: {first: number, entries: Entry[]},
