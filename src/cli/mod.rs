@@ -57,7 +57,7 @@ use crate::os::{namespaces, process};
   cluster up --nodes 3          start three nodes; then, in another terminal:
   cluster put name Alice
   cluster kill leader && cluster status
-  cluster manual                lists the pages of the manual
+  cluster manual start          the first five minutes
 
 Exit codes: 0 done; 1 it failed, or the key does not exist; 2 the command line is wrong; 3 no such cluster is running; 4 the verdict is unknown; 130 interrupted.")]
 struct Cli {

@@ -16,13 +16,13 @@ pub(crate) const GLOBAL: &str = "Global options";
 /// The options that every command takes.
 #[derive(Args, Clone, Default)]
 pub(crate) struct GlobalArgs {
-    /// Name of the cluster; needed only if several are running
+    /// Name of the cluster, if several are running
     #[arg(long, global = true, help_heading = GLOBAL, value_name = "NAME", env = "CLUSTER_NAME")]
     pub(crate) cluster: Option<ClusterName>,
     /// Print results as JSON, and errors as JSON on stderr
     #[arg(long, global = true, help_heading = GLOBAL)]
     pub(crate) json: bool,
-    /// Print more about what the command does
+    /// Print more details
     #[arg(short, long, global = true, help_heading = GLOBAL)]
     pub(crate) verbose: bool,
     /// Print only results and errors, no notes

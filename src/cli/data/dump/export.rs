@@ -19,8 +19,8 @@ use crate::model::wire::dump::{Entry, MAX_ENTRY_BYTES, too_large};
 
 /// Write all keys and values as JSON lines
 ///
-/// `cluster import` reads them into any other cluster. The command reads the leader's keys page by page, so stop
-/// writing to the cluster if you need the state of one moment.
+/// `cluster import` reads them into any other cluster. Except for etcd, stop writing to the cluster if you need the
+/// state of one moment.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster export keys.jsonl

@@ -57,13 +57,8 @@ fn role(name: &str) -> Result<Target, String> {
 
 /// Inject random faults, and check whether promises are kept
 ///
-/// A promise is what a store guarantees, for example that no acknowledged write is lost. To test the promise, chaos
-/// lets clients read and write while it injects and heals faults. It first prints the schedule, which lists the faults
-/// and their times. The same seed gives the same schedule.
-///
-/// At the end, chaos heals all faults, and waits until the nodes agree on the leader and the data. Then it reads every
-/// key, and checks the operations of all clients. Ctrl-C ends the run early: chaos heals the faults and checks the
-/// operations so far. A second Ctrl-C stops at once.
+/// Clients read and write while chaos injects and heals faults. At the end, chaos heals all faults, reads every key, and
+/// checks the operations of all clients. Ctrl-C ends the run early, with a verdict. A second Ctrl-C stops at once.
 ///
 /// You can give your own COMMAND after --. It runs during the faults, and must succeed. It finds the nodes in
 /// CLUSTER_URLS, and gets the other variables of `up -- COMMAND` too. The run ends when your command ends. If your

@@ -28,13 +28,11 @@ use crate::sim::{Tally, TraceEvent, generate_plan, run_seeds, trace_lines};
 
 /// Simulate the protocol in virtual time under random faults
 ///
-/// The simulator runs the same protocol code as `up`, but nodes, disks, links, clocks and clients are simulated. A seed
-/// is a number that decides all random choices, such as faults and delays. Each seed gives another run, and the same
-/// seed with the same options always repeats the run.
+/// The simulator runs the same protocol code as `up`, but nodes, disks, links, clocks and clients are simulated. The
+/// same seed with the same options always repeats a run.
 ///
 /// After every event, the simulator checks the invariants: rules of the protocol that must always hold. At the end, it
-/// checks whether the operations of all clients fit the promise. The promise is what the chosen election and
-/// replication guarantee, unless --expect names another promise.
+/// checks the operations of all clients.
 ///
 /// For the exit codes: cluster manual verdicts.
 #[derive(Args)]

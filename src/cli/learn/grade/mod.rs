@@ -35,9 +35,8 @@ const MIN_NODES: usize = 3;
 
 /// Check a node that you wrote, and say what is wrong with it
 ///
-/// Grading runs a list of checks. A check is one test, for example whether the nodes elect a new leader after the old
-/// leader is killed. Each check starts a new cluster of your program on free ports. If a check fails, the checks that
-/// depend on it are skipped.
+/// Each check starts a new cluster of your program on free ports. If a check fails, the checks that depend on it are
+/// skipped.
 ///
 /// Your program runs with your rights and without a sandbox.
 ///

@@ -39,6 +39,7 @@ pub(super) const OTHER_NAMES: &[(&str, &str)] = &[
     ("concepts", "glossary"),
     ("concepts#modes", "modes"),
     ("concepts#what-a-mode-costs", "compare"),
+    ("commands#install", "install"),
     ("commands#get-help", "manual completions help"),
     ("commands#start-and-stop", "up down ls"),
     ("commands#read-and-write", "put get delete keys"),
