@@ -75,9 +75,7 @@ def networks(options: Namespace) -> None:
 def grades(options: Namespace) -> None:
     """Grades the correct Raft node and its eight classic mistakes with both networks."""
     for case in [Case("correct", "", "raft"), *classic_mistakes()]:
-        # One check of the whole level needs five nodes.
-        nodes, mistake = (3, case.name) if case.check else (5, "")
-        with project(nodes, ["python", "replica.py"], {"MISTAKE": mistake}) as folder:
+        with project(3, ["python", "replica.py"], {"MISTAKE": case.name if case.check else ""}) as folder:
             runs = grade_all(options, [replace(case, compose=(folder, network)) for network in NETWORKS])
         value = "; ".join(f"{network}: {run.outcome}" for network, run in zip(NETWORKS, runs))
         report("network-grades", f"grade {case.name}", value, case.expected, all(run.is_expected for run in runs))

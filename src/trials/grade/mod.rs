@@ -30,11 +30,13 @@ pub(crate) struct Check {
     pub(crate) is_demanded: bool,
 }
 
-/// Why the user's routes rule a check out.
+/// Why the user's routes or Compose file rule a check out.
 pub(crate) enum Exclusion {
     /// It sends requests of the chapter's API.
     ChapterApi,
     Lacks(Lack),
+    /// It needs this many nodes.
+    Nodes(usize),
 }
 
 impl Exclusion {
@@ -45,6 +47,13 @@ impl Exclusion {
                     lang,
                     "only for the chapter's API",
                     "seulement pour l'API du chapitre"
+                );
+            }
+            Exclusion::Nodes(count) => {
+                return say!(
+                    lang,
+                    "only for a Compose file with at least {count} nodes",
+                    "seulement pour un fichier Compose d'au moins {count} nœuds"
                 );
             }
             // A fixed leader is a design, and no mistake in the routes.

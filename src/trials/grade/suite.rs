@@ -136,6 +136,9 @@ fn parse_one(
         let refused = source()?.for_store(&offer);
         refused.err().and_then(|it| it.lack).map(Exclusion::Lacks)
     };
+    let nodes = program.listed_nodes();
+    let has_too_few = nodes.is_some_and(|nodes| nodes.len() < table.min_nodes);
+    let exclusion = exclusion.or(has_too_few.then_some(Exclusion::Nodes(table.min_nodes)));
     Ok(Check {
         file: file.to_owned(),
         is_demanded: !(table.beyond_raft && program.has_routes()),
@@ -170,7 +173,7 @@ fn offer_of_routes(program: &EngineSpec, level: Level, check: &CheckTable) -> St
 pub(crate) fn select(checks: &mut Vec<Check>, only: &[String], level: Level) {
     let reason = |check: &Check| {
         check.exclusion.as_ref().map(|exclusion| match exclusion {
-            Exclusion::ChapterApi => None,
+            Exclusion::ChapterApi | Exclusion::Nodes(_) => None,
             Exclusion::Lacks(lack) => Some(discriminant(lack)),
         })
     };

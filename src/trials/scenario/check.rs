@@ -56,6 +56,9 @@ pub(crate) struct CheckTable {
     pub(crate) optional: Vec<Feature>,
     /// The check runs only if a user's routes rule out the one with this id.
     pub(crate) instead_of: Option<String>,
+    /// The check is skipped if a Compose file has fewer nodes.
+    #[serde(default)]
+    pub(crate) min_nodes: usize,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]

@@ -406,6 +406,11 @@ fn correct_raft_node_passes_majority_write_with_three_services() {
         0,
     );
     assert_eq!(ids(&report, "passed"), ["majority-write"]);
+    // The mistake that this check looks for cannot show among three nodes.
+    let report = student.grade(&["--compose=compose.yml", "--check=old-match"], 4);
+    assert_eq!(ids(&report, "skipped"), ["old-match"]);
+    let reason = report["checks"][0]["seen"].as_str().unwrap();
+    assert_has(reason, &["at least 5 nodes"]);
 }
 
 #[test]
