@@ -35,6 +35,7 @@ struct SweepPage;
 
 /// A link, and the names that open it: those of commands, and the topics of released versions.
 pub(super) const OTHER_NAMES: &[(&str, &str)] = &[
+    ("start#dockers-commands", "stop restart unpause ps"),
     ("start#exercises", "exercise exercises"),
     ("concepts", "glossary"),
     ("concepts#modes", "modes"),
