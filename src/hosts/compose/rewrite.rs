@@ -651,8 +651,8 @@ fn out_of_reach(other: &Container, host: &str, port: u16, for_clients: u16) -> S
     let name = &other.name;
     match other.published_as(port).filter(|inner| *inner != port) {
         Some(inner) if other.ports_of(&other.hosts).contains(&port) => format!(
-            "{host}:{port} is out of reach: {name} has {port} as a port of its own, and also publishes its port {inner} as {port}; \
-            a shared network cannot tell the two apart, so change one of the numbers"
+            "{host}:{port} is out of reach: {name} names {port} as a port of its own, and also publishes its port {inner} as {port}; \
+            if these are two ports, change one of the numbers; if they are one port, use {inner} here"
         ),
         Some(inner) => format!(
             "{host}:{port} is out of reach: {port} is published only for your machine, and {name} listens on {inner}; write {host}:{inner}"

@@ -94,5 +94,7 @@ fn advice_does_not_send_one_protocol_to_the_port_of_another() {
             "{error}"
         );
     }
-    assert!(refusal("SELF=@:800#").contains("write a:8000"));
+    // The node may listen on that port too, so the advice must cover both meanings.
+    let own = refusal("SELF=@:800#");
+    assert!(own.contains("change one of the numbers") && own.contains("use 8000 here"));
 }
