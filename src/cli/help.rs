@@ -64,7 +64,7 @@ const FLAGS_OF_UP: [(&str, &str); 8] = [
     ("Options", "nodes detach raft data_dir port course"),
     (
         "Your own program",
-        "exec compose build last_build first_build volumes_of start_only network services routes contract failover",
+        "exec compose build last_build plain_run volumes_of start_only network services routes contract failover",
     ),
     ("A real database", "engine settings"),
     ("A server that already runs", "urls variables files remote"),

@@ -8,7 +8,7 @@
 //! | `usage` | explains a line that the parser refuses, and finds the line that the user means |
 //! | `aliases` | replaces the second names of nodes in a command line |
 //! | `up_flags` | moves the flags of `up` beside a judge into its `--up` |
-//! | `docker` | `compose`, and the words of Docker Compose such as `stop` and `start` |
+//! | `docker` | `compose`, the words of Docker such as `stop` and `start`, and this program under the name `docker` |
 //! | `learn` | `manual`, `exercise`, `init`, `grade`, `completions` |
 //! | `judge` | `lost`, `chaos`, `crashtest`, `sweep`, `run`, `compare`, `check`, `sim` |
 //! | `faults` | `kill`, `partition`, `trigger`, `heal` and the other faults |
@@ -140,6 +140,9 @@ enum Command {
 /// Call this first in your `main`: the executable starts itself again as the supervisor of each child process.
 pub fn main() -> ExitCode {
     if let Some(code) = process::supervise_if_asked().or_else(namespaces::serve_if_asked) {
+        return code;
+    }
+    if let Some(code) = docker::run_if_named_docker() {
         return code;
     }
     CompleteEnv::with_factory(command).complete();
@@ -300,26 +303,6 @@ fn parse(words: Vec<OsString>) -> Result<Cli, clap::Error> {
     Ok(cli)
 }
 
-/// Runs a command line that this program has written.
-fn dispatch(global: &GlobalArgs, words: Vec<OsString>) -> Result<(), CliError> {
-    let cluster = global
-        .cluster_name()
-        .map(|name| format!("--cluster={name}"));
-    let start = ["cluster".to_owned()]
-        .into_iter()
-        .chain(cluster)
-        .map(OsString::from);
-    let parsed = parse(start.chain(words).collect());
-    let Cli { command, .. } =
-        parsed.map_err(|error| CliError::usage(error::clap_message(&error)))?;
-    let global = global.clone();
-    run(&Cli {
-        global: global.clone(),
-        command,
-    })
-    .map_err(|error| error.for_target(&global, &[]))
-}
-
 fn command() -> clap::Command {
     help::arranged(Cli::command())
 }
@@ -342,8 +325,8 @@ fn run(cli: &Cli) -> Result<(), CliError> {
         }
         Command::Up(up) if !up.command.is_empty() => serve(Box::pin(up_command::run(up, global))),
         Command::Up(up) => serve(Box::pin(up::run(up, global))),
-        Command::Compose(args) => docker::compose(args, global, dispatch),
-        Command::Docker(word) => docker::run(word, global, dispatch),
+        Command::Compose(args) => docker::compose(args, global),
+        Command::Docker(word) => docker::run(word, global),
         Command::Attach(args) => serve(Box::pin(attach::run(args, global))),
         Command::Node(node) => serve(Box::pin(node::run(node, global))),
         Command::Status(status) => block_on(Box::pin(status::run(status, global))),

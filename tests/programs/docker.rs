@@ -254,7 +254,7 @@ fn other_words_of_compose_get_one_line() {
     shell.project(1, "", "");
     for (line, nearest) in [
         ("pull", "compose build"),
-        ("exec node1 sh", "your own shell"),
+        ("run node1 sh", "compose exec"),
         ("up --scale node1=2", "one service for each node"),
         ("--profile a up", "COMPOSE_PROFILES"),
         ("up -f a.yml", "before the command"),

@@ -1,30 +1,46 @@
-//! The words of Docker Compose, as other names for our commands.
+//! The commands of Docker and Docker Compose, translated into ours.
 //!
-//! `cluster stop node1` and `cluster compose stop node1` do no work of their own. They write the command line that does
-//! the same, here `kill --grace 10s node1`, and run it. `compose` also finds the project, whose name is the name of the
-//! cluster. Only `cluster stop` and `cluster start` of a whole cluster are commands of their own, in `cli/run`.
+//! | you type | module |
+//! |---|---|
+//! | `cluster stop node1`, and `start`, `restart`, `unpause` | this one |
+//! | `cluster compose …` | `compose` finds the project, whose name is the name of its cluster |
+//! | `docker …`, after `cluster compose env` | `shell` makes that name lead to us, and `program` reads the line |
+//!
+//! `containers` gives the services their names in Docker. `ps`, `network`, `logs` and `exec` are the commands that
+//! `cluster` has under no other name, and `listing` prints their tables. `refusals` answers all other commands.
 
 mod compose;
+mod containers;
+mod exec;
+mod listing;
+mod logs;
+mod network;
+mod program;
+mod ps;
 mod refusals;
+mod shell;
 
-use std::ffi::OsString;
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use clap_complete::engine::ArgValueCandidates;
 
+use crate::cli::faults::inject;
+use crate::cli::faults::kill::{self, NodeChange};
 use crate::cli::run::down::Down;
 use crate::cli::run::{start, stop};
 use crate::cli::shared::runtime::block_on;
 use crate::cli::shared::{CliError, GlobalArgs, target};
 use crate::client::registry;
 use crate::client::registry::stopped::StoppedCluster;
+use crate::model::faults::DiskDamage;
 use crate::model::faults::target::Target;
 
 pub(super) use compose::{Compose, run as compose};
+pub(super) use program::run_if_named_docker;
 pub(super) use refusals::explain_command;
 
-/// Parses and runs a command line of this program.
-pub(super) type Dispatch = fn(&GlobalArgs, Vec<OsString>) -> Result<(), CliError>;
+const REVIVE: NodeChange = NodeChange::Revive { force_voter: false };
 
 #[derive(Subcommand)]
 pub(super) enum Word {
@@ -57,7 +73,7 @@ pub(super) enum Word {
     Unpause(Nodes),
 }
 
-#[derive(Args)]
+#[derive(Args, Clone)]
 pub(super) struct Nodes {
     /// Nodes by name [default: all]
     #[arg(value_name = "NODE", add = ArgValueCandidates::new(target::candidates))]
@@ -71,40 +87,80 @@ pub(super) struct Nodes {
 pub(super) struct Stop {
     #[command(flatten)]
     nodes: Nodes,
-    /// Seconds between SIGTERM and SIGKILL
-    #[arg(short, long, value_name = "SECONDS", default_value_t = 10)]
-    timeout: u16,
+    #[command(flatten)]
+    grace: Grace,
 }
 
-fn words<T: Into<OsString>>(words: impl IntoIterator<Item = T>) -> Vec<OsString> {
-    Vec::from_iter(words.into_iter().map(Into::into))
+#[derive(Args, Clone, Copy, Default)]
+struct Grace {
+    /// Seconds between SIGTERM and SIGKILL [default: the stop_grace_period of a service, or 10]
+    #[arg(short, long, alias = "time", value_name = "SECONDS")]
+    timeout: Option<u16>,
 }
 
-/// Returns whether `name` selects nodes of the running cluster.
-fn is_node(name: &str, global: &GlobalArgs) -> bool {
-    let Ok(state) = registry::find(global.cluster.as_ref()) else {
+impl Grace {
+    fn duration(self) -> Option<Duration> {
+        self.timeout
+            .map(|seconds| Duration::from_secs(seconds.into()))
+    }
+
+    fn change(self) -> NodeChange {
+        match self.timeout {
+            Some(0) => NodeChange::Kill(DiskDamage::None),
+            _ => NodeChange::Stop(self.duration()),
+        }
+    }
+}
+
+/// Returns whether `name` selects nodes or a service of the running cluster.
+async fn is_member(name: &str, global: &GlobalArgs) -> bool {
+    let quiet = GlobalArgs {
+        quiet: true,
+        ..global.clone()
+    };
+    let Ok(running) = target::find_running(&quiet) else {
         return false;
     };
 
-    Target::role(name).is_some() || state.nodes.iter().any(|node| node.id.as_str() == name)
+    Target::role(name).is_some() || running.find_member(name).await.is_ok()
 }
 
 impl Nodes {
-    /// Returns `command` for these nodes.
-    fn line(&self, command: &str) -> Vec<OsString> {
-        let mut line = words(command.split(' '));
-        line.extend(self.wait.then(|| "--wait".into()));
-        line.push("--".into());
-        line.extend(self.names.is_empty().then(|| "all".into()));
-        [line, words(&self.names)].concat()
+    fn names_or_all(&self) -> Vec<String> {
+        if self.names.is_empty() {
+            return vec![Target::All.to_string()];
+        }
+        self.names.clone()
+    }
+
+    async fn change(&self, change: NodeChange, global: &GlobalArgs) -> Result<(), CliError> {
+        kill::change_nodes(self.names_or_all(), self.wait, change, global).await
+    }
+
+    async fn pause(&self, global: &GlobalArgs) -> Result<(), CliError> {
+        inject::pause_nodes(self.names_or_all(), self.wait, global).await
+    }
+
+    async fn resume(&self, global: &GlobalArgs) -> Result<(), CliError> {
+        inject::resume_nodes(self.names_or_all(), self.wait, global).await
+    }
+
+    async fn restart(&self, grace: Grace, global: &GlobalArgs) -> Result<(), CliError> {
+        // A stopped node has no role, so the nodes are chosen once.
+        let names = target::named_nodes(global, &self.names).await?;
+        let mut nodes = Nodes { names, wait: false };
+        nodes.change(grace.change(), global).await?;
+
+        nodes.wait = self.wait;
+        nodes.change(REVIVE, global).await
     }
 
     /// Returns the stopped cluster that the command means: without names, or with the name of that cluster.
-    fn stopped_cluster(&self, global: &GlobalArgs) -> Option<StoppedCluster> {
+    async fn stopped_cluster(&self, global: &GlobalArgs) -> Option<StoppedCluster> {
         let cluster = match self.names.as_slice() {
             [] => global.cluster.clone(),
             [name] if name == "all" => global.cluster.clone(),
-            [name] if !is_node(name, global) => Some(name.parse().ok()?),
+            [name] if !is_member(name, global).await => Some(name.parse().ok()?),
             _ => return None,
         };
 
@@ -113,59 +169,38 @@ impl Nodes {
             ..global.clone()
         })
     }
-}
-
-impl Stop {
-    fn line(&self) -> Vec<OsString> {
-        match self.timeout {
-            0 => self.nodes.line("kill"),
-            seconds => self.nodes.line(&format!("kill --grace {seconds}s")),
-        }
-    }
 
     /// `stop` alone, or with the name of a cluster, ends the cluster. A name that is no node gets the error of `down`.
-    fn means_cluster(&self, global: &GlobalArgs) -> bool {
-        let [name] = self.nodes.names.as_slice() else {
-            return self.nodes.names.is_empty();
+    async fn mean_cluster(&self, global: &GlobalArgs) -> bool {
+        let [name] = self.names.as_slice() else {
+            return self.names.is_empty();
         };
         let Ok(cluster) = name.parse() else {
             return false;
         };
-        registry::find(Some(&cluster)).is_ok() || !is_node(name, global)
-    }
-
-    fn restart(&self, global: &GlobalArgs, dispatch: Dispatch) -> Result<(), CliError> {
-        // A stopped node has no role, so the nodes are chosen once.
-        let names = target::named_nodes(global, &self.nodes.names)?;
-        let nodes = |wait| Nodes {
-            names: names.clone(),
-            wait,
-        };
-        let stop = Stop {
-            nodes: nodes(false),
-            ..*self
-        };
-        dispatch(global, stop.line())?;
-        dispatch(global, nodes(self.nodes.wait).line("revive"))
+        registry::find(Some(&cluster)).is_ok() || !is_member(name, global).await
     }
 }
 
-pub(super) fn run(word: &Word, global: &GlobalArgs, dispatch: Dispatch) -> Result<(), CliError> {
+pub(super) fn run(word: &Word, global: &GlobalArgs) -> Result<(), CliError> {
+    block_on(Box::pin(run_word(word, global)))
+}
+
+async fn run_word(word: &Word, global: &GlobalArgs) -> Result<(), CliError> {
     if let Word::Start(nodes) | Word::Restart(Stop { nodes, .. }) = word
-        && let Some(stopped) = nodes.stopped_cluster(global)
+        && let Some(stopped) = nodes.stopped_cluster(global).await
     {
-        return start::run(&stopped, nodes.wait, global);
+        return start::run(&stopped, nodes.wait, global).await;
     }
 
-    let line = match word {
-        Word::Stop(args) if args.means_cluster(global) => {
-            let name = args.nodes.names.first().and_then(|name| name.parse().ok());
-            return block_on(Box::pin(stop::run(&Down { name }, global)));
+    match word {
+        Word::Stop(Stop { nodes, grace }) if nodes.mean_cluster(global).await => {
+            let name = nodes.names.first().and_then(|name| name.parse().ok());
+            stop::run(&Down { name }, grace.duration(), global).await
         }
-        Word::Stop(stop) => stop.line(),
-        Word::Start(nodes) => nodes.line("revive"),
-        Word::Restart(stop) => return stop.restart(global, dispatch),
-        Word::Unpause(nodes) => nodes.line("resume"),
-    };
-    dispatch(global, line)
+        Word::Stop(Stop { nodes, grace }) => nodes.change(grace.change(), global).await,
+        Word::Start(nodes) => nodes.change(REVIVE, global).await,
+        Word::Restart(Stop { nodes, grace }) => nodes.restart(*grace, global).await,
+        Word::Unpause(nodes) => nodes.resume(global).await,
+    }
 }

@@ -1,22 +1,27 @@
-//! Answers a command or a flag of Compose that `cluster compose` lacks, with one line that names the nearest thing.
+//! Answers a command or a flag of Docker that we lack, with one line that names the nearest thing.
 
 use clap::error::{ContextKind, ErrorKind};
 
 use crate::cli::shared::CliError;
 use crate::cli::shared::error::clap_message;
 
+/// Words, separated by spaces, and what to do instead.
+type Nearest = [(&'static str, &'static str)];
+
 /// The words of Compose, and what to do instead.
-const NEAREST: [(&str, &str); 18] = [
+const NEAREST: &Nearest = &[
     ("create watch", "type: cluster compose up -d --build"),
-    ("rm", "type: cluster compose down"),
     ("ls", "type: cluster ls"),
     ("top stats port images", "type: cluster compose ps"),
     ("attach events", "type: cluster compose logs -f"),
     ("wait", "type: cluster wait leader"),
-    ("version", "type: cluster --version"),
     (
-        "exec run cp",
-        "the nodes are local processes, so use your own shell; to see their files: ls .cluster-build/projects/*/data",
+        "run",
+        "start the service: cluster compose up -d SERVICE; for another command in it: cluster compose exec SERVICE COMMAND",
+    ),
+    (
+        "cp",
+        "to read a file, type: cluster compose exec SERVICE cat FILE",
     ),
     (
         "config convert",
@@ -44,22 +49,18 @@ const NEAREST: [(&str, &str); 18] = [
         "name the Compose file instead: cluster compose -f FILE",
     ),
     (
-        "--force-recreate --renew-anon-volumes -V",
+        "--renew-anon-volumes -V",
         "type: cluster compose down; then: cluster compose up",
     ),
     (
         "--signal -s",
         "`kill` sends SIGKILL, `stop` sends SIGTERM first, and `pause` sends SIGSTOP",
     ),
-    (
-        "--format --services --quiet -q --filter --status",
-        "for a program, type: cluster status --json",
-    ),
 ];
 
 /// The same for the words that somebody types after `cluster`, out of the habit of `docker`. Programs get
 /// these hints with `--json`; people get a whole line from `usage`.
-const NEAREST_ON_TOP: [(&str, &str); 6] = [
+const NEAREST_ON_TOP: &Nearest = &[
     (
         "network",
         "to cut a node off: cluster isolate node-2; to connect it again: cluster heal",
@@ -83,32 +84,81 @@ const NEAREST_ON_TOP: [(&str, &str); 6] = [
     ),
 ];
 
+/// The same for the words after `docker`.
+const NEAREST_OF_DOCKER: &Nearest = &[
+    (
+        "run create build buildx pull push images image rmi tag",
+        "it has no images, and runs only Compose projects; use Docker or Podman for that",
+    ),
+    ("inspect stats top port", "type: docker ps"),
+    ("rm", "type: docker compose rm"),
+    ("info system", "type: docker version"),
+    (
+        "volume",
+        "to remove the volumes, type: docker compose down -v",
+    ),
+];
+
+fn nearest(table: &Nearest, word: &str) -> Option<&'static str> {
+    let has_word = |words: &str| words.split(' ').any(|known| known == word);
+    let (_, advice) = table.iter().find(|(words, _)| has_word(words))?;
+    Some(advice)
+}
+
+/// A word that the parser does not know.
+struct Unknown {
+    kind: &'static str,
+    word: String,
+}
+
+impl Unknown {
+    fn of(error: &clap::Error) -> Option<Unknown> {
+        let (kind, context) = match error.kind() {
+            ErrorKind::InvalidSubcommand => ("command", ContextKind::InvalidSubcommand),
+            ErrorKind::UnknownArgument => ("option", ContextKind::InvalidArg),
+            _ => return None,
+        };
+
+        let word = error.get(context)?.to_string();
+        Some(Unknown { kind, word })
+    }
+}
+
 /// Returns `None` unless `error` is about a command of Docker.
 pub(in crate::cli) fn explain_command(error: &clap::Error) -> Option<CliError> {
     let word = error.get(ContextKind::InvalidSubcommand)?.to_string();
-    let mut all = NEAREST_ON_TOP.iter();
-    let (_, nearest) = all.find(|(words, _)| words.split(' ').any(|it| it == word))?;
-    Some(CliError::usage(format!("there is no command {word}")).hint(*nearest))
+    let advice = nearest(NEAREST_ON_TOP, &word)?;
+    Some(CliError::usage(format!("there is no command {word}")).hint(advice))
 }
 
+/// Explains a mistake in the words after `compose`.
 pub(super) fn explain(error: &clap::Error) -> CliError {
-    let (what, word) = match error.kind() {
-        ErrorKind::InvalidSubcommand => ("command", error.get(ContextKind::InvalidSubcommand)),
-        ErrorKind::UnknownArgument => ("option", error.get(ContextKind::InvalidArg)),
-        _ => ("", None),
+    let Some(Unknown { kind, word }) = Unknown::of(error) else {
+        return CliError::usage(format!(
+            "{}; see: cluster compose --help",
+            clap_message(error)
+        ));
     };
-    let Some(word) = word.map(ToString::to_string) else {
-        return CliError::usage(clap_message(error)).hint("see: cluster compose --help");
-    };
-    let mut all = NEAREST.iter();
-    let found = all.find(|(words, _)| words.split(' ').any(|it| it == word));
-    let nearest = match (found, word.as_str()) {
-        (Some((_, nearest)), _) => nearest,
+
+    let advice = match (nearest(NEAREST, &word), word.as_str()) {
+        (Some(advice), _) => advice,
         (None, "-f" | "--file" | "-p" | "--project-name") => {
             "write it before the command: cluster compose -f FILE -p NAME up"
         }
-        (None, _) if what == "option" => "leave it out, or see: cluster compose --help",
+        (None, _) if kind == "option" => "leave it out, or see: cluster compose --help",
         (None, _) => "see: cluster compose --help",
     };
-    CliError::usage(format!("compose has no {what} {word} here; {nearest}"))
+    CliError::usage(format!("compose has no {kind} {word} here; {advice}"))
+}
+
+/// Explains a mistake in the words after `docker`.
+pub(super) fn explain_docker(error: &clap::Error) -> CliError {
+    let Some(Unknown { kind, word }) = Unknown::of(error) else {
+        return CliError::usage(format!("{}; see: docker --help", clap_message(error)));
+    };
+
+    let advice = nearest(NEAREST_OF_DOCKER, &word).unwrap_or("see: docker --help");
+    CliError::usage(format!(
+        "this `docker` is cluster, which has no {kind} {word} here; {advice}"
+    ))
 }

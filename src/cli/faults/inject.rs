@@ -10,12 +10,12 @@ use tokio::time::{Instant, sleep};
 use crate::base::event::Event;
 use crate::base::text::{clean, format_count};
 use crate::base::types::{NodeId, Role};
-use crate::cli::faults::kill::wait_until_settled;
+use crate::cli::faults::kill::{self, wait_until_settled};
 use crate::cli::faults::trigger;
 use crate::cli::run::wait::Deadline;
 use crate::cli::shared::args::{duration, percent};
 use crate::cli::shared::command_line::{CommandLine, add_cluster_name};
-use crate::cli::shared::target::{RunningCluster, find_node};
+use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::client::control::ControlError;
 use crate::front::views;
@@ -28,6 +28,7 @@ use crate::model::wire::control::{ClusterStatus, NodeState};
 use crate::model::wire::faults::{
     ActiveFault, FaultList, FaultRequest, HealRequest, Healed, HoldList, HoldState, InjectedFaults,
 };
+use crate::model::wire::services::ServiceState;
 use crate::model::wire::visible::Visible;
 use crate::trials::harness::condition::{NO_ROLES, POLL_INTERVAL};
 
@@ -358,6 +359,30 @@ pub(crate) async fn pause(args: &Pause, global: &GlobalArgs) -> Result<(), CliEr
     inject(Fault::Pause { nodes }, "pause", &args.duration, global).await
 }
 
+/// Does the work of `pause` for the commands of Docker.
+pub(crate) async fn pause_nodes(
+    nodes: Vec<String>,
+    wait: bool,
+    global: &GlobalArgs,
+) -> Result<(), CliError> {
+    let duration = DurationArgs {
+        time: None,
+        waiting: WaitArgs::new(wait),
+    };
+    let nodes = NodeArgs { nodes };
+    pause(&Pause { nodes, duration }, global).await
+}
+
+/// The same for `resume`.
+pub(crate) async fn resume_nodes(
+    nodes: Vec<String>,
+    wait: bool,
+    global: &GlobalArgs,
+) -> Result<(), CliError> {
+    let waiting = WaitArgs::new(wait);
+    resume(&Resume { nodes, waiting }, global).await
+}
+
 /// Resume paused nodes
 #[derive(Args)]
 #[command(after_help = "Examples:
@@ -398,8 +423,12 @@ pub(crate) async fn resume(args: &Resume, global: &GlobalArgs) -> Result<(), Cli
                 let rows = running.status().await?.nodes.into_iter();
                 let paused = rows.filter(|row| row.state == NodeState::Paused);
                 nodes.extend(paused.map(|row| row.id));
+
+                let mut beside = running.services().await?;
+                beside.retain(|row| !row.is_node && row.state == ServiceState::Paused);
+                nodes.extend(beside.into_iter().map(|row| row.id));
             }
-            Target::Node(id) => nodes.push(find_node(id.as_str(), &running.state.nodes)?),
+            Target::Node(id) => nodes.push(running.find_member(id.as_str()).await?),
             role => nodes.extend(paused_by_role(&role, &running).await?),
         }
     }
@@ -694,6 +723,13 @@ struct WaitArgs {
     timeout: Duration,
 }
 
+impl WaitArgs {
+    fn new(wait: bool) -> WaitArgs {
+        let timeout = kill::DEFAULT_TIMEOUT;
+        WaitArgs { wait, timeout }
+    }
+}
+
 #[derive(Args)]
 struct LinkFaultArgs {
     /// Delay each message by this time
@@ -754,7 +790,7 @@ async fn inject(
 
 /// Injects a fault, prints which nodes it affects and what to expect, and waits if `--wait` was given.
 async fn inject_with(
-    fault: Fault,
+    mut fault: Fault,
     extras: &LinkExtras,
     command: &str,
     note: Option<String>,
@@ -762,6 +798,14 @@ async fn inject_with(
     global: &GlobalArgs,
 ) -> Result<(), CliError> {
     let running = target::find_running(global)?;
+    if fault
+        .targets_mut()
+        .iter()
+        .any(|target| **target == Target::Leader)
+    {
+        running.check_api().await?;
+    }
+
     let request =
         FaultRequest::new(fault, &format!("cluster {command}")).with_duration(duration.time);
     let injected = running.control.inject_with(&request, extras).await;

@@ -14,18 +14,22 @@ use crate::base::types::NodeId;
 use crate::cli::run::wait::{self, Deadline};
 use crate::cli::shared::args::duration;
 use crate::cli::shared::command_line::CommandLine;
-use crate::cli::shared::target::{Peers, RunningCluster, find_node};
+use crate::cli::shared::target::{Peers, RunningCluster};
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::client::{cluster_status, takeover};
 use crate::front::views::table;
 use crate::model::faults::target::{Resolver, Target, parse_targets};
 use crate::model::faults::{DiskDamage, Fault};
 use crate::model::wire::control::{ClusterStatus, NodeChanged, NodeRow, NodeState};
+use crate::model::wire::services::start_order;
 use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::Subject;
 use crate::model::wire::visible::Visible;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::condition;
 
+/// That of `--timeout`.
+pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 const NO_MINORITY_LEADER: &str = "no node leads without a majority";
 
 /// Kill nodes: their ports close, their connections are reset
@@ -81,10 +85,10 @@ struct Nodes {
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum NodeChange {
+pub(crate) enum NodeChange {
     Kill(DiskDamage),
-    /// A kill that begins with SIGTERM.
-    Stop(Duration),
+    /// A kill that begins with SIGTERM. Without a time, each node gets its usual one.
+    Stop(Option<Duration>),
     Revive {
         force_voter: bool,
     },
@@ -113,15 +117,58 @@ pub(crate) async fn kill(args: &Kill, global: &GlobalArgs) -> Result<(), CliErro
         (false, true) => DiskDamage::LoseUnsynced,
         (false, false) => DiskDamage::None,
     };
-    let change = args
-        .grace
-        .map_or(NodeChange::Kill(damage), NodeChange::Stop);
+    let change = match args.grace {
+        Some(grace) => NodeChange::Stop(Some(grace)),
+        None => NodeChange::Kill(damage),
+    };
     run(&args.nodes, global, change).await
 }
 
 pub(crate) async fn revive(args: &Revive, global: &GlobalArgs) -> Result<(), CliError> {
     let force_voter = args.force_voter;
     run(&args.nodes, global, NodeChange::Revive { force_voter }).await
+}
+
+/// Does the work of `kill` or `revive` for the commands of Docker.
+pub(crate) async fn change_nodes(
+    names: Vec<String>,
+    wait: bool,
+    change: NodeChange,
+    global: &GlobalArgs,
+) -> Result<(), CliError> {
+    let timeout = DEFAULT_TIMEOUT;
+    run(
+        &Nodes {
+            names,
+            wait,
+            timeout,
+        },
+        global,
+        change,
+    )
+    .await
+}
+
+/// Returns `chosen` in the groups that change one after the other.
+async fn groups(
+    chosen: &[NodeId],
+    running: &RunningCluster,
+    change: NodeChange,
+) -> Result<Vec<Vec<NodeId>>, CliError> {
+    let store = running.store().await?;
+    if Subject::of(store.as_ref()).is_in_process() {
+        return Ok(chosen.chunks(1).map(<[_]>::to_vec).collect());
+    }
+    // The processes of one node may wait for those of another.
+    if !store.is_some_and(|store| store.only_runs()) || matches!(change, NodeChange::Kill(_)) {
+        return Ok(vec![chosen.to_vec()]);
+    }
+
+    let mut groups = start_order(chosen, &running.services().await?);
+    if change.kills() {
+        groups.reverse();
+    }
+    Ok(groups)
 }
 
 async fn run(args: &Nodes, global: &GlobalArgs, change: NodeChange) -> Result<(), CliError> {
@@ -150,16 +197,14 @@ async fn run(args: &Nodes, global: &GlobalArgs, change: NodeChange) -> Result<()
             false => changing.await,
         }
     };
-    // The processes of one node may wait for those of another.
     let is_engine = !running.subject().await?.is_in_process();
-    let at_once = if is_engine { chosen.len().max(1) } else { 1 };
     let (mut done, mut paused) = (Vec::new(), Vec::new());
     if !change.kills() {
         let faults = running.ask(running.control.faults()).await?.into_iter();
         let pauses = faults.filter(|it| matches!(it.fault, Fault::Pause { .. }));
         paused.extend(pauses.flat_map(|it| it.affected_nodes));
     }
-    for nodes in chosen.chunks(at_once) {
+    for nodes in groups(&chosen, &running, change).await? {
         let mut changes: FuturesOrdered<_> = nodes.iter().map(&change_node).collect();
         let mut failure = Ok(());
         while let Some(changed) = changes.next().await {
@@ -252,7 +297,8 @@ async fn choose(
             true => "or write leader, follower, random, minority, majority or all",
             false => "or write random or all",
         };
-        find_node(id.as_str(), &running.state.nodes).map_err(|error| error.hint(hint))?;
+        let found = running.find_member(id.as_str()).await;
+        found.map_err(|error| error.hint(hint))?;
     }
     if !change.kills()
         && let Some(role) = targets
@@ -272,6 +318,7 @@ async fn choose(
     }
     let status = running.status().await?;
     if targets.contains(&Target::Leader) && status.leader.is_none() {
+        running.check_api().await?;
         if !Visible::of(running.store().await?.as_ref()).roles {
             let nodes = join(status.nodes.iter().map(|row| &row.id), ", ");
             return Err(CliError::new("unsupported", condition::NO_ROLES)
@@ -297,7 +344,9 @@ async fn choose(
     }
     let seed = getrandom::u64().unwrap_or_default();
     let leader = status.leader.clone();
-    let mut resolver = Resolver::new(ids(&|_| true), candidates, leader, seed);
+    let beside = running.store().await?.map(|store| store.beside().to_vec());
+    let resolver = Resolver::new(ids(&|_| true), candidates, leader, seed);
+    let mut resolver = resolver.with_services(beside.unwrap_or_default());
     resolver.nodes(&targets).map_err(|error| {
         let message = match change.kills() {
             true => error.to_string(),

@@ -8,20 +8,19 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::Instant;
 
-use crate::base::event::event_text::Lang;
 use crate::base::shell;
-use crate::base::text::clean;
-use crate::cli::run::up::{CLIENTS_REACH, USE_PROXY, WithControl, addresses, control_address};
+use crate::cli::run::started::Started;
+use crate::cli::run::up::CLIENTS_REACH;
 use crate::cli::shared::command_line::CommandLine;
-use crate::cli::shared::notices::{announce_servers, repeat_notices};
+use crate::cli::shared::notices::announce_servers;
 use crate::cli::shared::report::INTERRUPTED;
 use crate::cli::shared::shutdown_signal::{DETACHED, ShutdownSignal};
 use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::up_args::Up;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::client::registry::NewLog;
-use crate::front::views::table::site_leaders;
 use crate::hosts::cluster::warnings::ELECTION_HINT;
+use crate::hosts::engines::EngineSpec;
 use crate::hosts::launch::Launch;
 use crate::model::wire::control::{ClusterStatus, ErrorBody, NodeRow, NodeState};
 use crate::model::wire::store::StoreInfo;
@@ -36,10 +35,30 @@ const NOTE_DELAY: Duration = Duration::from_secs(3);
 
 /// How to start the background process.
 pub(crate) struct Start {
-    pub(crate) words: Vec<OsString>,
-    pub(crate) awaits_leader: bool,
-    /// Whether the user has typed `cluster compose`, which has its own words for the next steps.
-    pub(crate) is_compose: bool,
+    words: Vec<OsString>,
+    awaits_leader: bool,
+    boot_limit: Duration,
+    /// What the user's programs do during a long boot. Other nodes need no such note.
+    boot_note: Option<&'static str>,
+}
+
+/// A background process that has yet to start its cluster.
+struct Boot<'a> {
+    start: &'a Start,
+    global: &'a GlobalArgs,
+    child: Child,
+    log: NewLog,
+    began: Instant,
+    answers_since: Option<Instant>,
+    has_noted: bool,
+}
+
+/// Why a boot has no cluster to show.
+enum Failure {
+    /// The background process has ended, and its log has nothing more to say.
+    Ended(CliError),
+    /// The log stays.
+    Other(CliError),
 }
 
 /// Whether this is the background process, which has the same command line.
@@ -48,163 +67,189 @@ pub(crate) fn is_in_background() -> bool {
 }
 
 pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
-    let how = Start {
-        words: std::env::args_os().skip(1).collect(),
-        awaits_leader: true,
-        is_compose: false,
-    };
     // This checks the options before anything starts.
-    start(up, &up.launch(global)?, global, how).await
+    let launch = up.launch(global)?;
+
+    let words = std::env::args_os().skip(1).collect();
+    start(
+        up,
+        &launch,
+        global,
+        &Start::new(words, launch.engine(), true),
+    )
+    .await
 }
 
-pub(crate) async fn start(
+pub(super) async fn start(
     up: &Up,
     launch: &Launch,
     global: &GlobalArgs,
-    how: Start,
+    how: &Start,
 ) -> Result<(), CliError> {
     announce_servers(launch, CLIENTS_REACH);
-    let subject = launch.subject();
-    // The boot of an engine has limits of its own, and its error names what it waited for.
-    let longest_boot = launch.engine().map(|spec| spec.recipe.longest_boot());
-    let boot_limit = BOOT_TIMEOUT + longest_boot.unwrap_or_default();
-    let mut shutdown = ShutdownSignal::new()?;
-    if shutdown.is_received() {
-        return Err(CliError::silent(INTERRUPTED));
-    }
-    let name = global.cluster.clone().unwrap_or_default();
-    let log = NewLog::create(&name)?;
-    let mut child = background_command(&log)
-        .and_then(|mut command| command.args(&how.words).stdin(Stdio::null()).spawn())
-        .map_err(|error| CliError::system("cannot start in the background", &error))?;
-    let named = GlobalArgs {
-        cluster: Some(name),
-        quiet: true,
-        ..GlobalArgs::default()
-    };
-    let began = Instant::now();
-    let (mut answering_since, mut has_noted) = (None, false);
-    let (running, store, status) = loop {
-        if let Ok(Some(status)) = child.try_wait() {
-            let error = child_error(&log.text(), status.code());
-            log.discard();
-            return Err(error);
+
+    let started = how.spawn(global).await?;
+    started.print_cluster(up, launch.subject(), global)
+}
+
+impl Start {
+    /// `words` are the arguments of the background process, and `spec` is what it runs in place of the built-in store.
+    pub(crate) fn new(
+        words: Vec<OsString>,
+        spec: Option<&EngineSpec>,
+        awaits_leader: bool,
+    ) -> Start {
+        // The boot of an engine has limits of its own, and its error names what it waited for.
+        let longest_boot = spec.map(|spec| spec.recipe.longest_boot());
+        let boot_note = match spec {
+            Some(spec) if spec.only_runs() => Some("the services open their ports"),
+            Some(spec) if spec.store().subject().is_users_program() => {
+                Some("the nodes listen on PORT and answer")
+            }
+            _ => None,
+        };
+
+        Start {
+            words,
+            awaits_leader,
+            boot_limit: BOOT_TIMEOUT + longest_boot.unwrap_or_default(),
+            boot_note,
         }
-        let observed = tokio::select! {
-            observed = observe(&named, child.id()) => observed,
+    }
+
+    /// Starts the background process, and waits until its cluster runs.
+    pub(crate) async fn spawn(&self, global: &GlobalArgs) -> Result<Started, CliError> {
+        let mut shutdown = ShutdownSignal::new()?;
+        if shutdown.is_received() {
+            return Err(CliError::silent(INTERRUPTED));
+        }
+
+        let mut boot = Boot::begin(self, global)?;
+        let result = tokio::select! {
+            result = boot.finish() => result,
             () = shutdown.wait() => {
                 shutdown.exit_on_next_signal();
-                stop(&mut child).await;
-                log.discard();
+                stop(&mut boot.child).await;
                 out::note(global, "interrupted: the cluster was stopped before it had a leader");
-                return Err(CliError::silent(INTERRUPTED));
+                Err(Failure::Ended(CliError::silent(INTERRUPTED)))
             }
         };
-        match observed {
-            Some((running, store, status))
-                if !how.awaits_leader || has_started(&status, store.as_ref()) =>
-            {
-                break (running, store, status);
+
+        result.map_err(|failure| match failure {
+            Failure::Ended(error) => {
+                boot.log.discard();
+                error
             }
-            Some((running, store, status)) => {
-                let waited = answering_since.get_or_insert_with(Instant::now).elapsed();
-                match own_failover(store.as_ref()) {
-                    Some(failover) if waited > 2 * failover => {
-                        return Err(no_election_error(&running, store.as_ref(), status));
-                    }
-                    None if waited > leader_timeout(&status) => {
-                        return Err(no_leader_error(&running, &status));
-                    }
-                    _ => {}
+            Failure::Other(error) => error,
+        })
+    }
+}
+
+impl<'a> Boot<'a> {
+    fn begin(start: &'a Start, global: &'a GlobalArgs) -> Result<Boot<'a>, CliError> {
+        let log = NewLog::create(&global.cluster.clone().unwrap_or_default())?;
+        let child = background_command(&log)
+            .and_then(|mut command| command.args(&start.words).stdin(Stdio::null()).spawn())
+            .map_err(|error| CliError::system("cannot start in the background", &error))?;
+
+        Ok(Boot {
+            start,
+            global,
+            child,
+            log,
+            began: Instant::now(),
+            answers_since: None,
+            has_noted: false,
+        })
+    }
+
+    async fn finish(&mut self) -> Result<Started, Failure> {
+        loop {
+            if let Ok(Some(status)) = self.child.try_wait() {
+                return Err(Failure::Ended(child_error(&self.log.text(), status.code())));
+            }
+
+            match self.observe().await {
+                Some(started) if !self.start.awaits_leader || has_leader(&started) => {
+                    return Ok(started);
                 }
+                Some(started) => self.check_election(started).map_err(Failure::Other)?,
+                None => self.check_boot().map_err(Failure::Other)?,
             }
-            None if began.elapsed() > boot_limit => {
-                let _ = child.kill();
-                let message = format!("the cluster did not start within {boot_limit:?}");
-                return Err(CliError::new("boot-failed", message)
-                    .hint(format!("see its log: {}", log.path().display())));
+
+            self.note_long_wait();
+            tokio::time::sleep(poll_interval(self.began)).await;
+        }
+    }
+
+    /// Returns `None` until the control server of our child answers.
+    async fn observe(&self) -> Option<Started> {
+        let named = GlobalArgs {
+            cluster: Some(self.global.cluster.clone().unwrap_or_default()),
+            quiet: true,
+            ..GlobalArgs::default()
+        };
+        let running = target::find_running(&named).ok();
+        let running = running.filter(|running| running.state.pid == self.child.id())?;
+
+        let status = running.control.status().await.ok()?;
+        let store = running.store().await.ok()?;
+        Some(Started {
+            running,
+            store,
+            status,
+        })
+    }
+
+    /// Fails if the nodes have had enough time to elect a leader.
+    fn check_election(&mut self, started: Started) -> Result<(), CliError> {
+        let Started {
+            running,
+            store,
+            status,
+        } = started;
+        let waited = self
+            .answers_since
+            .get_or_insert_with(Instant::now)
+            .elapsed();
+
+        match own_failover(store.as_ref()) {
+            Some(failover) if waited > 2 * failover => {
+                Err(no_election_error(&running, store.as_ref(), status))
             }
-            None => {}
-        }
-        if subject.is_users_program()
-            && began.elapsed() > NOTE_DELAY
-            && !std::mem::replace(&mut has_noted, true)
-        {
-            let what = answering_since.map_or("listen on PORT and answer", |_| "elect a leader");
-            out::note(global, &format!("waiting until the nodes {what}"));
-        }
-        tokio::time::sleep(poll_interval(began)).await;
-    };
-    for warning in store.iter().flat_map(|store| store.program_warnings()) {
-        out::note(global, &format!("warning: {warning}"));
-    }
-    let own_log = running.state.log.as_ref().map(std::fs::read_to_string);
-    repeat_notices(&own_log.and_then(Result::ok).unwrap_or_default());
-    // The background process warns only in its log.
-    up.warn(global);
-    let state = &running.state;
-    if global.json {
-        let nodes = state.nodes.iter().map(|node| WithControl::new(node, state));
-        return out::print_json(&nodes.collect::<Vec<_>>());
-    }
-    let is_incomplete = status.up < status.total;
-    if global.quiet {
-        // `-q` must not hide that a node is missing.
-        let warnings = status.warnings.iter().filter(|_| is_incomplete);
-        warnings.for_each(|warning| out::warn(&format!("! {}", clean(warning))));
-        return Ok(());
-    }
-    let leader = match &status.leader {
-        Some(_) if subject.has_sites() => {
-            format!("; {}", site_leaders(&status))
-        }
-        Some(leader) => format!("; {leader} leads"),
-        None => String::new(),
-    };
-    out::print(&format!(
-        "cluster {} runs in the background (pid {}){leader}",
-        state.name, state.pid
-    ))?;
-    if is_incomplete {
-        for warning in &status.warnings {
-            out::print(&format!("! {}", clean(warning)))?;
+            None if waited > leader_timeout(&status) => Err(no_leader_error(&running, &status)),
+            _ => Ok(()),
         }
     }
-    for node in &state.nodes {
-        let name = Some(format!("  ({})", node.id))
-            .filter(|_| how.is_compose || store.as_ref().is_some_and(|it| it.network().is_some()));
-        out::print(&format!(
-            "  {}{}",
-            addresses(node, store.as_ref()),
-            name.unwrap_or_default()
-        ))?;
+
+    /// Ends the process if it has had enough time to boot.
+    fn check_boot(&mut self) -> Result<(), CliError> {
+        let limit = self.start.boot_limit;
+        if self.began.elapsed() <= limit {
+            return Ok(());
+        }
+
+        // This fails only if the process has just ended.
+        let _ = self.child.kill();
+        let message = format!("the cluster did not start within {limit:?}");
+        Err(CliError::new("boot-failed", message)
+            .hint(format!("see its log: {}", self.log.path().display())))
     }
-    out::print(&format!("  {}", control_address(state)))?;
-    if let Some(line) = store.as_ref().and_then(|it| it.describe_network(Lang::En)) {
-        out::print(&line)?;
+
+    fn note_long_wait(&mut self) {
+        let Some(boot_note) = self.start.boot_note else {
+            return;
+        };
+        if self.has_noted || self.began.elapsed() <= NOTE_DELAY {
+            return;
+        }
+
+        let awaited = self
+            .answers_since
+            .map_or(boot_note, |_| "the nodes elect a leader");
+        out::note(self.global, &format!("waiting until {awaited}"));
+        self.has_noted = true;
     }
-    if how.is_compose {
-        return out::print(
-            "to see its output: cluster compose logs -f; to stop it: cluster compose down",
-        );
-    }
-    let data = match &up.data_dir {
-        Some(directory) => format!("its data is in {}", directory.display()),
-        None if subject.faults_only_connections() => USE_PROXY.to_owned(),
-        None if subject.is_behind_gateway() => "its data is in a temporary directory".to_owned(),
-        None => "its data is in memory".to_owned(),
-    };
-    if let Some(store) = &store {
-        out::print(&clean(&format!("{}: {}", store.engine, store.promise.text)))?;
-    }
-    if let Some(mode) = &status.info.mode {
-        out::print(&format!("{}: {}", mode.mode(), mode.promise))?;
-    }
-    out::print(&format!(
-        "{data}; to see its events: {}; to stop it: {}",
-        CommandLine::for_cluster(global, "logs").arg("-f"),
-        CommandLine::for_cluster(global, "down")
-    ))
 }
 
 /// Ends the background process as `down` does, and waits for its end.
@@ -228,23 +273,18 @@ pub(super) fn background_command(log: &NewLog) -> std::io::Result<Command> {
     Ok(command)
 }
 
-/// Returns `None` until the control server of the process `pid` answers.
-async fn observe(
-    named: &GlobalArgs,
-    pid: u32,
-) -> Option<(RunningCluster, Option<StoreInfo>, ClusterStatus)> {
-    let running = target::find_running(named).ok();
-    let running = running.filter(|running| running.state.pid == pid)?;
-    let status = running.control.status().await.ok()?;
-    let store = running.store().await.ok()?;
-    Some((running, store, status))
-}
+/// Whether all nodes follow one leader, or will never have one.
+fn has_leader(Started { status, store, .. }: &Started) -> bool {
+    if store
+        .as_ref()
+        .is_some_and(|store| store.only_runs() && store.client().is_none())
+    {
+        return true;
+    }
 
-/// Whether all nodes follow one leader.
-fn has_started(status: &ClusterStatus, store: Option<&StoreInfo>) -> bool {
     // A silent node may still be starting.
     let is_silent = |row: &NodeRow| row.state == NodeState::Silent;
-    is_ready(status, store) && !status.nodes.iter().any(is_silent)
+    is_ready(status, store.as_ref()) && !status.nodes.iter().any(is_silent)
 }
 
 /// Returns how long to wait for a leader. The wait is short if nodes cannot vote, because they lost their disks or did

@@ -5,6 +5,7 @@ use std::io::{self, Seek, SeekFrom};
 use std::time::Duration;
 
 use clap::Args;
+use futures_util::future::join_all;
 use tokio::time::Instant;
 
 use crate::base::shell::unless_default;
@@ -16,6 +17,7 @@ use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::client::control::ControlError;
 use crate::client::registry::stopped::{self, StoppedCluster};
 use crate::client::registry::{self, ClusterName};
+use crate::model::wire::services::start_order;
 
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -71,8 +73,16 @@ pub(crate) async fn run(args: &Down, global: &GlobalArgs) -> Result<(), CliError
         return out::print_result(global, &json, &format!("cluster {} is down", stopped.name));
     }
 
-    let running = args.find_running(global)?;
-    end_process(&running, global).await?;
+    end(&args.find_running(global)?, None, global).await
+}
+
+/// Ends a cluster, and removes its log. The services of `cluster compose` get the time `grace`, or else their own one.
+pub(crate) async fn end(
+    running: &RunningCluster,
+    grace: Option<Duration>,
+    global: &GlobalArgs,
+) -> Result<(), CliError> {
+    end_process(running, grace, global).await?;
 
     if let Some(stopped) = stopped::find(&running.state.name) {
         stopped.remove()?;
@@ -84,12 +94,15 @@ pub(crate) async fn run(args: &Down, global: &GlobalArgs) -> Result<(), CliError
 /// Ends the process of a cluster, waits for that, and prints the result.
 pub(super) async fn end_process(
     running: &RunningCluster,
+    grace: Option<Duration>,
     global: &GlobalArgs,
 ) -> Result<(), CliError> {
-    let attached = running
-        .store()
-        .await?
-        .filter(|store| store.subject().has_operator());
+    let store = running.store().await?;
+    if store.as_ref().is_some_and(|store| store.only_runs()) {
+        stop_services(running, grace).await?;
+    }
+
+    let attached = store.filter(|store| store.subject().has_operator());
     let process = RunningProcess::open(running.state.pid);
     let log = running.state.log.as_ref().map(File::open);
     let log = log
@@ -124,6 +137,18 @@ pub(super) async fn end_process(
     let engine = store.engine;
     let text = format!("cluster {name} is detached; {engine} keeps running, with its data");
     out::print_result(global, &json, &text)
+}
+
+/// Stops each service before those that it depends on, because it may need them to save its data.
+async fn stop_services(running: &RunningCluster, grace: Option<Duration>) -> Result<(), CliError> {
+    let services = running.services().await?;
+    let ids = Vec::from_iter(services.iter().map(|row| row.id.clone()));
+
+    for group in start_order(&ids, &services).iter().rev() {
+        // The end of the process ends a service too that this request has missed.
+        join_all(group.iter().map(|id| running.control.stop(id, grace))).await;
+    }
+    Ok(())
 }
 
 fn is_node(name: &ClusterName, global: &GlobalArgs) -> bool {

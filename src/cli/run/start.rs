@@ -6,13 +6,12 @@ use std::ffi::OsString;
 use crate::base::shell::{quote_path, unless_default};
 use crate::cli::run::detach;
 use crate::cli::shared::command_line::CommandLine;
-use crate::cli::shared::runtime::block_on;
 use crate::cli::shared::{CliError, GlobalArgs, up_option};
 use crate::client::registry;
 use crate::client::registry::stopped::StoppedCluster;
 
 /// Returns once the cluster has a leader. Without `must_wait`, a Compose project only has to run.
-pub(crate) fn run(
+pub(crate) async fn run(
     stopped: &StoppedCluster,
     must_wait: bool,
     global: &GlobalArgs,
@@ -38,15 +37,16 @@ pub(crate) fn run(
     // With `--json`, the hint of an error stays apart from its message.
     let name = format!("--cluster={}", stopped.name);
     let command = vec!["up".into(), name.into(), "--json".into()];
-    let start = detach::Start {
-        words: [command, flags].concat(),
-        awaits_leader: must_wait
-            || launch
-                .engine()
-                .is_none_or(|spec| spec.services().is_empty()),
-        is_compose: false,
-    };
-    let started = block_on(Box::pin(detach::start(&up, &launch, &global, start)));
+    let is_project = launch
+        .engine()
+        .is_some_and(|spec| !spec.services().is_empty());
+    let start = detach::Start::new(
+        [command, flags].concat(),
+        launch.engine(),
+        must_wait || !is_project,
+    );
+
+    let started = detach::start(&up, &launch, &global, &start).await;
     started.map_err(|error| with_own_hint(error, stopped))
 }
 

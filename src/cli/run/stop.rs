@@ -4,6 +4,7 @@
 //! [`StoppedCluster`], and only then ends the process. If a step fails, the cluster goes on running.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use crate::base::shell::{quote_path, unless_default};
 use crate::cli::run::down::{self, Down};
@@ -61,10 +62,14 @@ pub(super) fn mention_stopped_data(name: &str, options: Option<&StartOptions>) {
     }
 }
 
-pub(crate) async fn run(args: &Down, global: &GlobalArgs) -> Result<(), CliError> {
+pub(crate) async fn run(
+    args: &Down,
+    grace: Option<Duration>,
+    global: &GlobalArgs,
+) -> Result<(), CliError> {
     let running = args.find_running(global)?;
     let Some(options) = registry::start_options(&running.state) else {
-        down::end_process(&running, global).await?;
+        down::end_process(&running, grace, global).await?;
         out::note(
             global,
             "note: only the command that made this cluster can start it again",
@@ -74,7 +79,7 @@ pub(crate) async fn run(args: &Down, global: &GlobalArgs) -> Result<(), CliError
 
     let earlier = stopped::find(&running.state.name);
     let stopped = keep(&running, options, earlier.as_ref()).await?;
-    down::end_process(&running, global).await?;
+    down::end_process(&running, grace, global).await?;
 
     if let Some(earlier) = earlier
         && !earlier.owns_data_of(&stopped.options)

@@ -96,7 +96,8 @@ pub(crate) async fn run(args: &Wait, global: &GlobalArgs) -> Result<(), CliError
     let store = status::store(global, &args.peers).await?;
     let store = store.as_ref();
     if !Visible::of(store).roles && conditions.iter().any(Condition::needs_roles) {
-        let error = CliError::new("unsupported", NO_ROLES);
+        let why = store.and_then(|store| store.explain_unknown_api());
+        let error = CliError::new("unsupported", why.unwrap_or(NO_ROLES.to_owned()));
         return Err(error.hint("wait for NODE=up or NODE=killed"));
     }
     let limit = Deadline::new(args.timeout.unwrap_or(default_timeout(store)));

@@ -21,7 +21,7 @@ use crate::cli::shared::notices::notify;
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::client::registry::ClusterName;
 use crate::hosts::compose;
-use crate::hosts::compose::Building;
+use crate::hosts::compose::{Building, Mounts, PlainRun};
 use crate::hosts::engines::{EngineSpec, stored_network};
 use crate::hosts::servers::{Environment, mask_addresses};
 use crate::model::wire::programs::Networking;
@@ -66,9 +66,9 @@ pub(crate) struct ProgramArgs {
     /// For `cluster compose`: use the copy of the last --build, if there is one.
     #[arg(long, hide = true)]
     last_build: bool,
-    /// For `cluster compose`: build if there is no image yet.
+    /// For `cluster compose`: only run the project, under this name.
     #[arg(long, hide = true)]
-    first_build: bool,
+    plain_run: Option<ClusterName>,
     /// For `cluster compose`: the mounts are real, with the volumes of this project.
     #[arg(long, hide = true)]
     volumes_of: Option<ClusterName>,
@@ -203,13 +203,21 @@ impl ProgramArgs {
     fn building(&self) -> Building {
         if self.build {
             Building::Now
-        } else if self.first_build {
-            Building::First
         } else if self.last_build {
             Building::Last
         } else {
             Building::No
         }
+    }
+
+    fn plain_run(&self) -> Option<PlainRun> {
+        // A stopped cluster may have stored only `--volumes-of`.
+        let name = self.plain_run.clone().or(self.volumes_of.clone())?;
+        let mounts = match self.volumes_of {
+            Some(_) => Mounts::Real,
+            None => Mounts::Copied,
+        };
+        Some(PlainRun { name, mounts })
     }
 
     /// With `keeps_ports`, clients get the ports that a Compose file publishes.
@@ -225,7 +233,8 @@ impl ProgramArgs {
                     path: file.clone(),
                     chosen: self.services.clone(),
                     building: self.building(),
-                    volumes_of: self.volumes_of.clone(),
+                    variables: compose::shell_variables(),
+                    plain_run: self.plain_run(),
                 };
                 let mut compose = request.load(self.network)?;
                 for note in &compose.notes {
@@ -260,6 +269,11 @@ impl StoreArgs {
     pub(crate) fn list_inputs(&self, files: &mut Files) {
         files.reads(self.engine.iter().filter(|name| name.contains(['/', '.'])));
         self.program.list_inputs(files);
+    }
+
+    /// Whether the user has given `--build` out of the habit of Docker, and no project that it could build.
+    pub(super) fn builds_nothing(&self) -> bool {
+        self.program.build && self.program.compose.is_none()
     }
 
     /// The nodes may have stored each other's addresses, so the data in `directory` keeps its kind of network.

@@ -22,6 +22,7 @@ use crate::client::{cluster_status, peer_status};
 use crate::model::engine::DesiredState;
 use crate::model::faults::target::Target;
 use crate::model::wire::control::{ClusterInfoBrief, ClusterStatus, NodeAddress, NodeRow};
+use crate::model::wire::services::ServiceRow;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
 
@@ -79,7 +80,18 @@ pub(crate) fn find_again(name: &str) -> Result<RunningCluster, CliError> {
     connect(registry::find(name.as_ref()).map_err(not_found)?)
 }
 
-fn connect(state: StateFile) -> Result<RunningCluster, CliError> {
+/// Whether the cluster that wrote `state` runs a Compose project, and does so for longer than one command.
+pub(crate) fn runs_compose(state: &StateFile) -> bool {
+    let options = registry::start_options(state);
+    options.is_some_and(|options| {
+        options
+            .flags
+            .iter()
+            .any(|flag| flag.starts_with("--compose="))
+    })
+}
+
+pub(crate) fn connect(state: StateFile) -> Result<RunningCluster, CliError> {
     let control = ControlClient::new(&state.control, &state.token)
         .map_err(|error| CliError::system("cannot start a client", &error))?;
     Ok(RunningCluster { state, control })
@@ -251,6 +263,9 @@ impl RunningCluster {
     pub(crate) async fn data_nodes(&self) -> Result<Vec<NodeAddress>, CliError> {
         let mut nodes = self.state.nodes.clone();
         if let Some(store) = self.store().await? {
+            if let Some(why) = store.explain_unknown_api() {
+                return Err(CliError::new("unsupported", why));
+            }
             if let Some(why) = store.subject().operation_refusal() {
                 return Err(CliError::new("unsupported", why));
             }
@@ -264,60 +279,93 @@ impl RunningCluster {
     pub(crate) async fn status(&self) -> Result<ClusterStatus, CliError> {
         self.ask(self.control.status()).await
     }
+
+    /// Returns none unless the cluster runs a Compose project.
+    pub(crate) async fn services(&self) -> Result<Vec<ServiceRow>, CliError> {
+        self.ask(self.control.services()).await
+    }
+
+    /// Finds a node, or a service beside the nodes.
+    pub(crate) async fn find_member(&self, name: &str) -> Result<NodeId, CliError> {
+        let mut ids = Vec::from_iter(self.state.nodes.iter().map(|node| node.id.clone()));
+        let is_named = |id: &&NodeId| id.as_str() == name;
+        if !ids.iter().any(|id| is_named(&id))
+            && let Some(store) = self.store().await?
+        {
+            ids.extend_from_slice(store.beside());
+        }
+
+        let found = ids.iter().find(is_named).cloned();
+        found.ok_or_else(|| unknown_node(name, ids.iter()))
+    }
+
+    /// Returns the second names of the nodes. If the cluster does not answer, the command itself reports that.
+    pub(crate) async fn aliases(&self) -> BTreeMap<String, NodeId> {
+        let store = self.store().await.unwrap_or_default();
+        let ids = || self.state.nodes.iter().map(|node| &node.id);
+        let short = |id: &NodeId| {
+            Some((
+                format!("node{}", id.as_str().strip_prefix("node-")?),
+                id.clone(),
+            ))
+        };
+
+        let mut aliases = BTreeMap::from_iter(ids().filter_map(short));
+        aliases.retain(|name, _| ids().all(|id| id.as_str() != name));
+        aliases.extend(
+            store
+                .and_then(|store| store.programs)
+                .unwrap_or_default()
+                .aliases,
+        );
+        aliases
+    }
+
+    /// Fails if the nodes of `cluster compose` have no roles, and says how they get some.
+    pub(crate) async fn check_api(&self) -> Result<(), CliError> {
+        match self
+            .store()
+            .await?
+            .and_then(|store| store.explain_unknown_api())
+        {
+            Some(why) => Err(CliError::new("unsupported", why)),
+            None => Ok(()),
+        }
+    }
 }
 
-/// Returns the second names of the nodes. If the cluster does not answer, the command itself reports that.
+/// Like [`RunningCluster::aliases`], for a caller that has no runtime yet.
 pub(crate) fn aliases(running: &RunningCluster) -> BTreeMap<String, NodeId> {
-    let mut store = None;
-    if registry::engine(&running.state).is_some() {
-        let _ = block_on(Box::pin(async {
-            running.store().await.map(|found| store = found)
-        }));
-    }
-    let ids = || running.state.nodes.iter().map(|node| &node.id);
-    let short = |id: &NodeId| {
-        Some((
-            format!("node{}", id.as_str().strip_prefix("node-")?),
-            id.clone(),
-        ))
-    };
-    let mut aliases = BTreeMap::from_iter(ids().filter_map(short));
-    aliases.retain(|name, _| ids().all(|id| id.as_str() != name));
-    aliases.extend(store.and_then(|it| it.programs).unwrap_or_default().aliases);
+    let mut aliases = BTreeMap::new();
+    let _ = block_on(Box::pin(async {
+        aliases = running.aliases().await;
+        Ok(())
+    }));
     aliases
 }
 
-/// Returns the ids for names, second names and single roles. No names stand for all nodes, as `all` does.
-pub(crate) fn named_nodes(global: &GlobalArgs, names: &[String]) -> Result<Vec<String>, CliError> {
+/// Returns the ids for names and single roles. No names stand for all nodes, as `all` does.
+pub(crate) async fn named_nodes(
+    global: &GlobalArgs,
+    names: &[String],
+) -> Result<Vec<String>, CliError> {
     let running = find_running(global)?;
-    let (aliases, mut ids) = (aliases(&running), Vec::new());
-    block_on(Box::pin(async {
-        for name in names.iter().filter(|_| names != ["all"]) {
-            let name = aliases.get(name).map_or(name.as_str(), NodeId::as_str);
-            ids.push(resolve_node(name, &running).await?.to_string());
-        }
-        Ok(())
-    }))?;
+    let mut ids = Vec::new();
+    for name in names.iter().filter(|_| names != ["all"]) {
+        ids.push(resolve_node(name, &running).await?.to_string());
+    }
     Ok(ids)
-}
-
-/// Finds a service of a Compose project that is no node.
-pub(crate) async fn service_beside(name: &str, running: &RunningCluster) -> Option<NodeId> {
-    let mut all = running.store().await.ok()??.programs?.beside.into_iter();
-    all.find(|id| id.as_str() == name)
 }
 
 pub(crate) async fn resolve_node(name: &str, running: &RunningCluster) -> Result<NodeId, CliError> {
     let Some(role) = Target::role(name) else {
-        let found = find_node(name, &running.state.nodes).map_err(|error| error.hint(ROLES_HINT));
-        if found.is_err() && service_beside(name, running).await.is_some() {
-            let error = CliError::usage(format!(
-                "{name} runs beside the nodes, and no fault reaches it"
-            ));
-            return Err(error.hint("to make it a node, name it with the other nodes in: cluster up --compose . --services NAMES"));
-        }
-        return found;
+        let found = running.find_member(name).await;
+        return found.map_err(|error| error.hint(ROLES_HINT));
     };
+    if matches!(role, Target::Leader | Target::Follower) {
+        running.check_api().await?;
+    }
+
     let seed = getrandom::u64().unwrap_or_default();
     let node = running.status().await?.resolve(&role, seed);
     node.map_err(|error| CliError::new("no-such-node", error.to_string()).see_status())
@@ -421,12 +469,6 @@ async fn rows(peers: &Peers) -> Result<Vec<NodeRow>, CliError> {
         .map(desired)
         .collect::<Result<Vec<DesiredState>, CliError>>()?;
     Ok(cluster_status::query_nodes(&data_client(Duration::from_secs(1))?, nodes).await)
-}
-
-pub(crate) fn find_node(name: &str, nodes: &[NodeAddress]) -> Result<NodeId, CliError> {
-    let mut ids = nodes.iter().map(|node| &node.id);
-    let found = ids.find(|id| id.as_str() == name).cloned();
-    found.ok_or_else(|| unknown_node(name, nodes.iter().map(|node| &node.id)))
 }
 
 /// Returns the error for a node that does not exist. It lists the nodes that do.

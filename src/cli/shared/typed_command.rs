@@ -13,7 +13,7 @@ struct TypedCommand {
 
 static TYPED: OnceLock<TypedCommand> = OnceLock::new();
 
-/// Keeps the command of the first call. Later calls come from lines that this program has written.
+/// Keeps the command of the first call.
 pub(crate) fn remember(root: fn() -> Command, matches: &ArgMatches) {
     let Some((name, given)) = matches.subcommand() else {
         return;

@@ -17,6 +17,7 @@ use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::front::views::lines::event_line;
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::descriptors::{self, ClientLimit};
+use crate::hosts::compose;
 use crate::hosts::engines::EngineSpec;
 use crate::hosts::launch::{Launch, Nodes};
 use crate::hosts::servers::{Environment, Servers};
@@ -315,6 +316,18 @@ impl Up {
     /// Warns if other machines can reach the nodes or the control server, if clients get few connections, or if
     /// elections may fail.
     pub(crate) fn warn(&self, global: &GlobalArgs) {
+        if self.subject.store.builds_nothing()
+            && let Some(file) = compose::file_in("".as_ref())
+        {
+            let file = file.display();
+            out::note(
+                global,
+                &format!(
+                    "warning: this does not run the project in {file}; for that, type: cluster compose up --build"
+                ),
+            );
+        }
+
         let (nodes, last_mode) = self.nodes_and_last_mode();
         if let Some(warning) = self.size_warning(nodes, self.rules.mode(last_mode)) {
             out::note(global, &warning);

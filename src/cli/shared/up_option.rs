@@ -91,7 +91,7 @@ pub(crate) fn lasting_flags(given: &ArgMatches) -> Vec<OsString> {
 
         match id {
             // The data directory says which nodes there are, and a later start runs all of them in the background.
-            "nodes" | "data_dir" | "start_only" | "detach" | "first_build" => {}
+            "nodes" | "data_dir" | "start_only" | "detach" => {}
             "build" | "last_build" => flags.push("--last-build".into()),
             _ if arg.get_action().takes_values() => {
                 for value in given.get_raw(id).into_iter().flatten() {
@@ -104,8 +104,6 @@ pub(crate) fn lasting_flags(given: &ArgMatches) -> Vec<OsString> {
         }
     }
 
-    // `cluster compose` gives both flags of the build.
-    flags.dedup_by(|one, other| one == other && one == "--last-build");
     flags
 }
 

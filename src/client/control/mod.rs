@@ -2,6 +2,7 @@
 
 mod checks;
 mod links;
+mod services;
 mod triggers;
 
 use std::time::Duration;
@@ -135,17 +136,16 @@ impl ControlClient {
             .await
     }
 
-    /// Like [`kill`](Self::kill), but the processes of the node get SIGTERM, and the time `grace` to end.
+    /// Like [`kill`](Self::kill), but the processes of the node get SIGTERM, and the time `grace` to end. Without that
+    /// time, they get their usual one.
     pub(crate) async fn stop(
         &self,
         node: &NodeId,
-        grace: Duration,
+        grace: Option<Duration>,
     ) -> Result<NodeChanged, ControlError> {
-        self.post_long(&format!(
-            "/api/nodes/{node}/stop?grace={}",
-            grace.as_millis()
-        ))
-        .await
+        let query = grace.map(|grace| format!("?grace={}", grace.as_millis()));
+        let path = format!("/api/nodes/{node}/stop{}", query.unwrap_or_default());
+        self.post_long(&path).await
     }
 
     /// Revives a node. With `force_voter` the node votes even if its disk was lost.

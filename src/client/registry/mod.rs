@@ -330,6 +330,11 @@ pub(crate) fn remove_log(name: &str) {
     }
 }
 
+/// Returns the directory for new state files, which only this user can enter.
+pub(crate) fn directory() -> Result<PathBuf, RegistryError> {
+    Ok(own_directory()?.path().to_owned())
+}
+
 /// Returns all running clusters, sorted by name.
 pub fn list() -> Result<Vec<StateFile>, RegistryError> {
     let mut running: Vec<StateFile> = Vec::new();

@@ -138,12 +138,10 @@ pub(super) async fn resume<E: Engine>(
     State(shared): Shared<E>,
     Path(name): Path<String>,
 ) -> Response {
+    let services = shared.services();
     let resume = |engine: Arc<E>, caller, id: NodeId| async move {
-        if !engine
-            .desired_states()
-            .iter()
-            .any(|desired| desired.id == id)
-        {
+        let is_node = engine.desired_states().iter().any(|node| node.id == id);
+        if !is_node && services.iter().all(|service| service.id != id) {
             return Err(EngineError::UnknownNode(id.to_string()));
         }
         let Some(fault) = pause_of(&*engine, &id) else {

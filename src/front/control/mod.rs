@@ -18,6 +18,7 @@ mod metrics;
 mod openapi;
 mod recording;
 mod roles;
+mod services;
 mod stream;
 mod triggers;
 mod wait;
@@ -52,6 +53,7 @@ use crate::front::lessons::tours;
 use crate::hosts::cluster::descriptors::CONTROL_CLIENTS;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::hosted::HostedCluster;
+use crate::hosts::student::DEFAULT_STOP_GRACE;
 use crate::model::engine::{Caller, Engine, EngineError};
 use crate::model::faults::DiskDamage;
 use crate::model::recording::Recorder;
@@ -59,6 +61,7 @@ use crate::model::wire::control::{
     ClusterInfoBrief, ClusterStatus, ErrorBody, ErrorDetail, KeptData, NodeChanged, NodeState,
     VERSION_HEADER, parse_damage_query,
 };
+use crate::model::wire::services::ServiceRow;
 use crate::model::wire::subject::Subject;
 
 /// How long to wait for the status of a node.
@@ -99,6 +102,11 @@ impl<E> ControlState<E> {
         self.host
             .as_deref()
             .filter(|host| host.subject().is_behind_gateway())
+    }
+
+    fn services(&self) -> Vec<ServiceRow> {
+        let host = self.host.as_ref();
+        host.map(|host| host.services()).unwrap_or_default()
     }
 
     fn subject(&self) -> Subject {
@@ -250,6 +258,9 @@ fn router<E: Engine>(shared: Arc<ControlState<E>>) -> Router {
             "/api/lesson",
             get(lesson::state::<E>).post(lesson::request::<E>),
         )
+        .route("/api/services", get(services::list::<E>))
+        .route("/api/services/replace", post(services::replace::<E>))
+        .route("/api/services/{id}/entrance", post(services::entrance::<E>))
         .route("/api/keep", post(keep::<E>))
         .route("/api/down", post(down::<E>))
         .fallback(unknown_route)
@@ -347,7 +358,7 @@ async fn stop<E: Engine>(
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
 ) -> Response {
-    let grace = Duration::from_millis(query_number(query.as_deref(), "grace").unwrap_or(10_000));
+    let grace = query_number(query.as_deref(), "grace").map(Duration::from_millis);
     let host = shared.host.clone();
     change_node(
         &shared,
@@ -356,7 +367,10 @@ async fn stop<E: Engine>(
         NodeState::Killed,
         move |engine, caller, id| async move {
             let terminated = match host {
-                Some(host) => host.terminate(&caller, &id, grace).await?,
+                Some(host) => {
+                    let grace = grace.or(host.stop_grace(&id)).unwrap_or(DEFAULT_STOP_GRACE);
+                    host.terminate(&caller, &id, grace).await?
+                }
                 None => false,
             };
             let killed = engine.kill(&caller, &id, DiskDamage::None).await?;

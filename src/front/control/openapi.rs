@@ -23,6 +23,7 @@ use crate::model::wire::faults::{
     FaultList, FaultRequest, HealRequest, Healed, HoldList, HoldState, InjectedFaults,
 };
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
+use crate::model::wire::services::{Entrance, Replaced, Replacement, ServiceList};
 use crate::model::wire::store::{HttpMessage, OutputLine, StoreInfo};
 use crate::model::wire::triggers::{Trigger, TriggerList, TriggerState};
 
@@ -507,6 +508,7 @@ fn control_document() -> String {
         .rules("The server answers at once, and the cluster stops afterwards.")
         .ok::<Stopping>();
     fault_routes(&mut api);
+    service_routes(&mut api);
     observation_routes(&mut api);
     engine_routes(&mut api);
     api.finish(
@@ -514,6 +516,19 @@ fn control_document() -> String {
         CONTROL_API,
         json!({"securitySchemes": {"token": {"type": "http", "scheme": "bearer"}}}),
     )
+}
+
+fn service_routes(api: &mut Document) {
+    api.control("services", "GET /api/services", "List the services of a Compose project")
+        .rules("Faults, and the routes that kill, stop, revive, pause and resume a node, take the `id` of any service.")
+        .ok::<ServiceList>();
+    api.control("replaceServices", "POST /api/services/replace", "Stop services, and remove their files")
+        .rules("This needs a project that `cluster compose up` has started. It builds nothing, and starts nothing.")
+        .body::<Replacement>()
+        .ok::<Replaced>();
+    api.control("entrance", "POST /api/services/{id}/entrance", "Prepare a command inside a service")
+        .rules("Only `cluster compose exec` can use the answer. The service must run in a private network.")
+        .ok::<Entrance>();
 }
 
 fn fault_routes(api: &mut Document) {
@@ -539,7 +554,7 @@ fn fault_routes(api: &mut Document) {
     .rules(ONE_NODE)
     .number(
         "grace",
-        "The time between SIGTERM and SIGKILL, in milliseconds; by default 10000",
+        "The time between SIGTERM and SIGKILL, in milliseconds; by default the `stop_grace_period` of a service, or else 10000",
     )
     .ok::<NodeChanged>();
     api.control(

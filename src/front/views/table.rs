@@ -173,6 +173,7 @@ fn describe_engine(store: &StoreInfo, reach: Option<&RecordingReach>) -> String 
     let promise = Some(&store.promise.text).filter(|it| !it.is_empty());
     lines.extend(promise.map(|it| format!("promised: {}", clean(it))));
     lines.extend(store.describe_network(Lang::En));
+    lines.extend(store.explain_unknown_api().as_deref().map(clean));
     if subject.has_sites() {
         lines.push(describe_sites(store));
     }

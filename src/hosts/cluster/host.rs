@@ -13,6 +13,7 @@ use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::model::faults::{DiskDamage, Fault};
 use crate::model::wire::control::{ClusterInfo, LostTotals, NodeAddress};
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
+use crate::model::wire::services::{Entrance, Replaced, Replacement, ServiceRow};
 use crate::model::wire::store::{OutputLine, StoreInfo};
 use crate::model::wire::subject::Subject;
 use crate::model::wire::triggers::Protocol;
@@ -131,6 +132,28 @@ pub(crate) trait NodeHost: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// Lists the services of a Compose project. The methods that take a node also take those that are no nodes.
+    fn services(&self) -> Vec<ServiceRow> {
+        Vec::new()
+    }
+
+    /// Returns the time that the processes of a node get after SIGTERM, unless the user gives another one.
+    fn stop_grace(&self, _node: &NodeId) -> Option<Duration> {
+        None
+    }
+
+    async fn replace_services(
+        &self,
+        _caller: &Caller,
+        _request: Replacement,
+    ) -> Result<Replaced, EngineError> {
+        Err(no_services())
+    }
+
+    fn entrance(&self, _service: &NodeId) -> Result<Entrance, EngineError> {
+        Err(no_services())
+    }
+
     /// Prepares a stop after which the cluster can start again. If the data would end with this process, the host puts it
     /// into a directory that `--data-dir` can open, and returns that directory. It may kill the nodes for that.
     async fn keep_data(&self, _caller: &Caller) -> Result<Option<PathBuf>, EngineError> {
@@ -148,4 +171,8 @@ pub(crate) trait NodeHost: Send + Sync + 'static {
 
 fn fixed_members() -> EngineError {
     EngineError::Unsupported("cluster does not change the members of this store".to_owned())
+}
+
+pub(crate) fn no_services() -> EngineError {
+    EngineError::Refused("this cluster runs no Compose project".to_owned())
 }

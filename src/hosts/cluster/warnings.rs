@@ -36,10 +36,10 @@ pub(crate) enum Warning {
         output: String,
     },
     NoLeader,
-    /// A service that is no node has failed.
-    ServiceEnded {
+    /// A service has failed, or has not opened its port. The cluster runs without it.
+    ServiceFails {
         service: NodeId,
-        end: String,
+        problem: String,
     },
 }
 
@@ -54,7 +54,7 @@ impl Warning {
             Warning::NoStatus { node, .. } => (4, Some(node.clone())),
             Warning::Flood { node, .. } => (5, Some(node.clone())),
             Warning::NoLeader => (6, None),
-            Warning::ServiceEnded { service, .. } => (7, Some(service.clone())),
+            Warning::ServiceFails { service, .. } => (7, Some(service.clone())),
         }
     }
 
@@ -112,10 +112,10 @@ impl Warning {
                     "{node} inonde sa sortie, ce qui ralentit tous les nœuds ; seules les dernières lignes sont gardées"
                 ) + &quote(output)
             }
-            Warning::ServiceEnded { service, end } => say!(
+            Warning::ServiceFails { service, problem } => say!(
                 lang,
-                "the service {service} {end}",
-                "le service {service} est arrêté : {end}"
+                "the service {service}: {problem}",
+                "le service {service} : {problem}"
             ),
             // Only `grade` shows warnings in French, and it shows neither of these.
             Warning::OtherRoutes { node, answer } => format!(

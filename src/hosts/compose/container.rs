@@ -7,15 +7,16 @@ use super::dockerfile::{self, BIN_DIRECTORIES, Image};
 use super::layers::Layers;
 use super::private::images::{self, Server};
 use super::service::{Build, Service, Volume};
-use super::{Env, Project, building, paths, patterns};
+use super::{Env, Project, building, paths, patterns, status_route};
 use crate::base::event::event_text::Lang;
 use crate::base::types::NodeId;
 use crate::hosts::student::files::within;
-use crate::hosts::student::{BuildLines, Entry, Files, Mount, Source};
+use crate::hosts::student::{BuildLines, Entry, Files, Mount, ServiceSettings, Source};
 use crate::model::faults::target::unlike_roles;
+use crate::model::wire::services::PublishedPort;
 
 /// A directory with such files is a package of the program, even if it is called `store`.
-const CODE_ENDINGS: [&str; 8] = ["class", "go", "java", "js", "mjs", "py", "rb", "ts"];
+pub(super) const CODE_ENDINGS: [&str; 8] = ["class", "go", "java", "js", "mjs", "py", "rb", "ts"];
 
 /// What is installed in the user's home directory, and has no variable that leads a tool there.
 const HOME_PACKAGES: [&str; 3] = [".gem", ".local/share/gem", "Library/Python"];
@@ -52,8 +53,7 @@ pub(super) struct Container {
     /// The port on which the program listens, if the files say so.
     pub(super) port: Option<u16>,
     pub(super) published_port: Option<u16>,
-    /// Each port that Docker would publish, with the port of the container behind it.
-    pub(super) publications: Vec<(u16, u16)>,
+    pub(super) settings: ServiceSettings,
     /// Those in `ports`, `expose` and `EXPOSE`.
     pub(super) declared_ports: Vec<u16>,
     /// Each with whether a peer uses it.
@@ -84,8 +84,7 @@ impl Container {
         env.extend(service.env.clone());
         let mut container = Container {
             name: service.name.clone(),
-            id: NodeId::new(&unlike_roles(env.get("NODE_ID").unwrap_or(&service.name)))
-                .map_err(|error| error.to_string())?,
+            id: id_of(service, &env, project)?,
             hosts: service.hosts.clone(),
             links: service.links.clone(),
             command: command(service, &image),
@@ -105,7 +104,7 @@ impl Container {
             env,
             port: None,
             published_port: None,
-            publications: Vec::new(),
+            settings: service.settings.clone(),
             declared_ports: Vec::new(),
             further_ports: BTreeMap::new(),
         };
@@ -140,6 +139,9 @@ impl Container {
         container.files.tools = build.and_then(|build| build.tools.clone());
         container.add_home(project);
         container.place_data(project);
+        container.settings.has_port = container.port.is_some();
+        container.settings.may_have_status =
+            project.only_runs && status_route::may_exist(service, &container);
         Ok(container)
     }
 
@@ -435,6 +437,20 @@ impl Container {
     }
 }
 
+/// Returns the id that a service has if it is no node, or if its `NODE_ID` is of no use.
+pub(super) fn id_by_name(name: &str) -> Result<NodeId, String> {
+    NodeId::new(&unlike_roles(name)).map_err(|error| error.to_string())
+}
+
+fn id_of(service: &Service, env: &Env, project: &Project) -> Result<NodeId, String> {
+    let id = id_by_name(env.get("NODE_ID").unwrap_or(&service.name));
+    if project.is_private && project.only_runs {
+        // Docker takes any value.
+        return id.or_else(|_| id_by_name(&service.name));
+    }
+    id
+}
+
 fn source_of(volume: &Volume, project: &Project) -> Source {
     let name = volume.name.clone();
     match &volume.source {
@@ -471,19 +487,17 @@ impl Container {
         image: &Image,
         project: &mut Project,
     ) -> Result<(), String> {
-        let given = self.env.get("PORT").map(|port| {
-            port.trim()
-                .parse()
-                .map_err(|_| format!("PORT is {port:?}, which is no port"))
-        });
+        let given = self.given_port(project)?;
         let targets = || service.ports.iter().map(|port| port.target);
         self.declared_ports = targets().chain(image.exposed.iter().copied()).collect();
         let exposed = targets().find(|port| image.exposed.contains(port));
-        let own = given.transpose()?.or(self.port_for_clients()).or(exposed);
+        let own = given.or(self.port_for_clients()).or(exposed);
         self.port = own.or(self.declared_ports.first().copied());
         for port in &service.ports {
-            self.publications
-                .extend(port.published.map(|outer| (outer, port.target)));
+            let inner = port.target;
+            let publication = port.published.map(|outer| PublishedPort { outer, inner });
+            self.settings.publications.extend(publication);
+
             if self.published_port.is_none() && Some(port.target) == self.port {
                 self.published_port = port.published;
             } else if let Some(outer) = port.published.filter(|_| !project.is_private) {
@@ -494,6 +508,23 @@ impl Container {
             }
         }
         Ok(())
+    }
+
+    /// A shared network replaces `PORT` by another number, so the variable must be a number there.
+    fn given_port(&self, project: &Project) -> Result<Option<u16>, String> {
+        let Some(value) = self.env.get("PORT") else {
+            return Ok(None);
+        };
+
+        if project.is_private {
+            // Programs in Go often take an address, such as `:8000`.
+            let number = value.rsplit(':').next().unwrap_or_default();
+            return Ok(number.trim().parse().ok());
+        }
+
+        let port = value.trim().parse();
+        let port = port.map_err(|_| format!("PORT is {value:?}, which is no port"))?;
+        Ok(Some(port))
     }
 }
 

@@ -83,6 +83,11 @@ impl Located {
         })
     }
 
+    /// Returns the folder of the Compose file, without any links in its path.
+    pub(crate) fn folder(&self) -> &Path {
+        self.volumes.project()
+    }
+
     pub(crate) fn refuse_override(&self) -> Result<(), StartError> {
         self.merged.iter().try_for_each(|merged| {
             let (merged, file) = (quote_path(merged), quote_path(&self.file));

@@ -10,7 +10,9 @@ mod container;
 mod dockerfile;
 mod env_file;
 mod hosts;
+mod keys;
 mod layers;
+mod lifecycle;
 mod literals;
 mod located;
 mod network;
@@ -23,6 +25,7 @@ mod runs;
 mod scalars;
 mod selection;
 mod service;
+mod status_route;
 #[cfg(test)]
 mod tests;
 mod variables;
@@ -34,15 +37,17 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
+use crate::client::registry::ClusterName;
 use crate::hosts::engines::layout::most_nodes;
-use crate::hosts::engines::{EngineSpec, StartError};
+use crate::hosts::engines::{EngineSpec, Rereader, StartError};
 use crate::hosts::student::{Source, StudentNode};
 use crate::os::text_file::read;
 pub(crate) use building::Building;
 use container::Container;
 pub(super) use env_file::load_private as load_private_variables;
+use keys::Level;
 pub(crate) use located::Located;
-pub(crate) use network::Request;
+pub(crate) use network::{Mounts, PlainRun, Request};
 use service::{Build, Service};
 use variables::Interpolator;
 pub(crate) use volumes::Remains;
@@ -71,6 +76,14 @@ pub(crate) struct Compose {
     shared_path: Option<String>,
     /// Present if a failed start may change to private networks.
     fallback: Option<Request>,
+    /// Present under `cluster compose`.
+    rereader: Option<Rereader>,
+}
+
+/// The services that run.
+struct Members {
+    nodes: Vec<StudentNode>,
+    beside: Vec<StudentNode>,
 }
 
 impl Compose {
@@ -79,8 +92,10 @@ impl Compose {
         let services = self.nodes.iter().chain(&self.beside);
         let all = Vec::from_iter(services.filter_map(|it| it.alias.clone()));
         check_names(names, &all)?;
-        for (node, name) in self.nodes.iter_mut().zip(&all) {
-            node.starts_later = !names.is_empty() && !names.contains(name);
+
+        let services = self.nodes.iter_mut().chain(&mut self.beside);
+        for (service, name) in services.zip(&all) {
+            service.starts_later = !names.is_empty() && !names.contains(name);
         }
         Ok(())
     }
@@ -89,6 +104,7 @@ impl Compose {
     pub(crate) fn into_spec(mut self, keeps_ports: bool) -> EngineSpec {
         self.choose_ports(keeps_ports);
         let mut spec = EngineSpec::of_services(self.nodes, self.beside);
+        spec.rereader = self.rereader;
         if let Some(request) = self.fallback {
             spec.fallback = Some(request.into_fallback(self.notes, keeps_ports).into());
         }
@@ -105,10 +121,15 @@ impl Compose {
     }
 }
 
-pub(super) fn shell_variables() -> Env {
+pub(crate) fn shell_variables() -> Env {
     let all = std::env::vars_os();
     all.filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
         .collect()
+}
+
+pub(crate) fn file_in(folder: &Path) -> Option<PathBuf> {
+    let mut files = FILE_NAMES.iter().map(|name| folder.join(name));
+    files.find(|file| file.is_file())
 }
 
 fn load_for(
@@ -116,11 +137,8 @@ fn load_for(
     building: Building,
     is_private: bool,
 ) -> Result<Compose, StartError> {
-    let Request { path, chosen, .. } = request;
-    let inside = FILE_NAMES
-        .iter()
-        .map(|name| path.join(name))
-        .find(|file| file.is_file());
+    let path = &request.path;
+    let inside = file_in(path);
     let file = inside.as_deref().unwrap_or(path);
     let others = selection::other_files(file);
     if file.is_dir() {
@@ -133,19 +151,27 @@ fn load_for(
         ));
     }
     let invalid = |why| {
-        let hint = "correct that; or choose the nodes: cluster up --compose . --services NAMES; or name the program instead of the file: cluster up --exec 'python3 node.py'";
+        let hint = if request.plain_run.is_some() {
+            "correct that; for what only Docker or Podman can do, see: cluster manual compose"
+        } else {
+            "correct that; or choose the nodes: cluster up --compose . --services NAMES; or name the program instead of the file: cluster up --exec 'python3 node.py'"
+        };
         StartError::invalid(
             why,
             Vec::from_iter([hint].into_iter().chain(others.as_deref())).join("; "),
         )
     };
-    let (mut project, mut services) =
-        read_services(file, shell_variables(), chosen, is_private).map_err(invalid)?;
-    if let Some(name) = &request.volumes_of
-        && is_private
-    {
-        project.volumes = Some(Volumes::new(&project.directory, name.as_str()));
+
+    let mut project = Project::open(file, request.variables.clone()).map_err(invalid)?;
+    project.chosen.clone_from(&request.chosen);
+    project.is_private = is_private;
+    if let Some(run) = &request.plain_run {
+        project.run_as(&run.name);
+        if is_private && run.mounts == Mounts::Real {
+            project.volumes = Some(Volumes::new(&project.directory, run.name.as_str()));
+        }
     }
+    let mut services = project.read_services(file).map_err(invalid)?;
 
     let mut unbuilt = Vec::new();
     for service in &mut services {
@@ -165,6 +191,8 @@ fn load_for(
     let mut compose = project.finish(file, &services).map_err(invalid)?;
     // A user who names a file with several nodes needs no other one.
     let others = others.filter(|_| inside.is_some() || compose.nodes.len() == 1);
+    // `cluster compose` has no flag `--compose`.
+    let others = others.filter(|_| request.plain_run.is_none());
     compose
         .notes
         .extend(others.map(|others| format!("note: this is {}; {others}", file.display())));
@@ -173,14 +201,17 @@ fn load_for(
 
 /// Builds the images of `names`, or of all services, and starts nothing. Returns notes for the user.
 pub(crate) fn build(
-    file: &Path,
+    located: &Located,
     names: &[String],
     uses_cache: bool,
 ) -> Result<Vec<String>, StartError> {
     let invalid = |why| StartError::invalid(why, "correct that, and build again");
+    let mut project = Project::open(&located.file, shell_variables()).map_err(invalid)?;
+    project.run_as(&located.name);
     // Only private networks keep the services that are no nodes.
-    let (mut project, mut services) =
-        read_services(file, shell_variables(), &[], true).map_err(invalid)?;
+    project.is_private = true;
+
+    let mut services = project.read_services(&located.file).map_err(invalid)?;
     let all = Vec::from_iter(services.iter().map(|service| service.name.clone()));
     check_names(names, &all)?;
     services.retain(|service| names.is_empty() || names.contains(&service.name));
@@ -201,7 +232,7 @@ pub(crate) fn build(
     Ok(project.notes)
 }
 
-fn check_names(names: &[String], all: &[String]) -> Result<(), StartError> {
+pub(crate) fn check_names(names: &[String], all: &[String]) -> Result<(), StartError> {
     match names.iter().find(|name| !all.contains(name)) {
         Some(name) => Err(StartError::invalid(
             format!("no such service: {name}"),
@@ -211,26 +242,13 @@ fn check_names(names: &[String], all: &[String]) -> Result<(), StartError> {
     }
 }
 
-fn read_services(
-    path: &Path,
-    shell: Env,
-    chosen: &[String],
-    is_private: bool,
-) -> Result<(Project, Vec<Service>), String> {
-    let text = read(path)?;
-    let mut project = Project::open(path, shell)?;
-    (project.chosen, project.pasting_mistake) = (chosen.to_vec(), pasting_mistake(&text));
-    project.is_private = is_private;
-    let services = project.services(&text);
-    let services = services.map_err(|why| project.in_file(path, &why))?;
-    Ok((project, services))
-}
-
 /// What the services of one file share.
 #[derive(Default)]
 struct Project {
     directory: PathBuf,
     is_private: bool,
+    /// Whether `cluster compose` runs it.
+    only_runs: bool,
     /// The variables of the shell and of `.env`.
     variables: Env,
     interpolator: Interpolator,
@@ -242,6 +260,8 @@ struct Project {
     omitted: Vec<String>,
     /// The entries of the top-level `volumes`, by their keys.
     declared_volumes: BTreeMap<String, Source>,
+    /// See [`lifecycle::named_networks`].
+    named_networks: BTreeMap<String, String>,
     /// Each `build` that has its image, by the name of that image. Services usually share one.
     builds: BTreeMap<String, Build>,
     /// Present if the mounts are real.
@@ -281,6 +301,20 @@ impl Project {
         Ok(project)
     }
 
+    fn run_as(&mut self, name: &ClusterName) {
+        self.only_runs = true;
+        self.variables
+            .insert(PROJECT_NAME.to_owned(), name.as_str().to_owned());
+    }
+
+    fn read_services(&mut self, file: &Path) -> Result<Vec<Service>, String> {
+        let text = read(file)?;
+        self.pasting_mistake = pasting_mistake(&text);
+
+        let services = self.services(&text);
+        services.map_err(|why| self.in_file(file, &why))
+    }
+
     fn in_file(&self, path: &Path, why: &str) -> String {
         format!(
             "{}: {why}{}",
@@ -290,17 +324,30 @@ impl Project {
     }
 
     fn finish(mut self, path: &Path, services: &[Service]) -> Result<Compose, String> {
-        let all = match self.is_private {
-            true => self.isolate(services),
-            false => self.nodes(services).map(|nodes| [nodes, Vec::new()]),
-        };
-        let [nodes, beside] = all.map_err(|why| self.in_file(path, &why))?;
+        let members = self.members(services);
+        let Members { nodes, beside } = members.map_err(|why| self.in_file(path, &why))?;
+
         Ok(Compose {
             nodes,
             beside,
             shared_path: self.shared_path.take(),
             fallback: None,
+            rereader: None,
             notes: self.into_notes(),
+        })
+    }
+
+    fn members(&mut self, services: &[Service]) -> Result<Members, String> {
+        if self.is_private || self.only_runs {
+            service::check_order(services)?;
+        }
+        if self.is_private {
+            return self.isolate(services);
+        }
+
+        Ok(Members {
+            nodes: self.nodes(services)?,
+            beside: Vec::new(),
         })
     }
 
@@ -341,21 +388,18 @@ impl Project {
 
     fn services(&mut self, text: &str) -> Result<Vec<Service>, String> {
         let mut file = parse_yaml(text)?;
-        if file.get("include").is_some() {
-            return Err("`include` is not supported; put all services into one file".to_owned());
-        }
+        self.check_keys(&file, Level::File)?;
         let Some(Value::Object(entries)) = file.get_mut("services").map(Value::take) else {
             return Err("it has no map of `services`".to_owned());
         };
         let name = self.name(&file)?;
         self.variables.insert(PROJECT_NAME.to_owned(), name);
         self.declare_volumes(&file["volumes"])?;
-        let used = ["name", "services", "version", "volumes", "networks"];
-        self.ignore_others(
-            &file,
-            "",
-            &used[..used.len() - usize::from(!self.is_private)],
-        );
+
+        let mut networks = file["networks"].clone();
+        self.interpolate(&mut networks)?;
+        self.named_networks = lifecycle::named_networks(&networks);
+
         let services = self.select(entries)?;
         let most = most_nodes(self.is_private);
         match services.len() {
@@ -414,13 +458,6 @@ impl Project {
             _ => {}
         }
         Ok(())
-    }
-
-    fn ignore_others(&mut self, map: &Value, prefix: &str, used: &[&str]) {
-        let keys = map.as_object().into_iter().flat_map(|map| map.keys());
-        let others = keys.filter(|key| !key.starts_with("x-") && !used.contains(&key.as_str()));
-        self.ignored
-            .extend(others.map(|key| format!("{prefix}{key}")));
     }
 
     /// Services usually share a Dockerfile and their settings, so a repeated note is dropped.

@@ -3,29 +3,63 @@
 //! A project gets the shared network, unless rewriting refuses it or its code names a path of this machine. If it then
 //! fails to start, `hosts/engines/fallback.rs` tries private networks.
 
+use std::fmt;
 use std::path::PathBuf;
 
-use super::{Building, Compose, load_for};
+use super::{Building, Compose, Env, load_for};
 use crate::client::registry::ClusterName;
-use crate::hosts::engines::{Fallback, PrivateProject, StartError};
+use crate::hosts::engines::{Fallback, PrivateProject, Rereader, StartError};
 use crate::model::wire::programs::Networking;
 use crate::os::namespaces;
 
 /// What the user has asked to run.
-#[derive(Debug)]
+#[derive(Clone)]
 pub(crate) struct Request {
     /// A Compose file, or a directory that has one.
     pub(crate) path: PathBuf,
     /// Without any, each service that can run becomes a node.
     pub(crate) chosen: Vec<String>,
     pub(crate) building: Building,
-    /// The mounts are real, with the volumes of the project that has this name.
-    pub(crate) volumes_of: Option<ClusterName>,
+    /// Those of the user's shell.
+    pub(crate) variables: Env,
+    /// Present under `cluster compose`.
+    pub(crate) plain_run: Option<PlainRun>,
+}
+
+/// The project runs as under Docker Compose, and nothing tests it.
+#[derive(Clone)]
+pub(crate) struct PlainRun {
+    pub(crate) name: ClusterName,
+    pub(crate) mounts: Mounts,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Mounts {
+    /// Only private networks can have these.
+    Real,
+    Copied,
+}
+
+impl fmt::Debug for Request {
+    /// Leaves out the variables, which may hold secrets.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Request({})", self.path.display())
+    }
 }
 
 impl Request {
     /// Reads the project. Only a build and a real mount run or write anything.
     pub(crate) fn load(self, network: Option<Networking>) -> Result<Compose, StartError> {
+        let mut compose = self.clone().load_once(network)?;
+
+        if self.plain_run.is_some() {
+            let is_private = compose.nodes[0].isolation.is_some();
+            compose.rereader = Some(self.into_rereader(is_private));
+        }
+        Ok(compose)
+    }
+
+    fn load_once(self, network: Option<Networking>) -> Result<Compose, StartError> {
         if network == Some(Networking::Private) {
             namespaces::check().map_err(|why| StartError::no_namespaces(&why))?;
             return self.load_private();
@@ -39,6 +73,18 @@ impl Request {
             }
             loaded => loaded,
         }
+    }
+
+    fn into_rereader(self, is_private: bool) -> Rereader {
+        Rereader::new(move |variables| {
+            let request = Request {
+                variables,
+                ..self.clone()
+            };
+
+            let compose = load_for(&request, Building::Last, is_private)?;
+            Ok([compose.nodes, compose.beside].concat())
+        })
     }
 
     /// Reads the project for private networks, and builds nothing.
@@ -89,9 +135,9 @@ impl Request {
                 let cause = format!("a shared one cannot run this project: {message}");
                 return self.load_private_because(&cause);
             }
-            (Ok(()), Ok(())) => "--network private runs the project unchanged".to_owned(),
+            (Ok(()), Ok(())) => "--network private rewrites nothing".to_owned(),
             (Err(why), Ok(())) => format!(
-                "--network private would run the project unchanged, but this system does not allow it ({why})"
+                "--network private would rewrite nothing, but this system does not allow it ({why})"
             ),
         };
         Err(StartError::invalid(message, format!("{hint}; {advice}")))

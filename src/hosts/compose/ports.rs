@@ -81,8 +81,8 @@ impl Container {
 
     /// Returns the port of the container that Docker publishes as `outer`.
     pub(super) fn published_as(&self, outer: u16) -> Option<u16> {
-        let mut ports = self.publications.iter();
-        ports.find_map(|(published, port)| (*published == outer).then_some(*port))
+        let mut ports = self.settings.publications.iter();
+        Some(ports.find(|port| port.outer == outer)?.inner)
     }
 
     /// `used` are the ports that the peers have for this container.

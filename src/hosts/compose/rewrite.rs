@@ -98,6 +98,7 @@ pub(super) fn node(
         fixed_paths: Vec::new(),
         build_lines: own.build_lines.clone(),
         starts_later: false,
+        settings: own.settings.clone(),
         isolation: None,
     };
     Ok((node, rewriter.alone))

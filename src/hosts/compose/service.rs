@@ -8,39 +8,11 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::building::BuiltImage;
-use super::{Env, Project, env_file, paths, read, words};
-use crate::hosts::student::Condition;
+use super::keys::Level;
+use super::{Env, Project, env_file, lifecycle, paths, read, words};
+use crate::base::text::join;
+use crate::hosts::student::ServiceSettings;
 
-const USED: [&str; 15] = [
-    "build",
-    "command",
-    "container_name",
-    "entrypoint",
-    "env_file",
-    "environment",
-    "expose",
-    "hostname",
-    "image",
-    "links",
-    "ports",
-    "profiles",
-    "scale",
-    "volumes",
-    "working_dir",
-];
-const USED_IN_PRIVATE: [&str; 2] = ["depends_on", "networks"];
-const REFUSED: [(&str, &str); 4] = [
-    ("extends", "share settings with a YAML anchor and `<<`"),
-    (
-        "configs",
-        "a process has no mounts, so pass the values in `environment`",
-    ),
-    (
-        "secrets",
-        "a process has no mounts, so pass the values in `environment`",
-    ),
-    ("volumes_from", "each node has a DATA_DIR of its own"),
-];
 const TMPFS_WARNING: &str =
     "warning: a tmpfs keeps its files when its node is killed, unlike in Docker; use kill --wipe";
 
@@ -58,12 +30,11 @@ pub(super) struct Service {
     pub(super) env: Env,
     pub(super) ports: Vec<Port>,
     pub(super) volumes: Vec<Volume>,
+    pub(super) settings: ServiceSettings,
     /// Only a private network uses the rest.
     pub(super) is_node: bool,
     pub(super) hostname: String,
-    pub(super) restarts: bool,
     pub(super) addresses: Vec<Ipv4Addr>,
-    pub(super) dependencies: BTreeMap<String, Condition>,
 }
 
 #[derive(Clone)]
@@ -155,20 +126,14 @@ impl Service {
             ));
             return Ok(None);
         }
-        if let Some((key, advice)) = REFUSED.iter().find(|(key, _)| !entry[key].is_null()) {
-            return Err(format!("`{key}` is not supported: {advice}"));
-        }
         if let Some(mode) = text(entry, "network_mode")?.filter(|mode| mode != "bridge") {
             return Err(format!(
                 "`network_mode: {mode}` is not supported: faults need peers that are named as SERVICE:PORT"
             ));
         }
-        let more = if project.is_private {
-            &USED_IN_PRIVATE[..]
-        } else {
-            &[]
-        };
-        project.ignore_others(entry, "", &[&USED, more].concat());
+        project.check_keys(entry, Level::Service)?;
+
+        let settings = lifecycle::read(name, entry, project)?;
         let hosts = hosts(name, entry)?;
         if !entry["tmpfs"].is_null() {
             project.note(TMPFS_WARNING.to_owned());
@@ -180,10 +145,9 @@ impl Service {
             volumes: volumes.collect::<Result<_, _>>()?,
             name: name.to_owned(),
             is_node: true,
-            restarts: entry["restart"].as_str().is_some_and(|it| it != "no"),
+            settings,
             hostname: text(entry, "hostname")?.unwrap_or(name.to_owned()),
             addresses: hosts.iter().filter_map(|it| it.parse().ok()).collect(),
-            dependencies: dependencies(&entry["depends_on"]),
             hosts,
             links: texts(entry, "links")?,
             image: text(entry, "image")?,
@@ -195,20 +159,6 @@ impl Service {
             ports: ports(entry, project)?,
         }))
     }
-}
-
-fn dependencies(entry: &Value) -> BTreeMap<String, Condition> {
-    let listed = items(entry).iter().filter_map(Value::as_str);
-    let mut all = BTreeMap::from_iter(listed.map(|name| (name.to_owned(), Condition::Started)));
-    for (name, settings) in entry.as_object().into_iter().flatten() {
-        let condition = match settings["condition"].as_str() {
-            Some("service_healthy") => Condition::Healthy,
-            Some("service_completed_successfully") => Condition::Completed,
-            _ => Condition::Started,
-        };
-        all.insert(name.clone(), condition);
-    }
-    all
 }
 
 fn is_started(name: &str, entry: &Value, project: &Project) -> Result<bool, String> {
@@ -260,17 +210,7 @@ fn build(entry: &Value, project: &mut Project) -> Result<Option<Build>, String> 
             "`build` names {context}, and nothing is downloaded; clone it, and name its directory"
         ));
     }
-    project.ignore_others(
-        entry,
-        "build.",
-        &[
-            "context",
-            "dockerfile",
-            "dockerfile_inline",
-            "target",
-            "args",
-        ],
-    );
+    project.check_keys(entry, Level::Build)?;
     let context = paths::join(&project.directory, &context);
     if !context.is_dir() {
         return Err(format!(
@@ -463,7 +403,7 @@ fn command(entry: &Value, key: &str, project: &mut Project) -> Result<Option<Vec
     Ok(Some(words))
 }
 
-fn items(value: &Value) -> &[Value] {
+pub(super) fn items(value: &Value) -> &[Value] {
     match value {
         Value::Null => &[],
         Value::Array(items) => items,
@@ -478,7 +418,7 @@ fn texts(entry: &Value, key: &str) -> Result<Vec<String>, String> {
         .collect()
 }
 
-fn text(entry: &Value, key: &str) -> Result<Option<String>, String> {
+pub(super) fn text(entry: &Value, key: &str) -> Result<Option<String>, String> {
     (!entry[key].is_null())
         .then(|| scalar(&entry[key], key))
         .transpose()
@@ -493,4 +433,25 @@ fn scalar(value: &Value, key: &str) -> Result<String, String> {
             value.to_string()
         )),
     }
+}
+
+/// Fails if services would wait for each other for ever.
+pub(super) fn check_order(services: &[Service]) -> Result<(), String> {
+    let mut waiting = Vec::from_iter(services);
+
+    while !waiting.is_empty() {
+        let names = Vec::from_iter(waiting.iter().map(|service| &service.name));
+        waiting.retain(|service| {
+            let mut dependencies = service.settings.dependencies.keys();
+            dependencies.any(|name| names.contains(&name))
+        });
+
+        if waiting.len() == names.len() {
+            return Err(format!(
+                "`depends_on` has a cycle among {}",
+                join(names, ", ")
+            ));
+        }
+    }
+    Ok(())
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use futures_util::future::{join_all, try_join_all};
-use tokio::sync::watch;
+use tokio::sync::{MutexGuard, watch};
 
 use crate::base::types::NodeId;
 use crate::hosts::cluster::ClusterOptions;
@@ -21,6 +21,7 @@ use crate::hosts::engines::own_program::{
 use crate::hosts::engines::private::{self, Private};
 use crate::hosts::engines::programs::guardian_for;
 use crate::hosts::engines::recipe::{CLIENT_PORT, Client};
+use crate::hosts::engines::services::Services;
 use crate::hosts::engines::startup::{self, POLL_INTERVAL, Step};
 use crate::hosts::engines::template::{NodePorts, PortPair};
 use crate::hosts::engines::{EngineSpec, StartError};
@@ -32,46 +33,62 @@ use crate::stores::{Endpoint, StoreClient, StoreClients, etcd, postgres, program
 
 pub(super) const ROUTES_FAILED: &str = "routes-failed";
 
+/// The nodes of a cluster, while its boot holds their locks.
+type Nodes<'a> = [MutexGuard<'a, NodeProcesses>];
+
 /// Boots all nodes or none, on the network of `spec`.
 pub(super) async fn boot_once(
     spec: EngineSpec,
     options: &ClusterOptions,
     notify: fn(String),
 ) -> Result<Arc<dyn NodeHost>, StartError> {
-    let hint = if spec.is_private() {
-        private::START_HINT
-    } else if spec.is_service() || spec.students.is_some() && spec.has_routes() {
-        SERVICE_HINT
-    } else if spec.students.is_some() {
-        START_HINT
-    } else {
+    if spec.students.is_none() {
         for process in &spec.recipe.processes {
             spec.check_programs(process)?;
         }
-        "check the settings and the recipe; `cluster engines NAME` prints a built-in one, and `cluster up --data-dir DIR` keeps the log files of a daemon"
-    };
+    }
     // Each connection takes two descriptors in the proxy. A limit that stays low only allows fewer connections.
     let _ = rlimit::increase_nofile_limit(1 << 16);
-    let advised = spec.clone();
-    let failed = |failure: NodeFailure| StartError::Node {
-        hint: match failure.is_not_built() {
-            true => "then run this command again".to_owned(),
-            false => advised.with_advice(hint),
-        },
-        failure,
+
+    let host = prepare_host(spec, options, notify).await?;
+    let booted = if host.environment.spec.only_runs() {
+        host.run_project().await
+    } else {
+        boot_nodes(&host).await
     };
+    if let Err(error) = booted {
+        host.abandon().await;
+        return Err(error);
+    }
+
+    host.watch_bypasses().await;
+    Ok(host)
+}
+
+/// Makes the directories, the networks and the ports, and starts no node.
+async fn prepare_host(
+    spec: EngineSpec,
+    options: &ClusterOptions,
+    notify: fn(String),
+) -> Result<Arc<ProcessHost>, StartError> {
     let user = spec.user()?;
     let guardian = guardian_for(user)
-        .map_err(|error| failed(format!("cannot start a process: {error}").into()))?;
-    let (layout, fronts) = Layout::create(&spec, options, &guardian, user)?;
+        .map_err(|error| failed(&spec, format!("cannot start a process: {error}").into()))?;
+    let (layout, mut fronts) = Layout::create(&spec, options, &guardian, user)?;
+
     let net = Network::default();
     // A recipe with routes may run a store that the user wrote.
     if spec.students.is_some() || spec.has_routes() && Proxy::identifies_senders() {
         net.carried().begin();
     }
     let proxy = Proxy::new(net.clone());
+    if let Some(recorder) = &options.recorder {
+        proxy.record_into(recorder.clone());
+    }
+
     let environment = Arc::new(Environment {
         private: Private::start(&spec, options, &proxy).await?,
+        services: Services::new(spec.services()),
         backends: layout
             .nodes
             .iter()
@@ -88,59 +105,84 @@ pub(super) async fn boot_once(
         proxy,
         output: OutputLog::default(),
     });
-    if let Some(recorder) = &options.recorder {
-        environment.proxy.record_into(recorder.clone());
+    let spec = &environment.spec;
+
+    let made = environment.make_volumes();
+    made.map_err(|error| failed(spec, format!("cannot make a volume: {error}").into()))?;
+
+    fronts.extend(spec.beside.iter().map(|_| ReservedFronts::new()));
+    let mut all = Vec::new();
+    for (position, fronts) in fronts.into_iter().enumerate() {
+        let processes = NodeProcesses::new(environment.clone(), position, fronts);
+        all.push(processes.map_err(|error| failed(spec, error.to_string().into()))?);
     }
+    Ok(ProcessHost::new(environment, net, all, options)?)
+}
+
+fn failed(spec: &EngineSpec, failure: NodeFailure) -> StartError {
+    let hint = if spec.is_private() {
+        private::START_HINT
+    } else if spec.is_service() || spec.students.is_some() && spec.has_routes() {
+        SERVICE_HINT
+    } else if spec.students.is_some() {
+        START_HINT
+    } else {
+        "check the settings and the recipe; `cluster engines NAME` prints a built-in one, and `cluster up --data-dir DIR` keeps the log files of a daemon"
+    };
+
+    let hint = if failure.is_not_built() {
+        "then run this command again".to_owned()
+    } else {
+        spec.with_advice(hint)
+    };
+    StartError::Node { failure, hint }
+}
+
+/// Starts nodes that must serve their clients, and checks that they do.
+async fn boot_nodes(host: &ProcessHost) -> Result<(), StartError> {
+    let environment = &host.environment;
+    let began = SystemTime::now();
+    let mut nodes = join_all(host.nodes().iter().map(|slot| slot.processes.lock())).await;
+
     let started = async {
-        let made = environment.make_volumes();
-        made.map_err(|error| format!("cannot make a volume: {error}"))?;
-        let (mut nodes, ()) = tokio::try_join!(
-            start_nodes(&environment, fronts),
-            environment.start_beside()
-        )?;
+        let beside = async { Ok(host.start_beside().await?) };
+        tokio::try_join!(start_nodes(environment, &mut nodes), beside)?;
+
         let notices = startup::finish_boot(&mut nodes).into_iter();
-        notices.chain(unreachable_descendants()).for_each(notify);
-        Ok::<_, NodeFailure>((nodes, connect(&environment).await?))
+        notices
+            .chain(unreachable_descendants())
+            .for_each(environment.notify);
+        Ok::<_, NodeFailure>(connect(environment).await?)
     };
-    let checked = async {
-        let began = SystemTime::now();
-        let (nodes, clients) = started
-            .await
-            .map_err(|failure| failed(failure.with_build_lines(&environment.spec)))?;
-        let clients = match clients {
-            Some(clients) if environment.spec.has_routes() => {
-                let tried = try_routes(&environment, &nodes).await;
-                refuse_shared_data(&environment.spec, began)?;
-                tried?;
-                Some(clients)
-            }
-            Some(clients) if environment.spec.students.is_some() => {
-                let has_status = wait_for_status(&environment, &nodes);
-                has_status.await.map_err(failed)?.then_some(clients)
-            }
-            clients => clients,
-        };
-        Ok((nodes, clients))
-    };
-    match checked.await {
-        Ok((nodes, clients)) => {
-            Ok(ProcessHost::start(environment, net, nodes, clients, options).await?)
-        }
-        Err(error) => {
-            environment.guardian.stop().await;
-            Err(error)
-        }
+    let clients = started.await;
+    let mut clients =
+        clients.map_err(|failure| failed(&environment.spec, failure.with_advice(environment)))?;
+
+    if clients.is_some() && environment.spec.has_routes() {
+        let tried = try_routes(environment).await;
+        let crash = check_running(environment, &nodes).await;
+        refuse_shared_data(&environment.spec, began)?;
+        // A crash explains more than the answers that it has cost.
+        crash.and(tried)?;
+    } else if clients.is_some() && environment.spec.students.is_some() {
+        let has_status = wait_for_status(environment, &nodes).await;
+        let has_status = has_status.map_err(|failure| failed(&environment.spec, failure))?;
+        clients = clients.filter(|_| has_status);
     }
+
+    drop(nodes);
+    host.watch_nodes().await;
+    host.observe_with(clients);
+    Ok(())
 }
 
 /// Returns whether the programs have the chapter's status. Fails if they must have it.
 async fn wait_for_status(
     environment: &Environment,
-    nodes: &[NodeProcesses],
+    nodes: &Nodes<'_>,
 ) -> Result<bool, NodeFailure> {
-    let observer = routes_client(environment, Side::Private, false)?;
     let nodes = Vec::from_iter(nodes.iter().filter(|node| !node.running.is_empty()));
-    let lacks = join_all(nodes.iter().map(|node| node.wait_for_status(&observer))).await;
+    let lacks = join_all(nodes.iter().map(|node| node.wait_for_status())).await;
     let lack = lacks.iter().flatten().flatten().next().cloned();
     for (node, answer) in nodes.iter().zip(lacks) {
         // If one program has other routes, the answers of the others do not matter.
@@ -151,17 +193,8 @@ async fn wait_for_status(
     Ok(lack.map(|lack| environment.warn(lack)).is_none())
 }
 
-async fn try_routes(environment: &Environment, nodes: &[NodeProcesses]) -> Result<(), StartError> {
-    let (failover, seed) = (environment.spec.recipe.timers.failover, random_seed()?);
-    let tried = async {
-        routes_client(environment, Side::Private, false)
-            .map_err(TrialError::Routes)?
-            .try_routes(failover, seed, &|| environment.proxy.peer_traffic())
-            .await
-    };
-    let tried = tried.await;
+async fn check_running(environment: &Environment, nodes: &Nodes<'_>) -> Result<(), StartError> {
     for node in nodes {
-        // A crash explains more than the answers that it has cost.
         if let Err(failure) = node.check_running(None).await {
             let hint = if environment.spec.is_private() {
                 private::START_HINT
@@ -175,6 +208,18 @@ async fn try_routes(environment: &Environment, nodes: &[NodeProcesses]) -> Resul
             node.warn_if_public().await;
         }
     }
+    Ok(())
+}
+
+pub(super) async fn try_routes(environment: &Environment) -> Result<(), StartError> {
+    let (failover, seed) = (environment.spec.recipe.timers.failover, random_seed()?);
+    let tried = async {
+        routes_client(environment, Side::Private, false)
+            .map_err(TrialError::Routes)?
+            .try_routes(failover, seed, &|| environment.proxy.peer_traffic())
+            .await
+    };
+    let tried = tried.await;
     let notices = tried.map_err(|error| match error {
         TrialError::Routes(why) => {
             StartError::failed(ROUTES_FAILED, why, environment.spec.with_advice(ROUTES_HINT))
@@ -212,17 +257,7 @@ fn unreachable_descendants() -> Option<String> {
     (!process::reaches_descendants()).then(|| sentence.to_owned())
 }
 
-async fn start_nodes(
-    environment: &Arc<Environment>,
-    fronts: Vec<ReservedFronts>,
-) -> Result<Vec<NodeProcesses>, NodeFailure> {
-    let nodes = fronts
-        .into_iter()
-        .enumerate()
-        .map(|(position, fronts)| NodeProcesses::new(environment.clone(), position, fronts));
-    let mut nodes = nodes
-        .collect::<Result<Vec<_>, _>>()
-        .map_err(|error| error.to_string())?;
+async fn start_nodes(environment: &Environment, nodes: &mut Nodes<'_>) -> Result<(), NodeFailure> {
     for process in &environment.spec.recipe.processes {
         let listed = environment.spec.listed_nodes();
         let now = nodes
@@ -233,19 +268,18 @@ async fn start_nodes(
             continue;
         }
         if process.creates.is_some() {
-            await_step(&mut nodes, Step::Create).await?;
+            await_step(nodes, Step::Create).await?;
         }
-        await_step(&mut nodes, Step::Listen).await?;
+        await_step(nodes, Step::Listen).await?;
         if process.ready.is_some() {
-            await_step(&mut nodes, Step::Answer).await?;
+            await_step(nodes, Step::Answer).await?;
         }
     }
-    nodes[0].set_up().await?;
-    Ok(nodes)
+    nodes[0].set_up().await
 }
 
 /// Waits until all nodes have taken `step`. Those that have go on opening fronts, which the others may need.
-async fn await_step(nodes: &mut [NodeProcesses], step: Step) -> Result<(), NodeFailure> {
+async fn await_step(nodes: &mut Nodes<'_>, step: Step) -> Result<(), NodeFailure> {
     nodes.iter_mut().for_each(|node| node.begin(step));
     let mut waiting = vec![true; nodes.len()];
     loop {
@@ -265,7 +299,7 @@ async fn await_step(nodes: &mut [NodeProcesses], step: Step) -> Result<(), NodeF
     }
 }
 
-async fn connect(environment: &Environment) -> Result<Option<StoreClients>, String> {
+pub(super) async fn connect(environment: &Environment) -> Result<Option<StoreClients>, String> {
     let Some(kind) = &environment.spec.recipe.client else {
         return Ok(None);
     };
@@ -349,10 +383,14 @@ pub(super) fn routes_client(
                 .count()
                 == 1
         };
-        let published = own
+        let node = spec
+            .listed_nodes()
+            .filter(|_| own.is_some())
+            .map(|nodes| &nodes[position]);
+        let publications = node
             .into_iter()
-            .flat_map(|it| &it.publications)
-            .map(|(outer, _)| *outer);
+            .flat_map(|node| &node.settings.publications);
+        let published = publications.map(|port| port.outer);
         published.chain(own.and_then(|it| it.port).filter(is_unique))
     };
     let node = |(position, ports): (usize, &NodePorts)| HttpNode {

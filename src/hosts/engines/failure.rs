@@ -13,7 +13,7 @@ use rustix::io::Errno;
 use crate::base::event::event_text::{Lang, say};
 use crate::base::text::join;
 use crate::base::types::NodeId;
-use crate::hosts::engines::EngineSpec;
+use crate::hosts::engines::node::Environment;
 use crate::hosts::student::BuildLines;
 use crate::hosts::student::causes::LikelyCause;
 use crate::os::process::describe_exit_in;
@@ -111,18 +111,37 @@ impl NodeFailure {
         }
     }
 
-    /// Adds the lines of all nodes, so that the user builds once. A program that has opened a port needs none.
-    pub(super) fn with_build_lines(mut self, spec: &EngineSpec) -> NodeFailure {
-        if let Cause::CannotStart(..) | Cause::Ended(_) | Cause::NotListening(..) = *self.cause {
-            let nodes = spec.listed_nodes().unwrap_or_default();
-            for node in nodes {
-                self.advice.build_lines.add(&node.build_lines);
-                if self.node.as_ref() == Some(&node.id) {
-                    self.advice.likely_causes = node.likely_causes();
-                }
+    /// Adds the likely causes, and the build lines of all nodes, so that the user builds once. A program that has opened
+    /// a port needs neither.
+    pub(super) fn with_advice(mut self, environment: &Environment) -> NodeFailure {
+        let has_no_port = match &*self.cause {
+            Cause::CannotStart(..) | Cause::Ended(_) | Cause::NotListening(..) => true,
+            Cause::Unreachable { listeners, .. } => listeners.is_empty(),
+            _ => false,
+        };
+        let Some(id) = self.node.as_ref().filter(|_| has_no_port) else {
+            return self;
+        };
+
+        for service in environment.services.all() {
+            self.advice
+                .build_lines
+                .add(&service.description.build_lines);
+            if service.description.id == *id {
+                self.advice.likely_causes = service.description.likely_causes();
             }
         }
+
+        let missing = environment.missing_dependencies(id).into_iter();
+        self.advice
+            .likely_causes
+            .extend(missing.map(LikelyCause::LeftOut));
         self
+    }
+
+    /// Whether the program has not even begun to run.
+    pub(super) fn is_of_launch(&self) -> bool {
+        matches!(*self.cause, Cause::CannotStart(..) | Cause::Other(_))
     }
 
     /// Whether the program's file is missing, and the build lines can make it. Advice on its behaviour comes too early then.
@@ -153,6 +172,17 @@ impl NodeFailure {
             (Cause::Ended(_), Some(line)) => format!("{cause}: {}", line.trim()),
             _ => cause,
         }
+    }
+
+    /// Describes the failure for a warning. `quoted` has the last lines of the program.
+    pub(super) fn in_one_line(&self, quoted: &str) -> String {
+        let mut parts = vec![self.cause.describe(Lang::En)];
+        if self.output.is_some() && !quoted.is_empty() {
+            parts.push(format!("its last lines: {quoted}"));
+        }
+
+        parts.extend(self.advice.likely_causes.iter().map(LikelyCause::to_string));
+        parts.join("; ")
     }
 
     pub(super) fn without_node(&self, lang: Lang) -> String {

@@ -3,13 +3,12 @@
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::{join_all, select_all};
-use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::DropGuard;
 
 use crate::base::event::Event;
 use crate::base::event::event_text::Lang;
@@ -18,7 +17,6 @@ use crate::base::sync::Mutex as SyncMutex;
 use crate::base::task;
 use crate::base::types::{NodeId, Term};
 use crate::hosts::cluster::boot::random_seed;
-use crate::hosts::cluster::clock::rfc3339;
 use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::net::Network;
@@ -27,12 +25,16 @@ use crate::hosts::cluster::{BootError, ClusterOptions};
 use crate::hosts::engines::description;
 use crate::hosts::engines::failure::NodeFailure;
 use crate::hosts::engines::node::{Environment, NodeProcesses};
+use crate::hosts::engines::services::Runner;
+use crate::hosts::engines::slot::Slot;
 use crate::hosts::engines::startup::POLL_INTERVAL;
+use crate::hosts::engines::tasks::Tasks;
 use crate::hosts::monitor::Monitor;
 use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::model::faults::{DiskDamage, Fault, of_links};
-use crate::model::wire::control::{ClusterInfo, LostTotals, NodeAddress};
+use crate::model::wire::control::{ClusterInfo, LostTotals};
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
+use crate::model::wire::services::{Entrance, Replaced, Replacement, ServiceRow};
 use crate::model::wire::store::{NO_CLIENT, OutputLine, StoreInfo};
 use crate::model::wire::triggers::Protocol;
 use crate::os::process::STOP_GRACE;
@@ -43,97 +45,40 @@ const BYPASS_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_BYPASSES: usize = 20;
 
 pub(super) struct ProcessHost {
-    core: Arc<ClusterCore>,
-    environment: Arc<Environment>,
+    pub(super) core: Arc<ClusterCore>,
+    pub(super) environment: Arc<Environment>,
     info: ClusterInfo,
     store: SyncMutex<StoreInfo>,
-    slots: Vec<Arc<Slot>>,
+    /// First the nodes, and then the services beside them.
+    pub(super) slots: Vec<Arc<Slot>>,
     /// Absent without a store client.
     monitor: OnceLock<Arc<Monitor>>,
+    /// Why the nodes of `cluster compose` have no store client.
+    pub(super) unknown_api: SyncMutex<Option<String>>,
     keeps_data: bool,
-    /// Ends the starts that are under way.
-    stopping: CancellationToken,
+    pub(super) tasks: Tasks,
+    _ends_tasks: DropGuard,
     weak_self: Weak<ProcessHost>,
 }
 
-struct Slot {
-    id: NodeId,
-    /// Held while the node starts or dies.
-    processes: Mutex<NodeProcesses>,
-    desired: SyncMutex<DesiredState>,
-}
-
-impl Slot {
-    fn new((address, processes): (NodeAddress, NodeProcesses)) -> Arc<Slot> {
-        let NodeAddress { id, url } = address;
-        let since = rfc3339(SystemTime::now());
-        Arc::new(Slot {
-            id: id.clone(),
-            processes: Mutex::new(processes),
-            desired: SyncMutex::new(DesiredState {
-                id,
-                url,
-                alive: true,
-                paused: false,
-                since,
-                crash: None,
-                cannot_start: None,
-            }),
-        })
-    }
-
-    fn set_desired(&self, alive: bool, crash: Option<String>) {
-        let mut desired = self.desired.lock();
-        (desired.alive, desired.crash) = (alive, crash);
-        desired.since = rfc3339(SystemTime::now());
-    }
-
-    async fn take_turn(
-        &self,
-        caller: &Caller,
-    ) -> Result<tokio::sync::MutexGuard<'_, NodeProcesses>, EngineError> {
-        let processes = caller.wait_for(self.processes.lock()).await?;
-        if processes.is_stopped() {
-            return Err(EngineError::Stopping);
-        }
-        Ok(processes)
-    }
-
-    /// Whether the node is dead, and no start is under way.
-    fn is_dead(&self) -> bool {
-        let desired = self.desired.lock();
-        (!desired.alive || desired.crash.is_some()) && self.processes.try_lock().is_ok()
-    }
-
-    /// Ends the other processes of a node after one has failed, so that `revive` starts it as a whole. Returns the
-    /// cause in words.
-    async fn crash(
-        &self,
-        core: &ClusterCore,
-        processes: &mut NodeProcesses,
-        why: &NodeFailure,
-    ) -> String {
-        let why = why.without_node(processes.environment.spec.lang);
-        self.set_desired(true, Some(why.clone()));
-        core.end_pause_of_killed(&self.id);
-        processes.kill().await;
-        core.report(Some(self.id.clone()), Event::Crashed { why: why.clone() });
-        why
-    }
-}
-
 impl ProcessHost {
-    /// Takes over `nodes`, which run already.
-    pub(super) async fn start(
+    /// None of the `processes` runs yet.
+    pub(super) fn new(
         environment: Arc<Environment>,
         net: Network,
-        nodes: Vec<NodeProcesses>,
-        clients: Option<StoreClients>,
+        processes: Vec<NodeProcesses>,
         options: &ClusterOptions,
     ) -> Result<Arc<ProcessHost>, BootError> {
         let mut seeds = Rng::new(random_seed()?);
         let info = description::cluster_info(&environment, options, seeds.draw());
-        let host = Arc::new_cyclic(|host: &Weak<ProcessHost>| ProcessHost {
+        let slot = |processes: NodeProcesses| {
+            let address = info.nodes.get(processes.position);
+            Slot::new(processes, address.map(|address| address.url.clone()))
+        };
+        let slots = processes.into_iter().map(slot).collect();
+        let tasks = Tasks::default();
+
+        Ok(Arc::new_cyclic(|host: &Weak<ProcessHost>| ProcessHost {
             core: ClusterCore::on_network(
                 net,
                 &options.name,
@@ -141,53 +86,117 @@ impl ProcessHost {
                 options.recorder.clone(),
                 seeds,
             ),
-            store: SyncMutex::new(description::store_info(&environment, clients.is_some())),
-            slots: info
-                .nodes
-                .iter()
-                .cloned()
-                .zip(nodes)
-                .map(Slot::new)
-                .collect(),
+            store: SyncMutex::new(description::store_info(&environment, false)),
+            slots,
             monitor: OnceLock::new(),
+            unknown_api: SyncMutex::default(),
             keeps_data: options.data_dir.is_some(),
-            stopping: CancellationToken::new(),
+            _ends_tasks: tasks.stopping.clone().drop_guard(),
+            tasks,
             weak_self: host.clone(),
             environment,
             info,
-        });
-        for slot in &host.slots {
+        }))
+    }
+
+    pub(super) fn nodes(&self) -> &[Arc<Slot>] {
+        &self.slots[..self.info.nodes.len()]
+    }
+
+    pub(super) fn runner(&self, slot: &Arc<Slot>) -> Option<Runner> {
+        if !self.environment.has_runner(slot.position) {
+            return None;
+        }
+
+        Some(Runner::new(
+            slot.clone(),
+            self.core.clone(),
+            self.environment.clone(),
+            self.tasks.clone(),
+        ))
+    }
+
+    /// Takes over the nodes that the boot has started.
+    pub(super) async fn watch_nodes(&self) {
+        for slot in self.nodes() {
             match slot.processes.lock().await {
                 processes if processes.running.is_empty() => slot.set_desired(false, None),
-                processes => host.announce(slot, &processes),
+                processes => self.announce(slot, &processes),
             }
         }
-        if let Some(clients) = clients {
-            host.monitor
-                .get_or_init(|| Monitor::start(host.core.clone(), clients));
+    }
+
+    /// Lets `clients` find the roles from now on.
+    pub(super) fn observe_with(&self, clients: Option<StoreClients>) {
+        let Some(clients) = clients else { return };
+
+        let mut described = description::store_info(&self.environment, true);
+        {
+            let mut store = self.store.lock();
+            described.bypasses = std::mem::take(&mut store.bypasses);
+            *store = described;
         }
-        host.find_bypasses().await;
-        task::spawn(watch_bypasses(Arc::downgrade(&host)));
-        Ok(host)
+
+        self.monitor
+            .get_or_init(|| Monitor::start(self.core.clone(), clients));
+    }
+
+    pub(super) async fn watch_bypasses(&self) {
+        self.find_bypasses().await;
+        task::spawn(watch_bypasses(self.weak_self.clone()));
+    }
+
+    /// Ends all that a failed boot has started.
+    pub(super) async fn abandon(&self) {
+        self.tasks.stop().await;
+        self.environment.guardian.stop().await;
     }
 
     /// Reports that a node runs, and watches it until it dies.
     fn announce(&self, slot: &Arc<Slot>, processes: &NodeProcesses) {
-        let url = slot.desired.lock().url.clone();
-        self.core
-            .report(Some(slot.id.clone()), Event::Listening { url });
+        slot.report_listening(&self.core);
+        self.environment.services.note_listening(slot.position);
+
         let (host, id) = (self.weak_self.clone(), slot.id.clone());
         task::spawn(watch_node(host, id, processes.deaths));
     }
 
     /// Whether a fault or a dead node may keep a node from starting.
     fn is_impaired(&self) -> bool {
-        !self.core.faults().is_empty() || self.slots.iter().any(|slot| slot.is_dead())
+        !self.core.faults().is_empty() || self.nodes().iter().any(|slot| slot.is_dead())
     }
 
-    fn slot(&self, id: &NodeId) -> Result<&Arc<Slot>, EngineError> {
+    pub(super) fn slot(&self, id: &NodeId) -> Result<&Arc<Slot>, EngineError> {
         let slot = self.slots.iter().find(|slot| slot.id == *id);
         slot.ok_or_else(|| EngineError::UnknownNode(id.to_string()))
+    }
+
+    /// Whether a service is about to start: after its dependencies, or because of its `restart`.
+    fn is_pending(&self, slot: &Slot) -> bool {
+        let service = self.environment.services.get(slot.position);
+        service.is_some_and(|service| service.state.is_active() && !service.state.has_process())
+    }
+
+    async fn revive_service(
+        &self,
+        caller: &Caller,
+        slot: &Slot,
+        runner: Runner,
+    ) -> Result<bool, EngineError> {
+        let mut processes = slot.take_turn(caller).await?;
+        if !processes.running.is_empty() {
+            return Ok(false);
+        }
+
+        let starting = async {
+            runner.start_now(&mut processes).await;
+            drop(processes);
+            runner.await_start().await
+        };
+        let started = self.tasks.stopping.run_until_cancelled(starting).await;
+        let failed = |why| system(&slot.id, "cannot start again", io::Error::other(why));
+        started.ok_or(EngineError::Stopping)?.map_err(failed)?;
+        Ok(true)
     }
 
     /// Returns the first bypass that was ever seen.
@@ -237,14 +246,22 @@ impl ProcessHost {
 
     async fn stop_within(&self, grace: Duration) {
         self.core.report(None, Event::Stopping);
-        self.stopping.cancel();
-        join_all(
-            self.slots
-                .iter()
-                .map(|slot| async { slot.processes.lock().await.stop(grace).await }),
-        )
-        .await;
-        self.environment.stop_beside(grace).await;
+        self.tasks.stop().await;
+
+        // The nodes may need the services beside them while they stop.
+        let (nodes, beside) = self.slots.split_at(self.nodes().len());
+        for slots in [nodes, beside] {
+            let stop = async |slot: &Arc<Slot>| {
+                let grace = if self.environment.spec.only_runs() {
+                    self.environment.stop_grace(slot.position)
+                } else {
+                    grace
+                };
+                slot.processes.lock().await.stop(grace).await;
+            };
+            join_all(slots.iter().map(stop)).await;
+        }
+
         let escapes = self.environment.escapes.borrow().clone();
         escapes.into_iter().for_each(self.environment.notify);
         self.environment.guardian.stop().await;
@@ -280,7 +297,7 @@ async fn watch_bypasses(host: Weak<ProcessHost>) {
     }
 }
 
-fn system(node: &NodeId, what: &'static str, source: io::Error) -> EngineError {
+pub(super) fn system(node: &NodeId, what: &'static str, source: io::Error) -> EngineError {
     EngineError::System {
         node: node.clone(),
         what,
@@ -321,7 +338,7 @@ impl NodeHost for ProcessHost {
             paused: self.core.is_paused(&slot.id),
             ..slot.desired.lock().clone()
         };
-        self.slots.iter().map(desired).collect()
+        self.nodes().iter().map(desired).collect()
     }
 
     async fn find_leader(&self) -> Option<NodeId> {
@@ -340,12 +357,13 @@ impl NodeHost for ProcessHost {
     ) -> Result<bool, EngineError> {
         let slot = self.slot(id)?;
         let mut processes = slot.take_turn(caller).await?;
-        let was_running = !processes.running.is_empty();
+        let was_running = !processes.running.is_empty() || self.is_pending(slot);
         slot.set_desired(false, None);
         if was_running {
             self.core.end_pause_of_killed(id);
             processes.kill().await;
-            self.core.report(Some(id.clone()), Event::Killed);
+            processes.note_stop();
+            slot.report(&self.core, Event::Killed);
         }
         if damage == DiskDamage::Wipe {
             let wiped = self.environment.wipe_volumes(processes.position);
@@ -355,7 +373,7 @@ impl NodeHost for ProcessHost {
         if wipes {
             let removed = tokio::fs::remove_dir_all(processes.directory()).await;
             removed.map_err(|error| system(id, "cannot remove its directory", error))?;
-            self.core.report(Some(id.clone()), Event::Wiped);
+            slot.report(&self.core, Event::Wiped);
         }
         Ok(was_running || wipes)
     }
@@ -368,16 +386,17 @@ impl NodeHost for ProcessHost {
     ) -> Result<bool, EngineError> {
         let slot = self.slot(id)?;
         let mut processes = slot.take_turn(caller).await?;
-        if processes.running.is_empty() {
+        if processes.running.is_empty() && !self.is_pending(slot) {
             return Ok(false);
         }
         slot.set_desired(false, None);
         self.core.end_pause_of_killed(id);
         // The fronts stay open, so that a leader can hand over to its peers.
         let ending = join_all(processes.running.iter().map(|it| it.stop(grace)));
-        self.stopping.run_until_cancelled(ending).await;
+        self.tasks.stopping.run_until_cancelled(ending).await;
         processes.kill().await;
-        self.core.report(Some(id.clone()), Event::Killed);
+        processes.note_stop();
+        slot.report(&self.core, Event::Killed);
         Ok(true)
     }
 
@@ -388,11 +407,19 @@ impl NodeHost for ProcessHost {
         force_voter: bool,
     ) -> Result<Revived, EngineError> {
         let slot = self.slot(id)?;
+        let untrusted =
+            force_voter.then(|| "--bootstrap affects only the built-in store".to_owned());
+        if let Some(runner) = self.runner(slot) {
+            let changed = self.revive_service(caller, slot, runner).await?;
+            return Ok(Revived { changed, untrusted });
+        }
+
         let mut processes = slot.take_turn(caller).await?;
         let changed = processes.running.is_empty();
         let mut awaited = None;
         if changed {
             let started = self
+                .tasks
                 .stopping
                 .run_until_cancelled(self.start_again(&mut processes));
             awaited = match started.await.ok_or(EngineError::Stopping)? {
@@ -406,8 +433,6 @@ impl NodeHost for ProcessHost {
             self.core.report(Some(id.clone()), Event::Revived);
             self.announce(slot, &processes);
         }
-        let untrusted =
-            force_voter.then(|| "--bootstrap affects only the built-in store".to_owned());
         Ok(Revived {
             changed,
             untrusted: untrusted.or(awaited),
@@ -481,6 +506,7 @@ impl NodeHost for ProcessHost {
         if let Some(programs) = &mut store.programs {
             let warnings = self.warnings().into_iter();
             programs.warnings = warnings.map(|it| it.describe(Lang::En)).collect();
+            programs.unknown_api.clone_from(&self.unknown_api.lock());
         }
         Some(store)
     }
@@ -499,6 +525,26 @@ impl NodeHost for ProcessHost {
 
     fn output_after(&self, seq: u64, limit: usize) -> Vec<OutputLine> {
         self.environment.output.after(seq, limit)
+    }
+
+    fn services(&self) -> Vec<ServiceRow> {
+        self.service_rows()
+    }
+
+    fn stop_grace(&self, id: &NodeId) -> Option<Duration> {
+        Some(self.environment.stop_grace(self.slot(id).ok()?.position))
+    }
+
+    async fn replace_services(
+        &self,
+        caller: &Caller,
+        request: Replacement,
+    ) -> Result<Replaced, EngineError> {
+        self.replace(caller, request).await
+    }
+
+    fn entrance(&self, id: &NodeId) -> Result<Entrance, EngineError> {
+        self.environment.entrance(self.slot(id)?.position)
     }
 
     async fn keep_data(&self, _caller: &Caller) -> Result<Option<PathBuf>, EngineError> {

@@ -12,9 +12,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::shell::quote_path;
 use crate::base::text::format_count;
-use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::boot::{random_seed, reserve_port};
 use crate::hosts::cluster::sockets::ReservedPort;
+use crate::hosts::cluster::{BootError, ClusterOptions};
 use crate::hosts::engines::own_program::further_port;
 use crate::hosts::engines::programs::{check_reach, temporary_directory};
 use crate::hosts::engines::recipe::CLIENT_PORT;
@@ -104,8 +104,59 @@ fn client_port(spec: &EngineSpec, first_port: u16, position: usize) -> Option<u1
         {
             nodes[position].published_port
         }
+        // No client expects such a service at a fixed port, and another project may need that port.
+        Some(nodes)
+            if spec.only_runs()
+                && !nodes[position].settings.may_have_status
+                && !spec.has_routes() =>
+        {
+            None
+        }
         _ => first_port.checked_add(position as u16),
     }
+}
+
+fn is_published(spec: &EngineSpec, position: usize) -> bool {
+    let nodes = spec.listed_nodes();
+    nodes.is_some_and(|nodes| nodes[position].published_port.is_some())
+}
+
+fn reserve_client_port(
+    spec: &EngineSpec,
+    position: usize,
+    port: u16,
+) -> Result<ReservedPort, StartError> {
+    let reserved = reserve_port(loopback(port), spec.id(position).as_str());
+
+    // `cluster compose` has no flag that chooses other ports.
+    let is_fixed = spec.only_runs() && is_published(spec, position);
+    reserved.map_err(|error| match error {
+        BootError::PortTaken { .. } if is_fixed => StartError::failed(
+            "port-taken",
+            error.to_string(),
+            explain_published_port(port),
+        ),
+        BootError::Listen { .. } if is_fixed => StartError::failed(
+            "cannot-listen",
+            error.to_string(),
+            explain_published_port(port),
+        ),
+        error => error.into(),
+    })
+}
+
+/// Says what to do if we cannot listen on a port that a Compose file publishes.
+pub(super) fn explain_published_port(port: u16) -> String {
+    let is_forbidden = ReservedPort::new(loopback(port))
+        .is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied);
+
+    if is_forbidden {
+        let other = 8000 + u32::from(port);
+        return format!(
+            "only root may open a port below 1024, and Docker runs as root; in `ports`, write {other} in place of {port} before the colon"
+        );
+    }
+    "stop the program that has that port (see: cluster ls); or in `ports`, write another number before the colon".to_owned()
 }
 
 /// Returns the engine whose data is in `directory`, and the number of its nodes.
@@ -218,10 +269,7 @@ impl Layout {
             let (front, reserved) = if name == CLIENT_PORT
                 && let Some(port) = client_port(spec, first_port, position)
             {
-                (
-                    port,
-                    reserve_port(loopback(port), spec.id(position).as_str())?,
-                )
+                (port, reserve_client_port(spec, position, port)?)
             } else {
                 self.claim_port()?
             };
@@ -295,7 +343,12 @@ impl Layout {
             for (name, pair) in ports {
                 reserve(pair.private)?;
                 self.claims.extend(UdpSocket::bind(loopback(pair.private)));
-                fronts.insert(name.clone(), reserve(pair.front)?);
+                let front = if name == CLIENT_PORT && is_published(spec, position) {
+                    reserve_client_port(spec, position, pair.front)?
+                } else {
+                    reserve(pair.front)?
+                };
+                fronts.insert(name.clone(), front);
             }
             all.push(fronts);
         }

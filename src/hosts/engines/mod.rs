@@ -16,13 +16,17 @@ mod programs;
 pub(crate) mod recipe;
 #[cfg(test)]
 mod schema;
+mod services;
+mod slot;
 mod spec;
 mod startup;
+mod tasks;
 mod template;
 
 pub(crate) use failure::NodeFailure;
 pub(crate) use fallback::{Fallback, PrivateProject, boot};
 pub(crate) use layout::{stored_engine, stored_network};
+pub(crate) use services::Rereader;
 pub(crate) use spec::EngineSpec;
 
 use crate::client::registry::RegistryError;

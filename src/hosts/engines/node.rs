@@ -20,12 +20,14 @@ use crate::hosts::engines::EngineSpec;
 use crate::hosts::engines::failure::{Cause, NodeFailure};
 use crate::hosts::engines::layout::{Layout, ReservedFronts, link_port, loopback};
 use crate::hosts::engines::own_program::is_further_port;
-use crate::hosts::engines::private::Private;
+use crate::hosts::engines::private::{PortSearch, Private};
 use crate::hosts::engines::programs::{create_directory, create_file};
 use crate::hosts::engines::recipe::{CLIENT_PORT, ProcessRecipe, SETTINGS};
+use crate::hosts::engines::services::Services;
 use crate::hosts::engines::startup::{Boot, Progress, Step, listens};
 use crate::hosts::proxy::{Front, Proxy, Senders};
-use crate::os::process::{Guardian, OutputLog, Process, User, reaches_descendants};
+use crate::hosts::student::DEFAULT_STOP_GRACE;
+use crate::os::process::{Guardian, OutputLog, Process, User, exit_code, reaches_descendants};
 use crate::stores::postgres::protocol::Postgres;
 
 /// How much of the output of a process an error quotes: lines, and characters of each.
@@ -42,6 +44,7 @@ pub(super) struct Environment {
     pub(super) user: Option<User>,
     pub(super) proxy: Arc<Proxy>,
     pub(super) private: Option<Private>,
+    pub(super) services: Services,
     pub(super) output: OutputLog,
     /// Where each node listens for clients at present.
     pub(super) backends: Vec<watch::Sender<SocketAddr>>,
@@ -73,7 +76,7 @@ impl Environment {
     ) -> std::io::Result<Front> {
         if let Some(private) = &self.private {
             // The start of the node finds its port.
-            return private.switch.publish(position, port, 0, true);
+            return private.switch.publish(position, port, 0);
         }
         let to = self.spec.id(position);
         if self.spec.students.is_none() {
@@ -98,6 +101,26 @@ impl Environment {
     pub(super) fn directory(&self, position: usize) -> PathBuf {
         // An id from a compose file could name any path.
         self.layout.root.join(NodeId::nth(position + 1).as_str())
+    }
+
+    /// Returns the folder that stands for the `/` of a container. It lies beside the data directory.
+    pub(super) fn root(&self, position: usize) -> PathBuf {
+        self.directory(position).with_extension("files")
+    }
+
+    pub(super) fn is_node(&self, position: usize) -> bool {
+        position < self.layout.nodes.len()
+    }
+
+    /// Whether the service at `position` runs as under Docker. Otherwise it is a node that must serve its clients.
+    pub(super) fn has_runner(&self, position: usize) -> bool {
+        self.spec.only_runs() || !self.is_node(position)
+    }
+
+    pub(super) fn stop_grace(&self, position: usize) -> Duration {
+        let service = self.services.get(position);
+        let own = service.and_then(|service| service.description.settings.stop_grace);
+        own.unwrap_or(DEFAULT_STOP_GRACE)
     }
 
     pub(super) fn fill(&self, position: usize, template: &str) -> String {
@@ -140,7 +163,13 @@ pub(super) struct NodeProcesses {
     pub(super) running: Vec<Process>,
     /// In a private network, the port for clients that the first start has found.
     pub(super) client_port: Option<u16>,
+    /// The next start must make the files of its container.
+    pub(super) needs_copy: bool,
     pub(super) is_paused: bool,
+    /// It has ended for good, with its cluster.
+    pub(super) is_stopped: bool,
+    /// That of its last death.
+    pub(super) exit_code: Option<i32>,
     /// How often the node has died.
     pub(super) deaths: u64,
     pub(super) progress: Progress,
@@ -168,7 +197,10 @@ impl NodeProcesses {
             running: Vec::new(),
             claim: None,
             client_port: None,
+            needs_copy: true,
             is_paused: false,
+            is_stopped: false,
+            exit_code: None,
             deaths: 0,
             progress: Progress::default(),
             boot: Boot::begin(),
@@ -222,6 +254,56 @@ impl NodeProcesses {
             None => Step::Listen,
         });
         Ok(())
+    }
+
+    /// Starts a service for its runner. With a shared network, this also waits a while for its port.
+    pub(super) async fn start_service(&mut self) -> Result<(), NodeFailure> {
+        let environment = self.environment.clone();
+        match &environment.private {
+            Some(private) => self.start_private_service(private).await,
+            None => self.start(&environment.spec.recipe.processes[0]).await,
+        }
+    }
+
+    /// Returns whether a service listens, and then leads its fronts there.
+    pub(super) async fn open_if_listening(&mut self, search: &mut PortSearch) -> bool {
+        let environment = self.environment.clone();
+        let port = match &environment.private {
+            Some(private) => self.open_found_port(private, search).await,
+            None => self.find_shared_port().await,
+        };
+        let Some(port) = port else {
+            return false;
+        };
+
+        if environment.is_node(self.position)
+            && let Err(why) = self.send_setup(port).await
+        {
+            (environment.notify)(why);
+        }
+        true
+    }
+
+    /// The program must have ended.
+    pub(super) async fn explain_end(&self) -> NodeFailure {
+        if self.environment.private.is_some() {
+            return self.explain_private_end().await;
+        }
+        self.check_running(None).await.expect_err("it has ended")
+    }
+
+    pub(super) async fn explain_closed_port(&self, waited: Duration) -> NodeFailure {
+        let cause = match &self.environment.private {
+            Some(private) => self.unreachable(private, waited),
+            None => self.cause_of_closed_port(waited).await,
+        };
+        self.program_failure(cause).await
+    }
+
+    /// Tells the table of services that the last death is final.
+    pub(super) fn note_stop(&self) {
+        let services = &self.environment.services;
+        services.note_stop(self.position, self.exit_code);
     }
 
     /// Keeps existing files, because engines store state in their configuration.
@@ -472,17 +554,16 @@ impl NodeProcesses {
         join_all(self.running.iter().map(|process| process.stop(grace))).await;
         self.forget_processes();
         self.fronts.clear();
+        self.is_stopped = true;
     }
 
     fn forget_processes(&mut self) {
         self.note_escapes();
+        let status = self.running.first().and_then(Process::exit_status);
+        self.exit_code = status.map(exit_code).or(self.exit_code);
         self.running.clear();
         self.register();
         (self.is_paused, self.progress) = (false, Progress::default());
         self.deaths += 1;
-    }
-
-    pub(super) fn is_stopped(&self) -> bool {
-        self.fronts.is_empty()
     }
 }

@@ -14,7 +14,7 @@ use crate::base::text::cut;
 use crate::hosts::engines::commands::Prepared;
 use crate::hosts::engines::recipe::{Client, ProcessRecipe, Recipe, SETTINGS};
 use crate::hosts::engines::template::{NodePorts, PortPair, Variables};
-use crate::hosts::engines::{Fallback, StartError};
+use crate::hosts::engines::{Fallback, Rereader, StartError};
 use crate::hosts::student::{StudentNode, Students};
 use crate::stores::known::{self, BUILT_IN};
 use crate::stores::routes::Routes;
@@ -42,6 +42,8 @@ pub(crate) struct EngineSpec {
     pub(super) beside: Vec<StudentNode>,
     /// Present if the user has left the network of a Compose project open, and it begins as a shared one.
     pub(crate) fallback: Option<Arc<Fallback>>,
+    /// Present under `cluster compose`, which only runs the services.
+    pub(crate) rereader: Option<Rereader>,
     /// What the client of the kind `Chapter` sends.
     pub(super) routes: Arc<Routes>,
     /// Whether programs that lack the chapter's status run without a store client.
@@ -62,6 +64,7 @@ impl EngineSpec {
             students: None,
             beside: Vec::new(),
             fallback: None,
+            rereader: None,
             routes: Routes::chapter().into(),
             may_lack_status: false,
             lang: Lang::En,

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::sync::MutexGuard;
 use tokio::time::{Instant, timeout};
 
 use crate::base::own_connections;
@@ -68,7 +69,7 @@ impl Boot {
 }
 
 /// Ends the boot. Returns a sentence for each port that listens on only some nodes, unless the recipe expects that.
-pub(super) fn finish_boot(nodes: &mut [NodeProcesses]) -> Vec<String> {
+pub(super) fn finish_boot(nodes: &mut [MutexGuard<'_, NodeProcesses>]) -> Vec<String> {
     let (environment, mut notices) = (nodes[0].environment.clone(), Vec::new());
     let (mut common, recipe) = (BTreeSet::new(), &environment.spec.recipe);
     for port in recipe.ports().filter(|port| !recipe.is_late(port)) {

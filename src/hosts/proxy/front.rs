@@ -278,7 +278,7 @@ impl Route {
     ) {
         if sender == Sender::Client {
             self.proxy.net.requests().note_connection(&self.node);
-        } else if matches!(&sender, Sender::Node(from) if *from != self.node) {
+        } else if self.proxy.is_between_nodes(&sender, &self.node) {
             self.proxy.net.count_stream();
         }
 
@@ -379,7 +379,7 @@ impl Route {
             Sender::Client | Sender::Unknown => None,
         };
         let note = |receiver: Option<&NodeId>, bytes: &[u8]| {
-            if peer != Some(&self.node) {
+            if peer.is_none() || self.proxy.is_between_nodes(sender, &self.node) {
                 self.proxy.net.carried().note(receiver, bytes);
             }
         };

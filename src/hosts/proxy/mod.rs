@@ -61,6 +61,8 @@ pub(crate) struct Proxy {
     /// How many processes may run that `groups` does not list yet.
     starting: watch::Sender<usize>,
     recorder: OnceLock<Recorder>,
+    /// The services of a Compose project that are no nodes.
+    beside: OnceLock<Vec<NodeId>>,
     /// One permit for each byte of HTTP messages.
     memory: Arc<Semaphore>,
     pub(crate) leaks: leaks::Leaks,
@@ -78,6 +80,7 @@ impl Proxy {
             groups: watch::Sender::default(),
             starting: watch::Sender::default(),
             recorder: OnceLock::new(),
+            beside: OnceLock::new(),
             memory: Arc::new(Semaphore::new(MESSAGE_MEMORY_BYTES)),
             leaks: leaks::Leaks::default(),
             answers: Mutex::default(),
@@ -125,6 +128,20 @@ impl Proxy {
     /// Records the HTTP messages between nodes from now on. The first recorder stays.
     pub(crate) fn record_into(&self, recorder: Recorder) {
         let _ = self.recorder.set(recorder);
+    }
+
+    fn set_beside(&self, services: Vec<NodeId>) {
+        self.beside.get_or_init(|| services);
+    }
+
+    /// Whether traffic from `sender` to `receiver` passes between two nodes. Only that counts as a sign of replication.
+    fn is_between_nodes(&self, sender: &Sender, receiver: &NodeId) -> bool {
+        let Sender::Node(sender) = sender else {
+            return false;
+        };
+
+        let beside = self.beside.get().map_or(&[][..], Vec::as_slice);
+        sender != receiver && !beside.contains(sender) && !beside.contains(receiver)
     }
 
     fn count_answer(&self, status: Option<u16>) {

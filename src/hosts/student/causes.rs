@@ -14,6 +14,19 @@ use crate::base::event::event_text::{Lang, say};
 /// Each image, with the program of the machine that stands in for it, and how many numbers of its version matter.
 const INTERPRETERS: [(&str, &str, usize); 2] = [("python", "python3", 2), ("node", "node", 1)];
 const FIRST_LINE_BYTES: u64 = 256;
+const DOWNLOADS: [&str; 11] = [
+    "apk add",
+    "apt-get install",
+    "go mod download",
+    "npm ci",
+    "npm i",
+    "npm install",
+    "pip install",
+    "pip3 install",
+    "pnpm install",
+    "uv sync",
+    "yarn install",
+];
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum LikelyCause {
@@ -24,6 +37,10 @@ pub(crate) enum LikelyCause {
     },
     /// The script at this path of the container has CRLF.
     WindowsScript(PathBuf),
+    /// The command has these words, and its private network has no route to the outside.
+    Download(&'static str),
+    /// The service depends on this one, which does not run.
+    LeftOut(String),
 }
 
 impl LikelyCause {
@@ -46,6 +63,16 @@ impl LikelyCause {
                     "{path} a les fins de ligne de Windows (CRLF), qu'un shell ne peut pas exécuter ; enregistrez-le avec LF"
                 )
             }
+            LikelyCause::Download(words) => say!(
+                lang,
+                "its command runs `{words}`, but a service has no route to the outside; remove that from the command, and do it in a RUN line of a Dockerfile, or in your own shell",
+                "sa commande lance `{words}`, mais un service n'a pas d'accès à l'extérieur ; retirez cela de la commande, et faites-le dans une ligne RUN d'un Dockerfile, ou dans votre shell"
+            ),
+            LikelyCause::LeftOut(service) => say!(
+                lang,
+                "it depends on {service}, which is left out; if that service needs an image, use Docker or Podman",
+                "il dépend de {service}, qui n'est pas lancé ; si ce service a besoin d'une image, utilisez Docker ou Podman"
+            ),
         }
     }
 }
@@ -90,6 +117,14 @@ pub(crate) fn old_interpreter(image: &str) -> Option<LikelyCause> {
         program,
         installed: installed.trim().to_owned(),
     })
+}
+
+pub(crate) fn download(command: &[&str]) -> Option<LikelyCause> {
+    let line = format!(" {} ", command.join(" ").replace([';', '&', '\n'], " "));
+    let is_in_line = |words: &&str| line.contains(&format!(" {words} "));
+
+    let words = DOWNLOADS.into_iter().find(is_in_line)?;
+    Some(LikelyCause::Download(words))
 }
 
 /// Looks at each file that a word of `command` names.

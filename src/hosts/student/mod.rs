@@ -10,6 +10,8 @@ pub(super) mod home;
 mod isolation;
 pub(super) mod machine;
 pub(super) mod mounts;
+mod removal;
+mod settings;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -19,8 +21,10 @@ use crate::base::types::NodeId;
 
 pub(crate) use build_lines::BuildLines;
 pub(crate) use files::{Entry, Files};
-pub(crate) use isolation::{Condition, Isolation};
+pub(crate) use isolation::{BorrowedVolume, Isolation};
 pub(crate) use mounts::{Mount, Owner, RealMount, Source};
+pub(crate) use removal::AnonymousVolumes;
+pub(crate) use settings::{Condition, DEFAULT_STOP_GRACE, Restart, ServiceSettings};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct StudentNode {
@@ -45,6 +49,7 @@ pub(crate) struct StudentNode {
     pub(crate) build_lines: BuildLines,
     /// The cluster begins as if this node were killed.
     pub(crate) starts_later: bool,
+    pub(crate) settings: ServiceSettings,
     /// Present in a private network. Each text is then one literal, and the start adds none of the variables above.
     pub(crate) isolation: Option<Isolation>,
 }
@@ -104,6 +109,7 @@ impl Students {
             fixed_paths: Vec::new(),
             build_lines: BuildLines::default(),
             starts_later: false,
+            settings: ServiceSettings::default(),
             isolation: None,
         }
     }
@@ -120,15 +126,24 @@ impl StudentNode {
             return Vec::new();
         };
 
-        let literals = self.command.iter().flatten().filter_map(|part| match part {
-            Part::Literal(text) => Some(text),
+        let words = self.literal_words();
+        let script = causes::windows_script(files, &self.directory, &words);
+        let download = causes::download(&words).filter(|_| self.isolation.is_some());
+        let interpreter = causes::old_interpreter(&files.base_image);
+        [script, download, interpreter]
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+
+    /// Returns the parts of the command that are known before the start.
+    pub(crate) fn literal_words(&self) -> Vec<&str> {
+        let parts = self.command.iter().flatten();
+        let literals = parts.filter_map(|part| match part {
+            Part::Literal(text) => Some(text.as_str()),
             _ => None,
         });
-        let script = causes::windows_script(files, &self.directory, &Vec::from_iter(literals));
-        script
-            .into_iter()
-            .chain(causes::old_interpreter(&files.base_image))
-            .collect()
+        literals.collect()
     }
 
     /// Whether a setting gives this node the address of the one at `position`.

@@ -50,7 +50,14 @@ pub(crate) enum Owner {
 
 impl RealMount {
     pub(crate) fn wipe(&self) -> io::Result<()> {
-        if self.owner != Owner::Node || !self.origin.exists() {
+        if self.owner != Owner::Node {
+            return Ok(());
+        }
+        self.empty()
+    }
+
+    pub(super) fn empty(&self) -> io::Result<()> {
+        if !self.origin.exists() {
             return Ok(());
         }
 

@@ -169,6 +169,8 @@ fn invalid(why: &str) -> TargetError {
 #[derive(Debug, Clone)]
 pub struct Resolver {
     all: Vec<NodeId>,
+    /// The services of a Compose project that are no nodes. Only their names select them.
+    beside: Vec<NodeId>,
     /// The nodes that are alive and not paused.
     running: Vec<NodeId>,
     leader: Option<NodeId>,
@@ -189,12 +191,17 @@ impl Resolver {
     ) -> Resolver {
         Resolver {
             all,
+            beside: Vec::new(),
             running,
             leader,
             seed,
             chosen: Vec::new(),
             roles: Vec::new(),
         }
+    }
+
+    pub(crate) fn with_services(self, beside: Vec<NodeId>) -> Resolver {
+        Resolver { beside, ..self }
     }
 
     /// Resolves a target that selects one node.
@@ -292,7 +299,7 @@ impl Resolver {
     }
 
     fn find(&self, id: &NodeId) -> Result<NodeId, TargetError> {
-        match self.all.contains(id) {
+        match self.all.contains(id) || self.beside.contains(id) {
             true => Ok(id.clone()),
             false => Err(TargetError::Unknown(id.clone())),
         }

@@ -13,6 +13,7 @@ pub(crate) mod outcome;
 pub mod peer;
 pub(crate) mod programs;
 pub(crate) mod roles;
+pub(crate) mod services;
 pub(crate) mod siblings;
 pub(crate) mod store;
 pub(crate) mod subject;

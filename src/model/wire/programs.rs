@@ -19,9 +19,23 @@ pub(crate) struct Programs {
     /// How the services of a Compose file reach each other.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) network: Option<Networking>,
-    /// The services that run although they are no nodes. No fault reaches them.
+    /// The services that run although they are no nodes. Only a fault that names them reaches them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) beside: Vec<NodeId>,
+    /// Whether `cluster compose` has started them. No service then needs a port or an API.
+    #[serde(
+        default,
+        rename = "onlyRuns",
+        skip_serializing_if = "std::ops::Not::not"
+    )]
+    pub(crate) only_runs: bool,
+    /// Why the nodes of such a project have no roles.
+    #[serde(
+        default,
+        rename = "unknownApi",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub(crate) unknown_api: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, clap::ValueEnum)]
@@ -60,13 +74,34 @@ impl StoreInfo {
             ),
         };
         Some(match clean(&join(&self.programs.as_ref()?.beside, ", ")) {
-            beside if beside.is_empty() => line,
+            beside if beside.is_empty() || self.only_runs() => line,
             beside => say!(
                 lang,
-                "{line}; no fault reaches {beside}, or what the nodes exchange through it",
-                "{line} ; aucune panne n'atteint {beside}, ni ce que les nœuds y échangent"
+                "{line}; no fault of a node reaches {beside}, or what the nodes exchange through it",
+                "{line} ; aucune panne d'un nœud n'atteint {beside}, ni ce que les nœuds y échangent"
             ),
         })
+    }
+
+    /// Returns the services that run although they are no nodes.
+    pub(crate) fn beside(&self) -> &[NodeId] {
+        self.programs
+            .as_ref()
+            .map_or(&[], |programs| &programs.beside)
+    }
+
+    pub(crate) fn only_runs(&self) -> bool {
+        let programs = self.programs.as_ref();
+        programs.is_some_and(|programs| programs.only_runs)
+    }
+
+    /// Says why the nodes of `cluster compose` have no roles, and how to get them.
+    pub(crate) fn explain_unknown_api(&self) -> Option<String> {
+        let why = self.programs.as_ref()?.unknown_api.as_ref()?;
+        Some(format!(
+            "cluster does not know the API of the nodes, because {why}. Roles, put and get need it. \
+             If it is the chapter's, type: cluster compose up -d --contract chapter; for any other one, see: cluster manual routes"
+        ))
     }
 
     pub(crate) fn program_warnings(&self) -> &[String] {

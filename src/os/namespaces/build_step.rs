@@ -10,15 +10,16 @@
 use std::ffi::OsString;
 use std::fs::File;
 use std::io;
-use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, ExitCode, ExitStatus};
 
 use nix::sched::{CloneFlags, unshare};
-use rustix::mount::{MountFlags, mount};
 use rustix::process::{Signal, set_parent_process_death_signal};
 
-use super::entry::{CANNOT_START, change_root, mount_all, own_mounts, read_plan, report};
+use super::entry::{
+    CANNOT_START, change_root, mount_all, mount_own_processes, own_mounts, read_plan, report,
+};
 use super::{BUILD_INIT, EntryFailure, OWN_EXECUTABLE, become_user};
+use crate::os::process::exit_code;
 
 /// The arguments of both processes are the file of the plan, and the command.
 fn serve(work: fn(&File, &[OsString]) -> Result<ExitStatus, EntryFailure>) -> ExitCode {
@@ -31,10 +32,7 @@ fn serve(work: fn(&File, &[OsString]) -> Result<ExitStatus, EntryFailure>) -> Ex
     };
 
     match work(&file, &words) {
-        Ok(status) => {
-            let code = status.code().or(status.signal().map(|signal| 128 + signal));
-            ExitCode::from(code.unwrap_or(1) as u8)
-        }
+        Ok(status) => ExitCode::from(exit_code(status) as u8),
         Err(failure) => report(&file, &failure),
     }
 }
@@ -43,7 +41,7 @@ fn of_namespaces(error: io::Error) -> EntryFailure {
     EntryFailure::Namespaces(error.to_string())
 }
 
-fn end_with_parent() -> io::Result<()> {
+pub(super) fn end_with_parent() -> io::Result<()> {
     Ok(set_parent_process_death_signal(Some(Signal::KILL))?)
 }
 
@@ -80,9 +78,6 @@ fn enter(file: &File) -> io::Result<()> {
     let plan = read_plan(file)?;
     own_mounts()?;
     mount_all(&plan)?;
-
-    // Where the system refuses this, the command sees the machine's list of processes.
-    let flags = MountFlags::RDONLY | MountFlags::NOSUID | MountFlags::NODEV | MountFlags::NOEXEC;
-    let _ = mount("proc", plan.root.join("proc"), "proc", flags, None);
+    mount_own_processes(&plan);
     change_root(&plan)
 }

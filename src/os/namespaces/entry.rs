@@ -3,7 +3,7 @@
 //! The arguments are the id of the keeper, its descriptor of the network, the file of the plan, and the command. The
 //! mounts exist only for the program and its descendants, and vanish with them.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::ffi::OsStringExt;
@@ -33,8 +33,7 @@ pub(super) fn run() -> ExitCode {
     if let [keeper, descriptor, file, program, arguments @ ..] = words.as_slice()
         && let Ok(file) = File::options().read(true).write(true).open(file)
     {
-        let keeper = Path::new("/proc").join(keeper);
-        let failure = match enter(&keeper, descriptor, &file) {
+        let failure = match enter(keeper, descriptor, &file) {
             Ok(()) => {
                 let error = Command::new(program).args(arguments).exec();
                 EntryFailure::Program(error.raw_os_error().unwrap_or_default())
@@ -67,23 +66,43 @@ pub(super) fn own_mounts() -> io::Result<()> {
     step("set up a mount namespace", mount_change("/", private))
 }
 
-fn enter(keeper: &Path, descriptor: &OsString, file: &File) -> io::Result<()> {
+fn enter(keeper: &OsStr, descriptor: &OsStr, file: &File) -> io::Result<()> {
     let plan = read_plan(file)?;
-    let join = |path: PathBuf, kind| File::open(path).and_then(|it| Ok(setns(it, kind)?));
+    join_network(keeper, descriptor)?;
+    set_up(&plan)?;
+
+    if !plan.is_root {
+        become_user(NOBODY)?;
+    }
+    change_root(&plan)
+}
+
+/// `keeper` is the id of its process, and `descriptor` its descriptor of the network.
+pub(super) fn join_network(keeper: &OsStr, descriptor: &OsStr) -> io::Result<()> {
+    let keeper = Path::new("/proc").join(keeper);
+    let join = |path: PathBuf, kind| File::open(path).and_then(|file| Ok(setns(file, kind)?));
+
     let joined = join(keeper.join("ns/user"), CloneFlags::CLONE_NEWUSER)
         .and_then(|()| join(keeper.join("fd").join(descriptor), CloneFlags::CLONE_NEWNET));
-    step("join its network", joined)?;
+    step("join its network", joined)
+}
+
+/// Gives this process the host name and the mounts of `plan`.
+pub(super) fn set_up(plan: &Plan) -> io::Result<()> {
     make_namespace("UTS", CloneFlags::CLONE_NEWUTS)?;
     step(
         "set its host name",
         rustix::system::sethostname(plan.hostname.as_bytes()),
     )?;
+
     own_mounts()?;
-    mount_all(&plan)?;
-    if !plan.is_root {
-        become_user(NOBODY)?;
-    }
-    change_root(&plan)
+    mount_all(plan)
+}
+
+/// Shows only the processes of our PID namespace. Where the system refuses that, the machine's list stays.
+pub(super) fn mount_own_processes(plan: &Plan) {
+    let flags = MountFlags::RDONLY | MountFlags::NOSUID | MountFlags::NODEV | MountFlags::NOEXEC;
+    let _ = mount("proc", plan.root.join("proc"), "proc", flags, None);
 }
 
 pub(super) fn change_root(plan: &Plan) -> io::Result<()> {

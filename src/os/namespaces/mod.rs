@@ -9,6 +9,7 @@
 //! makes the networks of one cluster, and passes sockets of them to this process. It exits when this process does, and
 //! the kernel then removes the networks. `entry` joins one network, mounts the files of a [`Plan`], and becomes the
 //! program. `build_step` does the same for a command of a build, which keeps the network of the machine.
+//! `visit` does it for `exec`, beside a program that runs.
 //!
 //! The kernel of a front has no route to the program, so it never refuses a connection or answers a datagram by itself.
 //! Only our sockets reach the program, because they are bound to the veth.
@@ -22,6 +23,8 @@ mod keeper;
 #[cfg(target_os = "linux")]
 mod netlink;
 mod root;
+#[cfg(target_os = "linux")]
+mod visit;
 
 use std::io::{self, BufRead, BufReader, IoSliceMut, Write};
 use std::mem::MaybeUninit;
@@ -46,6 +49,9 @@ const OWN_EXECUTABLE: &str = "/proc/self/exe";
 /// The first arguments that select the hidden modes.
 const KEEPER: &str = "(networks)";
 const ENTRY: &str = "(container)";
+const VISIT: &str = "(exec)";
+#[cfg(target_os = "linux")]
+const VISIT_INIT: &str = "(exec-init)";
 const BUILD: &str = "(build)";
 #[cfg(target_os = "linux")]
 const BUILD_INIT: &str = "(build-init)";
@@ -144,6 +150,8 @@ pub(crate) fn serve_if_asked() -> Option<ExitCode> {
     match std::env::args_os().nth(1)?.to_str()? {
         KEEPER => return Some(keeper::run().map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)),
         ENTRY => return Some(entry::run()),
+        VISIT => return Some(visit::join()),
+        VISIT_INIT => return Some(visit::run_command()),
         BUILD => return Some(build_step::make_namespaces()),
         BUILD_INIT => return Some(build_step::run_command()),
         _ => {}
@@ -284,6 +292,17 @@ impl PrivateNetwork {
         let ids = [self.keeper.id.to_string(), self.descriptor.to_string()];
         command.arg(ENTRY).args(ids).arg(file);
         Ok(command)
+    }
+
+    /// Returns the first arguments with which this program runs a command beside the program of the plan in `file`.
+    /// The working directory and the command must follow them.
+    pub(crate) fn visit_arguments(&self, file: &Path) -> Vec<String> {
+        vec![
+            VISIT.to_owned(),
+            self.keeper.id.to_string(),
+            self.descriptor.to_string(),
+            file.display().to_string(),
+        ]
     }
 }
 

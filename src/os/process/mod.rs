@@ -62,6 +62,12 @@ pub(crate) fn reaches_descendants() -> bool {
     false
 }
 
+/// Returns the code that a shell reports. After a signal, that is 128 plus the number of the signal.
+pub(crate) fn exit_code(status: ExitStatus) -> i32 {
+    let of_signal = status.signal().map(|signal| 128 + signal);
+    status.code().or(of_signal).unwrap_or(1)
+}
+
 /// Returns words such as "exited with code 3".
 pub(crate) fn describe_exit(status: ExitStatus) -> String {
     describe_exit_in(Lang::En, status)

@@ -93,6 +93,17 @@ impl OutputLog {
         output.readers.close();
     }
 
+    /// Adds a line of our own about `node`. It belongs to no process.
+    pub(crate) fn note(&self, node: &NodeId, text: &str) {
+        let source = Source {
+            log: self.clone(),
+            node: node.clone(),
+            name: String::new(),
+            start: 0,
+        };
+        source.store(line_text(text.as_bytes()));
+    }
+
     /// Returns at most `limit` lines with a number above `seq`, oldest first.
     pub(crate) fn after(&self, seq: u64, limit: usize) -> Vec<OutputLine> {
         let stored = self.0.lock();

@@ -136,6 +136,9 @@ def test_control():
     api.call(f"POST /api/members/{api.call('POST /api/members')['id']}/remove")
     api.call("POST /api/transfer")
     api.call("POST /api/equal")
+    assert api.call("GET /api/services") == {"services": []}
+    api.call("POST /api/services/replace", 409, {"services": [], "kind": "always", "variables": {}})
+    api.call("POST /api/services/node-1/entrance", 409)
     api.call("POST /api/session", body=api.call("POST /api/tickets")["ticket"])
     for data in re.findall("^data: (.*)", api.call("GET /api/events?follow=no"), re.MULTILINE):
         api.validate(json.loads(data), {"$ref": "#/components/schemas/EventRecord"})

@@ -1,4 +1,4 @@
-//! `--network private` runs a project unchanged. These tests need a system that allows user namespaces.
+//! `--network private` rewrites nothing in a project. These tests need a system that allows user namespaces.
 
 use std::fs;
 use std::path::PathBuf;
@@ -176,9 +176,7 @@ fn other_services_run_beside_the_nodes_in_their_order() {
         .success()
         .stderr(contains("left out: service dashboard"))
         .stderr(contains("listens only on 127.0.0.1"))
-        .stdout(contains(
-            "network: private; no fault reaches cache, gateway, seed, writer",
-        ));
+        .stdout(contains("network: private"));
     assert_eq!(redis("get seeded"), "yes");
     assert_eq!(at(&gateway, "ask('b', 'socket.gethostname()')"), "b");
     await_that("the shared volume", || {
@@ -245,7 +243,7 @@ fn project_that_rewriting_refuses_goes_private_unless_the_system_forbids_it() {
     project
         .run("up --compose . --network shared -- true")
         .code(2)
-        .stderr(contains("--network private runs the project unchanged"));
+        .stderr(contains("--network private rewrites nothing"));
     // The limit belongs to the new user namespace, and not to the machine.
     let forbidden = |line: &str| {
         let script = format!("echo 0 > /proc/sys/user/max_user_namespaces && exec \"$0\" {line}");

@@ -18,7 +18,7 @@ use crate::base::event::Event;
 use crate::base::event::event_text::Lang;
 use crate::base::types::NodeId;
 use crate::cli::run::status::status_table;
-use crate::cli::run::watch::output::OutputReader;
+pub(in crate::cli) use crate::cli::run::watch::output::OutputReader;
 use crate::cli::run::watch::writes::WriteReader;
 use crate::cli::shared::args::duration;
 use crate::cli::shared::target::{RunningCluster, resolve_node};
@@ -284,7 +284,7 @@ pub(crate) struct Logs {
     timestamps: bool,
 }
 
-fn tail(text: &str) -> Result<usize, std::num::ParseIntError> {
+pub(crate) fn tail(text: &str) -> Result<usize, std::num::ParseIntError> {
     if text == "all" {
         Ok(usize::MAX)
     } else {
@@ -300,14 +300,15 @@ impl Logs {
         }
     }
 
-    pub(crate) fn with_nodes(
-        &self,
-        ids: impl FnOnce(&[String]) -> Result<Vec<String>, CliError>,
-    ) -> Result<Logs, CliError> {
-        Ok(Logs {
-            nodes: ids(&self.nodes)?,
+    pub(crate) fn nodes(&self) -> &[String] {
+        &self.nodes
+    }
+
+    pub(crate) fn of_nodes(&self, nodes: Vec<String>) -> Logs {
+        Logs {
+            nodes,
             ..self.clone()
-        })
+        }
     }
 }
 
@@ -315,10 +316,7 @@ pub(crate) async fn logs(args: &Logs, global: &GlobalArgs) -> Result<(), CliErro
     let running = target::find_running(global)?;
     let mut nodes = Vec::new();
     for name in &args.nodes {
-        nodes.push(match target::service_beside(name, &running).await {
-            Some(service) => service,
-            None => resolve_node(name, &running).await?,
-        });
+        nodes.push(resolve_node(name, &running).await?);
     }
     let mut printer = LogPrinter::new(&running, nodes, global).await?;
     let mut source = Source::choose(&running, !args.events, global.verbose, global).await?;

@@ -8,14 +8,14 @@ use crate::hosts::cluster::clock::rfc3339;
 use crate::model::wire::store::OutputLine;
 
 #[derive(Default)]
-pub(super) struct OutputReader {
+pub(in crate::cli) struct OutputReader {
     seq: u64,
     has_noted_gap: bool,
 }
 
 impl OutputReader {
     /// Returns the new lines up to now. During a flood no page is empty, so the time ends the reading.
-    pub(super) async fn read(
+    pub(in crate::cli) async fn read(
         &mut self,
         control: &ControlClient,
         global: &GlobalArgs,

@@ -243,12 +243,37 @@ impl ClusterCore {
         let is_running =
             |node: &&DesiredState| node.alive && node.crash.is_none() && !self.is_paused(&node.id);
         let running = desired.iter().filter(is_running);
-        Ok(Resolver::new(
+        let resolver = Resolver::new(
             desired.iter().map(|node| node.id.clone()).collect(),
             running.map(|node| node.id.clone()).collect(),
             leader,
             seed,
-        ))
+        );
+
+        let services = host.services().into_iter();
+        let beside = services.filter(|service| !service.is_node);
+        Ok(resolver.with_services(beside.map(|service| service.id).collect()))
+    }
+
+    /// Returns the nodes, and those services beside them that `fault` concerns.
+    fn ids_for(&self, fault: &Fault, store: Option<&StoreInfo>) -> Vec<NodeId> {
+        let mut ids = self.ids();
+        let Some(store) = store else { return ids };
+
+        let mut fault = fault.clone();
+        let is_isolation = matches!(fault, Fault::Isolate { .. });
+        let targets = fault.targets_mut();
+        let is_named = |id: &NodeId| targets.iter().any(|target| target.node() == Some(id));
+
+        // A judge isolates a node only from the other nodes.
+        let concerns_all =
+            is_isolation && (store.only_runs() || store.beside().iter().any(is_named));
+        let concerned = store
+            .beside()
+            .iter()
+            .filter(|id| concerns_all || is_named(id));
+        ids.extend(concerned.cloned());
+        ids
     }
 
     /// Injects the requested faults, and schedules their end if they have a duration.
@@ -298,6 +323,7 @@ impl ClusterCore {
         };
         let (fault, roles) = resolver.fault(request.fault)?;
         let context = FaultContext {
+            nodes: self.ids_for(&fault, store.as_ref()),
             store,
             election_rules: self.election_rules()?,
             extras,
@@ -305,7 +331,6 @@ impl ClusterCore {
             duration: request.for_ms.map(Duration::from_millis),
             by: request.by,
             seed,
-            nodes: self.ids(),
         };
         let injected = if fault.affects_links() {
             if !self.is_urgent() {

@@ -85,7 +85,7 @@ fn image_name(build: &Build) -> String {
 }
 
 fn failed_build(why: String) -> StartError {
-    let hint = "correct that line or your code, and install the programs that the base image has, such as npm or go";
+    let hint = "correct that line or your code, and install the programs that the base image has";
     StartError::failed("build-failed", why, hint)
 }
 

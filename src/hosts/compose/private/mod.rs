@@ -14,10 +14,9 @@ use std::sync::Arc;
 use super::container::{self, Container};
 use super::dockerfile::BIN_DIRECTORIES;
 use super::service::{self, Service};
-use super::{Project, in_service, paths};
+use super::{Members, Project, in_service, paths};
 use crate::base::text::join;
-use crate::base::types::NodeId;
-use crate::hosts::student::{Entry, Isolation, Part, StudentNode};
+use crate::hosts::student::{BorrowedVolume, Entry, Isolation, Part, StudentNode};
 use crate::os::process::find_program;
 
 const SUBNET: Ipv4Addr = Ipv4Addr::new(172, 30, 0, 0);
@@ -42,36 +41,35 @@ const INIT_PROGRAMS: [&str; 2] = ["dumb-init", "tini"];
 /// The values of an image name installations that the machine has elsewhere.
 const IMAGE_VARIABLES: [&str; 3] = ["JAVA_HOME", "PYTHONHOME", "VIRTUAL_ENV"];
 
+/// By the names of the volumes.
+type LentVolumes<'a> = BTreeMap<&'a str, LentVolume<'a>>;
+
+/// A volume that lies among the files of one service, and that others mount too.
+struct LentVolume<'a> {
+    /// The position of that service.
+    owner: usize,
+    path: &'a Path,
+}
+
 impl Project {
-    /// Returns the nodes, and the services beside them.
-    pub(super) fn isolate(
-        &mut self,
-        services: &[Service],
-    ) -> Result<[Vec<StudentNode>; 2], String> {
-        let mut all = Vec::new();
-        for service in services {
-            match Container::new(service, self)
-                .map_err(|why| in_service(&service.name)(why.to_string()))
-            {
-                Ok(container) => all.push((service, container)),
-                Err(why) if service.is_node => return Err(why),
-                Err(why) => self.note(format!("warning: left out: {why}")),
-            }
-        }
-        all.sort_by_key(|(service, container)| (!service.is_node, container.id.clone()));
-        let (services, mut containers): (Vec<_>, Vec<_>) = all.into_iter().unzip();
-        let count = services.iter().filter(|it| it.is_node).count();
+    pub(super) fn isolate(&mut self, services: &[Service]) -> Result<Members, String> {
+        let (services, mut containers) = self.containers_in_order(services)?;
+        let count = services.iter().filter(|service| service.is_node).count();
         containers.iter_mut().for_each(prefer_published_port);
-        container::check_distinct(&containers[..count])?;
-        check_order(&services)?;
+        self.choose_ids(&mut containers, count)?;
+
         let lent = self.share_volumes(&services, &mut containers, count);
         let (addresses, gateway) = addresses(&services)?;
         variables::complete(&mut containers, self);
+
         let mut nodes = Vec::new();
         for (position, mut own) in containers.into_iter().enumerate() {
             let service = services[position];
-            let place = |name: &String| services.iter().position(|it| it.name == *name);
-            let dependencies = service.dependencies.iter();
+            let borrowed = borrowed_volumes(position, service, &lent);
+            for volume in &borrowed {
+                own.files.add_directory(&volume.target);
+            }
+
             let isolation = Isolation {
                 hostname: service.hostname.clone(),
                 hosts: [own.hosts.clone(), vec![addresses[position][0].to_string()]].concat(),
@@ -79,34 +77,56 @@ impl Project {
                 gateway,
                 port: own.port,
                 is_port_certain: own.published_port.is_some() || own.env.contains_key("PORT"),
-                restarts: service.restarts,
-                borrowed: Vec::from_iter(service.volumes.iter().filter_map(|volume| {
-                    let (owner, place) = lent
-                        .get(volume.name.as_str())
-                        .filter(|it| it.0 != position)?;
-                    own.files.add_directory(&volume.target);
-                    Some((*owner, place.to_path_buf(), volume.target.clone()))
-                })),
-                publications: own.publications.clone(),
-                dependencies: dependencies
-                    .filter_map(|(name, it)| Some((place(name)?, *it)))
-                    .collect(),
+                borrowed,
                 is_installed: own.server.is_some(),
             };
             if !service.is_node {
-                own.id = NodeId::new(&own.name).map_err(|error| error.to_string())?;
+                own.id = container::id_by_name(&own.name)?;
             }
+
             let hosts = hosts_file(position, &services, &addresses, gateway);
             nodes.push(self.describe(own, isolation, hosts));
         }
+
         let beside = nodes.split_off(count);
-        if !beside.is_empty() {
+        if !beside.is_empty() && !self.only_runs {
             self.note(format!(
                 "note: these services are no nodes, so they run without faults: {}; to choose the nodes yourself: cluster up --compose . --services NAMES",
-                join(beside.iter().map(|it| &it.id), ", ")
+                join(beside.iter().map(|service| &service.id), ", ")
             ));
         }
-        Ok([nodes, beside])
+        Ok(Members { nodes, beside })
+    }
+
+    /// Returns the services that can run, and the container of each. The nodes come first.
+    fn containers_in_order<'a>(
+        &mut self,
+        services: &'a [Service],
+    ) -> Result<(Vec<&'a Service>, Vec<Container>), String> {
+        let mut all = Vec::new();
+        for service in services {
+            let container = Container::new(service, self);
+            match container.map_err(|why| in_service(&service.name)(why.to_string())) {
+                Ok(container) => all.push((service, container)),
+                Err(why) if service.is_node => return Err(why),
+                Err(why) => self.note(format!("warning: left out: {why}")),
+            }
+        }
+
+        all.sort_by_key(|(service, container)| (!service.is_node, container.id.clone()));
+        Ok(all.into_iter().unzip())
+    }
+
+    /// The first `nodes` of the containers are the nodes. Docker does not mind if they share a `NODE_ID`.
+    fn choose_ids(&self, containers: &mut [Container], nodes: usize) -> Result<(), String> {
+        let nodes = &mut containers[..nodes];
+        if self.only_runs && container::check_distinct(nodes).is_err() {
+            for node in nodes.iter_mut() {
+                node.id = container::id_by_name(&node.name)?;
+            }
+        }
+
+        container::check_distinct(nodes)
     }
 
     /// Real mounts share a volume by themselves. For copies, this returns [`lent_volumes`].
@@ -115,7 +135,7 @@ impl Project {
         services: &[&'a Service],
         containers: &mut [Container],
         nodes: usize,
-    ) -> BTreeMap<&'a str, (usize, &'a Path)> {
+    ) -> LentVolumes<'a> {
         if let Some(volumes) = &self.volumes {
             volumes.mount_all(containers, nodes);
             return BTreeMap::new();
@@ -186,6 +206,7 @@ impl Project {
             fixed_paths: Vec::new(),
             build_lines: own.build_lines,
             starts_later: false,
+            settings: own.settings,
             isolation: Some(isolation),
         }
     }
@@ -225,12 +246,11 @@ impl Project {
 
 /// Clients can use only a published port, whatever `PORT` says.
 fn prefer_published_port(own: &mut Container) {
-    if let Some((outer, inner)) = own
-        .publications
-        .first()
-        .filter(|_| own.published_port.is_none())
+    if own.published_port.is_none()
+        && let Some(first) = own.settings.publications.first()
     {
-        (own.published_port, own.port) = (Some(*outer), Some(*inner));
+        own.published_port = Some(first.outer);
+        own.port = Some(first.inner);
     }
 }
 
@@ -317,6 +337,8 @@ fn hosts_file(
         let names = [&service.hostname]
             .into_iter()
             .chain(&service.hosts)
+            .chain([&service.settings.container])
+            .chain(&service.settings.former_container)
             .map(String::as_str);
         let is_name =
             |name: &&str| name.parse::<Ipv4Addr>().is_err() && !name.contains(char::is_whitespace);
@@ -334,7 +356,7 @@ fn hosts_file(
 
 /// Returns the named volumes that a service beside the nodes shares with others, each with that service and its path
 /// there. A volume that is one node's own disk stays with that node, so that a wipe reaches it.
-fn lent_volumes<'a>(services: &[&'a Service]) -> BTreeMap<&'a str, (usize, &'a Path)> {
+fn lent_volumes<'a>(services: &[&'a Service]) -> LentVolumes<'a> {
     let mut lent = BTreeMap::new();
     for (position, service) in services.iter().enumerate().filter(|(_, it)| !it.is_node) {
         for volume in service
@@ -351,25 +373,28 @@ fn lent_volumes<'a>(services: &[&'a Service]) -> BTreeMap<&'a str, (usize, &'a P
                 .count()
                 != 1
             {
-                lent.entry(volume.name.as_str())
-                    .or_insert((position, &*volume.target));
+                lent.entry(volume.name.as_str()).or_insert(LentVolume {
+                    owner: position,
+                    path: &volume.target,
+                });
             }
         }
     }
     lent
 }
 
-fn check_order(services: &[&Service]) -> Result<(), String> {
-    let mut waiting = services.to_vec();
-    while !waiting.is_empty() {
-        let names = Vec::from_iter(waiting.iter().map(|it| &it.name));
-        waiting.retain(|service| service.dependencies.keys().any(|it| names.contains(&it)));
-        if waiting.len() == names.len() {
-            return Err(format!(
-                "`depends_on` has a cycle among {}",
-                join(names, ", ")
-            ));
+fn borrowed_volumes(position: usize, service: &Service, lent: &LentVolumes) -> Vec<BorrowedVolume> {
+    let mut borrowed = Vec::new();
+    for volume in &service.volumes {
+        if let Some(lent) = lent.get(volume.name.as_str())
+            && lent.owner != position
+        {
+            borrowed.push(BorrowedVolume {
+                owner: lent.owner,
+                path_at_owner: lent.path.to_owned(),
+                target: volume.target.clone(),
+            });
         }
     }
-    Ok(())
+    borrowed
 }

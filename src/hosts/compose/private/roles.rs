@@ -12,6 +12,13 @@ use crate::hosts::compose::service::{self, Service};
 use crate::hosts::compose::{Project, dockerfile, in_service};
 use crate::hosts::student::Condition;
 
+#[derive(Clone, Copy, PartialEq)]
+enum Role {
+    Node,
+    Beside,
+    LeftOut,
+}
+
 /// What the choice needs to know of a service.
 struct Sketch<'a> {
     service: &'a Service,
@@ -64,7 +71,8 @@ impl Sketch<'_> {
     }
 
     fn awaits(&self, other: &Sketch) -> Option<Condition> {
-        self.service.dependencies.get(&other.service.name).copied()
+        let dependencies = &self.service.settings.dependencies;
+        dependencies.get(&other.service.name).copied()
     }
 
     fn is_node_among(&self, all: &[Sketch]) -> bool {
@@ -142,28 +150,46 @@ impl Project {
             .iter()
             .for_each(|why| self.note(format!("note: left out: {why}")));
         let roles = self.roles(&Vec::from_iter(services.iter().map(Sketch::of)));
-        let with_role = |(service, role): (Service, Option<bool>)| {
-            Some(Service {
-                is_node: role?,
-                ..service
-            })
-        };
-        Ok(services
-            .into_iter()
-            .zip(roles)
-            .filter_map(with_role)
-            .collect())
+
+        let mut running = Vec::new();
+        for (mut service, role) in services.into_iter().zip(roles) {
+            service.is_node = role == Role::Node;
+            if role != Role::LeftOut {
+                running.push(service);
+            }
+        }
+        Ok(running)
     }
 
-    /// Returns whether each service is a node, or `None` if it does not run.
-    fn roles(&self, all: &[Sketch]) -> Vec<Option<bool>> {
-        let is_chosen = |it: &Sketch| self.chosen.contains(&it.service.name);
-        let nodes = Vec::from_iter(all.iter().filter(|it| is_chosen(it)));
-        let has_node = all.iter().any(|it| it.is_node_among(all));
-        let role = |it: &Sketch| match nodes.is_empty() {
-            true => Some(!has_node || it.is_node_among(all)),
-            false => (is_chosen(it) || it.serves(&nodes)).then(|| is_chosen(it)),
+    fn roles(&self, all: &[Sketch]) -> Vec<Role> {
+        if self.chosen.is_empty() {
+            return roles_by_structure(all);
+        }
+
+        let is_chosen = |sketch: &Sketch| self.chosen.contains(&sketch.service.name);
+        let nodes = Vec::from_iter(all.iter().filter(|sketch| is_chosen(sketch)));
+        let role = |sketch: &Sketch| {
+            if is_chosen(sketch) {
+                Role::Node
+            } else if self.only_runs || sketch.serves(&nodes) {
+                Role::Beside
+            } else {
+                Role::LeftOut
+            }
         };
         all.iter().map(role).collect()
     }
+}
+
+/// If no service looks like a node, all of them are nodes.
+fn roles_by_structure(all: &[Sketch]) -> Vec<Role> {
+    let has_node = all.iter().any(|sketch| sketch.is_node_among(all));
+    let role = |sketch: &Sketch| {
+        if !has_node || sketch.is_node_among(all) {
+            Role::Node
+        } else {
+            Role::Beside
+        }
+    };
+    all.iter().map(role).collect()
 }

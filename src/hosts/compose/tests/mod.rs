@@ -790,7 +790,8 @@ fn only_chosen_services_run_and_the_other_files_are_named() {
             path: project.path().to_owned(),
             chosen: vec![name.to_owned()],
             building: Building::No,
-            volumes_of: None,
+            variables: Env::new(),
+            plain_run: None,
         };
         request.load(None)
     };
@@ -809,6 +810,9 @@ fn only_chosen_services_run_and_the_other_files_are_named() {
 }
 
 fn load_with(path: &Path, shell: Env, chosen: &[String]) -> Result<Compose, String> {
-    let (project, services) = read_services(path, shell, chosen, false)?;
+    let mut project = Project::open(path, shell)?;
+    project.chosen = chosen.to_vec();
+
+    let services = project.read_services(path)?;
     project.finish(path, &services)
 }

@@ -29,7 +29,7 @@ use crate::hosts::student::{Source, StudentNode};
 use crate::model::wire::programs::Networking;
 
 const LIST: &str = "containers.json";
-/// This file exists if a build has happened since the containers were made.
+/// This file exists if a build has happened since the containers were made. It lists the services, or is empty for all.
 const REBUILT: &str = "rebuilt";
 
 #[derive(Default, Serialize, Deserialize)]
@@ -103,16 +103,49 @@ impl Volumes {
         format!("rm -r {}", quote_path(&self.folder))
     }
 
-    /// Makes the next `up` replace the containers.
-    pub(crate) fn note_build(&self) -> Result<(), StartError> {
+    /// Makes the next `up` replace the containers of `services`, or all containers.
+    pub(crate) fn note_build(&self, services: &[String]) -> Result<(), StartError> {
         if !self.has_data() {
             return Ok(());
         }
-        fs::write(self.folder.join(REBUILT), "").map_err(|error| self.failed(&error))
+
+        let all = match self.rebuilt_services() {
+            Some(earlier) if earlier.is_empty() || services.is_empty() => Vec::new(),
+            earlier => [&earlier.unwrap_or_default(), services].concat(),
+        };
+        self.write_rebuilt(&all)
     }
 
-    pub(crate) fn is_rebuilt(&self) -> bool {
-        self.has(REBUILT.as_ref())
+    /// Notes that the `replaced` ones of `all` services have their last build.
+    pub(crate) fn note_replacement(
+        &self,
+        replaced: &[String],
+        all: &[String],
+    ) -> Result<(), StartError> {
+        let Some(mut rebuilt) = self.rebuilt_services() else {
+            return Ok(());
+        };
+        if rebuilt.is_empty() {
+            rebuilt = all.to_vec();
+        }
+
+        rebuilt.retain(|name| !replaced.contains(name));
+        if rebuilt.is_empty() {
+            return remove_if_present(&self.folder.join(REBUILT))
+                .map_err(|error| self.failed(&error));
+        }
+        self.write_rebuilt(&rebuilt)
+    }
+
+    fn write_rebuilt(&self, services: &[String]) -> Result<(), StartError> {
+        fs::write(self.folder.join(REBUILT), services.join("\n"))
+            .map_err(|error| self.failed(&error))
+    }
+
+    /// Returns `None` if no container is older than its build, and no names if all are.
+    pub(crate) fn rebuilt_services(&self) -> Option<Vec<String>> {
+        let text = fs::read_to_string(self.folder.join(REBUILT)).ok()?;
+        Some(text.lines().map(str::to_owned).collect())
     }
 
     /// Gives the services their volumes, and returns notes for the user. With `is_new`, they keep no other file of their

@@ -65,6 +65,10 @@ impl Volumes {
         }
     }
 
+    pub(super) fn project(&self) -> &Path {
+        &self.project
+    }
+
     /// Returns the `--data-dir` of the project's cluster.
     pub(crate) fn data(&self) -> PathBuf {
         self.folder.join("data")

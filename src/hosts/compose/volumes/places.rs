@@ -66,7 +66,7 @@ pub(super) fn uses(services: &[StudentNode]) -> Vec<Use<'_>> {
 /// Whether the service sees the copy of another one there.
 fn borrows(node: &StudentNode, mount: &Mount) -> bool {
     let mut borrowed = node.isolation.iter().flat_map(|own| &own.borrowed);
-    borrowed.any(|(_, _, here)| *here == mount.target)
+    borrowed.any(|volume| volume.target == mount.target)
 }
 
 fn with_data_directory<'a>(whole: Use<'a>, files: &Files, directory: &Path) -> Vec<Use<'a>> {

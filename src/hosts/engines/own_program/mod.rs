@@ -5,6 +5,7 @@ mod further_ports;
 mod start;
 mod warnings;
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ use crate::model::wire::programs::{Networking, Programs};
 use crate::stores::routes::Routes;
 
 pub(super) use further_ports::{further_port, is_further_port};
-pub(super) use start::with_own_directory;
+pub(super) use start::{ask_for_status, with_own_directory};
 
 pub(super) const START_HINT: &str = "the program must keep running, listen on 127.0.0.1 at the port in the variable PORT, and answer \
     GET /status with JSON (a store with other routes needs --routes FILE, and any other service --contract none); for a node to start from, type: cluster init python";
@@ -30,7 +31,7 @@ pub(super) const SERVICE_HINT: &str =
 pub(super) const ROUTES_HINT: &str = "no verdict is possible until the routes work without faults; to look at the store, start it with `cluster up` and without --routes; see: cluster manual routes";
 
 pub(super) const TRY_PRIVATE: &str =
-    "if the project works in Docker, add --network private, which runs it unchanged";
+    "if the project works in Docker, add --network private, which rewrites nothing";
 
 /// Adds [`TRY_PRIVATE`] to `hint`, unless this system would refuse that.
 pub(super) fn with_private_advice(hint: &str) -> String {
@@ -68,6 +69,11 @@ impl EngineSpec {
 
     pub(super) fn is_private(&self) -> bool {
         self.network() == Some(Networking::Private)
+    }
+
+    /// Whether `cluster compose` runs the services. They then need no port and no API.
+    pub(crate) fn only_runs(&self) -> bool {
+        self.rereader.is_some()
     }
 
     fn of_students(students: Students) -> EngineSpec {
@@ -139,8 +145,12 @@ impl EngineSpec {
 
     /// The nodes are any service. Without a `failover`, they have no leader to replace, and faults are short.
     pub(crate) fn without_contract(mut self, failover: Option<Duration>) -> EngineSpec {
+        // A data directory keeps this name, and `cluster compose` may get another contract at each start.
+        if !self.only_runs() {
+            "your-service".clone_into(&mut self.recipe.name);
+        }
+
         let recipe = &mut self.recipe;
-        ("your-service").clone_into(&mut recipe.name);
         (recipe.client, recipe.promise) = (None, Default::default());
         recipe.promise.text = Some("only your command judges it".to_owned());
         recipe.timers.failover = failover.unwrap_or(Duration::from_secs(1));
@@ -164,16 +174,29 @@ impl EngineSpec {
     pub(super) fn programs(&self) -> Option<Programs> {
         self.students.as_ref()?;
         let nodes = self.listed_nodes().unwrap_or_default();
-        let is_free = |name: &String| {
-            Target::role(name).is_none() && nodes.iter().all(|node| node.id.as_str() != name)
+        let services = || nodes.iter().chain(&self.beside);
+        let is_free = |name: &&String| {
+            Target::role(name).is_none() && services().all(|service| service.id.as_str() != *name)
         };
-        let alias =
-            |node: &StudentNode| Some((node.alias.clone().filter(is_free)?, node.id.clone()));
+
+        let mut aliases = BTreeMap::new();
+        for service in services() {
+            let settings = &service.settings;
+            let names = service.alias.iter().chain([&settings.container]);
+            let names = names.chain(&settings.former_container).filter(is_free);
+            aliases.extend(names.map(|name| (name.clone(), service.id.clone())));
+        }
+
         Some(Programs {
-            aliases: nodes.iter().filter_map(alias).collect(),
-            warnings: Vec::new(),
+            aliases,
             network: self.network(),
-            beside: self.beside.iter().map(|it| it.id.clone()).collect(),
+            beside: self
+                .beside
+                .iter()
+                .map(|service| service.id.clone())
+                .collect(),
+            only_runs: self.only_runs(),
+            ..Programs::default()
         })
     }
 
@@ -186,9 +209,12 @@ impl EngineSpec {
     }
 
     pub(crate) fn id(&self, position: usize) -> NodeId {
-        self.listed_nodes().map_or_else(
-            || NodeId::nth(position + 1),
-            |nodes| nodes[position].id.clone(),
-        )
+        let Some(nodes) = self.listed_nodes() else {
+            return NodeId::nth(position + 1);
+        };
+
+        let mut services = nodes.iter().chain(&self.beside);
+        let service = services.nth(position).expect("the position of a service");
+        service.id.clone()
     }
 }

@@ -10,16 +10,17 @@ use tokio::io::AsyncWriteExt;
 use tokio::process::{ChildStdin, Command};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::base::types::NodeId;
 use crate::base::{own_connections, task};
 use crate::hosts::cluster::warnings::Warning;
 use crate::hosts::engines::boot::{Side, routes_client};
 use crate::hosts::engines::failure::{Cause, NodeFailure};
 use crate::hosts::engines::layout::{claim_port, is_unused, link_port, loopback};
-use crate::hosts::engines::node::{NodeProcesses, command_for};
+use crate::hosts::engines::node::{Environment, NodeProcesses, command_for};
 use crate::hosts::engines::recipe::{CLIENT_PORT, ProcessRecipe};
 use crate::hosts::student::{Part, StudentNode, Students, Text, files, home};
+use crate::os::sockets;
 use crate::stores::ProbeFailure;
-use crate::stores::routes::RoutesClient;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The search for the ports of a program reads much of `/proc`.
@@ -50,7 +51,12 @@ impl NodeProcesses {
     ) -> Result<(), NodeFailure> {
         let (environment, began) = (self.environment.clone(), Instant::now());
         let recipe = &environment.spec.recipe.processes[0];
-        let node = students.node(self.position, environment.layout.nodes.len());
+        let node = match environment.services.get(self.position) {
+            Some(service) => service.description,
+            None => students
+                .node(self.position, environment.layout.nodes.len())
+                .into(),
+        };
         let is_fresh = !self.directory().exists();
         let is_boot = environment.proxy.leaks.private_port(&self.id).is_none();
         if is_boot {
@@ -75,6 +81,11 @@ impl NodeProcesses {
         self.move_fronts(address)
             .await
             .map_err(|error| self.problem(format!("cannot keep its ports: {error}")))?;
+        if environment.spec.only_runs() {
+            // Its runner sends the setup once the program listens.
+            return self.open_fronts(recipe).await;
+        }
+
         if began.elapsed() > SLOW_START {
             let (node, seconds) = (self.id.clone(), began.elapsed().as_secs());
             environment.warn(Warning::SlowStart { node, seconds });
@@ -112,9 +123,10 @@ impl NodeProcesses {
     async fn launch(&mut self, node: &StudentNode) -> Result<SocketAddr, NodeFailure> {
         let environment = self.environment.clone();
         let former = environment.proxy.leaks.private_port(&self.id);
-        self.prepare_directory(node, former.is_none())
+        self.prepare_directory(node, former.is_none() || self.needs_copy)
             .await
             .map_err(|error| self.problem(format!("cannot make its directory: {error}")))?;
+        self.needs_copy = false;
         let former_claim = self.claim.take();
         let port = self.unused_port()?;
         let mut ports = vec![port];
@@ -147,16 +159,35 @@ impl NodeProcesses {
                 self.failure(Cause::CannotStart(place, error))
             })?;
         ports.dedup();
-        let address = self.wait_until_listening(&ports, input).await?;
+        let input = self.keep_input(input, node);
+        let address = if environment.spec.only_runs() {
+            drop(input);
+            self.wait_a_while_for_port(&ports).await?
+        } else {
+            self.wait_until_listening(&ports, input).await?
+        };
         if former == Some(address.port()) {
             self.claim = former_claim;
         }
         Ok(address)
     }
 
-    /// The copy is beside the data directory, which starts empty.
+    /// With `stdin_open`, the program never reads the end of its input. Otherwise the caller gets `input` back.
+    pub(in crate::hosts::engines) fn keep_input(
+        &mut self,
+        input: Option<ChildStdin>,
+        node: &StudentNode,
+    ) -> Option<ChildStdin> {
+        if !node.settings.keeps_input {
+            return input;
+        }
+
+        self.running[0].stdin = input;
+        None
+    }
+
     fn root(&self) -> PathBuf {
-        self.directory().with_extension("files")
+        self.environment.root(self.position)
     }
 
     /// A revived node finds its copy as it left it, unless a wipe has removed its data directory.
@@ -293,6 +324,40 @@ impl NodeProcesses {
         Err(self.program_failure(Cause::NotListening(port, limit)).await)
     }
 
+    /// Like [`Self::wait_until_listening`], for a service that need not listen. It then gets the first of `ports`.
+    async fn wait_a_while_for_port(&self, ports: &[u16]) -> Result<SocketAddr, NodeFailure> {
+        let deadline = Instant::now() + self.environment.patience(self.position);
+
+        while Instant::now() < deadline {
+            for port in ports {
+                if let Some(address) = find_listener(*port).await {
+                    return Ok(address);
+                }
+            }
+
+            self.check_running(Some(ports[0])).await?;
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(loopback(ports[0]))
+    }
+
+    /// Returns the port of a service in a shared network, if it listens.
+    pub(in crate::hosts::engines) async fn find_shared_port(&self) -> Option<u16> {
+        let address = find_listener(self.backend(CLIENT_PORT).port()).await?;
+        self.warn_if_public().await;
+        Some(address.port())
+    }
+
+    pub(in crate::hosts::engines) async fn cause_of_closed_port(&self, waited: Duration) -> Cause {
+        let port = self.backend(CLIENT_PORT).port();
+        let others = self.environment.proxy.listeners(&self.id).await;
+
+        if others.is_empty() {
+            return Cause::NotListening(port, Duration::from_secs(waited.as_secs()));
+        }
+        self.cause_of_other_ports(port, &others, waited)
+    }
+
     fn refuse_maelstrom(&self) -> Result<(), NodeFailure> {
         let lines = self
             .environment
@@ -330,28 +395,22 @@ impl NodeProcesses {
     /// Waits for a status that the store client can read. Returns a warning instead, if the program may go without.
     pub(in crate::hosts::engines) async fn wait_for_status(
         &self,
-        observer: &RoutesClient,
     ) -> Result<Option<Warning>, NodeFailure> {
-        let began = Instant::now();
-        let lack = loop {
-            let failure = match timeout(ANSWER_TIMEOUT, observer.examine(&self.id)).await {
-                Ok(Ok(Ok(_))) => break None,
-                Ok(Ok(Err(failure))) => failure,
-                Ok(Err(error)) => error.into(),
-                Err(_) => ProbeFailure::Silent(ANSWER_TIMEOUT),
-            };
+        let answer = tokio::select! {
+            answer = ask_for_status(&self.environment, &self.id) => answer,
+            _ = self.running[0].exited() => Err(ProbeFailure::Closed),
+        };
+        if answer.is_err() {
             self.check_running(None).await?;
-            match failure {
-                ProbeFailure::OtherRoutes(answer)
-                    if self.environment.spec.may_lack_status
-                        && began.elapsed() > OTHER_ROUTES_TIMEOUT =>
-                {
-                    let node = self.id.clone();
-                    break Some(Warning::OtherRoutes { node, answer });
-                }
-                _ if began.elapsed() <= WRONG_ANSWER_TIMEOUT => sleep(ANSWER_INTERVAL).await,
-                failure => return Err(self.program_failure(Cause::NoStatus(failure)).await),
+        }
+
+        let lack = match answer {
+            Ok(()) => None,
+            Err(ProbeFailure::OtherRoutes(answer)) if self.environment.spec.may_lack_status => {
+                let node = self.id.clone();
+                Some(Warning::OtherRoutes { node, answer })
             }
+            Err(failure) => return Err(self.program_failure(Cause::NoStatus(failure)).await),
         };
         self.warn_if_public().await;
         Ok(lack)
@@ -370,6 +429,50 @@ impl NodeProcesses {
     pub(in crate::hosts::engines) async fn program_failure(&self, cause: Cause) -> NodeFailure {
         self.with_output(self.recipe(), cause).await
     }
+}
+
+/// Asks a node for the chapter's status until it gives one, or has had enough time for that.
+pub(in crate::hosts::engines) async fn ask_for_status(
+    environment: &Environment,
+    node: &NodeId,
+) -> Result<(), ProbeFailure> {
+    let observer = routes_client(environment, Side::Private, false).map_err(ProbeFailure::Wrong)?;
+    let began = Instant::now();
+
+    loop {
+        let failure = match timeout(ANSWER_TIMEOUT, observer.examine(node)).await {
+            Ok(Ok(Ok(_))) => return Ok(()),
+            Ok(Ok(Err(failure))) => failure,
+            Ok(Err(error)) => error.into(),
+            Err(_) => ProbeFailure::Silent(ANSWER_TIMEOUT),
+        };
+
+        let limit = match failure {
+            ProbeFailure::OtherRoutes(_) if environment.spec.may_lack_status => {
+                OTHER_ROUTES_TIMEOUT
+            }
+            _ => WRONG_ANSWER_TIMEOUT,
+        };
+        if began.elapsed() > limit {
+            return Err(failure);
+        }
+        sleep(ANSWER_INTERVAL).await;
+    }
+}
+
+/// Asks the kernel where it can, because a connection without a request crashes some hand-written servers.
+async fn find_listener(port: u16) -> Option<SocketAddr> {
+    let Ok(sockets) = sockets::listening() else {
+        return listening_address(port, false).await;
+    };
+
+    let mut addresses = sockets.iter().map(|socket| socket.local);
+    let address = addresses.find(|address| address.port() == port)?;
+    Some(if address.ip() == Ipv6Addr::LOCALHOST {
+        address
+    } else {
+        loopback(port)
+    })
 }
 
 /// Appends the directory of this program, so that `cluster node` works before `cluster` is installed.

@@ -32,7 +32,7 @@ impl Environment {
             self.warn_of_unknown_hosts();
         }
         let (mut warnings, has_routes) = (self.warnings.borrow().clone(), self.spec.has_routes());
-        warnings.extend(self.failed_services());
+        warnings.extend(self.warnings_of_services());
         for (node, failure) in monitor.iter().flat_map(|monitor| monitor.failing_probes()) {
             let output = self.quote(&node);
             warnings.push(Warning::NoStatus {

@@ -1,4 +1,4 @@
-//! Starts a node in its private network, and leads its fronts to the port on which it serves clients.
+//! Starts a service in its private network, and leads its fronts to the ports on which it serves clients.
 
 use std::io;
 use std::net::SocketAddr;
@@ -6,179 +6,243 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::{Phase, Private, isolation, text};
+use super::{Private, isolation};
+use crate::hosts::cluster::boot::reserve_port;
 use crate::hosts::cluster::sockets::ReservedPort;
 use crate::hosts::cluster::warnings::Warning;
 use crate::hosts::engines::failure::{Cause, NodeFailure};
-use crate::hosts::engines::layout::loopback;
+use crate::hosts::engines::layout::{explain_published_port, loopback};
 use crate::hosts::engines::node::NodeProcesses;
 use crate::hosts::engines::recipe::CLIENT_PORT;
-use crate::os::namespaces::EntryFailure;
+use crate::hosts::student::Restart;
+use crate::model::wire::services::PublishedPort;
 
 /// The front through which `cluster` itself observes the node, whatever the faults of clients are.
 const OBSERVER: &str = "observer";
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// How long a program may listen only elsewhere, before we take that port in place of an unpublished one.
+/// How long a program may listen only elsewhere, before we stop waiting for the port that its files name.
 const OTHER_PORT_DELAY: Duration = Duration::from_secs(1);
 const MAX_ATTEMPTS: u32 = 5;
 const RESTART_DELAY: Duration = Duration::from_millis(300);
-/// What programs print when they fail to change their user or the owner of a file.
-const USER_CHANGES: [&str; 11] = [
-    "chown",
-    "gosu",
-    "initgroups",
-    "runuser",
-    "setgid",
-    "setgroups",
-    "setresuid",
-    "setuid",
-    "su-exec",
-    "su: ",
-    "setpriv",
-];
+
+/// What the search for the port of one start has seen: since when the program listens elsewhere.
+#[derive(Default)]
+pub(in crate::hosts::engines) struct PortSearch {
+    any_port: Option<Instant>,
+    published_port: Option<Instant>,
+}
+
+impl PortSearch {
+    pub(in crate::hosts::engines) fn has_other_published_port(&self) -> bool {
+        self.published_port
+            .is_some_and(|since| since.elapsed() > OTHER_PORT_DELAY)
+    }
+}
 
 impl NodeProcesses {
+    /// Starts a node that must serve its clients, and returns once it does.
     pub(in crate::hosts::engines) async fn start_private(
         &mut self,
         private: &Private,
     ) -> Result<(), NodeFailure> {
-        let (environment, position) = (self.environment.clone(), self.position);
+        let environment = self.environment.clone();
         let is_boot = self.client_port.is_none();
         if is_boot {
-            private.await_dependencies(position).await;
+            let awaited = environment.await_dependencies(self.position).await;
+            awaited.map_err(|why| self.problem(why))?;
         }
+
+        // Such a project may rely on its restart, because a peer is not ready yet.
+        let service = environment.services.description(self.position);
+        let may_restart = is_boot && service.settings.restart != Restart::No;
         let mut attempts = 1;
         let backend = loop {
-            self.spawn_private(private, is_boot && attempts == 1)
-                .await?;
-            let may_restart = is_boot
-                && attempts < MAX_ATTEMPTS
-                && isolation(&private.services[position]).restarts;
+            self.spawn_private(private).await?;
+            environment.services.note_start(self.position);
+
             match self.await_port(private).await {
-                // Such a project may rely on its restart, because a peer is not ready yet.
-                Err(failure) if may_restart && matches!(*failure.cause, Cause::Ended(_)) => {
-                    self.running.clear()
+                Err(failure)
+                    if may_restart
+                        && attempts < MAX_ATTEMPTS
+                        && matches!(*failure.cause, Cause::Ended(_)) =>
+                {
+                    self.running.clear();
                 }
                 found => break found?,
             }
             sleep(RESTART_DELAY * attempts).await;
             attempts += 1;
         };
-        self.client_port = Some(backend.port());
-        if backend.ip().is_loopback() {
-            environment.warn(Warning::OnlyLoopback);
-        }
-        let opened = self.open_private_fronts(private, backend).await;
+
+        self.open_other_ports(private).await;
+        let opened = self.open_client_port(private, backend).await;
         opened.map_err(|error| self.problem(format!("cannot open its ports: {error}")))?;
-        private.reach(position, Phase::Listening);
+
+        environment.services.note_listening(self.position);
         Ok(self.send_setup(backend.port()).await?)
     }
 
-    async fn spawn_private(&mut self, private: &Private, is_boot: bool) -> Result<(), NodeFailure> {
-        let (environment, position) = (self.environment.clone(), self.position);
-        let command = environment.container(private, position, is_boot).await;
-        let command =
-            command.map_err(|error| self.problem(format!("cannot make its files: {error}")))?;
-        private.switch.open(position).await;
-        let spawned = self.spawn(command, &environment.spec.recipe.processes[0]);
-        spawned.map_err(|error| self.problem(format!("cannot start a process: {error}")))?;
-        private.reach(position, Phase::Started);
+    /// Starts a service, and does not wait for its port.
+    pub(in crate::hosts::engines) async fn start_private_service(
+        &mut self,
+        private: &Private,
+    ) -> Result<(), NodeFailure> {
+        self.spawn_private(private).await?;
+        self.open_other_ports(private).await;
         Ok(())
     }
 
-    async fn open_private_fronts(
+    /// Returns the port of a service if it listens, and then opens the way to it.
+    pub(in crate::hosts::engines) async fn open_found_port(
         &mut self,
         private: &Private,
-        backend: SocketAddr,
-    ) -> io::Result<()> {
-        let position = self.position;
+        search: &mut PortSearch,
+    ) -> Option<u16> {
+        let backend = self.find_backend(private, search)?;
+
+        if self.environment.is_node(self.position)
+            && let Err(error) = self.open_client_port(private, backend).await
+        {
+            self.environment
+                .output
+                .note(&self.id, &format!("cannot open its ports: {error}"));
+        }
+        Some(backend.port())
+    }
+
+    async fn spawn_private(&mut self, private: &Private) -> Result<(), NodeFailure> {
+        let environment = self.environment.clone();
+        let command = environment
+            .container(private, self.position, self.needs_copy)
+            .await;
+        let command =
+            command.map_err(|error| self.problem(format!("cannot make its files: {error}")))?;
+        self.needs_copy = false;
+
+        private.switch.open(self.position).await;
+        let spawned = self.spawn(command, &environment.spec.recipe.processes[0]);
+        let input =
+            spawned.map_err(|error| self.problem(format!("cannot start a process: {error}")))?;
+
+        self.keep_input(input, &environment.services.description(self.position));
+        Ok(())
+    }
+
+    async fn open_client_port(&mut self, private: &Private, backend: SocketAddr) -> io::Result<()> {
+        self.client_port = Some(backend.port());
+        if backend.ip().is_loopback() {
+            self.environment.warn(Warning::OnlyLoopback);
+        }
+
         if !self.fronts.contains_key(OBSERVER) {
             let outer = ReservedPort::rebind(loopback(self.private_port(CLIENT_PORT))).await?;
-            self.fronts.insert(
-                OBSERVER.to_owned(),
-                private.switch.publish(position, outer, 0, false)?,
-            );
-            // With `--port`, the ports of the file do not count.
-            let own = private.services[position].published_port;
-            let others = own
-                .map(|own| self.environment.publish(private, position, Some(own)))
-                .unwrap_or_default();
-            self.fronts.extend(
-                others
-                    .into_iter()
-                    .map(|front| (front.address().to_string(), front)),
-            );
+            let front = private.switch.observe(self.position, outer)?;
+            self.fronts.insert(OBSERVER.to_owned(), front);
         }
         for name in [CLIENT_PORT, OBSERVER] {
             self.fronts[name].lead_to(backend);
+            self.fronts[name].open().await?;
         }
-        for front in self.fronts.values() {
-            front.open().await?;
-        }
+
         self.progress.open.insert(CLIENT_PORT.to_owned());
         Ok(())
     }
 
+    /// Opens each published port but the one for the clients of a node. A port that we cannot get costs only a warning,
+    /// because the nodes do not need it.
+    async fn open_other_ports(&mut self, private: &Private) {
+        let service = self.environment.services.description(self.position);
+        // With `--port`, the ports of the file do not count.
+        let Some(main_port) = service.published_port.filter(|_| private.opens_all_ports) else {
+            return;
+        };
+
+        let is_node = self.environment.is_node(self.position);
+        for port in &service.settings.publications {
+            if is_node && port.outer == main_port {
+                continue;
+            }
+            if let Err(why) = self.open_published_port(private, *port).await {
+                (self.environment.notify)(format!(
+                    "the port {} is not published: {why}",
+                    port.outer
+                ));
+            }
+        }
+    }
+
+    async fn open_published_port(
+        &mut self,
+        private: &Private,
+        port: PublishedPort,
+    ) -> Result<(), String> {
+        let name = port.outer.to_string();
+        if !self.fronts.contains_key(&name) {
+            let reserved = reserve_port(loopback(port.outer), self.id.as_str());
+            let reserved = reserved
+                .map_err(|error| format!("{error}; {}", explain_published_port(port.outer)))?;
+
+            let front = private.switch.publish(self.position, reserved, port.inner);
+            self.fronts
+                .insert(name.clone(), front.map_err(|error| error.to_string())?);
+        }
+
+        self.fronts[&name]
+            .open()
+            .await
+            .map_err(|error| error.to_string())
+    }
+
     /// Returns the address for clients once it listens.
     async fn await_port(&self, private: &Private) -> Result<SocketAddr, NodeFailure> {
-        let (isolation, position) = (isolation(&private.services[self.position]), self.position);
-        let port = self.client_port.or(isolation.port);
-        let is_certain = self.client_port.is_some() || isolation.is_port_certain;
-        let (began, limit) = (Instant::now(), self.environment.spec.recipe.timers.start);
-        let mut first_port = None;
-        while began.elapsed() < limit {
-            if let Some(backend) = port.and_then(|port| private.switch.backend(position, port)) {
+        let began = Instant::now();
+        let mut search = PortSearch::default();
+
+        while began.elapsed() < self.environment.spec.recipe.timers.start {
+            if let Some(backend) = self.find_backend(private, &mut search) {
                 return Ok(backend);
             }
             if self.exit().is_some() {
-                return Err(self.early_end(private).await);
-            }
-            if !is_certain && let Some(&other) = private.backends(position).first() {
-                let waited = first_port.get_or_insert_with(Instant::now).elapsed();
-                if port.is_none() || waited > OTHER_PORT_DELAY {
-                    return Ok(other);
-                }
+                return Err(self.explain_private_end().await);
             }
             sleep(POLL_INTERVAL).await;
         }
-        let cause = Cause::Unreachable {
-            port,
-            listeners: private.switch.listeners(position),
-            waited: began.elapsed(),
-        };
+
+        let cause = self.unreachable(private, began.elapsed());
         Err(self.program_failure(cause).await)
     }
 
-    async fn early_end(&self, private: &Private) -> NodeFailure {
-        let service = &private.services[self.position];
-        match EntryFailure::read(&self.environment.plan_file(self.position)) {
-            Some(EntryFailure::Program(code)) => {
-                let place = format!(
-                    "{} in {}",
-                    text(&service.command[0]),
-                    service.directory.display()
-                );
-                self.failure(Cause::CannotStart(
-                    place,
-                    io::Error::from_raw_os_error(code),
-                ))
-            }
-            Some(EntryFailure::Namespaces(why)) => self.problem(why),
-            None => {
-                let mut failure = self.check_running(None).await.expect_err("it has ended");
-                let output = failure
-                    .output
-                    .iter()
-                    .flatten()
-                    .map(|line| line.to_lowercase());
-                if output
-                    .into_iter()
-                    .any(|line| USER_CHANGES.iter().any(|it| line.contains(it)))
-                {
-                    *failure.cause = Cause::ChangesUser;
-                }
-                failure
-            }
+    fn find_backend(&self, private: &Private, search: &mut PortSearch) -> Option<SocketAddr> {
+        let service = self.environment.services.description(self.position);
+        let backend_at = |port| private.switch.backend(self.position, port);
+        let port = self.client_port.or(isolation(&service).port);
+        if let Some(backend) = port.and_then(backend_at) {
+            return Some(backend);
+        }
+
+        let mut published = service.settings.publications.iter();
+        if published.any(|port| backend_at(port.inner).is_some()) {
+            search.published_port.get_or_insert_with(Instant::now);
+        }
+        if self.client_port.is_some() || isolation(&service).is_port_certain {
+            return None;
+        }
+
+        let other = *private.backends(self.position).first()?;
+        let waited = search.any_port.get_or_insert_with(Instant::now).elapsed();
+        (port.is_none() || waited > OTHER_PORT_DELAY).then_some(other)
+    }
+
+    pub(in crate::hosts::engines) fn unreachable(
+        &self,
+        private: &Private,
+        waited: Duration,
+    ) -> Cause {
+        let service = self.environment.services.description(self.position);
+        Cause::Unreachable {
+            port: self.client_port.or(isolation(&service).port),
+            listeners: private.switch.listeners(self.position),
+            waited,
         }
     }
 }

@@ -102,7 +102,7 @@ impl Exchange {
         let class = MessageClass::of_path(head.path());
         Arc::new(Exchange {
             summary: HttpExchange::new([from, &route.node], &head.method, &head.target, class),
-            is_between_nodes: matches!(sender, Sender::Node(node) if *node != route.node),
+            is_between_nodes: route.proxy.is_between_nodes(sender, &route.node),
             began: Instant::now(),
             route,
             front,
@@ -126,7 +126,9 @@ impl Exchange {
             .await?;
         let request = Arc::new(request);
         // TCP would hide a duplicate from a client, which also has no protocol to cope with one.
-        if let Some(duplicate) = duplicate.filter(|_| self.is_between_nodes) {
+        if let Some(duplicate) =
+            duplicate.filter(|_| self.summary.from != *self.route.proxy.net.clients())
+        {
             task::spawn(self.clone().duplicate(request.clone(), duplicate));
         }
         if let Some(copy) = held.take_if(|held| held.is_copy) {

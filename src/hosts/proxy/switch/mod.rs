@@ -35,6 +35,7 @@ use crate::base::types::NodeId;
 use crate::hosts::cluster::net::Network;
 use crate::hosts::cluster::sockets::ReservedPort;
 use crate::model::faults::{Cargo, Delivery, Topic};
+use crate::model::wire::services::PublishedPort;
 use crate::os::namespaces::{Kind, PrivateNetwork};
 use crate::os::sockets::Table;
 use packet::{ICMP, Packet, TCP, UDP};
@@ -47,11 +48,11 @@ const DELAYED_BYTES: usize = 64 << 20;
 
 pub(crate) struct Service {
     pub(crate) id: NodeId,
-    /// No fault reaches the links of any other service.
+    /// The traffic of any other service is no replication.
     pub(crate) is_node: bool,
     pub(crate) addresses: Vec<Ipv4Addr>,
-    /// Each port of the machine with the port behind it. In Docker, a service reaches these through the gateway.
-    pub(crate) publications: Vec<(u16, u16)>,
+    /// In Docker, a service reaches these through the gateway.
+    pub(crate) publications: Vec<PublishedPort>,
 }
 
 struct Member {
@@ -94,6 +95,9 @@ impl Switch {
         services: Vec<Service>,
         gateway: Ipv4Addr,
     ) -> io::Result<Arc<Switch>> {
+        let beside = services.iter().filter(|service| !service.is_node);
+        proxy.set_beside(beside.map(|service| service.id.clone()).collect());
+
         let addresses = Vec::from_iter(services.iter().map(|it| it.addresses.clone()));
         let networks = tokio::task::spawn_blocking(move || PrivateNetwork::create(&addresses));
         let networks = networks.await?.map_err(io::Error::other)?;
@@ -158,22 +162,27 @@ impl Switch {
         join_all(reception.fronts.values().map(|(front, _)| front.close())).await;
     }
 
-    /// Puts a port of the machine in front of the port `inner` of a service. `has_faults`: those of clients apply.
-    pub(crate) fn publish(
-        &self,
-        to: usize,
-        outer: ReservedPort,
-        inner: u16,
-        has_faults: bool,
-    ) -> io::Result<Front> {
-        let sender = has_faults.then_some(Sender::Client);
-        self.front(sender, self.gateway, to, outer, self.address(to, inner))
+    /// Puts a port of the machine in front of the port `inner` of a service. The faults of clients apply.
+    pub(crate) fn publish(&self, to: usize, outer: ReservedPort, inner: u16) -> io::Result<Front> {
+        self.front(
+            Sender::Client,
+            self.gateway,
+            to,
+            outer,
+            self.address(to, inner),
+        )
     }
 
-    /// Without a `sender`, no fault applies.
+    /// Like [`publish`](Switch::publish), but no fault applies. The caller leads the front to its port.
+    pub(crate) fn observe(&self, to: usize, outer: ReservedPort) -> io::Result<Front> {
+        // No link leads from a node to itself.
+        let itself = Sender::Node(self.members[to].service.id.clone());
+        self.front(itself, self.gateway, to, outer, self.address(to, 0))
+    }
+
     fn front(
         &self,
-        sender: Option<Sender>,
+        sender: Sender,
         source: Ipv4Addr,
         to: usize,
         port: ReservedPort,
@@ -182,10 +191,6 @@ impl Switch {
         let Member {
             service, network, ..
         } = &self.members[to];
-        // No link leads from a node to itself.
-        let sender = sender
-            .filter(|_| service.is_node)
-            .unwrap_or(Sender::Node(service.id.clone()));
         let dialer = Dialer {
             network: network.clone(),
             source,
@@ -210,11 +215,9 @@ impl Switch {
                     .contains(dialled.ip())
                     .then_some((to, dialled.into()));
             }
-            let (_, inner) = service
-                .publications
-                .iter()
-                .find(|it| it.0 == dialled.port())?;
-            Some((to, self.address(to, *inner)))
+            let mut publications = service.publications.iter();
+            let published = publications.find(|port| port.outer == dialled.port())?;
+            Some((to, self.address(to, published.inner)))
         })
     }
 
@@ -225,7 +228,7 @@ impl Switch {
         };
         let sender = &self.members[from].service;
         let receiver = &self.members[to].service;
-        if from == to || !sender.is_node || !receiver.is_node {
+        if from == to {
             return false;
         }
 
@@ -236,9 +239,16 @@ impl Switch {
         net.is_cut(&sender.id, &receiver.id) || stops_answer
     }
 
+    fn are_nodes(&self, from: usize, to: usize) -> bool {
+        self.members[from].service.is_node && self.members[to].service.is_node
+    }
+
     async fn take_syn(&self, from: usize, syn: Packet, waiting: &mut WaitingSyns) {
         if self.is_cut(from, &syn) {
-            self.proxy.net.count_dropped_syn();
+            let receiver = self.receiver(syn.destination());
+            if receiver.is_some_and(|(to, _)| self.are_nodes(from, to)) {
+                self.proxy.net.count_dropped_syn();
+            }
             return waiting.keep(syn);
         }
 
@@ -272,13 +282,8 @@ impl Switch {
             }
             None => {
                 fronts.retain(|_, (front, used)| used.elapsed() < IDLE_TIME || front.is_in_use());
-                let Service {
-                    id,
-                    is_node,
-                    addresses,
-                    ..
-                } = &sender.service;
-                let node = is_node.then(|| Sender::Node(id.clone()));
+                let Service { id, addresses, .. } = &sender.service;
+                let node = Sender::Node(id.clone());
                 let source = if *dialled.ip() == self.gateway {
                     self.gateway
                 } else {
@@ -316,8 +321,7 @@ impl Switch {
 
     fn carry(self: &Arc<Self>, from: usize, to: usize, packet: &Packet) {
         let (sender, receiver, net) = (&self.members[from], &self.members[to], &self.proxy.net);
-        let has_link = sender.service.is_node && receiver.service.is_node;
-        if has_link && packet.protocol() == UDP {
+        if self.are_nodes(from, to) && packet.protocol() == UDP {
             // Like a stream, datagrams show that the nodes use a protocol that we do not read.
             sender.first_datagram.call_once(|| net.count_stream());
             net.count(false);
@@ -331,7 +335,7 @@ impl Switch {
             [&sender.service.id, &receiver.service.id],
             Topic::of_class(None),
         );
-        if !has_link || net.is_clear(ends[0], ends[1]) {
+        if net.is_clear(ends[0], ends[1]) {
             return drop(receiver.deliver(packet));
         }
         let transmission = net.transmit(ends[0], ends[1], topic, packet.bytes.len());

@@ -1,0 +1,215 @@
+//! `compose`: the commands of Docker Compose, for the project in the current folder.
+//!
+//! This file reads the command line. `project` finds the cluster of the project and changes its services, and `up`
+//! starts it. The cluster always runs in the background, as Docker's containers do.
+
+mod project;
+mod selection;
+mod up;
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use clap::error::ErrorKind;
+use clap::{Args, Parser, Subcommand};
+
+use super::exec::Exec;
+use super::{Grace, Nodes, Stop, ps, refusals, shell};
+use crate::cli::run::watch;
+use crate::cli::shared::runtime::block_on;
+use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::client::registry::ClusterName;
+use crate::hosts::compose::Located;
+use crate::model::wire::programs::Networking;
+use project::Project;
+use up::Up;
+
+/// Run the project in this folder with Docker Compose's commands
+///
+/// The services run as local processes, with your rights and without a sandbox. The project is a cluster with the name
+/// of its folder, so status, partition, watch and open work on it too.
+#[derive(Args)]
+#[command(
+    override_usage = "cluster compose [-f FILE] [-p NAME] [--network KIND] up [-d] [--build] [--wait] [SERVICE…]
+       cluster compose stop | start | restart | kill | pause | unpause | rm [SERVICE…]
+       cluster compose ps [-a] [-q] | logs [-f] [--tail N] [SERVICE…] | exec SERVICE COMMAND…
+       cluster compose build [--no-cache] | down [-v] [-t SECONDS] | env | version"
+)]
+#[command(after_help = "Examples:
+  eval \"$(cluster compose env)\"  lets docker and docker-compose lead to cluster, in this shell
+  docker compose up --build      builds and starts the project, and shows its output
+  cluster compose stop node1     in a second terminal
+  cluster compose down -v        also removes the named volumes")]
+pub(in crate::cli) struct Compose {
+    #[arg(trailing_var_arg = true, allow_hyphen_values = true, hide = true)]
+    words: Vec<OsString>,
+}
+
+impl Compose {
+    /// Parses the words after `compose`, and runs nothing.
+    pub(in crate::cli) fn check(&self) -> Result<(), clap::Error> {
+        Line::try_parse_from(&self.words).map(drop)
+    }
+}
+
+/// The name under which the user has called us. In two cases `cluster compose` differs from Docker, and programs may
+/// rely on that: `up SERVICE` starts no other node, and a command fails if the project does not run.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Dialect {
+    Cluster,
+    Docker,
+}
+
+#[derive(Parser)]
+#[command(name = "cluster compose", bin_name = "cluster compose", no_binary_name = true, about = None)]
+struct Line {
+    /// The Compose file [default: the one in this folder, or in the nearest folder above]
+    #[arg(short, long, value_name = "FILE")]
+    file: Vec<PathBuf>,
+    /// Name of the project [default: the name of its folder]
+    #[arg(short, long, value_name = "NAME")]
+    project_name: Option<ClusterName>,
+    /// How the services reach each other [default: private, where the system allows it]
+    #[arg(long, value_name = "KIND", global = true)]
+    network: Option<Networking>,
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    #[command(flatten)]
+    OfProject(ProjectCommand),
+    /// Print the line that lets `docker` and `docker-compose` lead to this program
+    ///
+    /// Type: eval "$(cluster compose env)". That changes only the PATH of this shell.
+    Env,
+    /// Say who answers
+    #[command(long_flag = "version", short_flag = 'v')]
+    Version {
+        /// Print only the number
+        #[arg(long)]
+        short: bool,
+    },
+}
+
+#[derive(Subcommand)]
+enum ProjectCommand {
+    /// Start the services
+    Up(Up),
+    /// Run the steps of the Dockerfiles, and start nothing
+    Build(Build),
+    /// Show the state of each service
+    Ps(ps::OfProject),
+    /// Show the output of the services
+    Logs(Logs),
+    /// Stop services: SIGTERM first, then SIGKILL. They keep their data
+    Stop(Stop),
+    /// Start stopped services again
+    Start(Nodes),
+    /// Stop services, and start them again
+    Restart(Stop),
+    /// Kill services with SIGKILL
+    Kill(Nodes),
+    /// Pause services with SIGSTOP
+    Pause(Nodes),
+    /// Resume paused services
+    Unpause(Nodes),
+    /// Run a command with the network and the files of a service
+    Exec(Exec),
+    /// Remove the files of stopped services, apart from their named volumes
+    Rm(Rm),
+    /// Stop the project, and remove its files apart from the named volumes
+    Down(Down),
+}
+
+#[derive(Args)]
+struct Build {
+    /// Also run the steps whose inputs have not changed
+    #[arg(long)]
+    no_cache: bool,
+    /// These have no effect without images.
+    #[arg(long, short = 'q', aliases = ["pull", "parallel", "force-rm"], hide = true, action = clap::ArgAction::Count)]
+    quiet: u8,
+    /// Build only these services
+    #[arg(value_name = "SERVICE")]
+    services: Vec<String>,
+}
+
+#[derive(Args)]
+#[group(skip)]
+struct Logs {
+    #[command(flatten)]
+    lines: watch::Logs,
+    /// Only a terminal gets colours in any case.
+    #[arg(long, hide = true)]
+    no_color: bool,
+}
+
+#[derive(Args)]
+struct Rm {
+    /// Stop the services first
+    #[arg(short, long)]
+    stop: bool,
+    /// Do not ask
+    #[arg(short, long)]
+    force: bool,
+    /// The anonymous volumes go in any case.
+    #[arg(short, long, hide = true)]
+    volumes: bool,
+    /// Only these services
+    #[arg(value_name = "SERVICE")]
+    services: Vec<String>,
+}
+
+#[derive(Args)]
+struct Down {
+    /// Also remove the volumes
+    #[arg(short, long)]
+    volumes: bool,
+    #[command(flatten)]
+    grace: Grace,
+    #[arg(long, hide = true)]
+    remove_orphans: bool,
+}
+
+pub(in crate::cli) fn run(args: &Compose, global: &GlobalArgs) -> Result<(), CliError> {
+    run_line(&args.words, Dialect::Cluster, global)
+}
+
+pub(super) fn run_line(
+    words: &[OsString],
+    dialect: Dialect,
+    global: &GlobalArgs,
+) -> Result<(), CliError> {
+    let line = match Line::try_parse_from(words) {
+        Ok(line) => line,
+        Err(error) if is_help(&error) => return out::print(error.render().to_string().trim_end()),
+        Err(error) => return Err(refusals::explain(&error)),
+    };
+    let command = match line.command {
+        Command::Env => return shell::print_line(),
+        Command::Version { short: true } => return out::print(env!("CARGO_PKG_VERSION")),
+        Command::Version { short: false } => return shell::print_version(),
+        Command::OfProject(command) => command,
+    };
+
+    let located = Located::find(&line.file, line.project_name)?;
+    let global = GlobalArgs {
+        cluster: Some(located.name.clone()),
+        ..global.clone()
+    };
+    let project = Project {
+        located,
+        network: line.network,
+        dialect,
+        global,
+    };
+
+    let result = block_on(Box::pin(project.run(&command)));
+    result.map_err(|error| error.for_target(&project.global, &[]))
+}
+
+pub(super) fn is_help(error: &clap::Error) -> bool {
+    error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand || !error.use_stderr()
+}

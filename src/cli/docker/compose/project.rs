@@ -1,0 +1,367 @@
+//! Finds the cluster of a project, and runs each command of Compose but `up` on it.
+//!
+//! The cluster has the name of the project. A cluster with that name may come from another folder, and no command
+//! touches it then.
+
+use std::io::{self, IsTerminal};
+use std::path::{Path, PathBuf};
+
+use super::{Dialect, Down, ProjectCommand, Rm};
+use crate::base::shell::quote_path;
+use crate::base::text::{clean_lines, join};
+use crate::cli::docker::{self, Nodes, REVIVE, ps};
+use crate::cli::faults::kill::NodeChange;
+use crate::cli::run::{down, watch};
+use crate::cli::shared::target::RunningCluster;
+use crate::cli::shared::{CliError, GlobalArgs, out, target};
+use crate::client::registry;
+use crate::client::registry::stopped::StartOptions;
+use crate::hosts::compose::{self, Located, Remains};
+use crate::model::faults::DiskDamage;
+use crate::model::wire::programs::Networking;
+use crate::model::wire::services::{Replacement, ReplacementKind, ServiceRow, ServiceState};
+
+pub(super) struct Project {
+    pub(super) located: Located,
+    pub(super) network: Option<Networking>,
+    pub(super) dialect: Dialect,
+    /// Names the cluster of the project.
+    pub(super) global: GlobalArgs,
+}
+
+/// The cluster of a project, with its services. A cluster of version 0.3 lists none.
+pub(super) struct RunningProject {
+    pub(super) cluster: RunningCluster,
+    pub(super) services: Vec<ServiceRow>,
+}
+
+/// Returns the folder of the Compose file with which a cluster was started.
+fn folder_of(options: &StartOptions) -> Option<PathBuf> {
+    let mut flags = options.flags.iter();
+    let path = options
+        .folder
+        .join(flags.find_map(|flag| flag.strip_prefix("--compose="))?);
+
+    let folder = if path.is_dir() { &path } else { path.parent()? };
+    Some(folder.canonicalize().unwrap_or(folder.to_owned()))
+}
+
+impl Project {
+    pub(super) fn name(&self) -> &str {
+        self.located.name.as_str()
+    }
+
+    pub(super) fn note(&self, text: &str) {
+        out::note(&self.global, text);
+    }
+
+    fn owns(&self, options: &StartOptions) -> bool {
+        folder_of(options).as_deref() == Some(self.located.folder())
+    }
+
+    /// Describes the cluster that has the name of this project, if it is another one.
+    pub(super) fn other_cluster(&self) -> Option<String> {
+        let state = registry::find(Some(&self.located.name)).ok()?;
+        // The options are missing if a path is not UTF-8.
+        let options = registry::start_options(&state);
+        if options
+            .as_ref()
+            .map_or(registry::engine(&state).is_some(), |options| {
+                self.owns(options)
+            })
+        {
+            return None;
+        }
+
+        let name = self.name();
+        let of_folder = |folder: &Path| {
+            format!(
+                "another project called {name} runs, from {}",
+                quote_path(folder)
+            )
+        };
+        Some(match options.as_ref().and_then(folder_of) {
+            Some(folder) => of_folder(&folder),
+            None => format!("a cluster called {name} runs, which is no Compose project"),
+        })
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        registry::find(Some(&self.located.name)).is_ok() && self.other_cluster().is_none()
+    }
+
+    pub(super) async fn running(&self) -> Result<Option<RunningProject>, CliError> {
+        if !self.is_running() {
+            return Ok(None);
+        }
+
+        let cluster = target::find_running(&self.global)?;
+        let services = cluster.services().await?;
+        Ok(Some(RunningProject { cluster, services }))
+    }
+
+    fn not_running(&self) -> String {
+        let name = self.name();
+        match self.other_cluster() {
+            Some(other) => format!("{name} does not run in this folder ({other})"),
+            None => format!("{name} does not run"),
+        }
+    }
+
+    pub(super) async fn run(&self, command: &ProjectCommand) -> Result<(), CliError> {
+        match command {
+            ProjectCommand::Up(up) => return self.up(up).await,
+            ProjectCommand::Build(build) => {
+                return self.build_all(&build.services, !build.no_cache);
+            }
+            ProjectCommand::Down(down) => return self.down(down).await,
+            _ => {}
+        }
+
+        match self.running().await? {
+            Some(running) => self.run_on_services(command, &running).await,
+            None => self.run_without_services(command).await,
+        }
+    }
+
+    async fn run_without_services(&self, command: &ProjectCommand) -> Result<(), CliError> {
+        use ProjectCommand::*;
+
+        let has_nothing_to_do = match command {
+            // Docker still has the containers after Ctrl-C.
+            Start(nodes) | Restart(docker::Stop { nodes, .. })
+                if nodes.names.is_empty() && self.located.volumes.has_data() =>
+            {
+                return self.start_again().await;
+            }
+            Rm(rm) if rm.services.is_empty() && self.located.volumes.has_data() => {
+                confirm(rm, "all services")?;
+                return self.remove_files(false);
+            }
+            Ps(_) | Stop(_) => true,
+            Rm(rm) => rm.services.is_empty() || !self.located.volumes.has_data(),
+            Logs(_) | Kill(_) => self.dialect == Dialect::Docker,
+            _ => false,
+        };
+
+        let hint = "to start it: cluster compose up";
+        if has_nothing_to_do {
+            self.note(&format!("{}; {hint}", self.not_running()));
+            return Ok(());
+        }
+
+        let error = CliError::no_cluster(self.not_running()).hint(hint);
+        Err(match self.dialect {
+            Dialect::Cluster => error,
+            Dialect::Docker => error.with_exit(1),
+        })
+    }
+
+    async fn run_on_services(
+        &self,
+        command: &ProjectCommand,
+        running: &RunningProject,
+    ) -> Result<(), CliError> {
+        use ProjectCommand::*;
+
+        let global = &self.global;
+        let is_active = |row: &ServiceRow| row.state.is_active();
+        match command {
+            Ps(args) => ps::print_project(args, &running.cluster, global).await,
+            Logs(logs) => {
+                let ids = running.ids(logs.lines.nodes()).await;
+                watch::logs(&logs.lines.of_nodes(ids), global).await
+            }
+            Exec(exec) => {
+                let row = running.find(&exec.target)?;
+                exec.run_with_input(&running.cluster, row).await
+            }
+            Rm(rm) => self.remove(rm, running).await,
+            Stop(stop) => {
+                let nodes = running.choose(&stop.nodes, is_active).await;
+                nodes.change(stop.grace.change(), global).await
+            }
+            Kill(nodes) => {
+                let nodes = running.choose(nodes, is_active).await;
+                nodes
+                    .change(NodeChange::Kill(DiskDamage::None), global)
+                    .await
+            }
+            Start(nodes) => {
+                let is_down =
+                    |row: &ServiceRow| !is_active(row) && row.state != ServiceState::Removed;
+                running
+                    .choose(nodes, is_down)
+                    .await
+                    .change(REVIVE, global)
+                    .await
+            }
+            Restart(stop) => {
+                let exists = |row: &ServiceRow| row.state != ServiceState::Removed;
+                running
+                    .choose(&stop.nodes, exists)
+                    .await
+                    .restart(stop.grace, global)
+                    .await
+            }
+            Pause(nodes) => {
+                let runs =
+                    |row: &ServiceRow| row.state.has_process() && row.state != ServiceState::Paused;
+                running.choose(nodes, runs).await.pause(global).await
+            }
+            Unpause(nodes) => {
+                let is_paused = |row: &ServiceRow| row.state == ServiceState::Paused;
+                running.choose(nodes, is_paused).await.resume(global).await
+            }
+            Up(_) | Build(_) | Down(_) => unreachable!("these need no running project"),
+        }
+    }
+
+    pub(super) fn build(&self, services: &[String], uses_cache: bool) -> Result<(), CliError> {
+        for note in compose::build(&self.located, services, uses_cache)? {
+            self.note(&clean_lines(&note));
+        }
+        Ok(())
+    }
+
+    fn build_all(&self, services: &[String], uses_cache: bool) -> Result<(), CliError> {
+        self.located.refuse_override()?;
+        self.build(services, uses_cache)?;
+
+        self.located.volumes.note_build(services)?;
+        self.note(&format!(
+            "{} is built; to start it: cluster compose up",
+            self.name()
+        ));
+        Ok(())
+    }
+
+    async fn remove(&self, args: &Rm, running: &RunningProject) -> Result<(), CliError> {
+        let mut rows = running.find_all(&args.services)?;
+        rows.retain(|row| {
+            row.state != ServiceState::Removed && (args.stop || !row.state.is_active())
+        });
+        if rows.is_empty() {
+            return out::print("no service is stopped");
+        }
+        let names = join(rows.iter().map(|row| &row.service), ", ");
+        confirm(args, &names)?;
+
+        let request = Replacement {
+            services: rows.iter().map(|row| row.id.clone()).collect(),
+            kind: ReplacementKind::Remove,
+            variables: Default::default(),
+        };
+        let cluster = &running.cluster;
+        cluster
+            .ask(cluster.control.replace_services(&request))
+            .await?;
+        out::print(&format!("removed: {names}"))
+    }
+
+    async fn down(&self, args: &Down) -> Result<(), CliError> {
+        let stopped = target::find_stopped(&self.global);
+        let is_stopped = stopped.is_some_and(|stopped| self.owns(&stopped.options));
+
+        if self.is_running() {
+            down::end(
+                &target::find_running(&self.global)?,
+                args.grace.duration(),
+                &self.global,
+            )
+            .await?;
+        } else if is_stopped {
+            down::run(&down::Down::default(), &self.global).await?;
+        } else {
+            self.note(&self.not_running());
+        }
+        self.remove_files(args.volumes)
+    }
+
+    fn remove_files(&self, with_volumes: bool) -> Result<(), CliError> {
+        match self.located.volumes.remove(with_volumes)? {
+            Remains::Nothing => {}
+            Remains::Volumes => {
+                self.note("its volumes stay; to remove them: cluster compose down -v")
+            }
+            Remains::Kept(folder) => self.note(&format!(
+                "the data of its bind mounts and external volumes stays in {}",
+                folder.display()
+            )),
+        }
+        Ok(())
+    }
+}
+
+/// Asks before `rm` removes the files of `names`, as Docker does.
+fn confirm(args: &Rm, names: &str) -> Result<(), CliError> {
+    if args.force {
+        return Ok(());
+    }
+
+    let mut answer = String::new();
+    if io::stdin().is_terminal() {
+        out::warn(&format!("remove the files of {names}? [y/N]"));
+    }
+    // An input that fails gives no consent.
+    let _ = io::stdin().read_line(&mut answer);
+
+    if answer.trim().to_lowercase().starts_with('y') {
+        return Ok(());
+    }
+    Err(CliError::new("refused", "nothing was removed")
+        .hint("to remove without a question: cluster compose rm -f"))
+}
+
+impl RunningProject {
+    /// The name of a service comes first, even if it is `leader`.
+    fn lookup(&self, name: &str) -> Option<&ServiceRow> {
+        let rows = || self.services.iter();
+        let by_other_name = || rows().find(|row| row.container == name || row.id.as_str() == name);
+        rows()
+            .find(|row| row.service == name)
+            .or_else(by_other_name)
+    }
+
+    pub(super) fn find(&self, name: &str) -> Result<&ServiceRow, CliError> {
+        self.lookup(name).ok_or_else(|| {
+            let names = join(self.services.iter().map(|row| &row.service), ", ");
+            CliError::new("unknown-node", format!("no such service: {name}"))
+                .hint(format!("the services are {names}"))
+        })
+    }
+
+    /// No names stand for all services.
+    fn find_all(&self, names: &[String]) -> Result<Vec<&ServiceRow>, CliError> {
+        if names.is_empty() {
+            return Ok(self.services.iter().collect());
+        }
+        names.iter().map(|name| self.find(name)).collect()
+    }
+
+    /// Replaces each name by an id. A role stays, and so does a name that the command will refuse.
+    async fn ids(&self, names: &[String]) -> Vec<String> {
+        let aliases = self.cluster.aliases().await;
+        let id = |name: &String| {
+            let id = self.lookup(name).map(|row| &row.id).or(aliases.get(name));
+            id.map_or(name.clone(), ToString::to_string)
+        };
+
+        let is_all = |name: &&String| *name == "all" && self.lookup(name).is_none();
+        names.iter().filter(|name| !is_all(name)).map(id).collect()
+    }
+
+    /// Without any names, this chooses each service that `fits`.
+    pub(super) async fn choose(&self, nodes: &Nodes, fits: impl Fn(&ServiceRow) -> bool) -> Nodes {
+        let mut names = self.ids(&nodes.names).await;
+        if names.is_empty() {
+            let rows = self.services.iter().filter(|row| fits(row));
+            names.extend(rows.map(|row| row.id.to_string()));
+        }
+
+        Nodes {
+            names,
+            wait: nodes.wait,
+        }
+    }
+}

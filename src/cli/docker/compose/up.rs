@@ -1,0 +1,493 @@
+//! `compose up`: starts the cluster of a project in the background, or brings a running one up to date.
+//!
+//! Only this process builds. The background process then reads the project itself, with the flags of `cluster up`.
+//! Without `-d`, this process follows the log, and stops the project at Ctrl-C.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use tokio::time::sleep;
+
+use super::project::{Project, RunningProject};
+use super::selection::Graph;
+use crate::base::text::{clean_lines, join, name_of};
+use crate::cli::docker::{Grace, Nodes, REVIVE};
+use crate::cli::faults::kill;
+use crate::cli::run::wait::Deadline;
+use crate::cli::run::{detach, down, watch};
+use crate::cli::shared::shutdown_signal::ShutdownSignal;
+use crate::cli::shared::subject_args::Contract;
+use crate::cli::shared::target::RunningCluster;
+use crate::cli::shared::{CliError, out, target};
+use crate::client::registry;
+use crate::hosts::compose::{self, Building, Mounts, PlainRun, Request};
+use crate::hosts::engines::EngineSpec;
+use crate::model::wire::programs::Networking;
+use crate::model::wire::services::{
+    Replaced, Replacement, ReplacementKind, ServiceRow, ServiceState,
+};
+use crate::os::namespaces;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+#[derive(Args, Default)]
+pub(super) struct Up {
+    /// Return once the services run
+    #[arg(short, long)]
+    detach: bool,
+    /// Build again before the start
+    #[arg(long)]
+    build: bool,
+    /// Like -d, but also wait for a leader, if the nodes have roles
+    #[arg(long)]
+    wait: bool,
+    /// Give the services new files, even if nothing has changed
+    #[arg(long)]
+    force_recreate: bool,
+    /// Do not start the services that a SERVICE depends on
+    #[arg(long)]
+    no_deps: bool,
+    /// The nodes have the HTTP API that this file describes
+    #[arg(long, value_name = "FILE")]
+    routes: Option<PathBuf>,
+    /// These services are the nodes, which matters only for roles and judges
+    #[arg(long = "services", value_name = "NAMES", value_delimiter = ',')]
+    nodes: Vec<String>,
+    /// Which API the nodes offer, and what it guarantees [default: chapter, if their code has its status]
+    #[arg(long)]
+    contract: Option<Contract>,
+    #[command(flatten)]
+    grace: Grace,
+    /// These have no effect here.
+    #[arg(long, aliases = ["no-color", "quiet-pull"], hide = true, action = clap::ArgAction::Count)]
+    remove_orphans: u8,
+    /// Start only these services
+    #[arg(value_name = "SERVICE")]
+    services: Vec<String>,
+}
+
+/// Whether a running project could follow an `up` without a new start.
+#[derive(PartialEq)]
+enum Update {
+    Done,
+    NeedsRestart,
+}
+
+impl Up {
+    /// Returns the flags of `cluster up` that tell it about the nodes.
+    fn flags_of_nodes(&self) -> Vec<OsString> {
+        let mut flags = Vec::new();
+        if let Some(routes) = &self.routes {
+            let routes = std::path::absolute(routes).unwrap_or(routes.clone());
+            flags.push(flag("routes", routes));
+        }
+
+        flags.extend(self.nodes.iter().map(|name| flag("services", name)));
+        flags.extend(
+            self.contract
+                .map(|contract| flag("contract", name_of(contract))),
+        );
+        flags
+    }
+}
+
+fn flag(name: &str, value: impl Into<OsString>) -> OsString {
+    let mut flag = OsString::from(format!("--{name}="));
+    flag.push(value.into());
+    flag
+}
+
+impl Project {
+    pub(super) async fn up(&self, args: &Up) -> Result<(), CliError> {
+        self.located.refuse_override()?;
+        self.refuse_other_cluster()?;
+
+        let update = match self.running().await? {
+            Some(running) => self.update(args, &running).await?,
+            None => Update::NeedsRestart,
+        };
+        if update == Update::NeedsRestart {
+            self.start(args).await?;
+        }
+
+        let cluster = target::find_running(&self.global)?;
+        if args.detach || args.wait {
+            return self.await_all_starts(&cluster).await;
+        }
+        self.follow(&cluster, args.grace).await
+    }
+
+    pub(super) async fn start_again(&self) -> Result<(), CliError> {
+        self.refuse_other_cluster()?;
+        self.start(&Up::default()).await
+    }
+
+    fn refuse_other_cluster(&self) -> Result<(), CliError> {
+        let Some(other) = self.other_cluster() else {
+            return Ok(());
+        };
+
+        let name = self.name();
+        Err(CliError::new("name-taken", other).hint(format!(
+            "stop that one: cluster down {name}; or give this one another name: export COMPOSE_PROJECT_NAME={name}-2"
+        )))
+    }
+
+    /// Returns the services that `up` starts. Without any, it starts all.
+    fn chosen(&self, args: &Up, graph: &Graph) -> Vec<String> {
+        if args.no_deps {
+            return args.services.clone();
+        }
+        graph.with_dependencies(&args.services, self.dialect)
+    }
+
+    /// Replaces those services of a running project that must change, and starts those that do not run.
+    async fn update(&self, args: &Up, running: &RunningProject) -> Result<Update, CliError> {
+        let graph = Graph::of_rows(&running.services);
+        let is_forced = args.build || args.force_recreate;
+        let rebuilt = self.located.volumes.rebuilt_services();
+        let can_replace = running
+            .cluster
+            .store()
+            .await?
+            .is_some_and(|store| store.only_runs());
+
+        let is_whole = args.services.is_empty() || !can_replace;
+        let renews_all = is_whole
+            && (is_forced
+                || rebuilt
+                    .as_ref()
+                    .is_some_and(|names| names.is_empty() || !can_replace));
+        if renews_all || self.changes_nodes(args, &running.cluster) {
+            return Ok(Update::NeedsRestart);
+        }
+
+        let named = if args.services.is_empty() {
+            graph.names()
+        } else {
+            args.services.clone()
+        };
+        if can_replace {
+            if args.build {
+                self.build(&args.services, true)?;
+            }
+
+            let is_rebuilt = |name: &&String| {
+                rebuilt
+                    .as_ref()
+                    .is_some_and(|names| names.is_empty() || names.contains(name))
+            };
+            let renewed = Vec::from_iter(
+                named
+                    .iter()
+                    .filter(|name| is_forced || is_rebuilt(name))
+                    .cloned(),
+            );
+            if self.replace(running, &named, &renewed).await? == Update::NeedsRestart {
+                if !renewed.is_empty() {
+                    self.note("note: all services start again, because the project has other services, ports or mounts now");
+                    return Ok(Update::NeedsRestart);
+                }
+                self.note("note: the project has other services, ports or mounts now; to start all of it again, add --build");
+            }
+        }
+
+        self.revive(args, &graph).await?;
+        Ok(Update::Done)
+    }
+
+    /// Whether `args` say something about the nodes that the running cluster does not know.
+    fn changes_nodes(&self, args: &Up, cluster: &RunningCluster) -> bool {
+        let known = registry::start_options(&cluster.state).map(|options| options.flags);
+        let is_known = |flag: &OsString| known.iter().flatten().any(|known| flag == known.as_str());
+
+        // A file of routes may have changed under its old name.
+        let is_changed = args.routes.is_some() || !args.flags_of_nodes().iter().all(is_known);
+        if is_changed {
+            self.note("note: all services start again, because cluster learns about the nodes only at the start");
+        }
+        is_changed
+    }
+
+    /// Replaces the `renewed` services, and those of the `named` ones whose command or variables have changed.
+    async fn replace(
+        &self,
+        running: &RunningProject,
+        named: &[String],
+        renewed: &[String],
+    ) -> Result<Update, CliError> {
+        let others = Vec::from_iter(named.iter().filter(|name| !renewed.contains(name)).cloned());
+
+        for (names, kind) in [
+            (renewed, ReplacementKind::Always),
+            (&others, ReplacementKind::IfChanged),
+        ] {
+            if names.is_empty() {
+                continue;
+            }
+
+            let ids = names.iter().map(|name| Ok(running.find(name)?.id.clone()));
+            let ids: Result<Vec<_>, CliError> = ids.collect();
+            let request = Replacement {
+                services: ids.as_ref().cloned().unwrap_or_default(),
+                kind,
+                variables: compose::shell_variables(),
+            };
+
+            let cluster = &running.cluster;
+            match cluster
+                .ask(cluster.control.replace_services(&request))
+                .await?
+            {
+                Replaced::NeedsRestart => return Ok(Update::NeedsRestart),
+                Replaced::Done { services } if !services.is_empty() => {
+                    self.note(&format!("replaced: {}", join(services, ", ")));
+                }
+                Replaced::Done { .. } => {}
+            }
+            // An unknown name is a mistake only if the project has no new service.
+            ids.map_err(|error| error.with_exit(2))?;
+        }
+
+        self.located
+            .volumes
+            .note_replacement(renewed, &Graph::of_rows(&running.services).names())?;
+        Ok(Update::Done)
+    }
+
+    async fn revive(&self, args: &Up, graph: &Graph) -> Result<(), CliError> {
+        let running = self
+            .running()
+            .await?
+            .ok_or_else(|| CliError::no_cluster("the project has stopped"))?;
+        let chosen = Nodes {
+            names: self.chosen(args, graph),
+            wait: false,
+        };
+        let chosen = running.choose(&chosen, |_| true).await.names;
+
+        let is_active = |id: &String| {
+            let mut rows = running.services.iter();
+            rows.any(|row| row.id.as_str() == id && row.state.is_active())
+        };
+        let names = Vec::from_iter(chosen.iter().filter(|id| !is_active(id)).cloned());
+        if !names.is_empty() || running.services.is_empty() {
+            return Nodes {
+                names,
+                wait: args.wait,
+            }
+            .change(REVIVE, &self.global)
+            .await;
+        }
+
+        self.note("note: the project already runs; after a change of its files, add --build");
+        if args.wait {
+            let limit = Deadline::new(kill::DEFAULT_TIMEOUT);
+            kill::wait_until_settled(&running.cluster, &self.global, limit, true).await?;
+        }
+        Ok(())
+    }
+
+    fn network(&self) -> Result<Networking, CliError> {
+        let volumes = &self.located.volumes;
+
+        match (self.network, volumes.stored_network()) {
+            (Some(wanted), Some(stored)) if wanted != stored => {
+                let message = format!(
+                    "the project has data of nodes that need --network {}",
+                    stored.name()
+                );
+                let removal = volumes.command_to_remove_all();
+                let hint = format!(
+                    "remove that data: {removal}; or name another project: cluster compose -p NAME up"
+                );
+                Err(CliError::new("other-network", message).hint(hint))
+            }
+            (Some(network), _) | (None, Some(network)) => Ok(network),
+            (None, None) => Ok(self.best_network()),
+        }
+    }
+
+    fn best_network(&self) -> Networking {
+        let Err(why) = namespaces::check() else {
+            return Networking::Private;
+        };
+
+        self.note(&format!(
+            "note: the nodes share the machine's network, because this system does not allow private ones: {why}"
+        ));
+        Networking::Shared
+    }
+
+    /// With `is_new`, the services get new containers.
+    fn mounts(&self, network: Networking, is_new: bool) -> Mounts {
+        if network == Networking::Shared {
+            return Mounts::Copied;
+        }
+        if is_new || !self.located.volumes.has_copies() {
+            return Mounts::Real;
+        }
+
+        self.note("note: the stopped services go on with copies of their bind mounts; the mounts are real after --build, which saves those copies, or after `down`, which removes them");
+        Mounts::Copied
+    }
+
+    async fn start(&self, args: &Up) -> Result<(), CliError> {
+        let volumes = &self.located.volumes;
+        let is_first = !volumes.has_data();
+        let is_new = args.build || args.force_recreate || volumes.rebuilt_services().is_some();
+        let network = self.network()?;
+        let mounts = self.mounts(network, is_new);
+
+        // A build that fails leaves the running project alone.
+        let spec = self.load(args, network, mounts)?;
+        let graph = Graph::of_spec(&spec);
+        compose::check_names(&args.services, &graph.names())?;
+
+        let mut words = self.words_of_up(args, network, mounts);
+        if self.is_running() {
+            down::end(
+                &target::find_running(&self.global)?,
+                args.grace.duration(),
+                &self.global,
+            )
+            .await?;
+        } else {
+            let chosen = self.chosen(args, &graph);
+            words.extend(chosen.iter().map(|name| flag("start-only", name)));
+        }
+        for note in volumes.prepare(&spec, is_new)? {
+            self.note(&note);
+        }
+
+        let start = detach::Start::new(words, Some(&spec), args.wait);
+        let started = start.spawn(&self.global).await;
+        if started.is_err() && is_first && !self.is_running() {
+            // The error of the start says more than a file that stays.
+            let _ = volumes.undo_first_start();
+        }
+        started?.print_project(&self.global).await
+    }
+
+    /// Reads the project, and builds what it needs.
+    fn load(&self, args: &Up, network: Networking, mounts: Mounts) -> Result<EngineSpec, CliError> {
+        let building = if args.build {
+            Building::Now
+        } else if self.located.volumes.has_copies() {
+            // Stopped containers keep their files, so they need no first build.
+            Building::Last
+        } else {
+            Building::First
+        };
+        let request = Request {
+            path: self.located.file.clone(),
+            chosen: args.nodes.clone(),
+            building,
+            variables: compose::shell_variables(),
+            plain_run: Some(PlainRun {
+                name: self.located.name.clone(),
+                mounts,
+            }),
+        };
+
+        let project = request.load(Some(network))?;
+        for note in &project.notes {
+            self.note(&clean_lines(note));
+        }
+
+        let spec = project.into_spec(true);
+        match &args.routes {
+            Some(file) => Ok(spec.with_routes(file)?),
+            None => Ok(spec),
+        }
+    }
+
+    /// Returns the arguments of the background process.
+    fn words_of_up(&self, args: &Up, network: Networking, mounts: Mounts) -> Vec<OsString> {
+        let mut words = vec![
+            "up".into(),
+            "--detach".into(),
+            "--last-build".into(),
+            flag("cluster", self.name()),
+            flag("plain-run", self.name()),
+            flag("control-port", "0"),
+            flag("compose", &self.located.file),
+            flag("data-dir", self.located.volumes.data()),
+            flag("network", network.name()),
+        ];
+        if mounts == Mounts::Real {
+            words.push(flag("volumes-of", self.name()));
+        }
+
+        words.extend(args.flags_of_nodes());
+        words
+    }
+
+    /// Waits as Docker does until each service has started, however long its dependencies take.
+    async fn await_all_starts(&self, cluster: &RunningCluster) -> Result<(), CliError> {
+        let is_waiting = |row: &&ServiceRow| row.state == ServiceState::Waiting;
+        let mut services = cluster.services().await?;
+        let waiting = Vec::from_iter(
+            services
+                .iter()
+                .filter(is_waiting)
+                .map(|row| row.service.clone()),
+        );
+        if waiting.is_empty() {
+            return Ok(());
+        }
+
+        self.note(&format!(
+            "waiting for the dependencies of {}",
+            waiting.join(", ")
+        ));
+        while services.iter().any(|row| is_waiting(&row)) {
+            sleep(POLL_INTERVAL).await;
+            services = cluster.services().await?;
+        }
+
+        let blocked = services
+            .into_iter()
+            .filter(|row| row.state == ServiceState::Created);
+        match blocked.filter_map(|row| row.problem).next() {
+            Some(problem) => Err(CliError::new("boot-failed", problem)
+                .hint("the other services run on; to stop them: cluster compose down")),
+            None => Ok(()),
+        }
+    }
+
+    /// Shows the output until Ctrl-C, or until each service has ended by itself.
+    async fn follow(&self, cluster: &RunningCluster, grace: Grace) -> Result<(), CliError> {
+        let mut shutdown = ShutdownSignal::new()?;
+        let logs = watch::Logs::following();
+
+        if !shutdown.is_received() {
+            tokio::select! {
+                followed = watch::logs(&logs, &self.global) => return followed,
+                () = all_have_ended(cluster) => return out::print("all services have ended"),
+                () = shutdown.wait() => {}
+            }
+        }
+
+        shutdown.exit_on_next_signal();
+        down::end(cluster, grace.duration(), &self.global).await
+    }
+}
+
+/// A service that the user has stopped does not count, because the user may start it again.
+async fn all_have_ended(cluster: &RunningCluster) {
+    loop {
+        sleep(POLL_INTERVAL).await;
+
+        let services = cluster.services().await.unwrap_or_default();
+        let has_ended = services.iter().any(|row| row.has_ended_by_itself);
+        let is_over =
+            |row: &ServiceRow| row.has_ended_by_itself || row.state == ServiceState::Created;
+        if has_ended && services.iter().all(is_over) {
+            // The reader of the log needs a moment for the last lines.
+            return sleep(2 * POLL_INTERVAL).await;
+        }
+    }
+}

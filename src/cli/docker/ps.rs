@@ -1,0 +1,239 @@
+//! `docker ps` and `compose ps`: list the services in the words of Docker, which scripts search for.
+
+use std::time::{Duration, SystemTime};
+
+use clap::Args;
+use serde::Serialize;
+
+use super::containers::{self, id_of, short};
+use super::listing::{Listing, Record};
+use crate::base::text::{format_count, join};
+use crate::cli::run::status;
+use crate::cli::shared::target::RunningCluster;
+use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::model::wire::control::ClusterStatus;
+use crate::model::wire::services::{ServiceRow, ServiceState};
+use crate::model::wire::visible::{Visible, WithStore};
+
+const COLUMNS: [&str; 7] = [
+    "ID",
+    "Image",
+    "Command",
+    "RunningFor",
+    "Status",
+    "Ports",
+    "Names",
+];
+const COLUMNS_OF_PROJECT: [&str; 4] = ["Name", "Service", "Status", "Ports"];
+
+#[derive(Args)]
+pub(super) struct Ps {
+    /// Also show the services that do not run
+    #[arg(short, long)]
+    all: bool,
+    #[command(flatten)]
+    listing: Listing,
+}
+
+#[derive(Args)]
+pub(super) struct OfProject {
+    #[command(flatten)]
+    ps: Ps,
+    /// Print only the names of the services
+    #[arg(long = "services")]
+    only_names: bool,
+    /// Show only services in this state, such as running or exited
+    #[arg(long, value_name = "STATE")]
+    status: Vec<String>,
+    /// Show only these services
+    #[arg(value_name = "SERVICE")]
+    services: Vec<String>,
+}
+
+/// The JSON of `compose ps`.
+#[derive(Serialize)]
+struct WithServices<'a, T> {
+    #[serde(flatten)]
+    status: T,
+    services: &'a [ServiceRow],
+}
+
+impl Ps {
+    fn shows(&self, row: &ServiceRow) -> bool {
+        let asks_for_state = self
+            .listing
+            .filter
+            .iter()
+            .any(|filter| filter.starts_with("status="));
+        let runs = row.state.has_process() || row.state == ServiceState::Restarting;
+        row.state != ServiceState::Removed && (runs || self.all || asks_for_state)
+    }
+}
+
+pub(super) async fn print_all(args: &Ps) -> Result<(), CliError> {
+    let mut records = Vec::new();
+    for container in containers::all().await? {
+        if args.shows(&container.row) {
+            records.push(record(&container.cluster, &container.row));
+        }
+    }
+
+    args.listing.print(records, &COLUMNS, "CONTAINER ID")
+}
+
+pub(super) async fn print_project(
+    args: &OfProject,
+    cluster: &RunningCluster,
+    global: &GlobalArgs,
+) -> Result<(), CliError> {
+    let services = cluster.services().await?;
+    let store = cluster.store().await?;
+    if global.json {
+        let status = WithStore {
+            object: &cluster.status().await?,
+            store: store.as_ref(),
+        };
+        return out::print_json(&WithServices {
+            status,
+            services: &services,
+        });
+    }
+    if services.is_empty() {
+        // A cluster of version 0.3 lists no services.
+        return out::print_fitted(&status::status_table(
+            &cluster.status().await?,
+            store.as_ref(),
+            global,
+        ));
+    }
+
+    let rows = args.choose(&services)?;
+    let mut records = Vec::from_iter(rows.iter().map(|row| record(cluster, row)));
+    if args.only_names {
+        let records = args.ps.listing.filtered(records)?;
+        return records
+            .iter()
+            .try_for_each(|record| out::print(&record["Service"]));
+    }
+
+    let is_table = !args.ps.listing.quiet && args.ps.listing.format.is_none();
+    let mut columns = COLUMNS_OF_PROJECT.to_vec();
+    if is_table && Visible::of(store.as_ref()).roles {
+        add_roles(&mut records, &rows, &cluster.status().await?);
+        columns.push("Role");
+    }
+    args.ps.listing.print(records, &columns, "ID")?;
+
+    if is_table
+        && args.services.is_empty()
+        && args.status.is_empty()
+        && rows.len() < services.len()
+        && !args.ps.all
+    {
+        let (up, total) = (rows.len(), services.len());
+        out::note(
+            global,
+            &format!(
+                "{up} of {total} up; to also see those that have ended or were killed: cluster compose ps -a"
+            ),
+        );
+    }
+    Ok(())
+}
+
+impl OfProject {
+    fn choose<'a>(&self, all: &'a [ServiceRow]) -> Result<Vec<&'a ServiceRow>, CliError> {
+        let is_unknown = |name: &&String| all.iter().all(|row| row.service != **name);
+        if let Some(name) = self.services.iter().find(is_unknown) {
+            return Err(CliError::new(
+                "unknown-node",
+                format!("no such service: {name}"),
+            ));
+        }
+
+        let is_named =
+            |row: &&ServiceRow| self.services.is_empty() || self.services.contains(&row.service);
+        let has_state = |row: &&ServiceRow| match self.status.as_slice() {
+            [] => self.ps.shows(row),
+            states => states.iter().any(|state| state == state_of(row)),
+        };
+        Ok(all.iter().filter(is_named).filter(has_state).collect())
+    }
+}
+
+fn add_roles(records: &mut [Record], rows: &[&ServiceRow], status: &ClusterStatus) {
+    for (record, row) in records.iter_mut().zip(rows) {
+        let node = status.nodes.iter().find(|node| node.id == row.id);
+        let answer = node.and_then(|node| node.answer.as_ref());
+        let role = answer.map(|answer| answer.role.to_string());
+        record.insert("Role", role.unwrap_or_default());
+    }
+}
+
+fn record(cluster: &RunningCluster, row: &ServiceRow) -> Record {
+    let project = &cluster.state.name;
+    let service = &row.service;
+    let ports = row.ports.iter().filter(|_| row.state.has_process());
+    let ports = ports.map(|port| format!("127.0.0.1:{}->{}/tcp", port.outer, port.inner));
+
+    Record::from([
+        ("ID", short(&id_of(project, service)).to_owned()),
+        ("Name", row.container.clone()),
+        ("Names", row.container.clone()),
+        ("Project", project.clone()),
+        ("Service", service.clone()),
+        ("Image", row.image.clone()),
+        ("Command", format!("{:?}", row.command)),
+        (
+            "RunningFor",
+            format!("{} ago", time_since(&cluster.state.started_at)),
+        ),
+        ("State", state_of(row).to_owned()),
+        ("Status", status_of(row)),
+        ("Health", String::new()),
+        ("Ports", join(ports, ", ")),
+        ("Networks", row.networks.join(",")),
+        (
+            "Labels",
+            format!("com.docker.compose.project={project},com.docker.compose.service={service}"),
+        ),
+    ])
+}
+
+fn state_of(row: &ServiceRow) -> &'static str {
+    match row.state {
+        ServiceState::Created | ServiceState::Waiting => "created",
+        ServiceState::Starting | ServiceState::Running => "running",
+        ServiceState::Paused => "paused",
+        ServiceState::Restarting => "restarting",
+        ServiceState::Exited => "exited",
+        ServiceState::Removed => "removed",
+    }
+}
+
+fn status_of(row: &ServiceRow) -> String {
+    let time = time_since(&row.since);
+    let code = row.exit_code.unwrap_or_default();
+
+    match row.state {
+        ServiceState::Created | ServiceState::Waiting | ServiceState::Removed => {
+            "Created".to_owned()
+        }
+        ServiceState::Starting | ServiceState::Running => format!("Up {time}"),
+        ServiceState::Paused => format!("Up {time} (Paused)"),
+        ServiceState::Restarting => format!("Restarting ({code}) {time} ago"),
+        ServiceState::Exited => format!("Exited ({code}) {time} ago"),
+    }
+}
+
+fn time_since(moment: &str) -> String {
+    let moment = humantime::parse_rfc3339(moment).unwrap_or(SystemTime::now());
+    let seconds = moment.elapsed().unwrap_or(Duration::ZERO).as_secs();
+
+    match seconds {
+        0 => "Less than a second".to_owned(),
+        1..60 => format_count(seconds, "second", "seconds"),
+        60..3600 => format_count(seconds / 60, "minute", "minutes"),
+        _ => format_count(seconds / 3600, "hour", "hours"),
+    }
+}

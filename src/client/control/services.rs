@@ -1,0 +1,31 @@
+//! The requests for the services of a Compose project.
+
+use reqwest::Method;
+
+use crate::base::types::NodeId;
+use crate::client::control::{ControlClient, ControlError};
+use crate::model::wire::services::{Entrance, Replaced, Replacement, ServiceList, ServiceRow};
+
+impl ControlClient {
+    /// Returns none unless the cluster runs a Compose project.
+    pub(crate) async fn services(&self) -> Result<Vec<ServiceRow>, ControlError> {
+        match self.call(Method::GET, "/api/services").await {
+            Ok(ServiceList { services }) => Ok(services),
+            // An older server lacks this route.
+            Err(ControlError::Rejected(detail)) if detail.code == "unknown-route" => Ok(Vec::new()),
+            Err(error) => Err(error),
+        }
+    }
+
+    pub(crate) async fn replace_services(
+        &self,
+        request: &Replacement,
+    ) -> Result<Replaced, ControlError> {
+        self.post_json("/api/services/replace", request).await
+    }
+
+    pub(crate) async fn entrance(&self, service: &NodeId) -> Result<Entrance, ControlError> {
+        self.post_long(&format!("/api/services/{service}/entrance"))
+            .await
+    }
+}

@@ -1,0 +1,47 @@
+//! Routes for the services of a Compose project.
+
+use axum::body::Bytes;
+use axum::extract::{Path, State};
+use axum::response::Response;
+use http::StatusCode;
+
+use crate::base::types::NodeId;
+use crate::front::control::faults::invalid_json;
+use crate::front::control::{Shared, json, run_change};
+use crate::hosts::cluster::host::no_services;
+use crate::model::engine::{Engine, EngineError};
+use crate::model::wire::services::{Replacement, ServiceList};
+
+pub(super) async fn list<E: Engine>(State(shared): Shared<E>) -> Response {
+    let services = shared.services();
+    json(StatusCode::OK, &ServiceList { services })
+}
+
+pub(super) async fn replace<E: Engine>(State(shared): Shared<E>, body: Bytes) -> Response {
+    let request: Replacement = match serde_json::from_slice(&body) {
+        Ok(request) => request,
+        Err(error) => return invalid_json(&error),
+    };
+
+    run_change(
+        &shared,
+        "replace services".to_owned(),
+        |shared, caller| async move {
+            let host = shared.host.as_ref().ok_or_else(no_services)?;
+            host.replace_services(&caller, request).await
+        },
+    )
+    .await
+}
+
+/// This is a POST, and so needs the token, because the variables may hold secrets.
+pub(super) async fn entrance<E: Engine>(
+    State(shared): Shared<E>,
+    Path(name): Path<String>,
+) -> Response {
+    run_change(&shared, "exec".to_owned(), |shared, _| async move {
+        let id = NodeId::new(&name).map_err(|_| EngineError::UnknownNode(name))?;
+        shared.host.as_ref().ok_or_else(no_services)?.entrance(&id)
+    })
+    .await
+}

@@ -1,0 +1,109 @@
+//! Reads the [`ServiceSettings`] of a service: its names in Docker, and how it starts, restarts and stops.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::service::{items, text};
+use super::{PROJECT_NAME, Project};
+use crate::hosts::student::{Condition, Restart, ServiceSettings};
+
+/// The caller adds what depends on the image.
+pub(super) fn read(
+    name: &str,
+    entry: &Value,
+    project: &Project,
+) -> Result<ServiceSettings, String> {
+    let prefix = project.variables.get(PROJECT_NAME);
+    let prefix = prefix.map_or("", String::as_str);
+
+    let own_name = text(entry, "container_name")?;
+    let former_container = own_name.is_none().then(|| format!("{prefix}_{name}_1"));
+    // A terminal has no end of input either.
+    let keeps_input = entry["stdin_open"] == true || entry["tty"] == true;
+
+    Ok(ServiceSettings {
+        container: own_name.unwrap_or(format!("{prefix}-{name}-1")),
+        former_container,
+        image: text(entry, "image")?.unwrap_or(format!("{prefix}-{name}")),
+        networks: networks(&entry["networks"], prefix, project),
+        dependencies: dependencies(&entry["depends_on"]),
+        restart: restart(text(entry, "restart")?.as_deref())?,
+        stop_grace: stop_grace(text(entry, "stop_grace_period")?.as_deref())?,
+        keeps_input,
+        ..ServiceSettings::default()
+    })
+}
+
+/// Returns the names that the top-level `networks` gives, by their keys. Docker takes these as they are.
+pub(super) fn named_networks(networks: &Value) -> BTreeMap<String, String> {
+    let mut names = BTreeMap::new();
+
+    for (key, entry) in networks.as_object().into_iter().flatten() {
+        let external = &entry["external"];
+        let is_external = *external == true || external.is_object();
+
+        let given = entry["name"].as_str().or(external["name"].as_str());
+        if let Some(name) = given.or(is_external.then_some(key)) {
+            names.insert(key.clone(), name.to_owned());
+        }
+    }
+    names
+}
+
+fn networks(entry: &Value, prefix: &str, project: &Project) -> Vec<String> {
+    let mut keys: Vec<&str> = match entry {
+        Value::Object(map) => map.keys().map(String::as_str).collect(),
+        list => items(list).iter().filter_map(Value::as_str).collect(),
+    };
+    if keys.is_empty() {
+        keys.push("default");
+    }
+
+    let name = |key: &str| match project.named_networks.get(key) {
+        Some(name) => name.clone(),
+        None => format!("{prefix}_{key}"),
+    };
+    keys.into_iter().map(name).collect()
+}
+
+fn dependencies(entry: &Value) -> BTreeMap<String, Condition> {
+    let listed = items(entry).iter().filter_map(Value::as_str);
+    let mut all = BTreeMap::from_iter(listed.map(|name| (name.to_owned(), Condition::Started)));
+
+    for (name, settings) in entry.as_object().into_iter().flatten() {
+        let condition = match settings["condition"].as_str() {
+            Some("service_healthy") => Condition::Healthy,
+            Some("service_completed_successfully") => Condition::Completed,
+            _ => Condition::Started,
+        };
+        all.insert(name.clone(), condition);
+    }
+    all
+}
+
+fn restart(policy: Option<&str>) -> Result<Restart, String> {
+    let policy = policy.unwrap_or("no");
+    let most = policy.strip_prefix("on-failure:").map(str::parse);
+
+    match (policy, most) {
+        ("" | "no" | "false", _) => Ok(Restart::No),
+        // These two differ only when Docker itself starts again.
+        ("always" | "unless-stopped", _) => Ok(Restart::Always),
+        ("on-failure", _) | (_, Some(Ok(0))) => Ok(Restart::OnFailure { most: None }),
+        (_, Some(Ok(most))) => Ok(Restart::OnFailure { most: Some(most) }),
+        _ => Err(format!(
+            "`restart` is {policy:.60?}; write no, always, unless-stopped, on-failure or on-failure:3"
+        )),
+    }
+}
+
+fn stop_grace(period: Option<&str>) -> Result<Option<Duration>, String> {
+    let parse = |period: &str| {
+        humantime::parse_duration(period).map_err(|_| {
+            format!("`stop_grace_period` is {period:.60?}; write a time such as 30s or 1m30s")
+        })
+    };
+    period.map(parse).transpose()
+}

@@ -1,0 +1,86 @@
+//! Lets a service wait for its `depends_on`. No healthcheck runs, so an open port counts as health.
+
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use super::{ProblemKind, Service};
+use crate::hosts::engines::node::Environment;
+use crate::hosts::student::Condition;
+use crate::model::wire::services::ServiceState;
+
+/// Docker takes a while to start the next container, and many projects rely on that. So a service waits until its
+/// dependency listens, but not for longer than this: the dependency may in turn wait for the service.
+const HEAD_START: Duration = Duration::from_secs(2);
+
+impl Environment {
+    /// The error says which dependency has failed, and how.
+    pub(in crate::hosts::engines) async fn await_dependencies(
+        &self,
+        position: usize,
+    ) -> Result<(), String> {
+        let description = self.services.description(position);
+        let all = self.services.all();
+
+        for (name, condition) in &description.settings.dependencies {
+            // A note has told the user which services are left out.
+            if let Some(other) = all.iter().position(|service| service.name() == name) {
+                self.await_dependency(other, *condition).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn await_dependency(&self, other: usize, condition: Condition) -> Result<(), String> {
+        let has_begun = |service: &Service| service.state != ServiceState::Waiting;
+        let begun = self.await_service(other, has_begun).await;
+        if begun.has_problem(ProblemKind::Blocked) {
+            return check(&begun, "the start");
+        }
+
+        match condition {
+            Condition::Started => {
+                let _ = timeout(HEAD_START, self.await_service(other, Service::has_settled)).await;
+                Ok(())
+            }
+            Condition::Completed if self.has_runner(other) => self.await_success(other).await,
+            // A node of a judge never completes.
+            Condition::Healthy | Condition::Completed => {
+                let settled = self.await_service(other, Service::has_settled).await;
+                check(&settled, "the health")
+            }
+        }
+    }
+
+    async fn await_success(&self, other: usize) -> Result<(), String> {
+        let ending = self.await_service(other, |service| !service.state.is_active());
+        if self.spec.only_runs() {
+            return check(&ending.await, "the success");
+        }
+
+        let limit = self.spec.recipe.timers.start;
+        let Ok(ended) = timeout(limit, ending).await else {
+            let id = self.spec.id(other);
+            return Err(format!(
+                "it waits for the end of {id}, which still runs after {limit:?}"
+            ));
+        };
+        check(&ended, "the success")
+    }
+
+    async fn await_service(&self, position: usize, condition: fn(&Service) -> bool) -> Service {
+        let mut all = self.services.until(|all| condition(&all[position])).await;
+        all.swap_remove(position)
+    }
+}
+
+fn check(dependency: &Service, awaited: &str) -> Result<(), String> {
+    match &dependency.problem {
+        Some(problem) if problem.kind != ProblemKind::Closed => Err(format!(
+            "it waits for {awaited} of {}, which has failed:\n  {}",
+            dependency.name(),
+            problem.explanation
+        )),
+        _ => Ok(()),
+    }
+}

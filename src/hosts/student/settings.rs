@@ -1,0 +1,63 @@
+//! What a Compose file says about a service, besides its command, its variables and its files.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::model::wire::services::PublishedPort;
+
+/// Docker waits this long between SIGTERM and SIGKILL.
+pub(crate) const DEFAULT_STOP_GRACE: Duration = Duration::from_secs(10);
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct ServiceSettings {
+    /// Its `container_name`, or else the name that Compose makes up, such as `lab-node1-1`.
+    pub(crate) container: String,
+    /// The name that Compose 1 makes up, such as `lab_node1_1`.
+    pub(crate) former_container: Option<String>,
+    pub(crate) image: String,
+    /// By the names that Docker would give them, such as `lab_default`.
+    pub(crate) networks: Vec<String>,
+    pub(crate) publications: Vec<PublishedPort>,
+    /// Whether a file names a port for it, which may come from an `EXPOSE` that is meant for other services.
+    pub(crate) has_port: bool,
+    /// By the names of the services. Some of them may be left out.
+    pub(crate) dependencies: BTreeMap<String, Condition>,
+    pub(crate) restart: Restart,
+    pub(crate) stop_grace: Option<Duration>,
+    /// Otherwise the program reads the end of its standard input at once.
+    pub(crate) keeps_input: bool,
+    /// Otherwise its code shows that it lacks the chapter's status, and the request for that could harm it.
+    pub(crate) may_have_status: bool,
+}
+
+/// The `condition` of `depends_on`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Condition {
+    Started,
+    Healthy,
+    Completed,
+}
+
+/// What happens when a service ends by itself.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Restart {
+    #[default]
+    No,
+    Always,
+    OnFailure {
+        most: Option<u32>,
+    },
+}
+
+impl Restart {
+    /// Whether a service starts again that has ended with `exit_code`, and has had this many `restarts` before.
+    pub(crate) fn applies(self, exit_code: i32, restarts: u32) -> bool {
+        match self {
+            Restart::No => false,
+            Restart::Always => true,
+            Restart::OnFailure { most } => {
+                exit_code != 0 && most.is_none_or(|most| restarts < most)
+            }
+        }
+    }
+}

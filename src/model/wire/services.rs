@@ -1,0 +1,153 @@
+//! `/api/services`: the services of a Compose project, whether they are nodes or not.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::types::NodeId;
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ServiceRow {
+    /// The name in faults, and in the routes under `/api/nodes`.
+    pub(crate) id: NodeId,
+    /// Its key in the Compose file.
+    pub(crate) service: String,
+    /// The name that Docker would give its container.
+    pub(crate) container: String,
+    /// Roles and judges know only the nodes.
+    pub(crate) is_node: bool,
+    pub(crate) state: ServiceState,
+    /// When it last started or ended.
+    pub(crate) since: String,
+    /// The code of its last exit. After a signal, that is 128 plus the number of the signal.
+    pub(crate) exit_code: Option<i32>,
+    /// Whether it has ended for good, although nobody has stopped it.
+    pub(crate) has_ended_by_itself: bool,
+    /// Why it has failed, or what it lacks.
+    pub(crate) problem: Option<String>,
+    pub(crate) image: String,
+    /// The start of its command.
+    pub(crate) command: String,
+    pub(crate) ports: Vec<PublishedPort>,
+    pub(crate) networks: Vec<String>,
+    /// The services in its `depends_on`.
+    pub(crate) dependencies: Vec<NodeId>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum ServiceState {
+    /// It has not run yet, and no start is under way.
+    Created,
+    /// It waits for its `depends_on`.
+    Waiting,
+    /// It runs, and has yet to open its port.
+    Starting,
+    Running,
+    Paused,
+    /// It has ended, and its `restart` will start it again.
+    Restarting,
+    Exited,
+    /// Its files are gone, apart from its volumes.
+    Removed,
+}
+
+impl ServiceState {
+    pub(crate) fn has_process(self) -> bool {
+        use ServiceState::*;
+
+        matches!(self, Starting | Running | Paused)
+    }
+
+    /// Whether it runs, or will run without a further command.
+    pub(crate) fn is_active(self) -> bool {
+        use ServiceState::*;
+
+        !matches!(self, Created | Exited | Removed)
+    }
+}
+
+/// A port of the machine, and the port of the service behind it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct PublishedPort {
+    pub(crate) outer: u16,
+    pub(crate) inner: u16,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct ServiceList {
+    pub(crate) services: Vec<ServiceRow>,
+}
+
+/// `POST /api/services/replace`: stops services, and removes their files. Their next start follows the present files of
+/// the project.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct Replacement {
+    pub(crate) services: Vec<NodeId>,
+    pub(crate) kind: ReplacementKind,
+    /// The variables of the user's shell, for each `${NAME}` in the Compose file.
+    pub(crate) variables: BTreeMap<String, String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum ReplacementKind {
+    /// Only a service whose command or variables have changed.
+    IfChanged,
+    Always,
+    /// Like `always`, and the anonymous volumes go too.
+    Remove,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(tag = "result", rename_all = "kebab-case")]
+pub(crate) enum Replaced {
+    Done {
+        services: Vec<NodeId>,
+    },
+    /// Nothing was changed, because the project has other services, addresses, ports or mounts than at its start.
+    NeedsRestart,
+}
+
+/// `POST /api/services/{id}/entrance`: what `cluster` needs to run a command inside a service.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct Entrance {
+    /// The first arguments for the program `cluster`. The working directory and the command follow them.
+    pub(crate) arguments: Vec<String>,
+    /// The working directory of the service.
+    pub(crate) directory: String,
+    /// All variables of the service.
+    pub(crate) variables: BTreeMap<String, String>,
+}
+
+/// Returns `chosen` in groups, so that each service comes in a later group than its dependencies.
+pub(crate) fn start_order(chosen: &[NodeId], all: &[ServiceRow]) -> Vec<Vec<NodeId>> {
+    let mut groups = Vec::new();
+    let mut waiting = chosen.to_vec();
+
+    while !waiting.is_empty() {
+        let must_wait = |id: &NodeId| {
+            let row = all.iter().find(|row| row.id == *id);
+            row.is_some_and(|row| row.dependencies.iter().any(|other| waiting.contains(other)))
+        };
+        let (later, ready): (Vec<_>, Vec<_>) = waiting.iter().cloned().partition(must_wait);
+
+        if ready.is_empty() {
+            // These depend on each other, so no order is right.
+            groups.push(later);
+            break;
+        }
+        groups.push(ready);
+        waiting = later;
+    }
+    groups
+}
