@@ -13,4 +13,5 @@ mod endings;
 mod engines;
 mod readme;
 mod schemas;
+mod services;
 mod students;

@@ -1,0 +1,271 @@
+//! `cluster compose` runs services as Docker does, whatever they are.
+//!
+//! The tests in this file use a shared network, so that they run on any system. `private_networks` has the others.
+
+mod private_networks;
+
+use std::fs;
+use std::path::PathBuf;
+
+use serde_json::Value;
+
+use crate::support::{Home, await_that, cluster_in, curl, free_ports};
+
+const DOCKERFILE: &str =
+    "FROM python\nWORKDIR /app\nCOPY . .\nENV PORT=8000\nCMD [\"python3\", \"node.py\"]";
+
+/// A project in the folder `lab`. In its services, `@0` and `@1` stand for free ports.
+struct Lab {
+    home: Home,
+    folder: PathBuf,
+    first_port: u16,
+}
+
+impl Lab {
+    fn new(services: &str) -> Lab {
+        let home = Home::new();
+        let folder = home.path().join("lab");
+        let lab = Lab {
+            home,
+            folder,
+            first_port: free_ports(2),
+        };
+        lab.fill(services);
+        lab
+    }
+
+    fn fill(&self, services: &str) {
+        let ports = [0, 1].map(|offset| (self.first_port + offset).to_string());
+        let services = services.replace("@0", &ports[0]).replace("@1", &ports[1]);
+
+        fs::create_dir_all(&self.folder).unwrap();
+        self.write("compose.yaml", &format!("services:{services}"));
+        self.write("Dockerfile", DOCKERFILE);
+        self.write("node.py", include_str!("node.py"));
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        fs::write(self.folder.join(name), text).unwrap();
+    }
+
+    /// Returns all output.
+    fn exits(&self, exit: i32, line: &str) -> String {
+        let words = Vec::from_iter(line.split(' '));
+        let mut command = cluster_in(self.home.path(), &words);
+        let output = command.current_dir(&self.folder).output().unwrap();
+
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert_eq!(output.status.code(), Some(exit), "{line}: {text}");
+        text
+    }
+
+    fn run(&self, line: &str) -> String {
+        self.exits(0, line)
+    }
+
+    fn get(&self, offset: u16, path: &str) -> String {
+        let url = format!("http://127.0.0.1:{}{path}", self.first_port + offset);
+        curl(&["-s", &url])
+    }
+
+    /// Returns the state of each service, such as `a=running b=exited`.
+    fn states(&self) -> String {
+        let json: Value = serde_json::from_str(&self.run("--json compose ps")).unwrap();
+        let rows = json["services"].as_array().unwrap().iter();
+        let state = |row: &Value| format!("{}={}", row["service"], row["state"]).replace('"', "");
+        Vec::from_iter(rows.map(state)).join(" ")
+    }
+
+    fn await_states(&self, expected: &str) {
+        await_that(expected, || self.states() == expected);
+    }
+}
+
+#[track_caller]
+fn assert_has(text: &str, part: &str) {
+    assert!(text.contains(part), "no {part:?} in:\n{text}");
+}
+
+const SHARED_UP: &str = "compose --network shared up -d";
+const TWO_NODES: &str = "
+  n1: {build: ., ports: ['@0:8000']}
+  n2: {build: ., ports: ['@1:8000'], environment: {MODE: '${MODE:-}'}}";
+
+/// Checks services that no judge could use: without a port, with another protocol, with a prompt, and with an end.
+fn runs_any_service(up: &str) {
+    let lab = Lab::new(
+        "
+  console: {build: ., command: python3 console.py, stdin_open: true}
+  fragile: {build: ., command: python3 fragile.py, ports: ['@0:8000']}
+  job: {build: ., command: 'true'}
+  worker: {build: ., command: sleep 600}",
+    );
+    lab.write("console.py", "input()");
+    lab.write(
+        "fragile.py",
+        "import os, socket\nsocket.create_server(('127.0.0.1', int(os.environ['PORT']))).accept()",
+    );
+
+    let started = lab.run(up);
+    assert!(
+        !started.contains("API") && !started.contains("/status"),
+        "{started}"
+    );
+    lab.await_states("console=running fragile=running job=exited worker=running");
+
+    for line in ["kill leader", "put a 1", "pause leader", "wait leader"] {
+        assert_has(&lab.exits(1, line), "does not know the API");
+    }
+    assert_has(&lab.run("status"), "--contract chapter");
+    lab.run("compose up --wait console");
+    lab.run("compose down");
+}
+
+#[test]
+fn service_needs_no_port_and_no_protocol() {
+    runs_any_service(SHARED_UP);
+}
+
+fn replaces_only_what_has_changed(up: &str) {
+    let lab = Lab::new(TWO_NODES);
+    lab.run(up);
+    assert_eq!(
+        [lab.get(0, "/count"), lab.get(1, "/count")],
+        ["first 1", "first 1"]
+    );
+
+    lab.write(
+        "node.py",
+        &include_str!("node.py").replace("first", "second"),
+    );
+    lab.run("compose up -d --build n2");
+    assert_eq!(
+        [lab.get(0, "/count"), lab.get(1, "/count")],
+        ["first 2", "second 1"]
+    );
+
+    lab.write(".env", "MODE=fast");
+    lab.run("compose up -d");
+    lab.run("compose up -d");
+    assert_eq!(
+        [lab.get(0, "/count"), lab.get(1, "/count")],
+        ["first 3", "second 1 fast"]
+    );
+
+    // A stopped service keeps its files until `rm`.
+    lab.run("compose restart n2");
+    assert_eq!(lab.get(1, "/saves"), "saved");
+    lab.exits(1, "compose rm -s n2");
+    lab.run("compose rm -sf n2");
+    assert_eq!(lab.states(), "n1=running n2=removed");
+    lab.run("compose up -d");
+    assert_eq!(
+        [lab.get(0, "/count"), lab.get(1, "/saves")],
+        ["first 4", "nothing"]
+    );
+
+    lab.fill(&format!(
+        "{TWO_NODES}\n  n3: {{build: ., command: sleep 600}}"
+    ));
+    assert_has(&lab.run("compose up -d"), "add --build");
+    assert_has(
+        &lab.run("compose up -d --build n3"),
+        "all services start again",
+    );
+    lab.run("compose down");
+}
+
+#[test]
+fn up_replaces_only_what_has_changed() {
+    replaces_only_what_has_changed(SHARED_UP);
+}
+
+fn obeys_restart(up: &str) {
+    let lab = Lab::new(
+        "
+  always: {build: ., ports: ['@0:8000'], restart: always}
+  never: {build: ., ports: ['@1:8000']}
+  twice: {build: ., command: 'sh -c \"echo attempt; exit 4\"', restart: 'on-failure:2'}",
+    );
+    lab.run(up);
+    lab.await_states("always=running never=running twice=exited");
+    assert_eq!(
+        lab.run("compose logs twice").matches("| attempt").count(),
+        3
+    );
+
+    assert_eq!(lab.get(0, "/count"), "first 1");
+    lab.get(0, "/crash");
+    lab.get(1, "/crash");
+    await_that("the restart", || lab.get(0, "/count") == "first 1");
+    lab.await_states("always=running never=exited twice=exited");
+    assert_has(&lab.run("compose ps -a never"), "Exited (3)");
+
+    for line in ["compose kill always", "compose stop always"] {
+        lab.run(line);
+        // This takes longer than the pause before a restart.
+        lab.run("compose restart never");
+        assert_eq!(lab.states(), "always=exited never=running twice=exited");
+        lab.run("compose start always");
+    }
+    lab.run("compose down");
+}
+
+#[test]
+fn restart_follows_a_crash_but_no_stop() {
+    obeys_restart(SHARED_UP);
+}
+
+#[test]
+fn down_gives_a_service_its_time() {
+    let service = |settings: &str| {
+        format!("\n  a: {{build: ., ports: ['@0:8000'], volumes: ['state:/data'], {settings}}}")
+    };
+    // Other clusters give their processes 2 s.
+    let lab = Lab::new(&service(
+        "environment: {DATA_DIR: /data, SAVE_SECONDS: 2.5}",
+    ));
+    for (down, saves) in [("compose down -t 0", "nothing"), ("compose down", "saved")] {
+        lab.run(SHARED_UP);
+        lab.run(down);
+        lab.run(SHARED_UP);
+        assert_eq!(lab.get(0, "/saves"), saves);
+    }
+    lab.run("compose down -v -t 0");
+
+    lab.fill(&service(
+        "environment: {DATA_DIR: /data, SAVE_SECONDS: 5}, stop_grace_period: 100ms",
+    ));
+    lab.run(SHARED_UP);
+    lab.run("compose restart");
+    assert_eq!(lab.get(0, "/saves"), "nothing");
+    lab.run("compose down -v");
+}
+
+#[test]
+fn folders_with_one_name_are_two_projects() {
+    let mut lab = Lab::new(TWO_NODES);
+    lab.run(SHARED_UP);
+    let first = lab.folder.canonicalize().unwrap();
+    let name = first.to_str().unwrap();
+
+    lab.folder = lab.home.path().join("second/lab");
+    lab.fill(TWO_NODES);
+    assert_has(&lab.exits(1, SHARED_UP), name);
+    assert_has(&lab.exits(3, "compose kill"), name);
+    for line in ["compose stop", "compose ps", "compose down -v"] {
+        assert_has(&lab.run(line), name);
+    }
+
+    lab.folder = first.clone();
+    assert_eq!(lab.states(), "n1=running n2=running");
+    lab.run("compose down");
+}
+
+#[test]
+fn up_with_build_says_that_it_does_not_run_the_project() {
+    let lab = Lab::new(TWO_NODES);
+    let text = lab.run("up -d --build --port 0 --control-port 0");
+    assert_has(&text, "cluster compose up --build");
+    lab.run("down");
+}
