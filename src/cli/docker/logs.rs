@@ -1,34 +1,45 @@
-//! `docker logs`: prints the lines of one service without any prefix, so that a script can parse them.
+//! `docker logs` and `docker compose logs`: print only what the services have printed, so that a script can parse it.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use tokio::time::sleep;
 
-use super::containers::Container;
 use crate::base::text::clean;
 use crate::cli::run::watch::{self, OutputReader};
 use crate::cli::shared::args::duration;
+use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::model::wire::services::ServiceRow;
 use crate::model::wire::store::OutputLine;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Args)]
 pub(super) struct Logs {
+    #[command(flatten)]
+    pub(super) selection: Selection,
+    pub(super) container: String,
+}
+
+#[derive(Args)]
+pub(super) struct Selection {
     /// Show new lines until the service ends
     #[arg(short, long)]
-    follow: bool,
+    pub(super) follow: bool,
     /// Show only the last N past lines
     #[arg(short = 'n', long, value_name = "N", value_parser = watch::tail)]
-    tail: Option<usize>,
+    pub(super) tail: Option<usize>,
     /// Show only lines since a time such as 10s or 2030-01-31T12:00:00Z
     #[arg(long, value_name = "TIME", value_parser = since)]
-    since: Option<SystemTime>,
+    pub(super) since: Option<SystemTime>,
     /// Put its time before each line
     #[arg(short, long)]
-    timestamps: bool,
-    pub(super) container: String,
+    pub(super) timestamps: bool,
+    /// Each line begins with the name of its container.
+    #[arg(skip)]
+    pub(super) has_prefix: bool,
 }
 
 fn since(text: &str) -> Result<SystemTime, String> {
@@ -42,22 +53,30 @@ fn since(text: &str) -> Result<SystemTime, String> {
         return Ok(time);
     }
 
-    let earlier = SystemTime::now().checked_sub(duration(text)?);
-    Ok(earlier.unwrap_or(SystemTime::UNIX_EPOCH))
+    duration(text).map(time_before)
 }
 
-impl Logs {
-    pub(super) async fn print(&self, container: &Container) -> Result<(), CliError> {
+pub(super) fn time_before(time: Duration) -> SystemTime {
+    let earlier = SystemTime::now().checked_sub(time);
+    earlier.unwrap_or(SystemTime::UNIX_EPOCH)
+}
+
+impl Selection {
+    pub(super) async fn print(
+        &self,
+        cluster: &RunningCluster,
+        services: &[&ServiceRow],
+    ) -> Result<(), CliError> {
         let mut reader = OutputReader::default();
-        let past = self.read(&mut reader, container).await?;
-        let skipped = self.tail.map_or(0, |tail| past.len().saturating_sub(tail));
-        self.print_lines(&past[skipped..])?;
+        let mut past = self.read(&mut reader, cluster).await?;
+        keep_last_of_each(&mut past, self.tail.unwrap_or(usize::MAX));
+        self.print_lines(&past, cluster, services)?;
 
         if !self.follow {
             return Ok(());
         }
         tokio::select! {
-            followed = self.follow(&mut reader, container) => followed,
+            followed = self.follow(&mut reader, cluster, services) => followed,
             () = out::stdout_closed() => Ok(()),
         }
     }
@@ -65,17 +84,21 @@ impl Logs {
     async fn follow(
         &self,
         reader: &mut OutputReader,
-        container: &Container,
+        cluster: &RunningCluster,
+        services: &[&ServiceRow],
     ) -> Result<(), CliError> {
         loop {
             // A project that is gone has ended its services.
-            let services = container.cluster.services().await.unwrap_or_default();
-            let runs = services
+            let present = cluster.services().await.unwrap_or_default();
+            let is_followed =
+                |row: &ServiceRow| services.iter().any(|service| service.id == row.id);
+            let runs = present
                 .iter()
-                .any(|row| row.id == container.row.id && row.state.is_active());
+                .any(|row| is_followed(row) && row.state.is_active());
 
             sleep(POLL_INTERVAL).await;
-            self.print_lines(&self.read(reader, container).await.unwrap_or_default())?;
+            let lines = self.read(reader, cluster).await.unwrap_or_default();
+            self.print_lines(&lines, cluster, services)?;
             if !runs {
                 return Ok(());
             }
@@ -85,9 +108,8 @@ impl Logs {
     async fn read(
         &self,
         reader: &mut OutputReader,
-        container: &Container,
+        cluster: &RunningCluster,
     ) -> Result<Vec<OutputLine>, CliError> {
-        let cluster = &container.cluster;
         let global = GlobalArgs::default();
         let mut lines = cluster.ask(reader.read(&cluster.control, &global)).await?;
 
@@ -97,20 +119,46 @@ impl Logs {
                 .is_some_and(|(time, since)| time < since)
         };
         // A line without a process is one of ours.
-        lines.retain(|line| {
-            line.node == container.row.id && !line.process.is_empty() && !is_too_old(line)
-        });
+        lines.retain(|line| !line.process.is_empty() && !is_too_old(line));
         Ok(lines)
     }
 
-    fn print_lines(&self, lines: &[OutputLine]) -> Result<(), CliError> {
+    fn print_lines(
+        &self,
+        lines: &[OutputLine],
+        cluster: &RunningCluster,
+        services: &[&ServiceRow],
+    ) -> Result<(), CliError> {
+        let project = format!("{}-", cluster.state.name);
+
         for line in lines {
-            if self.timestamps {
-                out::print_exactly(&format!("{} {}", line.time, line.text), clean)?;
-            } else {
-                out::print_exactly(&line.text, clean)?;
+            let Some(service) = services.iter().find(|service| service.id == line.node) else {
+                continue;
+            };
+
+            let mut text = String::new();
+            if self.has_prefix {
+                let name = &service.container;
+                text += &format!("{}  | ", name.strip_prefix(&project).unwrap_or(name));
             }
+            if self.timestamps {
+                text += &format!("{} ", line.time);
+            }
+            out::print_exactly(&(text + &line.text), clean)?;
         }
         Ok(())
     }
+}
+
+/// Keeps the last `count` lines of each service.
+fn keep_last_of_each(lines: &mut Vec<OutputLine>, count: usize) {
+    let mut seen = BTreeMap::new();
+
+    lines.reverse();
+    lines.retain(|line| {
+        let later = seen.entry(line.node.clone()).or_insert(0);
+        *later += 1;
+        *later <= count
+    });
+    lines.reverse();
 }

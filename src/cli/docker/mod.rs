@@ -98,6 +98,24 @@ struct Grace {
     timeout: Option<u16>,
 }
 
+#[derive(Args)]
+struct KillSignal {
+    /// No other signal exists here.
+    #[arg(short, long, hide = true, value_parser = ["KILL", "SIGKILL", "9"])]
+    signal: Option<String>,
+}
+
+/// What Docker can do to a container.
+#[derive(Clone, Copy)]
+enum Change {
+    Stop(Grace),
+    Start,
+    Restart(Grace),
+    Kill,
+    Pause,
+    Unpause,
+}
+
 impl Grace {
     fn duration(self) -> Option<Duration> {
         self.timeout
@@ -133,16 +151,22 @@ impl Nodes {
         self.names.clone()
     }
 
+    async fn apply(&self, change: Change, global: &GlobalArgs) -> Result<(), CliError> {
+        match change {
+            Change::Stop(grace) => self.change(grace.change(), global).await,
+            Change::Start => self.change(REVIVE, global).await,
+            Change::Restart(grace) => self.restart(grace, global).await,
+            Change::Kill => {
+                self.change(NodeChange::Kill(DiskDamage::None), global)
+                    .await
+            }
+            Change::Pause => inject::pause_nodes(self.names_or_all(), self.wait, global).await,
+            Change::Unpause => inject::resume_nodes(self.names_or_all(), self.wait, global).await,
+        }
+    }
+
     async fn change(&self, change: NodeChange, global: &GlobalArgs) -> Result<(), CliError> {
         kill::change_nodes(self.names_or_all(), self.wait, change, global).await
-    }
-
-    async fn pause(&self, global: &GlobalArgs) -> Result<(), CliError> {
-        inject::pause_nodes(self.names_or_all(), self.wait, global).await
-    }
-
-    async fn resume(&self, global: &GlobalArgs) -> Result<(), CliError> {
-        inject::resume_nodes(self.names_or_all(), self.wait, global).await
     }
 
     async fn restart(&self, grace: Grace, global: &GlobalArgs) -> Result<(), CliError> {
@@ -198,9 +222,9 @@ async fn run_word(word: &Word, global: &GlobalArgs) -> Result<(), CliError> {
             let name = nodes.names.first().and_then(|name| name.parse().ok());
             stop::run(&Down { name }, grace.duration(), global).await
         }
-        Word::Stop(Stop { nodes, grace }) => nodes.change(grace.change(), global).await,
-        Word::Start(nodes) => nodes.change(REVIVE, global).await,
-        Word::Restart(Stop { nodes, grace }) => nodes.restart(*grace, global).await,
-        Word::Unpause(nodes) => nodes.resume(global).await,
+        Word::Stop(Stop { nodes, grace }) => nodes.apply(Change::Stop(*grace), global).await,
+        Word::Start(nodes) => nodes.apply(Change::Start, global).await,
+        Word::Restart(Stop { nodes, grace }) => nodes.apply(Change::Restart(*grace), global).await,
+        Word::Unpause(nodes) => nodes.apply(Change::Unpause, global).await,
     }
 }

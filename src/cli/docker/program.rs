@@ -15,7 +15,7 @@ use super::exec::Exec;
 use super::logs::Logs;
 use super::network::Network;
 use super::shell::{self, DOCKER, DOCKER_COMPOSE};
-use super::{Grace, ps, refusals};
+use super::{Change, Grace, KillSignal, ps, refusals};
 use crate::cli::shared::runtime::block_on;
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::model::faults::DiskDamage;
@@ -89,20 +89,10 @@ struct Stop {
 
 #[derive(Args)]
 struct Kill {
-    #[arg(short, long, hide = true, value_parser = ["KILL", "SIGKILL", "9"])]
-    signal: Option<String>,
+    #[command(flatten)]
+    signal: KillSignal,
     #[command(flatten)]
     names: Names,
-}
-
-#[derive(Clone, Copy)]
-enum Change {
-    Stop(Grace),
-    Start,
-    Restart(Grace),
-    Kill,
-    Pause,
-    Unpause,
 }
 
 /// Returns `None` if this program was called by another name.
@@ -152,7 +142,10 @@ impl ContainerCommand {
             ContainerCommand::Ps(args) => ps::print_all(args).await,
             ContainerCommand::Logs(logs) => {
                 let all = containers::all().await?;
-                logs.print(containers::find(&all, &logs.container)?).await
+                let container = containers::find(&all, &logs.container)?;
+                logs.selection
+                    .print(&container.cluster, &[&container.row])
+                    .await
             }
             ContainerCommand::Exec(exec) => {
                 let all = containers::all().await?;

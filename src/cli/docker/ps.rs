@@ -24,7 +24,15 @@ const COLUMNS: [&str; 7] = [
     "Ports",
     "Names",
 ];
-const COLUMNS_OF_PROJECT: [&str; 4] = ["Name", "Service", "Status", "Ports"];
+const COLUMNS_OF_PROJECT: [&str; 7] = [
+    "Name",
+    "Image",
+    "Command",
+    "Service",
+    "RunningFor",
+    "Status",
+    "Ports",
+];
 
 #[derive(Args)]
 pub(super) struct Ps {
@@ -176,6 +184,12 @@ fn record(cluster: &RunningCluster, row: &ServiceRow) -> Record {
     let ports = row.ports.iter().filter(|_| row.state.has_process());
     let ports = ports.map(|port| format!("127.0.0.1:{}->{}/tcp", port.outer, port.inner));
 
+    let exit_code = if row.state.has_process() {
+        None
+    } else {
+        row.exit_code
+    };
+
     Record::from([
         ("ID", short(&id_of(project, service)).to_owned()),
         ("Name", row.container.clone()),
@@ -191,6 +205,7 @@ fn record(cluster: &RunningCluster, row: &ServiceRow) -> Record {
         ("State", state_of(row).to_owned()),
         ("Status", status_of(row)),
         ("Health", String::new()),
+        ("ExitCode", exit_code.unwrap_or_default().to_string()),
         ("Ports", join(ports, ", ")),
         ("Networks", row.networks.join(",")),
         (

@@ -32,7 +32,7 @@ const NEAREST: &Nearest = &[
         "they are in .cluster-build; to remove them: cluster compose down -v",
     ),
     (
-        "pull push publish commit export --pull --rmi --no-cache",
+        "pull push publish commit export --pull --no-cache",
         "nothing is downloaded or published; to build the project: cluster compose build",
     ),
     (
@@ -51,10 +51,6 @@ const NEAREST: &Nearest = &[
     (
         "--renew-anon-volumes -V",
         "type: cluster compose down; then: cluster compose up",
-    ),
-    (
-        "--signal -s",
-        "`kill` sends SIGKILL, `stop` sends SIGTERM first, and `pause` sends SIGSTOP",
     ),
 ];
 

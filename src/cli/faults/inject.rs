@@ -617,6 +617,11 @@ fn is_node(name: &str) -> bool {
 
 impl Heal {
     fn request(&self, active: &[ActiveFault]) -> HealRequest {
+        // The nodes of a Compose file have any names.
+        let is_node = |name: &String| {
+            let mut affected = active.iter().flat_map(|fault| &fault.affected_nodes);
+            is_node(name) || affected.any(|id| id.as_str() == name)
+        };
         let is_fault = |name: &String| active.iter().any(|fault| fault.name == *name);
         let is_link =
             |a: &String, b: &String| !is_fault(a) && !is_fault(b) && (is_node(a) || is_node(b));

@@ -23,6 +23,7 @@ use crate::hosts::cluster::warnings::ELECTION_HINT;
 use crate::hosts::engines::EngineSpec;
 use crate::hosts::launch::Launch;
 use crate::model::wire::control::{ClusterStatus, ErrorBody, NodeRow, NodeState};
+use crate::model::wire::programs::ProjectStart;
 use crate::model::wire::store::StoreInfo;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::temporary_cluster::{
@@ -36,10 +37,19 @@ const NOTE_DELAY: Duration = Duration::from_secs(3);
 /// How to start the background process.
 pub(crate) struct Start {
     words: Vec<OsString>,
-    awaits_leader: bool,
+    awaited: Awaited,
     boot_limit: Duration,
     /// What the user's programs do during a long boot. Other nodes need no such note.
     boot_note: Option<&'static str>,
+}
+
+/// When a start returns. Each of these includes those before it.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Awaited {
+    ControlServer,
+    /// This differs only under `cluster compose`, whose control server answers before the services have started.
+    Services,
+    Leader,
 }
 
 /// A background process that has yet to start its cluster.
@@ -75,7 +85,7 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
         up,
         &launch,
         global,
-        &Start::new(words, launch.engine(), true),
+        &Start::new(words, launch.engine(), Awaited::Leader),
     )
     .await
 }
@@ -94,11 +104,7 @@ pub(super) async fn start(
 
 impl Start {
     /// `words` are the arguments of the background process, and `spec` is what it runs in place of the built-in store.
-    pub(crate) fn new(
-        words: Vec<OsString>,
-        spec: Option<&EngineSpec>,
-        awaits_leader: bool,
-    ) -> Start {
+    pub(crate) fn new(words: Vec<OsString>, spec: Option<&EngineSpec>, awaited: Awaited) -> Start {
         // The boot of an engine has limits of its own, and its error names what it waited for.
         let longest_boot = spec.map(|spec| spec.recipe.longest_boot());
         let boot_note = match spec {
@@ -111,7 +117,7 @@ impl Start {
 
         Start {
             words,
-            awaits_leader,
+            awaited,
             boot_limit: BOOT_TIMEOUT + longest_boot.unwrap_or_default(),
             boot_note,
         }
@@ -170,16 +176,40 @@ impl<'a> Boot<'a> {
             }
 
             match self.observe().await {
-                Some(started) if !self.start.awaits_leader || has_leader(&started) => {
-                    return Ok(started);
+                Some(started) => {
+                    if let Some(started) = self.examine(started).await? {
+                        return Ok(started);
+                    }
                 }
-                Some(started) => self.check_election(started).map_err(Failure::Other)?,
                 None => self.check_boot().map_err(Failure::Other)?,
             }
 
             self.note_long_wait();
             tokio::time::sleep(poll_interval(self.began)).await;
         }
+    }
+
+    /// Returns `None` if the wait must go on.
+    async fn examine(&mut self, started: Started) -> Result<Option<Started>, Failure> {
+        if self.start.awaited == Awaited::ControlServer {
+            return Ok(Some(started));
+        }
+
+        match started.store.as_ref().and_then(StoreInfo::project_start) {
+            Some(ProjectStart::UnderWay) => return Ok(None),
+            Some(ProjectStart::Failed { why }) => {
+                stop(&mut self.child).await;
+                return Err(Failure::Ended(failed_project(why)));
+            }
+            Some(ProjectStart::UnknownApi { .. }) => return Ok(Some(started)),
+            Some(ProjectStart::KnownApi) | None => {}
+        }
+
+        if self.start.awaited == Awaited::Services || has_leader(&started) {
+            return Ok(Some(started));
+        }
+        self.check_election(started).map_err(Failure::Other)?;
+        Ok(None)
     }
 
     /// Returns `None` until the control server of our child answers.
@@ -192,13 +222,7 @@ impl<'a> Boot<'a> {
         let running = target::find_running(&named).ok();
         let running = running.filter(|running| running.state.pid == self.child.id())?;
 
-        let status = running.control.status().await.ok()?;
-        let store = running.store().await.ok()?;
-        Some(Started {
-            running,
-            store,
-            status,
-        })
+        Started::observe(running).await.ok()
     }
 
     /// Fails if the nodes have had enough time to elect a leader.
@@ -273,15 +297,13 @@ pub(super) fn background_command(log: &NewLog) -> std::io::Result<Command> {
     Ok(command)
 }
 
-/// Whether all nodes follow one leader, or will never have one.
-fn has_leader(Started { status, store, .. }: &Started) -> bool {
-    if store
-        .as_ref()
-        .is_some_and(|store| store.only_runs() && store.client().is_none())
-    {
-        return true;
-    }
+pub(crate) fn failed_project(why: &str) -> CliError {
+    CliError::new("boot-failed", why)
+        .hint("correct that, and then type: cluster compose up --build")
+}
 
+/// Whether all nodes follow one leader.
+fn has_leader(Started { status, store, .. }: &Started) -> bool {
     // A silent node may still be starting.
     let is_silent = |row: &NodeRow| row.state == NodeState::Silent;
     is_ready(status, store.as_ref()) && !status.nodes.iter().any(is_silent)

@@ -9,6 +9,7 @@ use futures_util::future::join_all;
 use tokio::time::Instant;
 
 use crate::base::shell::unless_default;
+use crate::base::types::NodeId;
 use crate::cli::run::running_process::RunningProcess;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::notices::repeat_notices;
@@ -99,7 +100,8 @@ pub(super) async fn end_process(
 ) -> Result<(), CliError> {
     let store = running.store().await?;
     if store.as_ref().is_some_and(|store| store.only_runs()) {
-        stop_services(running, grace).await?;
+        let services = running.services().await?.into_iter();
+        stop_services(running, &Vec::from_iter(services.map(|row| row.id)), grace).await?;
     }
 
     let attached = store.filter(|store| store.subject().has_operator());
@@ -140,12 +142,15 @@ pub(super) async fn end_process(
 }
 
 /// Stops each service before those that it depends on, because it may need them to save its data.
-async fn stop_services(running: &RunningCluster, grace: Option<Duration>) -> Result<(), CliError> {
+pub(crate) async fn stop_services(
+    running: &RunningCluster,
+    ids: &[NodeId],
+    grace: Option<Duration>,
+) -> Result<(), CliError> {
     let services = running.services().await?;
-    let ids = Vec::from_iter(services.iter().map(|row| row.id.clone()));
 
-    for group in start_order(&ids, &services).iter().rev() {
-        // The end of the process ends a service too that this request has missed.
+    for group in start_order(ids, &services).iter().rev() {
+        // The next step of the caller ends a service that this request has missed, or says so.
         join_all(group.iter().map(|id| running.control.stop(id, grace))).await;
     }
     Ok(())

@@ -12,7 +12,7 @@ pub(super) mod open;
 mod running_process;
 pub(super) mod save;
 pub(super) mod start;
-mod started;
+pub(super) mod started;
 pub(super) mod status;
 pub(super) mod stop;
 pub(super) mod up;

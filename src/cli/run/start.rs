@@ -4,7 +4,7 @@
 use std::ffi::OsString;
 
 use crate::base::shell::{quote_path, unless_default};
-use crate::cli::run::detach;
+use crate::cli::run::detach::{self, Awaited};
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::{CliError, GlobalArgs, up_option};
 use crate::client::registry;
@@ -40,11 +40,12 @@ pub(crate) async fn run(
     let is_project = launch
         .engine()
         .is_some_and(|spec| !spec.services().is_empty());
-    let start = detach::Start::new(
-        [command, flags].concat(),
-        launch.engine(),
-        must_wait || !is_project,
-    );
+    let awaited = if must_wait || !is_project {
+        Awaited::Leader
+    } else {
+        Awaited::Services
+    };
+    let start = detach::Start::new([command, flags].concat(), launch.engine(), awaited);
 
     let started = detach::start(&up, &launch, &global, &start).await;
     started.map_err(|error| with_own_hint(error, stopped))

@@ -19,7 +19,25 @@ pub(crate) struct Started {
     pub(super) status: ClusterStatus,
 }
 
+/// Where the user sees the output of a project.
+#[derive(Clone, Copy)]
+pub(crate) enum Place {
+    Foreground,
+    Background,
+}
+
 impl Started {
+    pub(crate) async fn observe(running: RunningCluster) -> Result<Started, CliError> {
+        // In this order, a status has the roles that its store promises.
+        let store = running.store().await?;
+        let status = running.status().await?;
+        Ok(Started {
+            running,
+            store,
+            status,
+        })
+    }
+
     /// Prints the result of `up --detach`.
     pub(super) fn print_cluster(
         &self,
@@ -53,7 +71,11 @@ impl Started {
     }
 
     /// Prints the result of `compose up`.
-    pub(crate) async fn print_project(&self, global: &GlobalArgs) -> Result<(), CliError> {
+    pub(crate) async fn print_project(
+        &self,
+        place: Place,
+        global: &GlobalArgs,
+    ) -> Result<(), CliError> {
         self.print_warnings(global);
         if global.json {
             return self.print_json();
@@ -62,7 +84,18 @@ impl Started {
             return Ok(());
         }
 
-        let mut lines = vec![self.headline(Subject::of(self.store.as_ref()))];
+        let (headline, next_steps) = match place {
+            Place::Foreground => (
+                format!("cluster {} runs", self.running.state.name),
+                "to stop it, press Ctrl-C",
+            ),
+            Place::Background => (
+                self.headline(Subject::of(self.store.as_ref())),
+                "to see its output: cluster compose logs -f; to stop it: cluster compose down",
+            ),
+        };
+
+        let mut lines = vec![headline];
         for row in self.running.services().await? {
             let ports = row
                 .ports
@@ -80,10 +113,7 @@ impl Started {
 
         let network = self.store.as_ref().and_then(StoreInfo::network);
         lines.extend(network.map(|network| format!("network: {}", network.name())));
-        lines.push(
-            "to see its output: cluster compose logs -f; to stop it: cluster compose down"
-                .to_owned(),
-        );
+        lines.push(next_steps.to_owned());
         out::print(&lines.join("\n"))
     }
 

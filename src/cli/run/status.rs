@@ -29,8 +29,8 @@ pub(crate) struct Status {
 }
 
 pub(crate) async fn run(args: &Status, global: &GlobalArgs) -> Result<(), CliError> {
-    let status = target::status(global, &args.peers).await?;
     let store = store(global, &args.peers).await?;
+    let status = target::status(global, &args.peers).await?;
     let store = store.as_ref();
     match global.json {
         true => out::print_json(&WithStore {
@@ -54,7 +54,7 @@ pub(crate) async fn store(
     if !peers.peers.is_empty() {
         return Ok(None);
     }
-    target::find_running(global)?.store().await
+    target::find_running(global)?.started_store().await
 }
 
 /// Formats the status as a table. The commands in its warnings name the cluster.

@@ -22,12 +22,15 @@ use crate::client::{cluster_status, peer_status};
 use crate::model::engine::DesiredState;
 use crate::model::faults::target::Target;
 use crate::model::wire::control::{ClusterInfoBrief, ClusterStatus, NodeAddress, NodeRow};
+use crate::model::wire::programs::ProjectStart;
 use crate::model::wire::services::ServiceRow;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
 
 /// How long a node may take to answer, unless a command sets another timeout.
 pub(crate) const NODE_TIMEOUT: Duration = Duration::from_secs(5);
+
+const START_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The hint where a command takes one node.
 pub(crate) const ROLES_HINT: &str = "or write a role: leader, follower, random";
@@ -255,6 +258,17 @@ impl RunningCluster {
         self.ask(self.control.store()).await
     }
 
+    /// Like [`store`](Self::store), but waits while `cluster compose` has yet to find out whether the nodes have roles.
+    pub(crate) async fn started_store(&self) -> Result<Option<StoreInfo>, CliError> {
+        loop {
+            let store = self.store().await?;
+            if store.as_ref().and_then(StoreInfo::project_start) != Some(&ProjectStart::UnderWay) {
+                return Ok(store);
+            }
+            tokio::time::sleep(START_INTERVAL).await;
+        }
+    }
+
     pub(crate) async fn subject(&self) -> Result<Subject, CliError> {
         Ok(Subject::of(self.store().await?.as_ref()))
     }
@@ -262,7 +276,7 @@ impl RunningCluster {
     /// Returns the nodes with the URLs that a data client needs. These may hold the token.
     pub(crate) async fn data_nodes(&self) -> Result<Vec<NodeAddress>, CliError> {
         let mut nodes = self.state.nodes.clone();
-        if let Some(store) = self.store().await? {
+        if let Some(store) = self.started_store().await? {
             if let Some(why) = store.explain_unknown_api() {
                 return Err(CliError::new("unsupported", why));
             }
@@ -324,7 +338,7 @@ impl RunningCluster {
     /// Fails if the nodes of `cluster compose` have no roles, and says how they get some.
     pub(crate) async fn check_api(&self) -> Result<(), CliError> {
         match self
-            .store()
+            .started_store()
             .await?
             .and_then(|store| store.explain_unknown_api())
         {

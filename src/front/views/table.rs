@@ -173,6 +173,12 @@ fn describe_engine(store: &StoreInfo, reach: Option<&RecordingReach>) -> String 
     let promise = Some(&store.promise.text).filter(|it| !it.is_empty());
     lines.extend(promise.map(|it| format!("promised: {}", clean(it))));
     lines.extend(store.describe_network(Lang::En));
+    if store.only_runs() && !store.beside().is_empty() {
+        let names = clean(&join(store.beside(), ", "));
+        lines.push(format!(
+            "these services are no nodes: {names}; for their states: cluster compose ps -a"
+        ));
+    }
     lines.extend(store.explain_unknown_api().as_deref().map(clean));
     if subject.has_sites() {
         lines.push(describe_sites(store));

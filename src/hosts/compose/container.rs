@@ -127,8 +127,7 @@ impl Container {
             None => container.use_mounted_program(service, project)?,
         }
         if container.command.is_empty() {
-            let why = "it has no command; add `command`, or CMD to its Dockerfile";
-            return Err(why.to_owned().into());
+            return Err(lack_of_command(service, &image).into());
         }
         container.mount(&service.volumes, layers, project)?;
         container.link_outer_modules(&container.place_of_modules(build, project));
@@ -434,6 +433,20 @@ impl Container {
         }
         let outputs = self.volumes.iter().map(|path| (path.clone(), true));
         self.files.outputs.extend(outputs);
+    }
+}
+
+/// In Docker, the command may come from the base image.
+fn lack_of_command(service: &Service, image: &Image) -> String {
+    let base = &image.base;
+    match server(service, image) {
+        Some(server) if !server.is_installed() => {
+            format!(
+                "its program is in the image {base}, and only Docker runs images; install {}",
+                server.program()
+            )
+        }
+        _ => "it has no command; add `command`, or CMD to its Dockerfile".to_owned(),
     }
 }
 

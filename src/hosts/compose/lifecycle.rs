@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::service::{items, text};
 use super::{PROJECT_NAME, Project};
-use crate::hosts::student::{Condition, Restart, ServiceSettings};
+use crate::hosts::student::{Condition, Dependency, Restart, ServiceSettings};
 
 /// The caller adds what depends on the image.
 pub(super) fn read(
@@ -68,19 +68,28 @@ fn networks(entry: &Value, prefix: &str, project: &Project) -> Vec<String> {
     keys.into_iter().map(name).collect()
 }
 
-fn dependencies(entry: &Value) -> BTreeMap<String, Condition> {
+fn dependencies(entry: &Value) -> BTreeMap<String, Dependency> {
     let listed = items(entry).iter().filter_map(Value::as_str);
-    let mut all = BTreeMap::from_iter(listed.map(|name| (name.to_owned(), Condition::Started)));
+    let mut all =
+        BTreeMap::from_iter(listed.map(|name| (name.to_owned(), dependency(&Value::Null))));
 
     for (name, settings) in entry.as_object().into_iter().flatten() {
-        let condition = match settings["condition"].as_str() {
-            Some("service_healthy") => Condition::Healthy,
-            Some("service_completed_successfully") => Condition::Completed,
-            _ => Condition::Started,
-        };
-        all.insert(name.clone(), condition);
+        all.insert(name.clone(), dependency(settings));
     }
     all
+}
+
+fn dependency(settings: &Value) -> Dependency {
+    let condition = match settings["condition"].as_str() {
+        Some("service_healthy") => Condition::Healthy,
+        Some("service_completed_successfully") => Condition::Completed,
+        _ => Condition::Started,
+    };
+
+    Dependency {
+        condition,
+        is_required: settings["required"] != false,
+    }
 }
 
 fn restart(policy: Option<&str>) -> Result<Restart, String> {

@@ -42,7 +42,7 @@ use crate::hosts::engines::layout::most_nodes;
 use crate::hosts::engines::{EngineSpec, Rereader, StartError};
 use crate::hosts::student::{Source, StudentNode};
 use crate::os::text_file::read;
-pub(crate) use building::Building;
+pub(crate) use building::{Building, forget_images};
 use container::Container;
 pub(super) use env_file::load_private as load_private_variables;
 use keys::Level;

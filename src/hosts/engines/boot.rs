@@ -51,12 +51,9 @@ pub(super) async fn boot_once(
     let _ = rlimit::increase_nofile_limit(1 << 16);
 
     let host = prepare_host(spec, options, notify).await?;
-    let booted = if host.environment.spec.only_runs() {
-        host.run_project().await
-    } else {
-        boot_nodes(&host).await
-    };
-    if let Err(error) = booted {
+    if host.environment.spec.only_runs() {
+        host.run_project();
+    } else if let Err(error) = boot_nodes(&host).await {
         host.abandon().await;
         return Err(error);
     }

@@ -25,7 +25,7 @@ use crate::hosts::cluster::{BootError, ClusterOptions};
 use crate::hosts::engines::description;
 use crate::hosts::engines::failure::NodeFailure;
 use crate::hosts::engines::node::{Environment, NodeProcesses};
-use crate::hosts::engines::services::Runner;
+use crate::hosts::engines::services::{Runner, Wish};
 use crate::hosts::engines::slot::Slot;
 use crate::hosts::engines::startup::POLL_INTERVAL;
 use crate::hosts::engines::tasks::Tasks;
@@ -34,6 +34,7 @@ use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::model::faults::{DiskDamage, Fault, of_links};
 use crate::model::wire::control::{ClusterInfo, LostTotals};
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
+use crate::model::wire::programs::ProjectStart;
 use crate::model::wire::services::{Entrance, Replaced, Replacement, ServiceRow};
 use crate::model::wire::store::{NO_CLIENT, OutputLine, StoreInfo};
 use crate::model::wire::triggers::Protocol;
@@ -53,8 +54,6 @@ pub(super) struct ProcessHost {
     pub(super) slots: Vec<Arc<Slot>>,
     /// Absent without a store client.
     monitor: OnceLock<Arc<Monitor>>,
-    /// Why the nodes of `cluster compose` have no store client.
-    pub(super) unknown_api: SyncMutex<Option<String>>,
     keeps_data: bool,
     pub(super) tasks: Tasks,
     _ends_tasks: DropGuard,
@@ -89,7 +88,6 @@ impl ProcessHost {
             store: SyncMutex::new(description::store_info(&environment, false)),
             slots,
             monitor: OnceLock::new(),
-            unknown_api: SyncMutex::default(),
             keeps_data: options.data_dir.is_some(),
             _ends_tasks: tasks.stopping.clone().drop_guard(),
             tasks,
@@ -141,6 +139,16 @@ impl ProcessHost {
             .get_or_init(|| Monitor::start(self.core.clone(), clients));
     }
 
+    pub(super) fn note_project_start(&self, start: ProjectStart) {
+        if let Some(programs) = &mut self.store.lock().programs {
+            programs.aliases = self
+                .environment
+                .spec
+                .aliases(start == ProjectStart::KnownApi);
+            programs.start = Some(start);
+        }
+    }
+
     pub(super) async fn watch_bypasses(&self) {
         self.find_bypasses().await;
         task::spawn(watch_bypasses(self.weak_self.clone()));
@@ -183,6 +191,10 @@ impl ProcessHost {
         slot: &Slot,
         runner: Runner,
     ) -> Result<bool, EngineError> {
+        let failed = |why| system(&slot.id, "cannot start again", io::Error::other(why));
+        let jobs = caller.wait_for(self.environment.await_jobs(slot.position));
+        jobs.await?.map_err(failed)?;
+
         let mut processes = slot.take_turn(caller).await?;
         if !processes.running.is_empty() {
             return Ok(false);
@@ -194,7 +206,6 @@ impl ProcessHost {
             runner.await_start().await
         };
         let started = self.tasks.stopping.run_until_cancelled(starting).await;
-        let failed = |why| system(&slot.id, "cannot start again", io::Error::other(why));
         started.ok_or(EngineError::Stopping)?.map_err(failed)?;
         Ok(true)
     }
@@ -222,6 +233,7 @@ impl ProcessHost {
         processes: &mut NodeProcesses,
     ) -> Result<Option<String>, NodeFailure> {
         let began = Instant::now();
+        self.environment.services.note_start(processes.position);
         let first = &self.environment.spec.recipe.processes[0];
         processes.start(first).await?;
         while let Some(awaited) = processes.advance(self.is_impaired()).await? {
@@ -356,6 +368,9 @@ impl NodeHost for ProcessHost {
         damage: DiskDamage,
     ) -> Result<bool, EngineError> {
         let slot = self.slot(id)?;
+        self.environment
+            .services
+            .announce(slot.position, Wish::Kill);
         let mut processes = slot.take_turn(caller).await?;
         let was_running = !processes.running.is_empty() || self.is_pending(slot);
         slot.set_desired(false, None);
@@ -385,6 +400,14 @@ impl NodeHost for ProcessHost {
         grace: Duration,
     ) -> Result<bool, EngineError> {
         let slot = self.slot(id)?;
+        let services = &self.environment.services;
+        let wish = if grace.is_zero() {
+            Wish::Kill
+        } else {
+            Wish::Stop
+        };
+        services.announce(slot.position, wish);
+
         let mut processes = slot.take_turn(caller).await?;
         if processes.running.is_empty() && !self.is_pending(slot) {
             return Ok(false);
@@ -393,7 +416,10 @@ impl NodeHost for ProcessHost {
         self.core.end_pause_of_killed(id);
         // The fronts stay open, so that a leader can hand over to its peers.
         let ending = join_all(processes.running.iter().map(|it| it.stop(grace)));
-        self.tasks.stopping.run_until_cancelled(ending).await;
+        tokio::select! {
+            _ = self.tasks.stopping.run_until_cancelled(ending) => {}
+            () = services.until_kill_is_wanted(slot.position) => {}
+        }
         processes.kill().await;
         processes.note_stop();
         slot.report(&self.core, Event::Killed);
@@ -506,7 +532,6 @@ impl NodeHost for ProcessHost {
         if let Some(programs) = &mut store.programs {
             let warnings = self.warnings().into_iter();
             programs.warnings = warnings.map(|it| it.describe(Lang::En)).collect();
-            programs.unknown_api.clone_from(&self.unknown_api.lock());
         }
         Some(store)
     }

@@ -24,7 +24,7 @@ pub(crate) use files::{Entry, Files};
 pub(crate) use isolation::{BorrowedVolume, Isolation};
 pub(crate) use mounts::{Mount, Owner, RealMount, Source};
 pub(crate) use removal::AnonymousVolumes;
-pub(crate) use settings::{Condition, DEFAULT_STOP_GRACE, Restart, ServiceSettings};
+pub(crate) use settings::{Condition, DEFAULT_STOP_GRACE, Dependency, Restart, ServiceSettings};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct StudentNode {

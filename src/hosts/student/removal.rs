@@ -37,15 +37,21 @@ impl Files {
         let places = volumes.iter().map(|volume| within(root, &volume.target));
         empty_except(root, &Vec::from_iter(places))?;
 
-        let is_in_volume = |path: &Path| {
-            volumes
-                .iter()
-                .any(|volume| path.starts_with(&volume.target))
+        let Some(data_path) = self.data_path() else {
+            return empty_except(data, &[]);
         };
-        if self.data_path().is_some_and(is_in_volume) {
+        if volumes
+            .iter()
+            .any(|volume| data_path.starts_with(&volume.target))
+        {
             return Ok(());
         }
-        empty_except(data, &[])
+
+        // A volume may also lie inside the data directory.
+        let inner = volumes
+            .iter()
+            .filter_map(|volume| volume.target.strip_prefix(data_path).ok());
+        empty_except(data, &Vec::from_iter(inner.map(|path| data.join(path))))
     }
 }
 

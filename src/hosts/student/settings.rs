@@ -21,13 +21,21 @@ pub(crate) struct ServiceSettings {
     /// Whether a file names a port for it, which may come from an `EXPOSE` that is meant for other services.
     pub(crate) has_port: bool,
     /// By the names of the services. Some of them may be left out.
-    pub(crate) dependencies: BTreeMap<String, Condition>,
+    pub(crate) dependencies: BTreeMap<String, Dependency>,
     pub(crate) restart: Restart,
     pub(crate) stop_grace: Option<Duration>,
     /// Otherwise the program reads the end of its standard input at once.
     pub(crate) keeps_input: bool,
     /// Otherwise its code shows that it lacks the chapter's status, and the request for that could harm it.
     pub(crate) may_have_status: bool,
+}
+
+/// One entry of `depends_on`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Dependency {
+    pub(crate) condition: Condition,
+    /// Otherwise the service also starts after the other one has failed.
+    pub(crate) is_required: bool,
 }
 
 /// The `condition` of `depends_on`.

@@ -22,20 +22,25 @@ pub(crate) struct Programs {
     /// The services that run although they are no nodes. Only a fault that names them reaches them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) beside: Vec<NodeId>,
-    /// Whether `cluster compose` has started them. No service then needs a port or an API.
-    #[serde(
-        default,
-        rename = "onlyRuns",
-        skip_serializing_if = "std::ops::Not::not"
-    )]
-    pub(crate) only_runs: bool,
-    /// Why the nodes of such a project have no roles.
-    #[serde(
-        default,
-        rename = "unknownApi",
-        skip_serializing_if = "Option::is_none"
-    )]
-    pub(crate) unknown_api: Option<String>,
+    /// Present if `cluster compose` has started them. No service then needs a port or an API.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) start: Option<ProjectStart>,
+}
+
+/// How far the start of `cluster compose` has come. Commands reach the services at any stage.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(tag = "stage", rename_all = "kebab-case")]
+pub(crate) enum ProjectStart {
+    UnderWay,
+    Failed {
+        why: String,
+    },
+    /// The services run, but the nodes have no roles.
+    UnknownApi {
+        why: String,
+    },
+    KnownApi,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, clap::ValueEnum)]
@@ -90,14 +95,21 @@ impl StoreInfo {
             .map_or(&[], |programs| &programs.beside)
     }
 
+    pub(crate) fn project_start(&self) -> Option<&ProjectStart> {
+        self.programs.as_ref()?.start.as_ref()
+    }
+
+    /// Whether `cluster compose` has started the cluster.
     pub(crate) fn only_runs(&self) -> bool {
-        let programs = self.programs.as_ref();
-        programs.is_some_and(|programs| programs.only_runs)
+        self.project_start().is_some()
     }
 
     /// Says why the nodes of `cluster compose` have no roles, and how to get them.
     pub(crate) fn explain_unknown_api(&self) -> Option<String> {
-        let why = self.programs.as_ref()?.unknown_api.as_ref()?;
+        let ProjectStart::UnknownApi { why } = self.project_start()? else {
+            return None;
+        };
+
         Some(format!(
             "cluster does not know the API of the nodes, because {why}. Roles, put and get need it. \
              If it is the chapter's, type: cluster compose up -d --contract chapter; for any other one, see: cluster manual routes"

@@ -344,7 +344,7 @@ impl Supervisor {
     }
 
     /// Signals all descendants, because a wrapper passes nothing on and PostgreSQL would wait for its sessions.
-    fn stop(&mut self, grace: Duration) {
+    fn stop(&mut self, mut grace: Duration) {
         let (began, mut segments, mut asked) = (Instant::now(), BTreeSet::new(), BTreeSet::new());
         let mut limit = grace;
         while self.reap() {
@@ -377,7 +377,16 @@ impl Supervisor {
             if !members.is_empty() {
                 tree::send_to_all(&members, Signal::TERM);
             }
-            let _ = self.events.recv_timeout(POLL_INTERVAL);
+
+            match self.events.recv_timeout(POLL_INTERVAL) {
+                Ok(Event::Order(Order::Kill)) => break,
+                // If `cluster` is gone, a service with a long `stop_grace_period` must not run on for all that time.
+                Ok(Event::Order(Order::Stop(_))) => {
+                    grace = grace.min(began.elapsed() + super::STOP_GRACE);
+                    limit = grace;
+                }
+                _ => {}
+            }
         }
         self.kill(segments);
     }

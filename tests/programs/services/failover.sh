@@ -19,6 +19,8 @@ curl -s -X PUT -d one "$primary/value"
 expect 'one from primary' "$(curl -s "$gateway/value")"
 expect '[stored one]' "[$(docker logs --tail 1 lab-replica-1)]"
 
+expect $'primary-1  | stored one\nreplica-1  | stored one' "$(docker compose logs --tail 1)"
+
 expect lab_default "$(docker network ls)"
 docker network disconnect lab_default lab-primary-1
 expect 'one from replica' "$(curl -s "$gateway/value")"

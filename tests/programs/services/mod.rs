@@ -5,11 +5,13 @@
 mod private_networks;
 
 use std::fs;
+use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
+use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use crate::support::{Home, await_that, cluster_in, curl, free_ports};
+use crate::support::{BINARY, Home, await_that, clean, cluster_in, curl, free_ports};
 
 const DOCKERFILE: &str =
     "FROM python\nWORKDIR /app\nCOPY . .\nENV PORT=8000\nCMD [\"python3\", \"node.py\"]";
@@ -268,4 +270,86 @@ fn up_with_build_says_that_it_does_not_run_the_project() {
     let text = lab.run("up -d --build --port 0 --control-port 0");
     assert_has(&text, "cluster compose up --build");
     lab.run("down");
+}
+
+#[test]
+fn commands_reach_a_project_whose_start_is_under_way() {
+    let lab = Lab::new(
+        "\n  a: {build: ., ports: ['@0:8000'], command: \"sh -c 'echo waiting; sleep 600'\"}",
+    );
+    let mut command = Command::new(BINARY);
+    clean(&mut command, lab.home.path());
+    command.args(["compose", "--network", "shared", "up"]);
+    let mut up = command
+        .current_dir(&lab.folder)
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+
+    let mut lines = BufReader::new(up.stdout.take().unwrap()).lines();
+    assert!(lines.any(|line| line.unwrap().ends_with("| waiting")));
+    assert_eq!(lab.states(), "a=starting");
+
+    lab.run("compose down --rmi all");
+    assert!(up.wait().unwrap().success());
+}
+
+#[test]
+fn replacement_keeps_a_volume_inside_the_data_directory() {
+    let settings = "environment: {DATA_DIR: /data}, volumes: ['db:/data/db']";
+    let command = "sh -c 'echo x >> $$DATA_DIR/db/starts; echo starts $$(cat $$DATA_DIR/db/starts); exec python3 node.py'";
+    let lab = Lab::new(&format!(
+        "\n  a: {{build: ., ports: ['@0:8000'], {settings}, command: \"{command}\"}}"
+    ));
+
+    for line in [
+        SHARED_UP,
+        "compose up -d --build a",
+        "compose rm -sf a",
+        SHARED_UP,
+    ] {
+        lab.run(line);
+    }
+    assert_has(&lab.run("compose logs"), "starts x x x");
+    lab.run("compose down -v");
+}
+
+#[test]
+fn kill_does_not_wait_for_a_stop() {
+    let command = "sh -c 'trap \\\"echo ignored\\\" TERM; while :; do sleep 0.1; done'";
+    let lab = Lab::new(&format!(
+        "\n  leader: {{build: ., stop_grace_period: 1h, command: \"{command}\"}}"
+    ));
+    lab.run(SHARED_UP);
+
+    std::thread::scope(|scope| {
+        scope.spawn(|| lab.run("compose stop"));
+        await_that("SIGTERM", || lab.run("compose logs").contains("ignored"));
+        // Without roles, this word means the service.
+        lab.run("kill leader");
+    });
+    assert_eq!(lab.states(), "leader=exited");
+    lab.run("compose down");
+}
+
+#[test]
+fn each_start_waits_for_its_job_but_not_for_an_optional_one() {
+    let lab = Lab::new(
+        "
+  app:
+    build: .
+    command: sleep 600
+    depends_on:
+      broken: {condition: service_completed_successfully, required: false}
+      job: {condition: service_completed_successfully}
+  broken: {build: ., command: 'false'}
+  job: {build: ., command: sleep 2.5}",
+    );
+    lab.run(SHARED_UP);
+    assert_eq!(lab.states(), "app=running broken=exited job=exited");
+
+    lab.run("compose stop");
+    lab.run("compose start job app");
+    assert_eq!(lab.states(), "app=running broken=exited job=exited");
+    lab.run("compose down");
 }

@@ -87,6 +87,10 @@ fn faults_reach_a_service_that_is_no_node() {
         lab.run("heal");
     }
 
+    lab.run("link front primary --delay 1h");
+    lab.run("heal gateway primary");
+    assert_has(&lab.run("faults"), "no fault");
+
     lab.run("pause front");
     assert_eq!(
         lab.states(),
@@ -105,7 +109,7 @@ fn faults_reach_a_service_that_is_no_node() {
 fn flags_of_up_give_the_nodes_roles() {
     let lab = Lab::new(
         "
-  leader: {build: ., command: cluster node, environment: {NODE_ID: a}}
+  leader: {build: ., command: cluster node, ports: ['@0:8000'], environment: {NODE_ID: a}}
   other: {build: ., command: sleep 600}",
     );
     lab.run("compose up -d --contract none");

@@ -322,7 +322,8 @@ mod private_networks {
         former.volume("node-3.files/data", "x");
         former.stop();
 
-        assert_has(&project.up(""), "without faults: store");
+        project.up("");
+        assert_has(&project.run("status"), "are no nodes: store");
         assert_eq!(project.get("a", "/view"), "value=x");
 
         project.run("compose down");

@@ -264,7 +264,8 @@ mod private_networks {
         project.run("compose down");
 
         define("command: sleep 600");
-        assert_has(&project.up(""), "without faults: c");
+        project.up("");
+        assert_has(&project.run("status"), "are no nodes: c");
 
         assert_eq!(project.get("a", "/data"), "value=x");
     }

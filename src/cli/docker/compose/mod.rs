@@ -3,6 +3,7 @@
 //! This file reads the command line. `project` finds the cluster of the project and changes its services, and `up`
 //! starts it. The cluster always runs in the background, as Docker's containers do.
 
+mod foreground;
 mod project;
 mod selection;
 mod up;
@@ -14,7 +15,7 @@ use clap::error::ErrorKind;
 use clap::{Args, Parser, Subcommand};
 
 use super::exec::Exec;
-use super::{Grace, Nodes, Stop, ps, refusals, shell};
+use super::{Grace, KillSignal, Nodes, Stop, logs, ps, refusals, shell};
 use crate::cli::run::watch;
 use crate::cli::shared::runtime::block_on;
 use crate::cli::shared::{CliError, GlobalArgs, out};
@@ -110,7 +111,7 @@ enum ProjectCommand {
     /// Stop services, and start them again
     Restart(Stop),
     /// Kill services with SIGKILL
-    Kill(Nodes),
+    Kill(Kill),
     /// Pause services with SIGSTOP
     Pause(Nodes),
     /// Resume paused services
@@ -144,6 +145,29 @@ struct Logs {
     /// Only a terminal gets colours in any case.
     #[arg(long, hide = true)]
     no_color: bool,
+    #[arg(long, hide = true)]
+    no_log_prefix: bool,
+}
+
+impl Logs {
+    /// Returns these options for the output in Docker's form.
+    fn selection(&self) -> logs::Selection {
+        logs::Selection {
+            follow: self.lines.follow,
+            tail: self.lines.tail,
+            since: self.lines.since.map(logs::time_before),
+            timestamps: self.lines.timestamps,
+            has_prefix: !self.no_log_prefix,
+        }
+    }
+}
+
+#[derive(Args)]
+struct Kill {
+    #[command(flatten)]
+    signal: KillSignal,
+    #[command(flatten)]
+    nodes: Nodes,
 }
 
 #[derive(Args)]
@@ -167,6 +191,9 @@ struct Down {
     /// Also remove the volumes
     #[arg(short, long)]
     volumes: bool,
+    /// Also remove the results of the build, so that the next up builds again
+    #[arg(long, value_name = "WHICH", value_parser = ["all", "local"])]
+    rmi: Option<String>,
     #[command(flatten)]
     grace: Grace,
     #[arg(long, hide = true)]

@@ -9,15 +9,15 @@ use std::path::{Path, PathBuf};
 use super::{Dialect, Down, ProjectCommand, Rm};
 use crate::base::shell::quote_path;
 use crate::base::text::{clean_lines, join};
-use crate::cli::docker::{self, Nodes, REVIVE, ps};
-use crate::cli::faults::kill::NodeChange;
+use crate::cli::docker::{self, Change, Nodes, ps};
+use crate::cli::faults::kill;
+use crate::cli::run::wait::Deadline;
 use crate::cli::run::{down, watch};
 use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::client::registry;
 use crate::client::registry::stopped::StartOptions;
 use crate::hosts::compose::{self, Located, Remains};
-use crate::model::faults::DiskDamage;
 use crate::model::wire::programs::Networking;
 use crate::model::wire::services::{Replacement, ReplacementKind, ServiceRow, ServiceState};
 
@@ -165,9 +165,12 @@ impl Project {
         use ProjectCommand::*;
 
         let global = &self.global;
-        let is_active = |row: &ServiceRow| row.state.is_active();
         match command {
             Ps(args) => ps::print_project(args, &running.cluster, global).await,
+            Logs(logs) if self.dialect == Dialect::Docker && !running.services.is_empty() => {
+                let rows = running.find_all(logs.lines.nodes())?;
+                logs.selection().print(&running.cluster, &rows).await
+            }
             Logs(logs) => {
                 let ids = running.ids(logs.lines.nodes()).await;
                 watch::logs(&logs.lines.of_nodes(ids), global).await
@@ -178,43 +181,65 @@ impl Project {
             }
             Rm(rm) => self.remove(rm, running).await,
             Stop(stop) => {
-                let nodes = running.choose(&stop.nodes, is_active).await;
-                nodes.change(stop.grace.change(), global).await
-            }
-            Kill(nodes) => {
-                let nodes = running.choose(nodes, is_active).await;
-                nodes
-                    .change(NodeChange::Kill(DiskDamage::None), global)
-                    .await
-            }
-            Start(nodes) => {
-                let is_down =
-                    |row: &ServiceRow| !is_active(row) && row.state != ServiceState::Removed;
-                running
-                    .choose(nodes, is_down)
-                    .await
-                    .change(REVIVE, global)
+                self.change(Change::Stop(stop.grace), &stop.nodes, running)
                     .await
             }
             Restart(stop) => {
-                let exists = |row: &ServiceRow| row.state != ServiceState::Removed;
-                running
-                    .choose(&stop.nodes, exists)
-                    .await
-                    .restart(stop.grace, global)
+                self.change(Change::Restart(stop.grace), &stop.nodes, running)
                     .await
             }
-            Pause(nodes) => {
-                let runs =
-                    |row: &ServiceRow| row.state.has_process() && row.state != ServiceState::Paused;
-                running.choose(nodes, runs).await.pause(global).await
-            }
-            Unpause(nodes) => {
-                let is_paused = |row: &ServiceRow| row.state == ServiceState::Paused;
-                running.choose(nodes, is_paused).await.resume(global).await
-            }
+            Kill(kill) => self.change(Change::Kill, &kill.nodes, running).await,
+            Start(nodes) => self.change(Change::Start, nodes, running).await,
+            Pause(nodes) => self.change(Change::Pause, nodes, running).await,
+            Unpause(nodes) => self.change(Change::Unpause, nodes, running).await,
             Up(_) | Build(_) | Down(_) => unreachable!("these need no running project"),
         }
+    }
+
+    async fn change(
+        &self,
+        change: Change,
+        nodes: &Nodes,
+        running: &RunningProject,
+    ) -> Result<(), CliError> {
+        let nodes = running
+            .choose(nodes, |row| self.concerns(change, row.state))
+            .await;
+        // No names would stand for all nodes.
+        if nodes.names.is_empty() && !running.services.is_empty() {
+            self.note("no service needs this change");
+            return self.await_leader(&running.cluster, nodes.wait).await;
+        }
+
+        nodes.apply(change, &self.global).await
+    }
+
+    /// Whether a command without names changes a service in this state.
+    fn concerns(&self, change: Change, state: ServiceState) -> bool {
+        let has_container = match state {
+            ServiceState::Created => self.dialect == Dialect::Cluster,
+            state => state != ServiceState::Removed,
+        };
+
+        match change {
+            Change::Stop(_) | Change::Kill => state.is_active(),
+            Change::Start => has_container && !state.is_active(),
+            Change::Restart(_) => has_container,
+            Change::Pause => state.has_process() && state != ServiceState::Paused,
+            Change::Unpause => state == ServiceState::Paused,
+        }
+    }
+
+    pub(super) async fn await_leader(
+        &self,
+        cluster: &RunningCluster,
+        is_wanted: bool,
+    ) -> Result<(), CliError> {
+        if is_wanted {
+            let limit = Deadline::new(kill::DEFAULT_TIMEOUT);
+            kill::wait_until_settled(cluster, &self.global, limit, true).await?;
+        }
+        Ok(())
     }
 
     pub(super) fn build(&self, services: &[String], uses_cache: bool) -> Result<(), CliError> {
@@ -247,6 +272,11 @@ impl Project {
         let names = join(rows.iter().map(|row| &row.service), ", ");
         confirm(args, &names)?;
 
+        if args.stop {
+            let ids = Vec::from_iter(rows.iter().map(|row| row.id.clone()));
+            down::stop_services(&running.cluster, &ids, None).await?;
+        }
+
         let request = Replacement {
             services: rows.iter().map(|row| row.id.clone()).collect(),
             kind: ReplacementKind::Remove,
@@ -275,7 +305,15 @@ impl Project {
         } else {
             self.note(&self.not_running());
         }
-        self.remove_files(args.volumes)
+        self.remove_files(args.volumes)?;
+
+        if args.rmi.is_some() {
+            let removed = compose::forget_images(self.located.folder());
+            removed.map_err(|error| {
+                CliError::system("cannot remove the results of the build", &error)
+            })?;
+        }
+        Ok(())
     }
 
     fn remove_files(&self, with_volumes: bool) -> Result<(), CliError> {

@@ -1,7 +1,7 @@
 //! `compose up`: starts the cluster of a project in the background, or brings a running one up to date.
 //!
 //! Only this process builds. The background process then reads the project itself, with the flags of `cluster up`.
-//! Without `-d`, this process follows the log, and stops the project at Ctrl-C.
+//! Without `-d`, this process goes on in `foreground`.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -13,14 +13,13 @@ use tokio::time::sleep;
 use super::project::{Project, RunningProject};
 use super::selection::Graph;
 use crate::base::text::{clean_lines, join, name_of};
-use crate::cli::docker::{Grace, Nodes, REVIVE};
-use crate::cli::faults::kill;
-use crate::cli::run::wait::Deadline;
-use crate::cli::run::{detach, down, watch};
-use crate::cli::shared::shutdown_signal::ShutdownSignal;
+use crate::cli::docker::{Change, Grace, Nodes};
+use crate::cli::run::detach::Awaited;
+use crate::cli::run::started::{Place, Started};
+use crate::cli::run::{detach, down};
 use crate::cli::shared::subject_args::Contract;
 use crate::cli::shared::target::RunningCluster;
-use crate::cli::shared::{CliError, out, target};
+use crate::cli::shared::{CliError, target};
 use crate::client::registry;
 use crate::hosts::compose::{self, Building, Mounts, PlainRun, Request};
 use crate::hosts::engines::EngineSpec;
@@ -30,7 +29,7 @@ use crate::model::wire::services::{
 };
 use crate::os::namespaces;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Args, Default)]
 pub(super) struct Up {
@@ -59,23 +58,34 @@ pub(super) struct Up {
     #[arg(long)]
     contract: Option<Contract>,
     #[command(flatten)]
-    grace: Grace,
+    pub(super) grace: Grace,
     /// These have no effect here.
     #[arg(long, aliases = ["no-color", "quiet-pull"], hide = true, action = clap::ArgAction::Count)]
     remove_orphans: u8,
     /// Start only these services
     #[arg(value_name = "SERVICE")]
-    services: Vec<String>,
+    pub(super) services: Vec<String>,
 }
 
 /// Whether a running project could follow an `up` without a new start.
-#[derive(PartialEq)]
+#[derive(Clone, Copy, PartialEq)]
 enum Update {
     Done,
     NeedsRestart,
 }
 
 impl Up {
+    fn awaited(&self) -> Awaited {
+        if self.wait {
+            Awaited::Leader
+        } else if self.detach {
+            Awaited::Services
+        } else {
+            // The user wants to see the output from its first line.
+            Awaited::ControlServer
+        }
+    }
+
     /// Returns the flags of `cluster up` that tell it about the nodes.
     fn flags_of_nodes(&self) -> Vec<OsString> {
         let mut flags = Vec::new();
@@ -108,20 +118,43 @@ impl Project {
             Some(running) => self.update(args, &running).await?,
             None => Update::NeedsRestart,
         };
+        let is_first = !self.located.volumes.has_data();
+
+        let result = self.run_up(args, update).await;
+        if result.is_err() && is_first && !self.is_running() {
+            // The error of the start says more than a file that stays.
+            let _ = self.located.volumes.undo_first_start();
+        }
+        result
+    }
+
+    async fn run_up(&self, args: &Up, update: Update) -> Result<(), CliError> {
         if update == Update::NeedsRestart {
-            self.start(args).await?;
+            let started = self.start(args).await?;
+            if args.awaited() != Awaited::ControlServer {
+                started
+                    .print_project(Place::Background, &self.global)
+                    .await?;
+            }
         }
 
         let cluster = target::find_running(&self.global)?;
-        if args.detach || args.wait {
+        if args.awaited() != Awaited::ControlServer {
             return self.await_all_starts(&cluster).await;
         }
-        self.follow(&cluster, args.grace).await
+        self.follow(&cluster, args, update == Update::NeedsRestart)
+            .await
     }
 
     pub(super) async fn start_again(&self) -> Result<(), CliError> {
         self.refuse_other_cluster()?;
-        self.start(&Up::default()).await
+
+        let args = Up {
+            detach: true,
+            ..Up::default()
+        };
+        let started = self.start(&args).await?;
+        started.print_project(Place::Background, &self.global).await
     }
 
     fn refuse_other_cluster(&self) -> Result<(), CliError> {
@@ -278,16 +311,12 @@ impl Project {
                 names,
                 wait: args.wait,
             }
-            .change(REVIVE, &self.global)
+            .apply(Change::Start, &self.global)
             .await;
         }
 
         self.note("note: the project already runs; after a change of its files, add --build");
-        if args.wait {
-            let limit = Deadline::new(kill::DEFAULT_TIMEOUT);
-            kill::wait_until_settled(&running.cluster, &self.global, limit, true).await?;
-        }
-        Ok(())
+        self.await_leader(&running.cluster, args.wait).await
     }
 
     fn network(&self) -> Result<Networking, CliError> {
@@ -334,9 +363,8 @@ impl Project {
         Mounts::Copied
     }
 
-    async fn start(&self, args: &Up) -> Result<(), CliError> {
+    async fn start(&self, args: &Up) -> Result<Started, CliError> {
         let volumes = &self.located.volumes;
-        let is_first = !volumes.has_data();
         let is_new = args.build || args.force_recreate || volumes.rebuilt_services().is_some();
         let network = self.network()?;
         let mounts = self.mounts(network, is_new);
@@ -362,13 +390,8 @@ impl Project {
             self.note(&note);
         }
 
-        let start = detach::Start::new(words, Some(&spec), args.wait);
-        let started = start.spawn(&self.global).await;
-        if started.is_err() && is_first && !self.is_running() {
-            // The error of the start says more than a file that stays.
-            let _ = volumes.undo_first_start();
-        }
-        started?.print_project(&self.global).await
+        let start = detach::Start::new(words, Some(&spec), args.awaited());
+        start.spawn(&self.global).await
     }
 
     /// Reads the project, and builds what it needs.
@@ -427,6 +450,8 @@ impl Project {
 
     /// Waits as Docker does until each service has started, however long its dependencies take.
     async fn await_all_starts(&self, cluster: &RunningCluster) -> Result<(), CliError> {
+        cluster.started_store().await?;
+
         let is_waiting = |row: &&ServiceRow| row.state == ServiceState::Waiting;
         let mut services = cluster.services().await?;
         let waiting = Vec::from_iter(
@@ -455,39 +480,6 @@ impl Project {
             Some(problem) => Err(CliError::new("boot-failed", problem)
                 .hint("the other services run on; to stop them: cluster compose down")),
             None => Ok(()),
-        }
-    }
-
-    /// Shows the output until Ctrl-C, or until each service has ended by itself.
-    async fn follow(&self, cluster: &RunningCluster, grace: Grace) -> Result<(), CliError> {
-        let mut shutdown = ShutdownSignal::new()?;
-        let logs = watch::Logs::following();
-
-        if !shutdown.is_received() {
-            tokio::select! {
-                followed = watch::logs(&logs, &self.global) => return followed,
-                () = all_have_ended(cluster) => return out::print("all services have ended"),
-                () = shutdown.wait() => {}
-            }
-        }
-
-        shutdown.exit_on_next_signal();
-        down::end(cluster, grace.duration(), &self.global).await
-    }
-}
-
-/// A service that the user has stopped does not count, because the user may start it again.
-async fn all_have_ended(cluster: &RunningCluster) {
-    loop {
-        sleep(POLL_INTERVAL).await;
-
-        let services = cluster.services().await.unwrap_or_default();
-        let has_ended = services.iter().any(|row| row.has_ended_by_itself);
-        let is_over =
-            |row: &ServiceRow| row.has_ended_by_itself || row.state == ServiceState::Created;
-        if has_ended && services.iter().all(is_over) {
-            // The reader of the log needs a moment for the last lines.
-            return sleep(2 * POLL_INTERVAL).await;
         }
     }
 }

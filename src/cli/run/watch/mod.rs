@@ -269,19 +269,19 @@ pub(crate) struct Logs {
     nodes: Vec<String>,
     /// Keep running, and show new lines as they come
     #[arg(short, long)]
-    follow: bool,
+    pub(in crate::cli) follow: bool,
     /// Show only the last N past lines
     #[arg(short = 'n', long, value_name = "N", value_parser = tail)]
-    tail: Option<usize>,
+    pub(in crate::cli) tail: Option<usize>,
     /// Show only past lines that are not older than this
     #[arg(long, value_name = "DURATION", value_parser = duration)]
-    since: Option<Duration>,
+    pub(in crate::cli) since: Option<Duration>,
     /// Leave out what the processes of the nodes printed
     #[arg(long)]
     events: bool,
     /// Docker needs this for the times, which we always show.
     #[arg(short, long, hide = true)]
-    timestamps: bool,
+    pub(in crate::cli) timestamps: bool,
 }
 
 pub(crate) fn tail(text: &str) -> Result<usize, std::num::ParseIntError> {

@@ -53,6 +53,15 @@ pub(in crate::hosts::compose) fn forget_steps(project: &Path) -> io::Result<()> 
     fs::write(file, (generation + 1).to_string())
 }
 
+/// Makes the next `up` of a project build again. That build may still use the layers.
+pub(crate) fn forget_images(project: &Path) -> io::Result<()> {
+    let images = project.join(RESULTS).join("images");
+    if !images.exists() {
+        return Ok(());
+    }
+    remove_all(&images)
+}
+
 fn read_tag(file: &Path) -> Option<Tag> {
     serde_json::from_slice(&fs::read(file).ok()?).ok()
 }

@@ -32,6 +32,7 @@ use crate::hosts::student::Files;
 use crate::os::namespaces;
 pub(super) use base::complete_variables;
 use cache::Cache;
+pub(crate) use cache::forget_images;
 pub(super) use cache::forget_steps;
 use stages::{Failure, Stages};
 

@@ -72,7 +72,7 @@ impl Sketch<'_> {
 
     fn awaits(&self, other: &Sketch) -> Option<Condition> {
         let dependencies = &self.service.settings.dependencies;
-        dependencies.get(&other.service.name).copied()
+        Some(dependencies.get(&other.service.name)?.condition)
     }
 
     fn is_node_among(&self, all: &[Sketch]) -> bool {

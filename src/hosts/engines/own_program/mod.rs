@@ -16,7 +16,7 @@ use crate::hosts::engines::{EngineSpec, StartError};
 use crate::hosts::student::{StudentNode, Students};
 use crate::model::faults::target::Target;
 use crate::model::wire::data::Consistency;
-use crate::model::wire::programs::{Networking, Programs};
+use crate::model::wire::programs::{Networking, Programs, ProjectStart};
 use crate::stores::routes::Routes;
 
 pub(super) use further_ports::{further_port, is_further_port};
@@ -170,13 +170,17 @@ impl EngineSpec {
         self
     }
 
-    /// An alias never hides an id or a role.
-    pub(super) fn programs(&self) -> Option<Programs> {
-        self.students.as_ref()?;
+    /// Returns the second names of the services. They never hide an id, and hide `leader` and `follower` only if the nodes
+    /// have no roles.
+    pub(super) fn aliases(&self, has_roles: bool) -> BTreeMap<String, NodeId> {
         let nodes = self.listed_nodes().unwrap_or_default();
         let services = || nodes.iter().chain(&self.beside);
+        let is_role = |name: &str| match Target::role(name) {
+            Some(Target::Leader | Target::Follower) => has_roles,
+            role => role.is_some(),
+        };
         let is_free = |name: &&String| {
-            Target::role(name).is_none() && services().all(|service| service.id.as_str() != *name)
+            !is_role(name) && services().all(|service| service.id.as_str() != *name)
         };
 
         let mut aliases = BTreeMap::new();
@@ -186,16 +190,21 @@ impl EngineSpec {
             let names = names.chain(&settings.former_container).filter(is_free);
             aliases.extend(names.map(|name| (name.clone(), service.id.clone())));
         }
+        aliases
+    }
+
+    pub(super) fn programs(&self) -> Option<Programs> {
+        self.students.as_ref()?;
 
         Some(Programs {
-            aliases,
+            aliases: self.aliases(true),
             network: self.network(),
             beside: self
                 .beside
                 .iter()
                 .map(|service| service.id.clone())
                 .collect(),
-            only_runs: self.only_runs(),
+            start: self.only_runs().then_some(ProjectStart::UnderWay),
             ..Programs::default()
         })
     }

@@ -328,7 +328,8 @@ impl NodeProcesses {
     async fn wait_a_while_for_port(&self, ports: &[u16]) -> Result<SocketAddr, NodeFailure> {
         let deadline = Instant::now() + self.environment.patience(self.position);
 
-        while Instant::now() < deadline {
+        while Instant::now() < deadline && !self.environment.services.is_stop_wanted(self.position)
+        {
             for port in ports {
                 if let Some(address) = find_listener(*port).await {
                     return Ok(address);

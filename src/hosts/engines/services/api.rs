@@ -1,6 +1,6 @@
 //! Finds out whether `cluster` knows the API of the nodes of `cluster compose`. They run in any case.
 
-use std::sync::{Arc, Weak};
+use std::sync::Weak;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -12,6 +12,7 @@ use crate::hosts::engines::boot::{connect, try_routes};
 use crate::hosts::engines::host::ProcessHost;
 use crate::hosts::engines::node::Environment;
 use crate::hosts::engines::own_program::ask_for_status;
+use crate::model::wire::programs::ProjectStart;
 
 /// How often we look again while no node listens.
 const INTERVAL: Duration = Duration::from_millis(200);
@@ -23,26 +24,32 @@ enum Finding {
     NotYet,
 }
 
-impl ProcessHost {
-    /// If the nodes do not listen yet, the search goes on in the background.
-    pub(super) async fn find_api(self: &Arc<Self>) {
-        if !self.try_to_find_api().await {
-            self.tasks.spawn(keep_searching(Arc::downgrade(self)));
+/// If the nodes do not listen yet, the search goes on until they do.
+pub(super) async fn find(host: Weak<ProcessHost>) {
+    while let Some(host) = host.upgrade() {
+        if host.try_to_find_api().await {
+            return;
         }
-    }
 
+        drop(host);
+        sleep(INTERVAL).await;
+    }
+}
+
+impl ProcessHost {
     /// Returns whether the search is over.
     async fn try_to_find_api(&self) -> bool {
         let environment = &self.environment;
         let why = match environment.examine_api().await {
             Finding::NotYet => {
-                *self.unknown_api.lock() = Some("they do not listen yet".to_owned());
+                let why = "they do not listen yet".to_owned();
+                self.note_project_start(ProjectStart::UnknownApi { why });
                 return false;
             }
             Finding::Known => match connect(environment).await {
                 Ok(clients) => {
-                    *self.unknown_api.lock() = None;
                     self.observe_with(clients);
+                    self.note_project_start(ProjectStart::KnownApi);
                     return true;
                 }
                 Err(why) => why,
@@ -53,19 +60,8 @@ impl ProcessHost {
         if environment.is_api_given() {
             (environment.notify)(format!("the nodes run, but have no roles, because {why}"));
         }
-        *self.unknown_api.lock() = Some(why);
+        self.note_project_start(ProjectStart::UnknownApi { why });
         true
-    }
-}
-
-async fn keep_searching(host: Weak<ProcessHost>) {
-    loop {
-        sleep(INTERVAL).await;
-
-        let Some(host) = host.upgrade() else { return };
-        if host.try_to_find_api().await {
-            return;
-        }
     }
 }
 

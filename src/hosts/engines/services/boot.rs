@@ -6,36 +6,30 @@ use std::sync::Arc;
 
 use tokio::time::timeout;
 
-use super::{PortHistory, Problem, ProblemKind, Service};
-use crate::hosts::engines::StartError;
+use super::{PortHistory, Problem, ProblemKind, SHORT_START, Service, api};
 use crate::hosts::engines::host::ProcessHost;
 use crate::hosts::engines::node::Environment;
+use crate::model::wire::programs::ProjectStart;
 use crate::model::wire::services::ServiceState;
 
 impl ProcessHost {
-    /// Boots under `cluster compose`. A start that takes too long goes on in the background.
-    pub(in crate::hosts::engines) async fn run_project(self: &Arc<Self>) -> Result<(), StartError> {
-        let environment = &self.environment;
+    /// Starts the services of `cluster compose`, and returns at once, so that commands can reach them. The store then
+    /// tells how the start goes on.
+    pub(in crate::hosts::engines) fn run_project(self: &Arc<Self>) {
         self.start_runners();
 
-        let has_result = |all: &[Service]| {
-            all.iter().all(Service::has_settled) || environment.early_failure(all).is_some()
-        };
-        let limit = environment.spec.recipe.timers.start + super::SHORT_START;
-        let _ = timeout(limit, environment.services.until(has_result)).await;
-
-        let all = environment.services.all();
-        if let Some(problem) = environment.early_failure(&all).or(total_failure(&all)) {
-            let hint = "correct that, and then type: cluster compose up --build";
-            return Err(StartError::failed(
-                "boot-failed",
-                problem.explanation.clone(),
-                hint,
-            ));
-        }
-
-        self.find_api().await;
-        Ok(())
+        let environment = self.environment.clone();
+        let host = Arc::downgrade(self);
+        self.tasks.spawn(async move {
+            match environment.await_first_starts().await {
+                Ok(()) => api::find(host).await,
+                Err(why) => {
+                    if let Some(host) = host.upgrade() {
+                        host.note_project_start(ProjectStart::Failed { why });
+                    }
+                }
+            }
+        });
     }
 
     /// Starts the services beside the nodes of a judge, and waits for those that should open a port.
@@ -75,6 +69,21 @@ impl ProcessHost {
 }
 
 impl Environment {
+    /// A start that takes too long counts as a success, and goes on.
+    async fn await_first_starts(&self) -> Result<(), String> {
+        let has_result = |all: &[Service]| {
+            all.iter().all(Service::has_settled) || self.early_failure(all).is_some()
+        };
+        let limit = self.spec.recipe.timers.start + SHORT_START;
+        let _ = timeout(limit, self.services.until(has_result)).await;
+
+        let all = self.services.all();
+        match self.early_failure(&all).or(total_failure(&all)) {
+            Some(problem) => Err(problem.explanation.clone()),
+            None => Ok(()),
+        }
+    }
+
     /// Finds a service that can never start, or a node that has ended for good before it served its published port.
     fn early_failure<'a>(&self, all: &'a [Service]) -> Option<&'a Problem> {
         let has_failed = |(position, service): &(usize, &Service)| {

@@ -19,13 +19,36 @@ impl Environment {
         &self,
         position: usize,
     ) -> Result<(), String> {
+        self.await_each(position, |_| true).await
+    }
+
+    /// Like [`await_dependencies`](Self::await_dependencies), but only for those that must complete. A later start
+    /// needs no others.
+    pub(in crate::hosts::engines) async fn await_jobs(
+        &self,
+        position: usize,
+    ) -> Result<(), String> {
+        self.await_each(position, |condition| condition == Condition::Completed)
+            .await
+    }
+
+    async fn await_each(
+        &self,
+        position: usize,
+        counts: fn(Condition) -> bool,
+    ) -> Result<(), String> {
         let description = self.services.description(position);
         let all = self.services.all();
 
-        for (name, condition) in &description.settings.dependencies {
+        for (name, dependency) in &description.settings.dependencies {
             // A note has told the user which services are left out.
-            if let Some(other) = all.iter().position(|service| service.name() == name) {
-                self.await_dependency(other, *condition).await?;
+            let other = all.iter().position(|service| service.name() == name);
+            if let Some(other) = other
+                && counts(dependency.condition)
+                && let Err(why) = self.await_dependency(other, dependency.condition).await
+                && dependency.is_required
+            {
+                return Err(why);
             }
         }
         Ok(())

@@ -52,6 +52,17 @@ pub(super) struct Service {
     restarts: u32,
     port: PortHistory,
     problem: Option<Problem>,
+    /// What a command that waits for the lock of the slot is going to do.
+    wish: Option<Wish>,
+}
+
+/// A long wait that holds the lock of a slot gives way to these.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Wish {
+    /// This ends the wait for a port in a shared network.
+    Stop,
+    /// This also ends the wait after SIGTERM.
+    Kill,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -96,6 +107,7 @@ impl Service {
             restarts: 0,
             port: PortHistory::Unknown,
             problem: None,
+            wish: None,
         }
     }
 
@@ -163,8 +175,25 @@ impl Services {
     pub(super) fn note_start(&self, position: usize) {
         self.change(position, |service| {
             service.state = ServiceState::Starting;
+            service.wish = None;
             service.since = SystemTime::now();
         });
+    }
+
+    pub(super) fn announce(&self, position: usize, wish: Wish) {
+        self.change(position, |service| {
+            service.wish = service.wish.max(Some(wish))
+        });
+    }
+
+    pub(super) fn is_stop_wanted(&self, position: usize) -> bool {
+        self.0.borrow()[position].wish.is_some()
+    }
+
+    pub(super) async fn until_kill_is_wanted(&self, position: usize) {
+        let is_wanted = |service: &Service| service.wish == Some(Wish::Kill);
+        self.until(|all| all.get(position).is_some_and(is_wanted))
+            .await;
     }
 
     pub(super) fn note_listening(&self, position: usize) {
@@ -217,7 +246,8 @@ impl Environment {
         let is_server = isolation.is_some_and(|isolation| isolation.is_installed);
         let needs_health = |other: &Service| {
             let dependencies = &other.description.settings.dependencies;
-            dependencies.get(service.name()) == Some(&Condition::Healthy)
+            let dependency = dependencies.get(service.name());
+            dependency.is_some_and(|dependency| dependency.condition == Condition::Healthy)
         };
         let is_needed =
             all.iter().any(needs_health) || self.is_node(position) && self.may_have_api();

@@ -12,7 +12,7 @@ use crate::base::types::NodeId;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::engines::StartError;
 use crate::hosts::engines::host::{ProcessHost, system};
-use crate::hosts::student::{AnonymousVolumes, Isolation, StudentNode};
+use crate::hosts::student::{AnonymousVolumes, Isolation, ServiceSettings, StudentNode};
 use crate::model::engine::{Caller, EngineError};
 use crate::model::wire::services::{Replaced, Replacement, ReplacementKind, ServiceState};
 
@@ -93,13 +93,16 @@ impl ProcessHost {
         let id = wanted.id.clone();
         let slot = self.slot(&id)?;
         let environment = &self.environment;
-        self.terminate(caller, &id, environment.stop_grace(slot.position))
-            .await?;
+        if kind != ReplacementKind::Remove {
+            let grace = environment.stop_grace(slot.position);
+            self.terminate(caller, &id, grace).await?;
+        }
 
         let mut processes = slot.take_turn(caller).await?;
-        if !processes.running.is_empty() {
+        let service = environment.services.get(slot.position);
+        if service.is_some_and(|service| service.state.is_active()) {
             return Err(EngineError::Refused(format!(
-                "another command has started {id} meanwhile"
+                "{id} runs, so its files stay"
             )));
         }
 
@@ -168,8 +171,15 @@ fn is_outdated(present: &Service, wanted: &StudentNode) -> bool {
         variables
     };
 
+    let lifecycle = |service: &StudentNode| ServiceSettings {
+        // This follows the code, which only a build may bring.
+        may_have_status: false,
+        ..service.settings.clone()
+    };
+
     let description = &present.description;
     present.state == ServiceState::Removed
         || description.command != wanted.command
+        || lifecycle(description) != lifecycle(wanted)
         || variables(description) != variables(wanted)
 }

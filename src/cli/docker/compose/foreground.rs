@@ -1,0 +1,100 @@
+//! `compose up` without `-d`: shows the output of the services, and stops them at Ctrl-C.
+//!
+//! `up SERVICE` shows and stops only the named services, unless it has started the project itself.
+
+use tokio::time::sleep;
+
+use super::project::Project;
+use super::up::{POLL_INTERVAL, Up};
+use crate::base::types::NodeId;
+use crate::cli::run::started::{Place, Started};
+use crate::cli::run::{detach, down, watch};
+use crate::cli::shared::shutdown_signal::ShutdownSignal;
+use crate::cli::shared::target::RunningCluster;
+use crate::cli::shared::{CliError, out, target};
+use crate::model::wire::programs::ProjectStart;
+use crate::model::wire::services::{ServiceRow, ServiceState};
+use crate::model::wire::store::StoreInfo;
+
+impl Project {
+    /// Returns at Ctrl-C, after a failed start, or once each service has ended by itself. With `is_new`, this command has
+    /// started the project.
+    pub(super) async fn follow(
+        &self,
+        cluster: &RunningCluster,
+        args: &Up,
+        is_new: bool,
+    ) -> Result<(), CliError> {
+        let mut shutdown = ShutdownSignal::new()?;
+        let mut rows = cluster.services().await?;
+        rows.retain(|row| args.services.contains(&row.service));
+        let named = Vec::from_iter(rows.into_iter().map(|row| row.id));
+
+        let logs = watch::Logs::following().of_nodes(named.iter().map(NodeId::to_string).collect());
+        let watch_services = async {
+            if is_new {
+                self.report_start(cluster).await?;
+            }
+            all_have_ended(cluster, &named).await;
+            out::print("the services have ended")
+        };
+
+        if !shutdown.is_received() {
+            tokio::select! {
+                followed = watch::logs(&logs, &self.global) => return followed,
+                watched = watch_services => {
+                    // Docker keeps the containers that have ended, with their output.
+                    if watched.is_err() {
+                        down::end(cluster, args.grace.duration(), &self.global).await?;
+                    }
+                    return watched;
+                }
+                () = shutdown.wait() => {}
+            }
+        }
+
+        shutdown.exit_on_next_signal();
+        if is_new || named.is_empty() {
+            return down::end(cluster, args.grace.duration(), &self.global).await;
+        }
+        down::stop_services(cluster, &named, args.grace.duration()).await
+    }
+
+    /// Waits for the result of the start, and prints it.
+    async fn report_start(&self, cluster: &RunningCluster) -> Result<(), CliError> {
+        // Another command may end the project meanwhile, and the reader of the log reports that.
+        let Ok(store) = cluster.started_store().await else {
+            return Ok(());
+        };
+        if let Some(ProjectStart::Failed { why }) =
+            store.as_ref().and_then(StoreInfo::project_start)
+        {
+            return Err(detach::failed_project(why));
+        }
+
+        let report = async {
+            let started = Started::observe(target::find_running(&self.global)?).await?;
+            started.print_project(Place::Foreground, &self.global).await
+        };
+        report.await.or(Ok(()))
+    }
+}
+
+/// Waits for the `named` services, or for all. One that the user has stopped does not count, because the user may start
+/// it again.
+async fn all_have_ended(cluster: &RunningCluster, named: &[NodeId]) {
+    loop {
+        sleep(POLL_INTERVAL).await;
+
+        let mut services = cluster.services().await.unwrap_or_default();
+        services.retain(|row| named.is_empty() || named.contains(&row.id));
+        let has_ended = services.iter().any(|row| row.has_ended_by_itself);
+        let is_over =
+            |row: &ServiceRow| row.has_ended_by_itself || row.state == ServiceState::Created;
+
+        if has_ended && services.iter().all(is_over) {
+            // The reader of the log needs a moment for the last lines.
+            return sleep(2 * POLL_INTERVAL).await;
+        }
+    }
+}
