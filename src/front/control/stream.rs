@@ -86,6 +86,8 @@ impl<E: Engine> EventReader<E> {
                     return None;
                 }
                 tokio::select! {
+                    // A cluster may stop at once after its last event.
+                    biased;
                     () = self.shared.engine.wait_for_event(self.seq) => {}
                     () = self.shared.stop.cancelled() => return None,
                 }
