@@ -241,10 +241,7 @@ fn checker_finds_advice_that_does_not_work() {
             "node",
             "cluster: no\n  choose another port: --control-port 0",
         ),
-        (
-            "compose up",
-            "warning: a service is no node; add --services",
-        ),
+        ("compose up", "warning: a port is taken; add --port"),
         ("put a 1", r#"{"error":{"hint":"raise --max-value"}}"#),
         ("put a 1", r#"{"error":{"hint":"see: cluster get"}}"#),
     ] {

@@ -128,7 +128,7 @@ impl Service {
         }
         if let Some(mode) = text(entry, "network_mode")?.filter(|mode| mode != "bridge") {
             return Err(format!(
-                "`network_mode: {mode}` is not supported: faults need peers that are named as SERVICE:PORT"
+                "`network_mode: {mode}` is not supported, because no fault could reach such a service; name each peer as SERVICE:PORT"
             ));
         }
         project.check_keys(entry, Level::Service)?;

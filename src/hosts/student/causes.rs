@@ -30,7 +30,8 @@ const DOWNLOADS: [&str; 11] = [
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum LikelyCause {
-    OldInterpreter {
+    OtherInterpreter {
+        age: Age,
         image: String,
         program: &'static str,
         installed: String,
@@ -43,10 +44,19 @@ pub(crate) enum LikelyCause {
     LeftOut(String),
 }
 
+/// How the installed interpreter differs from that of an image.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum Age {
+    Older,
+    /// A program usually runs on it, but old versions of its packages may not install.
+    Newer,
+}
+
 impl LikelyCause {
     pub(crate) fn describe(&self, lang: Lang) -> String {
         match self {
-            LikelyCause::OldInterpreter {
+            LikelyCause::OtherInterpreter {
+                age: Age::Older,
                 image,
                 program,
                 installed,
@@ -54,6 +64,16 @@ impl LikelyCause {
                 lang,
                 "FROM asks for {image}, but your {program} is older ({installed}); install a newer one",
                 "FROM demande {image}, mais votre {program} est plus ancien ({installed}) ; installez-en un plus récent"
+            ),
+            LikelyCause::OtherInterpreter {
+                age: Age::Newer,
+                image,
+                program,
+                installed,
+            } => say!(
+                lang,
+                "FROM asks for {image}, but your {program} is newer ({installed}), and old packages may not install on it; put that version first in PATH, or use Docker or Podman",
+                "FROM demande {image}, mais votre {program} est plus récent ({installed}), et d'anciens paquets peuvent ne pas s'y installer ; mettez cette version en tête de PATH, ou utilisez Docker ou Podman"
             ),
             LikelyCause::WindowsScript(path) => {
                 let path = path.display();
@@ -94,7 +114,7 @@ fn version(text: &str) -> Vec<u32> {
 }
 
 /// `image` is a name such as `python:3.13-slim`.
-pub(crate) fn old_interpreter(image: &str) -> Option<LikelyCause> {
+pub(crate) fn other_interpreter(image: &str, age: Age) -> Option<LikelyCause> {
     let (name, tag) = image.rsplit('/').next()?.split_once(':')?;
     let (_, program, precision) = INTERPRETERS.into_iter().find(|known| known.0 == name)?;
     // The number in `alpine3.19` is not that of the interpreter.
@@ -111,8 +131,15 @@ pub(crate) fn old_interpreter(image: &str) -> Option<LikelyCause> {
     let mut wanted = version(tag);
     wanted.truncate(precision);
 
-    let is_older = !installed.is_empty() && version(&installed) < wanted;
-    is_older.then(|| LikelyCause::OldInterpreter {
+    let mut present = version(&installed);
+    present.truncate(wanted.len());
+
+    let differs = match age {
+        Age::Older => present < wanted,
+        Age::Newer => present > wanted,
+    };
+    (differs && !present.is_empty()).then(|| LikelyCause::OtherInterpreter {
+        age,
         image: image.to_owned(),
         program,
         installed: installed.trim().to_owned(),

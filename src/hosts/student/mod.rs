@@ -129,7 +129,7 @@ impl StudentNode {
         let words = self.literal_words();
         let script = causes::windows_script(files, &self.directory, &words);
         let download = causes::download(&words).filter(|_| self.isolation.is_some());
-        let interpreter = causes::old_interpreter(&files.base_image);
+        let interpreter = causes::other_interpreter(&files.base_image, causes::Age::Older);
         [script, download, interpreter]
             .into_iter()
             .flatten()

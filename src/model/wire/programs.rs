@@ -34,10 +34,12 @@ pub(crate) struct Programs {
 pub(crate) enum ProjectStart {
     UnderWay,
     Failed {
+        /// Which service has failed, and how.
         why: String,
     },
     /// The services run, but the nodes have no roles.
     UnknownApi {
+        /// The reason, as the end of a sentence.
         why: String,
     },
     KnownApi,

@@ -27,10 +27,13 @@ pub(crate) struct ServiceRow {
     pub(crate) has_ended_by_itself: bool,
     /// Why it has failed, or what it lacks.
     pub(crate) problem: Option<String>,
+    /// The name that Docker would give its image.
     pub(crate) image: String,
     /// The start of its command.
     pub(crate) command: String,
+    /// The ports of the machine that lead to it.
     pub(crate) ports: Vec<PublishedPort>,
+    /// The names that Docker would give its networks.
     pub(crate) networks: Vec<String>,
     /// The services in its `depends_on`.
     pub(crate) dependencies: Vec<NodeId>,
@@ -70,17 +73,19 @@ impl ServiceState {
     }
 }
 
-/// A port of the machine, and the port of the service behind it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct PublishedPort {
+    /// A port of the machine.
     pub(crate) outer: u16,
+    /// The port of the service behind it.
     pub(crate) inner: u16,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ServiceList {
+    /// First the nodes, and then the other services.
     pub(crate) services: Vec<ServiceRow>,
 }
 
@@ -89,7 +94,9 @@ pub(crate) struct ServiceList {
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Replacement {
+    /// By their ids.
     pub(crate) services: Vec<NodeId>,
+    /// Which of them to replace.
     pub(crate) kind: ReplacementKind,
     /// The variables of the user's shell, for each `${NAME}` in the Compose file.
     pub(crate) variables: BTreeMap<String, String>,
@@ -111,6 +118,7 @@ pub(crate) enum ReplacementKind {
 #[serde(tag = "result", rename_all = "kebab-case")]
 pub(crate) enum Replaced {
     Done {
+        /// The ids of those that were replaced.
         services: Vec<NodeId>,
     },
     /// Nothing was changed, because the project has other services, addresses, ports or mounts than at its start.

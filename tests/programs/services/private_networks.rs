@@ -172,6 +172,16 @@ fn failed_start_names_its_true_cause() {
 }
 
 #[test]
+#[ignore = "needs user namespaces"]
+fn server_that_needs_dns_gets_a_warning() {
+    let lab = Lab::new("\n  a: {image: redis, volumes: ['./proxy.conf:/etc/proxy.conf:ro']}");
+    lab.write("proxy.conf", "resolver 127.0.0.11;");
+
+    assert_has(&lab.run(UP), "a asks Docker's DNS server");
+    lab.run("compose down");
+}
+
+#[test]
 #[ignore = "needs user namespaces, and waits for 30 s"]
 fn slow_service_is_not_ended_at_length() {
     let command = "sh -c 'until test -e go; do sleep 0.1; done; exec python3 node.py'";

@@ -307,6 +307,17 @@ CMD shop-check && shop-tool && exec python -m http.server $PORT"#,
 
     #[test]
     #[ignore = "needs user namespaces"]
+    fn failed_installation_names_a_newer_interpreter() {
+        let project = Project::new("");
+        let dockerfile = "FROM python:3.1\nRUN false && pip install gevent\nCMD true";
+        project.write("shop/Dockerfile", dockerfile);
+
+        let text = project.exits(1, "compose up -d --build");
+        assert_has(&text, "FROM asks for python:3.1, but your python3 is newer");
+    }
+
+    #[test]
+    #[ignore = "needs user namespaces"]
     fn project_that_is_built_by_hand_runs_although_its_build_fails() {
         let project = Project::new("COPY . .\nRUN no-such-compiler -o result");
         assert_has(&project.exits(1, "compose up -d"), "failed in line 5");

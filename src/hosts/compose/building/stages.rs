@@ -27,7 +27,7 @@ use crate::hosts::compose::dockerfile::Dockerfile;
 use crate::hosts::compose::dockerfile::steps::{Action, CopyStep, Origin, Run, Step};
 use crate::hosts::compose::service::Build;
 use crate::hosts::student::Files;
-use crate::hosts::student::causes::{self, LikelyCause};
+use crate::hosts::student::causes::{self, Age, LikelyCause};
 use crate::os::namespaces::{Bind, resolve_in};
 
 const SHOWN_CHARACTERS: usize = 200;
@@ -284,8 +284,12 @@ impl<'a> Stages<'a> {
             return Ok(());
         };
 
-        let mut causes =
-            Vec::from_iter(causes::old_interpreter(&self.dockerfile.stages[stage].base));
+        let base = &self.dockerfile.stages[stage].base;
+        let mut causes = Vec::from_iter(causes::other_interpreter(base, Age::Older));
+        if causes::download(&[&step.text]).is_some() {
+            causes.extend(causes::other_interpreter(base, Age::Newer));
+        }
+
         let files = Files::of_tree(root)?;
         causes.extend(causes::windows_script(&files, &run.workdir, &run.command));
 

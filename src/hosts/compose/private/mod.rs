@@ -14,12 +14,14 @@ use std::sync::Arc;
 use super::container::{self, Container};
 use super::dockerfile::BIN_DIRECTORIES;
 use super::service::{self, Service};
-use super::{Members, Project, in_service, paths};
+use super::{Members, Project, in_service, literals, paths};
 use crate::base::text::join;
 use crate::hosts::student::{BorrowedVolume, Entry, Isolation, Part, StudentNode};
 use crate::os::process::find_program;
 
 const SUBNET: Ipv4Addr = Ipv4Addr::new(172, 30, 0, 0);
+/// Nothing listens there, so an unknown name fails at once.
+const DNS_SERVER: &str = "127.0.0.11";
 /// A program may write into these without making them.
 const DIRECTORIES: [&str; 10] = [
     "/etc",
@@ -65,6 +67,8 @@ impl Project {
         let mut nodes = Vec::new();
         for (position, mut own) in containers.into_iter().enumerate() {
             let service = services[position];
+            self.warn_of_dns_server(&own);
+
             let borrowed = borrowed_volumes(position, service, &lent);
             for volume in &borrowed {
                 own.files.add_directory(&volume.target);
@@ -115,6 +119,21 @@ impl Project {
 
         all.sort_by_key(|(service, container)| (!service.is_node, container.id.clone()));
         Ok(all.into_iter().unzip())
+    }
+
+    /// The configuration of nginx often names it, and then reads no `/etc/hosts`.
+    fn warn_of_dns_server(&mut self, container: &Container) {
+        if container.server.is_none() {
+            return;
+        }
+
+        let texts = literals::texts(container);
+        if texts.iter().any(|(_, text)| text.contains(DNS_SERVER)) {
+            self.note(format!(
+                "warning: {} asks Docker's DNS server ({DNS_SERVER}), which does not exist here; write the names of the services without a variable and a `resolver`, or use Docker or Podman",
+                container.name
+            ));
+        }
     }
 
     /// The first `nodes` of the containers are the nodes. Docker does not mind if they share a `NODE_ID`.
@@ -178,10 +197,9 @@ impl Project {
             ("/etc/hosts", Entry::Text(hosts)),
             // Several services may have one alias.
             ("/etc/host.conf", Entry::Text("multi on\n".to_owned())),
-            // Nothing listens there, so an unknown name fails at once.
             (
                 "/etc/resolv.conf",
-                Entry::Text("nameserver 127.0.0.11\n".to_owned()),
+                Entry::Text(format!("nameserver {DNS_SERVER}\n")),
             ),
         ] {
             files.insert(Path::new(path), entry);
