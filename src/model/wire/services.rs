@@ -18,6 +18,7 @@ pub(crate) struct ServiceRow {
     pub(crate) container: String,
     /// Roles and judges know only the nodes.
     pub(crate) is_node: bool,
+    /// How far it is between its start and its end.
     pub(crate) state: ServiceState,
     /// When it last started or ended.
     pub(crate) since: String,
