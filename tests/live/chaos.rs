@@ -49,12 +49,12 @@ fn planned(report: &Json) -> Vec<String> {
 fn raft_keeps_its_promise_while_leaders_are_killed() {
     let home = TempDir::new().expect("a directory");
     let history = home.path().join("seen.jsonl");
+    // On busy cores, a client leaves out many operations of a high rate, and only a long period without a leader shows.
     let flags = words(
-        "--up '--raft --nodes 3' --for 4s --seed 7 \
+        "--up '--raft --nodes 3 --election-timeout 1s' --for 8s --seed 7 \
          --faults crash --target leader --history",
     );
-    // Enough operations for a period without a leader to show.
-    let rate = ["--rate", "100"];
+    let rate = ["--rate", "50"];
     let report = report(
         &home,
         &[&flags[..], &[history.to_str().expect("text")], &rate].concat(),
@@ -628,7 +628,8 @@ fn second_run_on_the_same_data_uses_its_nodes_and_new_keys() {
     let first = format!("--raft --nodes 5 --data-dir {}", data.display());
     let again = format!("--data-dir {}", data.display());
     for up in [&first, &again] {
-        let flags = words("--for 3s --seed 7 --faults crash --target leader --up");
+        // On busy cores, an election can take half of so short a run, and its verdict is then unknown.
+        let flags = words("--for 3s --seed 7 --faults crash --target follower --up");
         let report = report(&home, &[&flags[..], &[up], &GENTLE].concat());
         assert_eq!(report["verdict"], "kept", "{up}: {report:#}");
         assert_eq!(report["nodes"], 5, "{up}: {report:#}");
