@@ -647,3 +647,19 @@ fn open_tries_the_commands_of_browser() {
     }
     open("false").code(1);
 }
+
+#[test]
+fn only_a_build_without_optimization_advises_release() {
+    let home = tempfile::TempDir::new().expect("a directory");
+    let search = ["sim", "--raft", "--seeds", "1", "--for", "1s"];
+    let output = cluster_in(home.path(), &search)
+        .output()
+        .expect("the binary");
+
+    let notes = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(
+        notes.matches("--release").count(),
+        usize::from(cfg!(unoptimized)),
+        "{notes}"
+    );
+}

@@ -38,6 +38,7 @@ fn number(pair: &Value, path: &str) -> u64 {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn simulated_table_has_all_pairs_and_is_reproducible() {
     let text = stdout(&compare(&["--sim", "--seeds", "1", "-q"]).success());
     for election in ["lowest-id", "bully", "raft"] {
@@ -62,6 +63,7 @@ fn simulated_table_has_all_pairs_and_is_reproducible() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn simulated_results_differ_between_pairs() {
     let flags = ["--sim", "--seeds", "6", "-q", "--json"];
     let only = [
@@ -116,6 +118,7 @@ fn simulated_results_differ_between_pairs() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn live_comparison_measures_speed_and_lost_writes() {
     let folder = TempDir::new().expect("a folder");
     let page = folder.path().join("page.html");
@@ -178,12 +181,9 @@ fn interrupted_comparison_prints_the_finished_part() {
     process.args(["compare", "--seeds", "1", "--for", "30s"]);
     process.stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = process.spawn().expect("it starts");
-    let mut progress = String::new();
-    let stderr = child.stderr.take().expect("it is piped");
-    BufReader::new(stderr)
-        .read_line(&mut progress)
-        .expect("UTF-8");
-    assert!(progress.contains("1 of 9"), "{progress}");
+    let mut notes = BufReader::new(child.stderr.take().expect("it is piped")).lines();
+    assert!(notes.any(|line| line.expect("UTF-8").contains("1 of 9")));
+    drop(notes);
     signal(child.id(), "INT");
     let output = child.wait_with_output().expect("it ends");
     assert_eq!(output.status.code(), Some(130));

@@ -379,6 +379,7 @@ fn lesson_needs_the_token_and_refuses_a_late_click() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn longest_saved_lesson_has_at_most_two_megabytes() {
     let home = TempDir::new().expect("a directory");
     let file = home.path().join("lesson.html");

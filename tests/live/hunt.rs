@@ -28,6 +28,7 @@ fn play(steps: &[&str], exit: i32) -> Value {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn violation_becomes_a_file_that_shows_it_again() {
     let home = Home::new();
     std::fs::write(home.path().join("hunt-1.toml"), "mine").unwrap();

@@ -371,6 +371,7 @@ fn exercise_shows_both_rules_in_both_languages() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn comparison_counts_the_conflicts_that_each_rule_loses() {
     let compare = [
         "compare",

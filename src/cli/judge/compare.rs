@@ -15,7 +15,7 @@ use crate::base::types::Mode;
 use crate::cli::shared::args::duration;
 use crate::cli::shared::command_line::{CommandLine, format_duration};
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
-use crate::cli::shared::{CliError, GlobalArgs, out, report, temporary_cluster};
+use crate::cli::shared::{CliError, GlobalArgs, out, report, slow_build, temporary_cluster};
 use crate::client::control::ControlClient;
 use crate::front::views::compare::{Comparison, page_with, text_with};
 use crate::hosts::launch::Nodes;
@@ -111,6 +111,8 @@ pub(crate) async fn run(args: &Compare, global: &GlobalArgs) -> Result<(), CliEr
         interrupted: false,
         unmeasured: Vec::new(),
     };
+    slow_build::note(global);
+
     let setups = setups(args);
     for (at, setup) in setups.iter().enumerate() {
         let (mode, nodes) = (setup.mode, setup.nodes);

@@ -104,6 +104,7 @@ fn check_explanations(histories: Vec<(String, History, bool)>) {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn on_20000_small_histories_the_verdict_equals_that_of_an_exhaustive_search() {
     let deadline = Instant::now() + Duration::from_secs(6000);
     for model in MODELS {
@@ -299,6 +300,7 @@ fn a_single_append_does_not_make_a_long_history_hard() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn sets_and_texts_that_grow_for_long_are_decided() {
     let (mut sets, mut texts) = (Lines::default(), Lines::default());
     let (mut set, mut text) = (Vec::new(), String::new());

@@ -85,6 +85,7 @@ fn each_key(history: &History, check: fn(&[Operation]) -> bool) -> bool {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn on_thousands_of_small_histories_the_verdict_equals_that_of_an_exhaustive_search() {
     for model in MODELS {
         let (mut holds, mut violated) = (0, 0);
@@ -158,6 +159,7 @@ fn history_of_crossed_reads(rng: &mut Rng) -> History {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn the_verdict_is_right_where_only_several_keys_together_violate_sequential_consistency() {
     let is_sequential = |operations: &[Operation]| is_sequential_with_unlimited(operations, &[]);
     let (mut holds, mut violated) = (0, 0);

@@ -177,6 +177,7 @@ proptest! {
     #![proptest_config(runs(1500))]
 
     #[test]
+    #[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
     fn cluster_converges_after_all_faults(ops in vec(any_op(true), 0..80)) {
         let mut world = small_logs();
         play(&mut world, &ops);
@@ -185,6 +186,7 @@ proptest! {
     }
 
     #[test]
+    #[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
     fn acknowledged_write_survives_or_is_reported_lost(ops in vec(any_op(false), 0..80)) {
         let mut world = small_logs();
         let acknowledged = play(&mut world, &ops);
@@ -199,6 +201,7 @@ proptest! {
     }
 
     #[test]
+    #[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
     fn cluster_with_a_live_leader_reports_no_lost_writes(
         ops in vec(prop_oneof![
             4 => (0..6u8).prop_map(|k| Op::Put(1, k)),
@@ -216,6 +219,7 @@ proptest! {
     }
 
     #[test]
+    #[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
     fn restarted_node_has_the_same_data(ops in vec(any_op(true), 0..80)) {
         let mut world = small_logs();
         play(&mut world, &ops);

@@ -471,6 +471,7 @@ proptest! {
     #![proptest_config(runs(250))]
 
     #[test]
+    #[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
     fn raft_loses_no_write_and_reads_are_linearizable(
         mode in raft_modes(),
         ops in vec(any_op(FaultKind::Network), 0..120),
@@ -479,6 +480,7 @@ proptest! {
     }
 
     #[test]
+    #[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
     fn raft_without_optional_safeguards_is_safe(
         safeguards in any_safeguards(),
         ops in vec(any_op(FaultKind::Network), 0..120),
@@ -487,6 +489,7 @@ proptest! {
     }
 
     #[test]
+    #[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
     fn raft_survives_the_loss_of_a_minority_of_its_disks(
         ops in vec(any_op(FaultKind::LostDisks), 0..120),
     ) {
@@ -494,6 +497,7 @@ proptest! {
     }
 
     #[test]
+    #[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
     fn raft_is_safe_while_its_members_change(
         ops in vec(any_op(FaultKind::Members), 0..120),
     ) {
@@ -501,6 +505,7 @@ proptest! {
     }
 
     #[test]
+    #[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
     fn node_without_its_disk_takes_no_data_in_other_modes(
         mode in prop::sample::select(vec![
             mode(Election::LowestId, Replication::Async),
@@ -532,6 +537,7 @@ proptest! {
     /// Nodes that run by themselves start one by one, while links are cut. Where the id decides, they cannot know
     /// whether they have lost a disk.
     #[test]
+    #[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
     fn nodes_that_start_separately_found_one_cluster(
         mode in prop_oneof![raft_modes(), other_modes()],
         ops in vec(any_op(FaultKind::LostDisks), 0..120),
@@ -555,6 +561,7 @@ proptest! {
     }
 
     #[test]
+    #[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
     fn acknowledged_writes_of_other_modes_survive_or_are_reported_lost(
         mode in other_modes(),
         ops in vec(any_op(FaultKind::Network), 0..120),

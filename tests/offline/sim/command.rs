@@ -315,12 +315,9 @@ fn ctrl_c_while_shrinking_prints_the_result_so_far() {
         .stderr(Stdio::piped())
         .spawn()
         .expect("it starts");
-    let mut output = String::new();
-    let stderr = search.stderr.take().expect("it is piped");
-    BufReader::new(stderr)
-        .read_line(&mut output)
-        .expect("UTF-8");
-    assert!(output.contains("Ctrl-C"), "{output}");
+    let mut notes = BufReader::new(search.stderr.take().expect("it is piped")).lines();
+    assert!(notes.any(|line| line.expect("UTF-8").contains("Ctrl-C")));
+    drop(notes);
     kill_process(Pid::from_child(&search), Signal::INT).expect("it runs");
     let done = search.wait_with_output().expect("it ends");
     assert_eq!(done.status.code(), Some(1));

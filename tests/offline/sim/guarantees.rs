@@ -24,6 +24,7 @@ fn tally(mode: Mode, seeds: u64, seconds: u64) -> Tally {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn every_mode_keeps_its_promises_under_all_faults() {
     for mode in Mode::all() {
         let tally = tally(mode, 12, 15);
@@ -73,6 +74,7 @@ fn stale_reads_during_faults_do_not_violate_eventual_consistency() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn median_raft_run_has_writes_leader_changes_and_several_kinds_of_faults() {
     let (acknowledged, leader_changes, kinds) = tally(Mode::RAFT, 10, 60).median();
     assert!(acknowledged >= 20, "{acknowledged} acknowledged writes");
@@ -81,6 +83,7 @@ fn median_raft_run_has_writes_leader_changes_and_several_kinds_of_faults() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn raft_runs_cover_lost_disks_snapshots_and_membership_changes() {
     let stats = tally(Mode::RAFT, 40, 20).stats;
     for coverage in [
@@ -158,6 +161,7 @@ fn saved_plan_without_newer_fields_gets_their_defaults() {
 
 /// A raft leader sends new entries while it writes them.
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn raft_keeps_its_promises_when_a_leader_loses_entries_that_it_has_sent() {
     let options = options(Mode::RAFT, 15, Expect::Promised);
     let mut losses = 0;

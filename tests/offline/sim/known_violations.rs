@@ -131,6 +131,7 @@ fn lowest_id_quorum_loses_writes_that_a_majority_held() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn bully_loses_acknowledged_writes() {
     assert_found(
         "bully + async",

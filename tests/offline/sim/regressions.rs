@@ -8,6 +8,7 @@ use std::path::Path;
 use assert_cmd::Command;
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn saved_failures_stay_fixed() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/offline/sim/regressions");
     let files = std::fs::read_dir(&folder).expect("the folder");

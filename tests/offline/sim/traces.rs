@@ -18,6 +18,7 @@ use super::support::{options, trace_of};
 const SEEDS: u64 = 20;
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn traces_match_the_stored_hashes() {
     let mut found = String::new();
     for mode in Mode::all() {
@@ -53,6 +54,7 @@ fn run_depends_only_on_its_plan() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn search_with_two_threads_finds_the_same_as_with_one() {
     let options = options(cluster::types::Mode::default(), 5, Expect::NoLostAcks);
     let tally = |jobs| {

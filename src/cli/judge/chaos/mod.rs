@@ -29,7 +29,9 @@ use crate::cli::shared::notices::announce_servers;
 use crate::cli::shared::runtime::serve;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::subject_args::SubjectArgs;
-use crate::cli::shared::{CliError, GlobalArgs, out, target, temporary_cluster, up_option};
+use crate::cli::shared::{
+    CliError, GlobalArgs, out, slow_build, target, temporary_cluster, up_option,
+};
 use crate::client::control::ControlClient;
 use crate::client::registry;
 use crate::hosts::cluster::boot::random_seed;
@@ -270,6 +272,8 @@ async fn run_chaos(args: &Chaos, global: &GlobalArgs, ending: &Ending<'_>) -> Re
         args.command = launch.mask_words(&args.command);
     }
     let args = &args;
+    slow_build::note(global);
+
     let planned = config.map(|config| PlannedRun::announce(args, global, config));
     let (planned, result, recorded) = match planned.transpose()? {
         Some(planned) if args.sim => {

@@ -6,11 +6,12 @@
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 
-use crate::cli::shared::GlobalArgs;
 use crate::cli::shared::progress::ProgressLine;
+use crate::cli::shared::{GlobalArgs, slow_build};
 
 /// Lets a search that stopped at the deadline report what it has found.
 const GRACE: Duration = Duration::from_millis(750);
+const LONG_CHECK: Duration = Duration::from_secs(3);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) struct Progress<T>(Sender<(&'static str, T)>);
@@ -44,6 +45,11 @@ pub(super) fn run<T: Send + 'static>(
             }
             Err(RecvTimeoutError::Timeout) if Instant::now() > deadline + GRACE => break result,
             Err(RecvTimeoutError::Timeout) => {
+                if line.seconds() > LONG_CHECK.as_secs_f64() {
+                    line.clear();
+                    slow_build::note(global);
+                }
+
                 let left = deadline.saturating_duration_since(Instant::now());
                 line.show(|| format!("{phase}; {} s of the budget are left", left.as_secs()));
             }

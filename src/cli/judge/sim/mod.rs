@@ -23,7 +23,7 @@ use crate::cli::shared::ending::{self, JunitArg, Summary};
 use crate::cli::shared::files::{Files, Output};
 use crate::cli::shared::mode_args::ModeFlags;
 use crate::cli::shared::progress::{NOTE_INTERVAL, ProgressLine};
-use crate::cli::shared::{CliError, GlobalArgs};
+use crate::cli::shared::{CliError, GlobalArgs, slow_build};
 use crate::model::plan::{Expect, Plan};
 use crate::sim::{Tally, TraceEvent, generate_plan, run_seeds, trace_lines};
 
@@ -132,6 +132,7 @@ fn files(args: &Sim) -> Files {
 
 fn simulate(args: &Sim, global: &GlobalArgs) -> Result<Summary, CliError> {
     if args.exhaustive.is_enabled() {
+        slow_build::note(global);
         return model_check::run(args, global);
     }
     if let Some(file) = &args.replay {
@@ -148,6 +149,8 @@ fn simulate(args: &Sim, global: &GlobalArgs) -> Result<Summary, CliError> {
         let plan = Arc::new(generate_plan(&config.options, seed));
         return run_one(args, global, &plan, Some(&config));
     }
+
+    slow_build::note(global);
     run_many(args, global, &config)
 }
 
