@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use super::dockerfile::{self, BIN_DIRECTORIES, Image};
 use super::layers::Layers;
@@ -11,7 +12,9 @@ use super::{Env, Project, building, paths, patterns, status_route};
 use crate::base::event::event_text::Lang;
 use crate::base::types::NodeId;
 use crate::hosts::student::files::within;
-use crate::hosts::student::{BuildLines, Entry, Files, Mount, ServiceSettings, Source};
+use crate::hosts::student::{
+    BuildLines, Entry, Files, Launch, Mount, OutputPath, PortUse, Program, ServiceSettings, Source,
+};
 use crate::model::faults::target::unlike_roles;
 use crate::model::wire::services::PublishedPort;
 
@@ -56,8 +59,7 @@ pub(super) struct Container {
     pub(super) settings: ServiceSettings,
     /// Those in `ports`, `expose` and `EXPOSE`.
     pub(super) declared_ports: Vec<u16>,
-    /// Each with whether a peer uses it.
-    pub(super) further_ports: BTreeMap<u16, bool>,
+    pub(super) further_ports: BTreeMap<u16, PortUse>,
     pub(super) workdir: PathBuf,
     pub(super) files: Files,
     /// What `COPY` and the build lines fill. No program of this machine stands in for these, even if they are missing.
@@ -405,6 +407,21 @@ impl Container {
         Ok(true)
     }
 
+    /// `launch` has the command and the variables with which the program starts.
+    pub(super) fn into_program(self, launch: Launch) -> Program {
+        Program {
+            id: self.id,
+            alias: Some(self.name),
+            directory: self.workdir,
+            files: Some(Arc::new(self.files)),
+            published_port: self.published_port,
+            build_lines: self.build_lines,
+            starts_later: false,
+            settings: self.settings,
+            launch,
+        }
+    }
+
     /// The other volumes are directories of the node's copy, which last just as long.
     fn place_data(&mut self, project: &mut Project) {
         // Such volumes hold the program, not its data.
@@ -417,7 +434,7 @@ impl Container {
         if project.is_private {
             self.files
                 .outputs
-                .extend(self.data.clone().map(|path| (path, true)));
+                .extend(self.data.clone().map(OutputPath::Directory));
         } else if let Some(path) = &self.data {
             if let Some((file, _)) = self
                 .files
@@ -431,7 +448,7 @@ impl Container {
             }
             self.files.insert(path, Entry::Data);
         }
-        let outputs = self.volumes.iter().map(|path| (path.clone(), true));
+        let outputs = self.volumes.iter().cloned().map(OutputPath::Directory);
         self.files.outputs.extend(outputs);
     }
 }

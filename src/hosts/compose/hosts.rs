@@ -11,7 +11,7 @@ use super::Project;
 use super::container::Container;
 use super::paths::names;
 use crate::base::text::join;
-use crate::hosts::student::StudentNode;
+use crate::hosts::student::Rewritten;
 
 pub(super) const ID_WORDS: [&str; 8] = [
     "id", "ids", "name", "names", "role", "mode", "type", "label",
@@ -64,7 +64,7 @@ impl Alone {
     /// `node` has the setting, and `has_links` says whether any node has the address of another.
     pub(super) fn check(
         &self,
-        node: &StudentNode,
+        node: &Rewritten,
         all: &[Container],
         has_links: bool,
         project: &mut Project,

@@ -16,7 +16,7 @@ use super::runs::RESULTS;
 use super::service::Build;
 use super::{Project, paths};
 use crate::hosts::engines::stored_engine;
-use crate::hosts::student::{Entry, Files};
+use crate::hosts::student::{Entry, Files, OutputPath};
 
 /// What each node may get. A grading copies it for every check.
 const MAX_BYTES: u64 = 512 << 20;
@@ -69,7 +69,7 @@ impl Layers {
         let lines = image.build_lines();
         (self.context, self.has_runs) =
             (build.context.clone(), !lines.is_empty() || self.runs_cargo);
-        let made = image.directories.iter().map(|path| (path.clone(), true));
+        let made = image.directories.iter().cloned().map(OutputPath::Directory);
         self.files.outputs.extend(made);
         self.mentions
             .extend(lines.iter().flat_map(|line| [" ", line]));

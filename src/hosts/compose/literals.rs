@@ -8,14 +8,14 @@ use std::path::Path;
 use super::container::Container;
 use super::layers::BUILT_DIRECTORIES;
 use super::{Project, read};
-use crate::hosts::student::{Part, StudentNode};
+use crate::hosts::student::{FixedPath, Part, Rewritten};
 
 const MAX_FILES: usize = 500;
 const SHARED_ROOTS: [&str; 3] = ["/data", "/tmp", "/var"];
 
 pub(super) fn check(
     own: &Container,
-    node: &mut StudentNode,
+    node: &mut Rewritten,
     all: &[Container],
     has_links: bool,
     project: &mut Project,
@@ -53,7 +53,7 @@ pub(super) fn check(
         let Some(file) = find(&|text| name != "/" && has_word(text, &literal)) else {
             continue;
         };
-        let is_passed = node.texts().flatten().any(|part| match part {
+        let is_passed = node.parts().any(|part| match part {
             Part::DataDir => is_data,
             Part::Literal(text) => text.starts_with(&name),
             _ => false,
@@ -74,7 +74,10 @@ pub(super) fn check(
                     )
                 });
                 if is_volume || path == own.workdir {
-                    node.fixed_paths.push((path.to_owned(), problem));
+                    node.fixed_paths.push(FixedPath {
+                        path: path.to_owned(),
+                        warning: problem,
+                    });
                 }
             }
         }

@@ -40,7 +40,7 @@ use serde_json::Value;
 use crate::client::registry::ClusterName;
 use crate::hosts::engines::layout::most_nodes;
 use crate::hosts::engines::{EngineSpec, Rereader, StartError};
-use crate::hosts::student::{Source, StudentNode};
+use crate::hosts::student::{Launch, Program, Rewritten, Source};
 use crate::os::text_file::read;
 pub(crate) use building::{Building, forget_images};
 use container::Container;
@@ -67,9 +67,9 @@ type Env = BTreeMap<String, String>;
 #[derive(Debug)]
 pub(crate) struct Compose {
     /// In the order of their ids.
-    pub(crate) nodes: Vec<StudentNode>,
+    pub(crate) nodes: Vec<Program>,
     /// The services that run although they are no nodes.
-    beside: Vec<StudentNode>,
+    beside: Vec<Program>,
     /// What the user must read before the nodes start: what is missing, and what differs from Docker.
     pub(crate) notes: Vec<String>,
     /// On a shared network: says which file of the project names a path of this machine.
@@ -82,8 +82,8 @@ pub(crate) struct Compose {
 
 /// The services that run.
 struct Members {
-    nodes: Vec<StudentNode>,
-    beside: Vec<StudentNode>,
+    nodes: Vec<Program>,
+    beside: Vec<Program>,
 }
 
 impl Compose {
@@ -351,7 +351,7 @@ impl Project {
         })
     }
 
-    fn nodes(&mut self, services: &[Service]) -> Result<Vec<StudentNode>, String> {
+    fn nodes(&mut self, services: &[Service]) -> Result<Vec<Program>, String> {
         let mut containers = Vec::new();
         for service in services {
             let container = Container::new(service, self).map_err(|why| why.to_string());
@@ -361,21 +361,29 @@ impl Project {
         container::check_distinct(&containers)?;
         ports::find_further(&mut containers)?;
         service::warn_of_shared_volumes(services, &[], self);
-        let mut rewritten = Vec::new();
+
+        let mut rewritings = Vec::new();
         for own in &containers {
-            rewritten.push(rewrite::node(own, &containers, self).map_err(in_service(&own.name))?);
+            rewritings.push(rewrite::node(own, &containers, self).map_err(in_service(&own.name))?);
         }
-        let (mut nodes, alone): (Vec<_>, Vec<_>) = rewritten.into_iter().unzip();
-        let positions = || 0..nodes.len();
-        let has_links =
-            positions().any(|from| positions().any(|to| from != to && nodes[from].knows(to)));
-        for ((own, node), alone) in containers.iter().zip(&mut nodes).zip(alone) {
-            alone
-                .iter()
-                .try_for_each(|name| name.check(node, &containers, has_links, self))
-                .and_then(|()| literals::check(own, node, &containers, has_links, self))
+        let has_links = Rewritten::has_links(rewritings.iter().map(|node| &node.rewritten));
+
+        for (own, rewriting) in containers.iter().zip(&mut rewritings) {
+            let rewritten = &mut rewriting.rewritten;
+            for name in &rewriting.alone {
+                name.check(rewritten, &containers, has_links, self)
+                    .map_err(in_service(&own.name))?;
+            }
+            literals::check(own, rewritten, &containers, has_links, self)
                 .map_err(in_service(&own.name))?;
         }
+
+        let mut nodes = Vec::new();
+        for (mut own, rewriting) in containers.into_iter().zip(rewritings) {
+            own.files.outputs.extend(rewriting.outputs);
+            nodes.push(own.into_program(Launch::Shared(rewriting.rewritten)));
+        }
+
         if !has_links && nodes.len() > 1 {
             let mut note = "warning: no variable or argument has the address of another service, so without [setup] in the routes the nodes cannot reach each other; add one such as PEERS=http://node2:4000".to_owned();
             if crate::os::namespaces::check().is_ok() {

@@ -53,7 +53,7 @@ impl Request {
         let mut compose = self.clone().load_once(network)?;
 
         if self.plain_run.is_some() {
-            let is_private = compose.nodes[0].isolation.is_some();
+            let is_private = compose.nodes[0].isolation().is_some();
             compose.rereader = Some(self.into_rereader(is_private));
         }
         Ok(compose)

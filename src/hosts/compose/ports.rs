@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use super::container::Container;
 use super::paths::names;
 use crate::hosts::proxy::Proxy;
+use crate::hosts::student::PortUse;
 
 /// The hosts with which a program binds a port.
 pub(super) const OWN_HOSTS: [&str; 4] = ["", "0.0.0.0", "127.0.0.1", "localhost"];
@@ -86,7 +87,7 @@ impl Container {
     }
 
     /// `used` are the ports that the peers have for this container.
-    fn further_ports_with(&self, used: &[u16]) -> BTreeMap<u16, bool> {
+    fn further_ports_with(&self, used: &[u16]) -> BTreeMap<u16, PortUse> {
         let bound = Vec::from_iter(self.bound_ports().into_iter().map(|(_, port)| port));
         let advertised = self.ports_of(&self.hosts);
         let is_further = |port: &&u16| {
@@ -97,7 +98,14 @@ impl Container {
                     || (used.contains(port) || advertised.contains(port)) && !is_slip)
         };
         let further = advertised.iter().chain(&bound).filter(is_further);
-        further.map(|port| (*port, used.contains(port))).collect()
+        let use_of = |port| {
+            if used.contains(port) {
+                PortUse::ByPeers
+            } else {
+                PortUse::Unknown
+            }
+        };
+        further.map(|port| (*port, use_of(port))).collect()
     }
 
     /// Returns the port that a setting such as `HTTP_PORT` or `--api :8080` gives to clients. If the files declare

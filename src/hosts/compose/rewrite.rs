@@ -2,15 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::Path;
 
 use super::Project;
 use super::container::Container;
 use super::hosts::{Alone, HOST_WORDS, ID_WORDS, PEER_WORDS};
 use super::paths::{self, DATA_WORDS, names};
 use super::ports::{OWN_HOSTS, suggests_port};
-use crate::hosts::student::{Part, StudentNode, Text};
+use crate::hosts::student::{OutputPath, Part, Rewritten, Text};
 use crate::os::process::find_program;
 
 const LOOPBACK: &str = "127.0.0.1:";
@@ -38,7 +37,7 @@ struct Rewriter<'a> {
     /// The node whose host was the last word, as in `nc node1 4000`.
     awaits_port: Option<usize>,
     alone: Vec<Alone>,
-    outputs: Vec<(PathBuf, bool)>,
+    outputs: Vec<OutputPath>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -66,12 +65,20 @@ fn is_host_label(label: &str) -> bool {
     (names(label, &HOST_WORDS) || names(label, &["server"])) && !names(label, &ID_WORDS)
 }
 
-/// Also returns the names of services that stay although they may be hosts.
+/// What the rewriting of one container gives.
+pub(super) struct Rewriting {
+    pub(super) rewritten: Rewritten,
+    /// Where the settings tell the program to write.
+    pub(super) outputs: Vec<OutputPath>,
+    /// The names of services that stay although they may be hosts.
+    pub(super) alone: Vec<Alone>,
+}
+
 pub(super) fn node(
     own: &Container,
     all: &[Container],
     project: &mut Project,
-) -> Result<(StudentNode, Vec<Alone>), String> {
+) -> Result<Rewriting, String> {
     let mut rewriter = Rewriter {
         own,
         all,
@@ -82,26 +89,20 @@ pub(super) fn node(
         alone: Vec::new(),
         outputs: Vec::new(),
     };
-    let (command, env) = (rewriter.command()?, rewriter.env()?);
-    let mut files = own.files.clone();
-    files.outputs.extend(rewriter.outputs);
-    let node = StudentNode {
-        id: own.id.clone(),
-        alias: Some(own.name.clone()),
-        command,
-        env,
-        directory: own.workdir.clone(),
-        files: Some(Arc::new(files)),
-        published_port: own.published_port,
-        has_unique_port: all.iter().filter(|other| other.port == own.port).count() == 1,
+
+    let with_same_port = all.iter().filter(|other| other.port == own.port);
+    let rewritten = Rewritten {
+        command: rewriter.command()?,
+        env: rewriter.env()?,
+        has_unique_port: with_same_port.count() == 1,
         further_ports: own.further_ports.clone(),
         fixed_paths: Vec::new(),
-        build_lines: own.build_lines.clone(),
-        starts_later: false,
-        settings: own.settings.clone(),
-        isolation: None,
     };
-    Ok((node, rewriter.alone))
+    Ok(Rewriting {
+        rewritten,
+        outputs: rewriter.outputs,
+        alone: rewriter.alone,
+    })
 }
 
 impl<'a> Rewriter<'a> {
@@ -591,7 +592,7 @@ impl<'a> Rewriter<'a> {
         }
         if !is_absolute {
             if is_directory || is_output && names(label, &["file", "path"]) {
-                self.outputs.push((path, is_directory));
+                self.outputs.push(OutputPath::new(path, is_directory));
             }
             return None;
         }
@@ -602,7 +603,7 @@ impl<'a> Rewriter<'a> {
         let is_root = DATA_ROOTS.iter().any(|root| path == Path::new(root));
         // The command itself may make the directory, and fail if it exists.
         let parent_only = is_file && !is_root;
-        self.outputs.push((
+        self.outputs.push(OutputPath::new(
             path.clone(),
             (is_directory || is_root || end == "/") && !parent_only,
         ));

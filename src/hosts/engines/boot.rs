@@ -233,16 +233,16 @@ pub(super) async fn try_routes(environment: &Environment) -> Result<(), StartErr
 
 /// Nodes that share their files would be judged for what they never do in containers.
 fn refuse_shared_data(spec: &EngineSpec, began: SystemTime) -> Result<(), StartError> {
-    let nodes = spec.listed_nodes().unwrap_or_default();
+    let nodes = spec.rewritten_nodes();
     let mut paths = nodes.iter().flat_map(|node| &node.fixed_paths);
-    match paths.find(|(path, _)| has_changed(path, began)) {
-        Some((path, problem)) => Err(StartError::failed(
+    match paths.find(|fixed| has_changed(&fixed.path, began)) {
+        Some(fixed) => Err(StartError::failed(
             "boot-failed",
             format!(
                 "the nodes have written into {} of this machine",
-                path.display()
+                fixed.path.display()
             ),
-            with_private_advice(problem),
+            with_private_advice(&fixed.warning),
         )),
         None => Ok(()),
     }
@@ -370,7 +370,7 @@ pub(super) fn routes_client(
     is_raft: bool,
 ) -> Result<RoutesClient, String> {
     let Environment { spec, backends, .. } = environment;
-    let isolation = |position: usize| spec.listed_nodes()?[position].isolation.as_ref();
+    let isolation = |position: usize| spec.listed_nodes()?[position].isolation();
     // In a private network, a node knows only the ports of the Compose file.
     let own_ports = |position| {
         let own = isolation(position);

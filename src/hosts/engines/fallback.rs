@@ -26,7 +26,7 @@ use crate::hosts::engines::boot::{ROUTES_FAILED, boot_once};
 use crate::hosts::engines::failure::Cause;
 use crate::hosts::engines::own_program::TRY_PRIVATE;
 use crate::hosts::engines::{EngineSpec, StartError};
-use crate::hosts::student::{StudentNode, Students};
+use crate::hosts::student::{Program, Rewritten, Students};
 use crate::model::wire::data::NodeStatus;
 
 /// How long the second try may take after the first one has waited in vain. A project that is broken on both networks
@@ -40,8 +40,8 @@ type Booted = Result<Arc<dyn NodeHost>, StartError>;
 /// A project as it runs with private networks.
 #[derive(Clone)]
 pub(crate) struct PrivateProject {
-    pub(crate) nodes: Vec<StudentNode>,
-    pub(crate) beside: Vec<StudentNode>,
+    pub(crate) nodes: Vec<Program>,
+    pub(crate) beside: Vec<Program>,
     /// The notes that the user has not yet read for the shared network.
     pub(crate) notes: Vec<String>,
 }
@@ -99,11 +99,7 @@ impl EngineSpec {
 
     /// Whether a setting gives any node the address of another.
     fn has_links(&self) -> bool {
-        let nodes = self.listed_nodes().unwrap_or_default();
-        let knows_peer = |(from, node): (usize, &StudentNode)| {
-            (0..nodes.len()).any(|to| to != from && node.knows(to))
-        };
-        nodes.iter().enumerate().any(knows_peer)
+        Rewritten::has_links(self.rewritten_nodes())
     }
 }
 

@@ -300,14 +300,15 @@ impl Layout {
         spec: &EngineSpec,
         fronts: &mut [ReservedFronts],
     ) -> Result<(), StartError> {
-        let Some(nodes) = spec.listed_nodes() else {
+        if spec.listed_nodes().is_none() {
             return Ok(());
-        };
+        }
+        let nodes = spec.rewritten_nodes();
         let (port, reserved) = self.claim_port()?;
         (self.closed_port, self._closed) = (port, reserved.keep_if_refusing());
         for (position, node) in nodes.iter().enumerate() {
             for &port in node.further_ports.keys() {
-                let name = |from| further_port(nodes, from, position, port);
+                let name = |from| further_port(&nodes, from, position, port);
                 let private = match self.nodes[position].get(&name(position)) {
                     Some(stored) => stored.private,
                     None => self.claim_port()?.0,

@@ -26,7 +26,7 @@ use crate::hosts::engines::recipe::{CLIENT_PORT, ProcessRecipe, SETTINGS};
 use crate::hosts::engines::services::Services;
 use crate::hosts::engines::startup::{Boot, Progress, Step, listens};
 use crate::hosts::proxy::{Front, Proxy, Senders};
-use crate::hosts::student::DEFAULT_STOP_GRACE;
+use crate::hosts::student::{DEFAULT_STOP_GRACE, Program};
 use crate::os::process::{Guardian, OutputLog, Process, User, exit_code, reaches_descendants};
 use crate::stores::postgres::protocol::Postgres;
 
@@ -95,6 +95,16 @@ impl Environment {
             port,
             backend,
         )
+    }
+
+    /// Returns `None` unless the cluster runs a user's programs.
+    fn program(&self, position: usize) -> Option<Arc<Program>> {
+        if let Some(service) = self.services.get(position) {
+            return Some(service.description);
+        }
+
+        let students = self.spec.students.as_ref()?;
+        Some(students.node(position, self.layout.nodes.len()).into())
     }
 
     /// The services beside the nodes have the positions after theirs.
@@ -228,11 +238,13 @@ impl NodeProcesses {
 
     /// Starts the next process. Only for a user's own program does this wait until it listens.
     pub(super) async fn start(&mut self, recipe: &ProcessRecipe) -> Result<(), NodeFailure> {
-        if let Some(private) = &self.environment.clone().private {
-            return self.start_private(private).await;
+        if let Some(service) = self.environment.isolated(self.position) {
+            return self.start_private(&service).await;
         }
-        if let Some(students) = &self.environment.clone().spec.students {
-            return self.start_student(students).await;
+        if let Some(program) = self.environment.program(self.position)
+            && let Some(rewritten) = program.rewritten()
+        {
+            return self.start_student(&program, rewritten).await;
         }
         let cannot_start = |error| Cause::CannotStart(recipe.command[0].clone(), error);
         self.write_files(recipe)
@@ -259,8 +271,8 @@ impl NodeProcesses {
     /// Starts a service for its runner. With a shared network, this also waits a while for its port.
     pub(super) async fn start_service(&mut self) -> Result<(), NodeFailure> {
         let environment = self.environment.clone();
-        match &environment.private {
-            Some(private) => self.start_private_service(private).await,
+        match environment.isolated(self.position) {
+            Some(service) => self.start_private_service(&service).await,
             None => self.start(&environment.spec.recipe.processes[0]).await,
         }
     }
@@ -268,8 +280,8 @@ impl NodeProcesses {
     /// Returns whether a service listens, and then leads its fronts there.
     pub(super) async fn open_if_listening(&mut self, search: &mut PortSearch) -> bool {
         let environment = self.environment.clone();
-        let port = match &environment.private {
-            Some(private) => self.open_found_port(private, search).await,
+        let port = match environment.isolated(self.position) {
+            Some(service) => self.open_found_port(&service, search).await,
             None => self.find_shared_port().await,
         };
         let Some(port) = port else {
@@ -286,15 +298,15 @@ impl NodeProcesses {
 
     /// The program must have ended.
     pub(super) async fn explain_end(&self) -> NodeFailure {
-        if self.environment.private.is_some() {
-            return self.explain_private_end().await;
+        if let Some(service) = self.environment.isolated(self.position) {
+            return self.explain_private_end(&service).await;
         }
         self.check_running(None).await.expect_err("it has ended")
     }
 
     pub(super) async fn explain_closed_port(&self, waited: Duration) -> NodeFailure {
-        let cause = match &self.environment.private {
-            Some(private) => self.unreachable(private, waited),
+        let cause = match self.environment.isolated(self.position) {
+            Some(service) => self.unreachable(&service, waited),
             None => self.cause_of_closed_port(waited).await,
         };
         self.program_failure(cause).await

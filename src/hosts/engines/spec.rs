@@ -15,7 +15,7 @@ use crate::hosts::engines::commands::Prepared;
 use crate::hosts::engines::recipe::{Client, ProcessRecipe, Recipe, SETTINGS};
 use crate::hosts::engines::template::{NodePorts, PortPair, Variables};
 use crate::hosts::engines::{Fallback, Rereader, StartError};
-use crate::hosts::student::{StudentNode, Students};
+use crate::hosts::student::{Program, Students};
 use crate::stores::known::{self, BUILT_IN};
 use crate::stores::routes::Routes;
 
@@ -39,7 +39,7 @@ pub(crate) struct EngineSpec {
     /// Replaces the command of the recipe with a user's own programs.
     pub(super) students: Option<Students>,
     /// The services of a Compose file that run although they are no nodes.
-    pub(super) beside: Vec<StudentNode>,
+    pub(super) beside: Vec<Program>,
     /// Present if the user has left the network of a Compose project open, and it begins as a shared one.
     pub(crate) fallback: Option<Arc<Fallback>>,
     /// Present under `cluster compose`, which only runs the services.

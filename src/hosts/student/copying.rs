@@ -9,7 +9,7 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::Path;
 
-use super::files::{Entry, Files, remove_all, within};
+use super::files::{Entry, Files, OutputPath, remove_all, within};
 use super::mounts::{Owner, RealMount, is_empty};
 use crate::os::namespaces::resolve_in;
 
@@ -83,7 +83,8 @@ impl Files {
     }
 
     fn make_outputs(&self, root: &Path, data: &Path, predates_copies: bool) -> io::Result<()> {
-        for (path, is_directory) in &self.outputs {
+        for output in &self.outputs {
+            let path = output.path();
             let target = if self.is_root() {
                 resolve_in(root, path)?
             } else {
@@ -96,11 +97,13 @@ impl Files {
             fs::create_dir_all(target.parent().unwrap_or(root))?;
             // A data directory without a copy beside it holds all outputs itself.
             let former = data.join(path.file_name().unwrap_or_default());
-            match (predates_copies, is_directory) {
-                (true, true) => symlink(data, target)?,
-                (true, false) if former.exists() => symlink(former, target)?,
-                (false, true) => fs::create_dir(target)?,
-                _ => {}
+            match output {
+                OutputPath::Directory(_) if predates_copies => symlink(data, target)?,
+                OutputPath::Directory(_) => fs::create_dir(target)?,
+                OutputPath::Unmade(_) if predates_copies && former.exists() => {
+                    symlink(former, target)?
+                }
+                OutputPath::Unmade(_) => {}
             }
         }
         Ok(())

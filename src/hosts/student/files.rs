@@ -35,13 +35,37 @@ pub(crate) enum Entry {
     Data,
 }
 
+/// A path to which a setting or a volume lets the program write. The copy has the directories above it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum OutputPath {
+    /// The copy has this directory too.
+    Directory(PathBuf),
+    /// The program makes this itself. It may be a file or a directory.
+    Unmade(PathBuf),
+}
+
+impl OutputPath {
+    pub(crate) fn new(path: PathBuf, is_directory: bool) -> OutputPath {
+        if is_directory {
+            OutputPath::Directory(path)
+        } else {
+            OutputPath::Unmade(path)
+        }
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        match self {
+            OutputPath::Directory(path) | OutputPath::Unmade(path) => path,
+        }
+    }
+}
+
 /// All paths are those of the container, and absolute.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Files {
     /// In this order, a directory comes directly before its contents.
     entries: BTreeMap<PathBuf, Entry>,
-    /// Where the settings tell the program to write, each with whether it is a directory.
-    pub(crate) outputs: Vec<(PathBuf, bool)>,
+    pub(crate) outputs: Vec<OutputPath>,
     /// An outer one comes before those inside it.
     pub(crate) mounts: Vec<Mount>,
     /// Either one for each of `mounts`, or none.
@@ -65,28 +89,36 @@ pub(crate) fn within(root: &Path, path: &Path) -> PathBuf {
 
 /// Removes a directory of a node. As root of its namespace, a node can fill one that the user may not enter.
 pub(crate) fn remove_all(directory: &Path) -> io::Result<()> {
-    fn open_up(directory: &Path) -> io::Result<()> {
-        fs::set_permissions(directory, fs::Permissions::from_mode(0o700))?;
-        let entries = fs::read_dir(directory)?.flatten();
-        let mut inner = entries.filter(|it| it.file_type().is_ok_and(|kind| kind.is_dir()));
-        inner.try_for_each(|it| open_up(&it.path()))
-    }
     match fs::remove_dir_all(directory) {
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-            open_up(directory).and_then(|()| fs::remove_dir_all(directory))
+            allow_entering(directory)?;
+            fs::remove_dir_all(directory)
         }
         removed => removed,
     }
 }
 
+/// Gives the user all rights on a directory and on each directory in it.
+fn allow_entering(directory: &Path) -> io::Result<()> {
+    fs::set_permissions(directory, fs::Permissions::from_mode(0o700))?;
+
+    for entry in fs::read_dir(directory)?.flatten() {
+        if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+            allow_entering(&entry.path())?;
+        }
+    }
+    Ok(())
+}
+
 /// Whether a directory of the machine, or an entry of it, has changed after `time`.
 pub(crate) fn has_changed(directory: &Path, time: SystemTime) -> bool {
-    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-    let all = entries
-        .map(|entry| entry.metadata())
-        .chain([directory.metadata()]);
-    all.flatten()
-        .any(|it| it.modified().is_ok_and(|at| at > time))
+    let is_newer = |metadata: io::Result<fs::Metadata>| {
+        let modified = metadata.and_then(|metadata| metadata.modified());
+        modified.is_ok_and(|modified| modified > time)
+    };
+
+    let mut entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    is_newer(directory.metadata()) || entries.any(|entry| is_newer(entry.metadata()))
 }
 
 impl Files {
@@ -165,8 +197,8 @@ impl Files {
 
     /// Does nothing if the path exists, or lies in what is no directory of the copy.
     pub(crate) fn add_directory(&mut self, path: &Path) {
-        let nearest = path.ancestors().find(|it| self.contains(it));
-        if nearest.is_none_or(|it| self.is_directory(it)) {
+        let nearest = path.ancestors().find(|ancestor| self.contains(ancestor));
+        if nearest.is_none_or(|nearest| self.is_directory(nearest)) {
             self.insert(path, Entry::Directory);
         }
     }
@@ -174,14 +206,17 @@ impl Files {
     /// Prepares the copy to be the node's root directory. Only what it lists hides a directory of the machine.
     pub(crate) fn become_root(&mut self) {
         self.is_root = true;
-        for (path, _) in self.outputs.clone() {
-            self.add_directory(&path);
+        for output in self.outputs.clone() {
+            self.add_directory(output.path());
         }
-        // Such a link would lead to itself.
+
+        // In a root directory, a link to the same path of the machine would lead to itself. A mount replaces it.
         self.entries.retain(|path, entry| {
-            let is_same = matches!(entry, Entry::Link(target) if target == path);
-            self.same_paths.extend(is_same.then(|| path.clone()));
-            !is_same
+            let leads_to_itself = matches!(entry, Entry::Link(target) if target == path);
+            if leads_to_itself {
+                self.same_paths.push(path.clone());
+            }
+            !leads_to_itself
         });
     }
 

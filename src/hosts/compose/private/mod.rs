@@ -9,14 +9,13 @@ mod variables;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::path::Path;
-use std::sync::Arc;
 
 use super::container::{self, Container};
 use super::dockerfile::BIN_DIRECTORIES;
 use super::service::{self, Service};
 use super::{Members, Project, in_service, literals, paths};
 use crate::base::text::join;
-use crate::hosts::student::{BorrowedVolume, Entry, Isolation, Part, StudentNode};
+use crate::hosts::student::{BorrowedVolume, Entry, Files, Isolation, Launch};
 use crate::os::process::find_program;
 
 const SUBNET: Ipv4Addr = Ipv4Addr::new(172, 30, 0, 0);
@@ -74,7 +73,18 @@ impl Project {
                 own.files.add_directory(&volume.target);
             }
 
+            if !service.is_node {
+                own.id = container::id_by_name(&own.name)?;
+            }
+
+            let hosts = hosts_file(position, &services, &addresses, gateway);
+            self.complete_command(&mut own);
+            self.complete_variables(&mut own, &service.hostname);
+            complete_files(&mut own.files, &service.hostname, hosts);
+
             let isolation = Isolation {
+                command: own.command.clone(),
+                env: own.env.clone(),
                 hostname: service.hostname.clone(),
                 hosts: [own.hosts.clone(), vec![addresses[position][0].to_string()]].concat(),
                 addresses: addresses[position].clone(),
@@ -84,12 +94,7 @@ impl Project {
                 borrowed,
                 is_installed: own.server.is_some(),
             };
-            if !service.is_node {
-                own.id = container::id_by_name(&own.name)?;
-            }
-
-            let hosts = hosts_file(position, &services, &addresses, gateway);
-            nodes.push(self.describe(own, isolation, hosts));
+            nodes.push(own.into_program(Launch::Private(isolation)));
         }
 
         let beside = nodes.split_off(count);
@@ -166,7 +171,7 @@ impl Project {
         lent
     }
 
-    fn describe(&mut self, mut own: Container, isolation: Isolation, hosts: String) -> StudentNode {
+    fn complete_command(&mut self, own: &mut Container) {
         if let Some(server) = own.server {
             server.prepare(&mut own.command, &mut own.files);
             self.note(format!(
@@ -174,59 +179,22 @@ impl Project {
                 server.program()
             ));
         }
-        find_own_program(&mut own);
-        let search_path = self.search_path(&mut own);
-        let (mut env, mut files) = (own.env, own.files);
+        find_own_program(own);
+    }
+
+    fn complete_variables(&self, own: &mut Container, hostname: &str) {
+        let search_path = self.search_path(own);
+
+        let Container { env, files, .. } = own;
         env.retain(|name, value| {
-            !IMAGE_VARIABLES.contains(&name.as_str())
-                || files.is_built && files.has_contents(value.as_ref())
+            let is_in_build = files.is_built && files.has_contents(value.as_ref());
+            !IMAGE_VARIABLES.contains(&name.as_str()) || is_in_build
         });
+
         env.insert("PATH".to_owned(), search_path);
         env.entry("HOME".to_owned()).or_insert("/root".to_owned());
         env.entry("HOSTNAME".to_owned())
-            .or_insert(isolation.hostname.clone());
-        files.become_root();
-        DIRECTORIES
-            .iter()
-            .for_each(|it| files.add_directory(Path::new(it)));
-        for (path, entry) in [
-            (
-                "/etc/hostname",
-                Entry::Text(format!("{}\n", isolation.hostname)),
-            ),
-            ("/etc/hosts", Entry::Text(hosts)),
-            // Several services may have one alias.
-            ("/etc/host.conf", Entry::Text("multi on\n".to_owned())),
-            (
-                "/etc/resolv.conf",
-                Entry::Text(format!("nameserver {DNS_SERVER}\n")),
-            ),
-        ] {
-            files.insert(Path::new(path), entry);
-        }
-        if !files.contains(Path::new("/var/run")) {
-            files.insert(Path::new("/var/run"), Entry::Link("../run".into()));
-        }
-        let literal = |text| vec![Part::Literal(text)];
-        StudentNode {
-            id: own.id,
-            alias: Some(own.name),
-            command: own.command.into_iter().map(literal).collect(),
-            directory: own.workdir,
-            files: Some(Arc::new(files)),
-            env: env
-                .into_iter()
-                .map(|(name, value)| (name, literal(value)))
-                .collect(),
-            published_port: own.published_port,
-            has_unique_port: false,
-            further_ports: BTreeMap::new(),
-            fixed_paths: Vec::new(),
-            build_lines: own.build_lines,
-            starts_later: false,
-            settings: own.settings,
-            isolation: Some(isolation),
-        }
+            .or_insert(hostname.to_owned());
     }
 
     /// The project's programs come first, and then the machine's in their usual order.
@@ -259,6 +227,29 @@ impl Project {
                 .chain(BIN_DIRECTORIES),
             ":",
         )
+    }
+}
+
+/// Adds the directories that every image has, and the files that Docker writes. `hosts` is the text of `/etc/hosts`.
+fn complete_files(files: &mut Files, hostname: &str, hosts: String) {
+    files.become_root();
+    for directory in DIRECTORIES {
+        files.add_directory(Path::new(directory));
+    }
+
+    let texts = [
+        ("/etc/hostname", format!("{hostname}\n")),
+        ("/etc/hosts", hosts),
+        // Several services may have one alias.
+        ("/etc/host.conf", "multi on\n".to_owned()),
+        ("/etc/resolv.conf", format!("nameserver {DNS_SERVER}\n")),
+    ];
+    for (path, text) in texts {
+        files.insert(Path::new(path), Entry::Text(text));
+    }
+
+    if !files.contains(Path::new("/var/run")) {
+        files.insert(Path::new("/var/run"), Entry::Link("../run".into()));
     }
 }
 

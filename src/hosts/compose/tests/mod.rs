@@ -57,9 +57,10 @@ fn try_load(yaml: &str, files: &[(&str, &str)]) -> Result<First, String> {
         Part::LinkTo(position) => format!("<{}>", nodes[*position].id),
     };
     let show = |text: &Text| text.iter().map(part).collect::<String>();
+    let rewritten = nodes[0].rewritten().unwrap();
     Ok(First {
-        command: Vec::from_iter(nodes[0].command.iter().map(show)).join("|"),
-        env: nodes[0]
+        command: Vec::from_iter(rewritten.command.iter().map(show)).join("|"),
+        env: rewritten
             .env
             .iter()
             .map(|(name, text)| (name.clone(), show(text)))
@@ -797,7 +798,10 @@ fn only_chosen_services_run_and_the_other_files_are_named() {
     };
     let Compose { nodes, notes, .. } = chosen("a").unwrap();
     assert_eq!(
-        (nodes.len(), nodes[0].env["PEERS"].last()),
+        (
+            nodes.len(),
+            nodes[0].rewritten().unwrap().env["PEERS"].last()
+        ),
         (1, Some(&Part::ClosedPort))
     );
     assert!(notes.concat().contains("compose-3.yml"), "{notes:?}");

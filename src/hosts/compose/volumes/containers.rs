@@ -25,7 +25,7 @@ use crate::hosts::engines::layout::{forget_ports, stored_engine, stored_network}
 use crate::hosts::engines::{EngineSpec, StartError};
 use crate::hosts::student::files::remove_all;
 use crate::hosts::student::mounts::is_empty;
-use crate::hosts::student::{Source, StudentNode};
+use crate::hosts::student::{Program, Source};
 use crate::model::wire::programs::Networking;
 
 const LIST: &str = "containers.json";
@@ -167,7 +167,7 @@ impl Volumes {
         Ok(notes)
     }
 
-    fn describe_lent_binds(&self, services: &[StudentNode], list: &List) -> Vec<String> {
+    fn describe_lent_binds(&self, services: &[Program], list: &List) -> Vec<String> {
         let mut notes = Vec::new();
         for used in uses(services).iter().filter(|used| used.part.is_none()) {
             let place = self.data().join(&used.place);
@@ -205,12 +205,7 @@ impl Volumes {
     }
 
     /// The first `nodes` of the services are nodes.
-    fn try_prepare(
-        &self,
-        services: &[StudentNode],
-        nodes: usize,
-        is_new: bool,
-    ) -> io::Result<List> {
+    fn try_prepare(&self, services: &[Program], nodes: usize, is_new: bool) -> io::Result<List> {
         building::make_folder(&self.project)?;
         fs::create_dir_all(&self.folder)?;
         let _lock = self.lock()?;

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use crate::base::types::NodeId;
 use crate::hosts::student::files::within;
-use crate::hosts::student::{Files, Mount, StudentNode};
+use crate::hosts::student::{Files, Mount, Program};
 
 /// A place where a service has a mount, or would have it without real mounts.
 #[derive(Clone)]
@@ -39,7 +39,7 @@ pub(super) fn split_place(place: &Path) -> Option<(usize, &str)> {
 }
 
 /// A part comes directly after its volume.
-pub(super) fn uses(services: &[StudentNode]) -> Vec<Use<'_>> {
+pub(super) fn uses(services: &[Program]) -> Vec<Use<'_>> {
     let mut all = Vec::new();
     for (position, node) in services.iter().enumerate() {
         let (Some(service), Some(files)) = (&node.alias, &node.files) else {
@@ -64,8 +64,8 @@ pub(super) fn uses(services: &[StudentNode]) -> Vec<Use<'_>> {
 }
 
 /// Whether the service sees the copy of another one there.
-fn borrows(node: &StudentNode, mount: &Mount) -> bool {
-    let mut borrowed = node.isolation.iter().flat_map(|own| &own.borrowed);
+fn borrows(node: &Program, mount: &Mount) -> bool {
+    let mut borrowed = node.isolation().into_iter().flat_map(|own| &own.borrowed);
     borrowed.any(|volume| volume.target == mount.target)
 }
 

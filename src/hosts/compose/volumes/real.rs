@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use super::Volumes;
 use crate::base::text::join;
 use crate::hosts::compose::container::Container;
-use crate::hosts::student::{Mount, Owner, RealMount, Source, StudentNode};
+use crate::hosts::student::{Mount, Owner, Program, RealMount, Source};
 
 impl Volumes {
     /// Gives each container its real mounts. The first `nodes` are the nodes.
@@ -30,7 +30,7 @@ impl Volumes {
     }
 
     /// Says which of the user's files the services can change, and where they see something else than in Docker.
-    pub(super) fn describe_mounts(&self, services: &[StudentNode]) -> Vec<String> {
+    pub(super) fn describe_mounts(&self, services: &[Program]) -> Vec<String> {
         let mut notes = Vec::new();
         let mut writable = BTreeSet::new();
         for node in services {

@@ -21,7 +21,7 @@ use crate::hosts::proxy::Proxy;
 impl EngineSpec {
     /// Whether the node needs a front for its own address. That front has the name of a link from the node to itself.
     pub(in crate::hosts::engines) fn has_shared_front(&self, position: usize) -> bool {
-        let Some(node) = self.listed_nodes().map(|nodes| &nodes[position]) else {
+        let Some(node) = self.rewritten_nodes().get(position).copied() else {
             return false;
         };
         Proxy::identifies_senders()
@@ -29,7 +29,7 @@ impl EngineSpec {
     }
 
     fn shares_addresses(&self) -> bool {
-        let mut nodes = self.listed_nodes().unwrap_or_default().iter().enumerate();
+        let mut nodes = self.rewritten_nodes().into_iter().enumerate();
         nodes.all(|(position, node)| node.names_alone(position))
     }
 }
@@ -65,8 +65,9 @@ impl NodeProcesses {
         let spec = &self.environment.spec;
         let may_call_itself = !spec.has_shared_front(self.position)
             && spec
-                .listed_nodes()
-                .is_some_and(|nodes| nodes[self.position].reaches(self.position));
+                .rewritten_nodes()
+                .get(self.position)
+                .is_some_and(|node| node.reaches(self.position));
         let leaks = &self.environment.proxy.leaks;
         leaks.declare(&self.id, private, may_call_itself, links);
     }

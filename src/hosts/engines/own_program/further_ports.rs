@@ -16,7 +16,7 @@ use crate::hosts::engines::failure::{Cause, NodeFailure};
 use crate::hosts::engines::layout::{link_port, loopback};
 use crate::hosts::engines::node::NodeProcesses;
 use crate::hosts::engines::template::PortPair;
-use crate::hosts::student::{Part, StudentNode};
+use crate::hosts::student::{Part, PortUse, Rewritten};
 
 const PREFIX: &str = "port-";
 /// How long after the port for clients a port for nodes may begin to listen.
@@ -25,14 +25,13 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Returns the name in the layout of the front through which the node at `from` reaches `port` of the node at `to`.
 pub(in crate::hosts::engines) fn further_port(
-    nodes: &[StudentNode],
+    nodes: &[&Rewritten],
     from: usize,
     to: usize,
     port: u16,
 ) -> String {
     let is_shared = nodes[to]
-        .texts()
-        .flatten()
+        .parts()
         .any(|part| *part == Part::FurtherPortOf(to, port));
     format!(
         "{PREFIX}{port}-{}",
@@ -51,8 +50,8 @@ impl NodeProcesses {
     }
 
     pub(super) fn further_pair(&self, to: usize, port: u16) -> PortPair {
-        let nodes = self.environment.spec.listed_nodes().unwrap_or_default();
-        self.environment.layout.nodes[to][&further_port(nodes, self.position, to, port)]
+        let nodes = self.environment.spec.rewritten_nodes();
+        self.environment.layout.nodes[to][&further_port(&nodes, self.position, to, port)]
     }
 
     /// Returns the port by which this node knows a further port of the node at `to`.
@@ -67,7 +66,7 @@ impl NodeProcesses {
 
     /// Returns the further ports of this node's container.
     pub(super) fn further_ports(&self) -> Vec<u16> {
-        let nodes = self.environment.spec.listed_nodes().unwrap_or_default();
+        let nodes = self.environment.spec.rewritten_nodes();
         let own = nodes.get(self.position).into_iter();
         own.flat_map(|node| node.further_ports.keys().copied())
             .collect()
@@ -106,17 +105,17 @@ impl NodeProcesses {
     /// Waits for the ports to which nodes connect. Returns a further port whose front the program has bound.
     pub(super) async fn find_bound_front(
         &self,
-        node: &StudentNode,
+        node: &Rewritten,
     ) -> Result<Option<u16>, NodeFailure> {
         let began = Instant::now();
-        for (&port, &is_used) in &node.further_ports {
+        for (&port, &port_use) in &node.further_ports {
             let pair = self.further_pair(self.position, port);
             loop {
                 let listeners = self.environment.proxy.listeners(&self.id).await;
                 let has = |wanted| listeners.iter().any(|it| it.port() == wanted);
                 if has(pair.front) {
                     return Ok(Some(port));
-                } else if has(pair.private) || !is_used {
+                } else if has(pair.private) || port_use == PortUse::Unknown {
                     break;
                 }
                 self.check_running(Some(pair.private)).await?;

@@ -13,7 +13,7 @@ use crate::base::types::NodeId;
 use crate::hosts::engines::recipe::{Client, Recipe};
 use crate::hosts::engines::spec::read_routes;
 use crate::hosts::engines::{EngineSpec, StartError};
-use crate::hosts::student::{StudentNode, Students};
+use crate::hosts::student::{Launch, Program, Rewritten, Students};
 use crate::model::faults::target::Target;
 use crate::model::wire::data::Consistency;
 use crate::model::wire::programs::{Networking, Programs, ProjectStart};
@@ -48,7 +48,7 @@ impl EngineSpec {
     }
 
     /// Runs exactly these nodes, whatever number the options ask for.
-    pub(crate) fn of_services(nodes: Vec<StudentNode>, beside: Vec<StudentNode>) -> EngineSpec {
+    pub(crate) fn of_services(nodes: Vec<Program>, beside: Vec<Program>) -> EngineSpec {
         EngineSpec {
             beside,
             ..EngineSpec::of_students(Students::Listed(nodes))
@@ -56,14 +56,14 @@ impl EngineSpec {
     }
 
     /// Returns the nodes of a Compose file, and then the services beside them.
-    pub(crate) fn services(&self) -> Vec<StudentNode> {
+    pub(crate) fn services(&self) -> Vec<Program> {
         [self.listed_nodes().unwrap_or_default(), &self.beside].concat()
     }
 
     pub(super) fn network(&self) -> Option<Networking> {
-        Some(match self.listed_nodes()?[0].isolation {
-            Some(_) => Networking::Private,
-            None => Networking::Shared,
+        Some(match self.listed_nodes()?[0].launch {
+            Launch::Private(_) => Networking::Private,
+            Launch::Shared(_) => Networking::Shared,
         })
     }
 
@@ -210,11 +210,17 @@ impl EngineSpec {
     }
 
     /// Returns the nodes, if the spec fixes them.
-    pub(crate) fn listed_nodes(&self) -> Option<&[StudentNode]> {
+    pub(crate) fn listed_nodes(&self) -> Option<&[Program]> {
         match &self.students {
             Some(Students::Listed(nodes)) => Some(nodes),
             _ => None,
         }
+    }
+
+    /// Returns the nodes of a Compose file. The list is empty unless they share the network of the machine.
+    pub(super) fn rewritten_nodes(&self) -> Vec<&Rewritten> {
+        let nodes = self.listed_nodes().unwrap_or_default();
+        nodes.iter().filter_map(Program::rewritten).collect()
     }
 
     pub(crate) fn id(&self, position: usize) -> NodeId {

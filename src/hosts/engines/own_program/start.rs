@@ -18,7 +18,7 @@ use crate::hosts::engines::failure::{Cause, NodeFailure};
 use crate::hosts::engines::layout::{claim_port, is_unused, link_port, loopback};
 use crate::hosts::engines::node::{Environment, NodeProcesses, command_for};
 use crate::hosts::engines::recipe::{CLIENT_PORT, ProcessRecipe};
-use crate::hosts::student::{Part, StudentNode, Students, Text, files, home};
+use crate::hosts::student::{Part, Program, Rewritten, Text, files, home};
 use crate::os::sockets;
 use crate::stores::ProbeFailure;
 
@@ -47,26 +47,21 @@ impl NodeProcesses {
     /// Starts the program, and opens its fronts as soon as it listens.
     pub(in crate::hosts::engines) async fn start_student(
         &mut self,
-        students: &Students,
+        node: &Program,
+        rewritten: &Rewritten,
     ) -> Result<(), NodeFailure> {
         let (environment, began) = (self.environment.clone(), Instant::now());
         let recipe = &environment.spec.recipe.processes[0];
-        let node = match environment.services.get(self.position) {
-            Some(service) => service.description,
-            None => students
-                .node(self.position, environment.layout.nodes.len())
-                .into(),
-        };
         let is_fresh = !self.directory().exists();
         let is_boot = environment.proxy.leaks.private_port(&self.id).is_none();
         if is_boot {
             self.free_further_fronts();
         }
         let address = loop {
-            let address = self.launch(&node).await?;
+            let address = self.launch(node, rewritten).await?;
             let mark = if self.shared_front(self.position) == Some(address.port()) {
                 self.binding_mark()
-            } else if is_boot && let Some(port) = self.find_bound_front(&node).await? {
+            } else if is_boot && let Some(port) = self.find_bound_front(rewritten).await? {
                 self.further_mark(port)
             } else {
                 break address;
@@ -105,7 +100,7 @@ impl NodeProcesses {
             .find(|at| spec.id(*at).as_str() == name || alias(*at) == Some(name))
         {
             Some(to) => Ok(
-                match spec.listed_nodes().and_then(|it| it[to].isolation.as_ref()) {
+                match spec.listed_nodes().and_then(|nodes| nodes[to].isolation()) {
                     Some(other) => format!("{}:{}", other.hosts[0], other.port.unwrap_or(port)),
                     None => self.address_of(to, port).to_string(),
                 },
@@ -120,7 +115,11 @@ impl NodeProcesses {
     }
 
     /// Returns the address on which the program listens.
-    async fn launch(&mut self, node: &StudentNode) -> Result<SocketAddr, NodeFailure> {
+    async fn launch(
+        &mut self,
+        node: &Program,
+        rewritten: &Rewritten,
+    ) -> Result<SocketAddr, NodeFailure> {
         let environment = self.environment.clone();
         let former = environment.proxy.leaks.private_port(&self.id);
         self.prepare_directory(node, former.is_none() || self.needs_copy)
@@ -145,7 +144,7 @@ impl NodeProcesses {
         if former.is_none() {
             self.declare_ports(port);
         }
-        let command = self.student_command(node, port)?;
+        let command = self.student_command(node, rewritten, port)?;
         let program = command.as_std().get_program().to_owned();
         let input = self
             .spawn(command, &environment.spec.recipe.processes[0])
@@ -176,7 +175,7 @@ impl NodeProcesses {
     pub(in crate::hosts::engines) fn keep_input(
         &mut self,
         input: Option<ChildStdin>,
-        node: &StudentNode,
+        node: &Program,
     ) -> Option<ChildStdin> {
         if !node.settings.keeps_input {
             return input;
@@ -191,7 +190,7 @@ impl NodeProcesses {
     }
 
     /// A revived node finds its copy as it left it, unless a wipe has removed its data directory.
-    async fn prepare_directory(&self, node: &StudentNode, is_boot: bool) -> io::Result<()> {
+    async fn prepare_directory(&self, node: &Program, is_boot: bool) -> io::Result<()> {
         let (root, data) = (self.root(), self.directory());
         match node.files.clone().filter(|_| is_boot || !data.exists()) {
             Some(files) => tokio::task::spawn_blocking(move || files.copy(&root, &data)).await?,
@@ -219,8 +218,13 @@ impl NodeProcesses {
         Ok(port)
     }
 
-    fn student_command(&self, node: &StudentNode, port: u16) -> Result<Command, String> {
-        let mut words = node.command.iter().map(|word| self.expand(word, port));
+    fn student_command(
+        &self,
+        node: &Program,
+        rewritten: &Rewritten,
+        port: u16,
+    ) -> Result<Command, String> {
+        let mut words = rewritten.command.iter().map(|word| self.expand(word, port));
         let program = words
             .next()
             .ok_or_else(|| format!("{} has no command", self.id))?;
@@ -243,9 +247,10 @@ impl NodeProcesses {
                     .and_then(|it| with_own_directory(&it))
                     .map(|path| ("PATH", path)),
             )
-            .envs(self.peer_ids(node, port).map(|ids| ("PEER_IDS", ids)))
+            .envs(self.peer_ids(rewritten, port).map(|ids| ("PEER_IDS", ids)))
             .envs(
-                node.env
+                rewritten
+                    .env
                     .iter()
                     .map(|(name, text)| (name, self.expand(text, port))),
             )
@@ -275,8 +280,8 @@ impl NodeProcesses {
     }
 
     /// Returns `None` unless each entry of `PEERS` is a node.
-    fn peer_ids(&self, node: &StudentNode, port: u16) -> Option<String> {
-        let peers = node.env.get("PEERS")?;
+    fn peer_ids(&self, rewritten: &Rewritten, port: u16) -> Option<String> {
+        let peers = rewritten.env.get("PEERS")?;
         let ids = peers.iter().filter_map(|part| match part {
             Part::LinkTo(to) => Some(self.environment.spec.id(*to).to_string()),
             _ => None,

@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 
 use tokio::process::Command;
 
-use super::{Private, isolation, text};
+use super::Isolated;
 use crate::hosts::engines::node::{Environment, remove_unset};
 use crate::hosts::engines::own_program::with_own_directory;
-use crate::hosts::student::{BorrowedVolume, RealMount, StudentNode, files, home, machine};
+use crate::hosts::student::{BorrowedVolume, RealMount, files, home, machine};
 use crate::model::engine::EngineError;
 use crate::model::wire::services::Entrance;
 use crate::os::namespaces::{Bind, Plan};
@@ -33,12 +33,12 @@ impl Environment {
 
     /// Makes all volumes before any service starts, because services may share them.
     pub(in crate::hosts::engines) fn make_volumes(&self) -> io::Result<()> {
-        if self.private.is_none() {
-            return Ok(());
-        }
-
         for service in self.services.all() {
-            for volume in &isolation(&service.description).borrowed {
+            let Some(isolation) = service.description.isolation() else {
+                continue;
+            };
+
+            for volume in &isolation.borrowed {
                 std::fs::create_dir_all(self.directory(volume.owner))?;
                 std::fs::create_dir_all(self.origin_of(volume))?;
             }
@@ -61,15 +61,16 @@ impl Environment {
             .try_for_each(RealMount::wipe)
     }
 
-    fn mounts_of(&self, service: &StudentNode) -> Vec<Bind> {
-        let borrowed = isolation(service).borrowed.iter();
+    fn mounts_of(&self, service: &Isolated) -> Vec<Bind> {
+        let borrowed = service.isolation.borrowed.iter();
         let mut all = Vec::from_iter(borrowed.map(|volume| Bind {
             origin: self.origin_of(volume),
             target: volume.target.clone(),
             is_read_only: false,
         }));
 
-        let real = service.files.iter().flat_map(|files| &files.real_mounts);
+        let files = service.program.files.iter();
+        let real = files.flat_map(|files| &files.real_mounts);
         all.extend(real.map(|mount| Bind {
             origin: mount.origin.clone(),
             target: mount.target.clone(),
@@ -86,95 +87,95 @@ impl Environment {
     /// unless a wipe has removed its data directory.
     pub(super) async fn container(
         &self,
-        private: &Private,
+        service: &Isolated,
         position: usize,
         needs_copy: bool,
     ) -> io::Result<Command> {
-        let service = self.services.description(position);
         let plan = Plan {
             root: self.root(position),
-            shown: self.prepare_files(position, needs_copy).await?,
-            mounts: self.mounts_of(&service),
-            hostname: isolation(&service).hostname.clone(),
-            directory: service.directory.clone(),
-            is_root: !isolation(&service).is_installed,
+            shown: self.prepare_files(service, position, needs_copy).await?,
+            mounts: self.mounts_of(service),
+            hostname: service.isolation.hostname.clone(),
+            directory: service.program.directory.clone(),
+            is_root: !service.isolation.is_installed,
         };
 
-        let network = private.switch.network(position);
+        let network = service.networks.switch.network(position);
         let mut command = network.command(&plan, &self.plan_file(position))?;
-        command.args(service.command.iter().map(text));
-        self.set_variables(&mut command, &service);
+        command.args(&service.isolation.command);
+        self.set_variables(&mut command, service);
         Ok(command)
     }
 
     /// Returns the paths of the machine that the service sees.
-    async fn prepare_files(&self, position: usize, needs_copy: bool) -> io::Result<Vec<PathBuf>> {
-        let service = self.services.description(position);
+    async fn prepare_files(
+        &self,
+        service: &Isolated,
+        position: usize,
+        needs_copy: bool,
+    ) -> io::Result<Vec<PathBuf>> {
+        let files = service.program.files.clone().unwrap_or_default();
+        let first_word = service.isolation.command[0].clone();
         let root = self.root(position);
         let data = self.directory(position);
 
         let prepare = move || {
-            let files = service.files.clone().unwrap_or_default();
             if needs_copy || !data.exists() {
                 files.copy(&root, &data)?;
                 files.fill_volumes()?;
             }
-            machine::show(&files, &root, text(&service.command[0]))
+            machine::show(&files, &root, &first_word)
         };
         tokio::task::spawn_blocking(prepare).await?
     }
 
-    fn set_variables(&self, command: &mut Command, service: &StudentNode) {
+    fn set_variables(&self, command: &mut Command, service: &Isolated) {
         remove_unset(command, &self.spec.recipe.processes[0]);
         home::confine(command, Path::new("/"));
         for name in SHELL_VARIABLES.iter().chain(&home::CACHES) {
             command.env_remove(name);
         }
 
+        let variables = &service.isolation.env;
         command.env("PYTHONUNBUFFERED", "1");
-        command.envs(service.env.iter().map(|(name, value)| (name, text(value))));
-        if let Some(path) = with_own_directory(text(&service.env["PATH"]).as_ref()) {
+        command.envs(variables);
+        if let Some(path) = with_own_directory(variables["PATH"].as_ref()) {
             command.env("PATH", path);
         }
-        if let Some(tools) = service
-            .files
-            .as_ref()
-            .and_then(|files| files.tools.as_ref())
-        {
+
+        let files = service.program.files.as_ref();
+        if let Some(tools) = files.and_then(|files| files.tools.as_ref()) {
             home::use_tools(command, tools);
         }
     }
 
+    /// Returns what `docker exec` needs to start a further command inside a service.
     pub(in crate::hosts::engines) fn entrance(
         &self,
         position: usize,
     ) -> Result<Entrance, EngineError> {
-        let Some(private) = &self.private else {
+        let Some(service) = self.isolated(position) else {
             return Err(EngineError::Refused(
                 "a command inside a service needs private networks; here it would change the files of your machine".to_owned(),
             ));
         };
-        let service = self
-            .services
-            .get(position)
-            .expect("a private network has services");
-        let description = &service.description;
-        if !service.state.has_process() {
-            return Err(EngineError::Refused(format!(
-                "{} is not running",
-                description.id
-            )));
+
+        let present = self.services.get(position);
+        if !present.is_some_and(|present| present.state.has_process()) {
+            let id = &service.program.id;
+            return Err(EngineError::Refused(format!("{id} is not running")));
         }
 
-        let network = private.switch.network(position);
+        let network = service.networks.switch.network(position);
         Ok(Entrance {
             arguments: network.visit_arguments(&self.plan_file(position)),
-            directory: description.directory.display().to_string(),
-            variables: self.all_variables(description),
+            directory: service.program.directory.display().to_string(),
+            variables: self.all_variables(&service),
         })
     }
 
-    fn all_variables(&self, service: &StudentNode) -> BTreeMap<String, String> {
+    /// Returns the variables that the service's own process has.
+    fn all_variables(&self, service: &Isolated) -> BTreeMap<String, String> {
         let mut command = Command::new("");
         self.set_variables(&mut command, service);
 

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use super::text;
+use super::Isolated;
 use crate::hosts::engines::failure::{Cause, NodeFailure};
 use crate::hosts::engines::node::NodeProcesses;
 use crate::os::namespaces::EntryFailure;
@@ -34,12 +34,14 @@ const REFUSALS: [&str; 8] = [
 ];
 
 impl NodeProcesses {
-    pub(in crate::hosts::engines) async fn explain_private_end(&self) -> NodeFailure {
+    pub(in crate::hosts::engines) async fn explain_private_end(
+        &self,
+        service: &Isolated,
+    ) -> NodeFailure {
         match EntryFailure::read(&self.environment.plan_file(self.position)) {
             Some(EntryFailure::Program(code)) => {
-                let service = self.environment.services.description(self.position);
-                let program = text(&service.command[0]);
-                let place = format!("{program} in {}", service.directory.display());
+                let first_word = &service.isolation.command[0];
+                let place = format!("{first_word} in {}", service.program.directory.display());
                 self.failure(Cause::CannotStart(
                     place,
                     io::Error::from_raw_os_error(code),

@@ -10,30 +10,44 @@ mod node;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use super::node::Environment;
 use super::{EngineSpec, StartError};
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::proxy::{Proxy, Service, Switch};
-use crate::hosts::student::{Isolation, Part, StudentNode, Text};
+use crate::hosts::student::{Isolation, Program};
 
 pub(super) use node::PortSearch;
 
 pub(super) const START_HINT: &str = "a node must keep running, and serve its clients over TCP (without HTTP: cluster up --compose . --contract none); \
     if it expects cluster to set PORT, NODE_ID or DATA_DIR, set them in the Compose file";
 
+/// The private networks of a cluster.
+#[derive(Clone)]
 pub(super) struct Private {
     pub(super) switch: Arc<Switch>,
-    /// A judge opens only a free port for each node.
+    /// A judge opens only one free port for each node, and not the ports that the file publishes.
     opens_all_ports: bool,
 }
 
-fn isolation(service: &StudentNode) -> &Isolation {
-    (service.isolation.as_ref()).expect("all services of a project have one kind of network")
+/// One service with its private network. A caller that has this value knows that the network is not shared.
+pub(super) struct Isolated {
+    networks: Private,
+    program: Arc<Program>,
+    isolation: Isolation,
 }
 
-fn text(parts: &Text) -> &str {
-    match parts.as_slice() {
-        [Part::Literal(text)] => text,
-        _ => unreachable!("a private network rewrites nothing"),
+impl Environment {
+    /// Returns `None` unless the cluster has private networks.
+    pub(super) fn isolated(&self, position: usize) -> Option<Isolated> {
+        let networks = self.private.clone()?;
+        let program = self.services.description(position);
+        let isolation = program.isolation()?.clone();
+
+        Some(Isolated {
+            networks,
+            program,
+            isolation,
+        })
     }
 }
 
@@ -44,21 +58,23 @@ impl Private {
         options: &ClusterOptions,
         proxy: &Arc<Proxy>,
     ) -> Result<Option<Private>, StartError> {
-        if !spec.is_private() {
+        let programs = spec.services();
+        let Some(first) = programs.first().and_then(Program::isolation) else {
             return Ok(None);
-        }
-
-        let services = spec.services();
-        let nodes = services.len() - spec.beside.len();
-        let member = |(position, service): (usize, &StudentNode)| Service {
-            id: service.id.clone(),
-            is_node: position < nodes,
-            addresses: isolation(service).addresses.clone(),
-            publications: service.settings.publications.clone(),
         };
-        let members = services.iter().enumerate().map(member).collect();
 
-        let switch = Switch::start(proxy.clone(), members, isolation(&services[0]).gateway).await;
+        let node_count = programs.len() - spec.beside.len();
+        let member = |(position, program): (usize, &Program)| {
+            Some(Service {
+                id: program.id.clone(),
+                is_node: position < node_count,
+                addresses: program.isolation()?.addresses.clone(),
+                publications: program.settings.publications.clone(),
+            })
+        };
+        let members = programs.iter().enumerate().filter_map(member).collect();
+
+        let switch = Switch::start(proxy.clone(), members, first.gateway).await;
         Ok(Some(Private {
             switch: switch.map_err(|error| StartError::no_namespaces(&error.to_string()))?,
             opens_all_ports: options.port != 0,
@@ -68,9 +84,10 @@ impl Private {
     /// Returns where others can connect to a service, with the addresses that Docker would reach first.
     fn backends(&self, position: usize) -> Vec<SocketAddr> {
         let listeners = self.switch.listeners(position).into_iter();
-        let mut all =
-            Vec::from_iter(listeners.filter_map(|it| self.switch.backend(position, it.port())));
-        all.sort_by_key(|it| (it.ip().is_loopback(), it.port()));
-        all
+        let backend_of = |listener: SocketAddr| self.switch.backend(position, listener.port());
+
+        let mut backends = Vec::from_iter(listeners.filter_map(backend_of));
+        backends.sort_by_key(|backend| (backend.ip().is_loopback(), backend.port()));
+        backends
     }
 }

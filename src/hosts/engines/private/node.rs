@@ -1,12 +1,16 @@
-//! Starts a service in its private network, and leads its fronts to the ports on which it serves clients.
+//! Starts a service in its private network, and lets the clients of this machine reach it.
+//!
+//! A *backend* is an address on which the service listens, inside its network. A *front* is a port of the machine, from
+//! which the switch leads each connection to a backend.
 
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use anyhow::anyhow;
 use tokio::time::{Instant, sleep};
 
-use super::{Private, isolation};
+use super::Isolated;
 use crate::hosts::cluster::boot::reserve_port;
 use crate::hosts::cluster::sockets::ReservedPort;
 use crate::hosts::cluster::warnings::Warning;
@@ -25,10 +29,12 @@ const OTHER_PORT_DELAY: Duration = Duration::from_secs(1);
 const MAX_ATTEMPTS: u32 = 5;
 const RESTART_DELAY: Duration = Duration::from_millis(300);
 
-/// What the search for the port of one start has seen: since when the program listens elsewhere.
+/// What the search for the port for clients has seen during one start, while that port was still closed.
 #[derive(Default)]
 pub(in crate::hosts::engines) struct PortSearch {
+    /// Since when the program listens on any other port.
     any_port: Option<Instant>,
+    /// Since when it listens on another port that the file publishes.
     published_port: Option<Instant>,
 }
 
@@ -43,7 +49,7 @@ impl NodeProcesses {
     /// Starts a node that must serve its clients, and returns once it does.
     pub(in crate::hosts::engines) async fn start_private(
         &mut self,
-        private: &Private,
+        service: &Isolated,
     ) -> Result<(), NodeFailure> {
         let environment = self.environment.clone();
         let is_boot = self.client_port.is_none();
@@ -53,14 +59,13 @@ impl NodeProcesses {
         }
 
         // Such a project may rely on its restart, because a peer is not ready yet.
-        let service = environment.services.description(self.position);
-        let may_restart = is_boot && service.settings.restart != Restart::No;
+        let may_restart = is_boot && service.program.settings.restart != Restart::No;
         let mut attempts = 1;
         let backend = loop {
-            self.spawn_private(private).await?;
+            self.spawn_private(service).await?;
             environment.services.note_start(self.position);
 
-            match self.await_port(private).await {
+            match self.await_port(service).await {
                 Err(failure)
                     if may_restart
                         && attempts < MAX_ATTEMPTS
@@ -74,8 +79,8 @@ impl NodeProcesses {
             attempts += 1;
         };
 
-        self.open_other_ports(private).await;
-        let opened = self.open_client_port(private, backend).await;
+        self.open_other_ports(service).await;
+        let opened = self.open_client_port(service, backend).await;
         opened.map_err(|error| self.problem(format!("cannot open its ports: {error}")))?;
 
         environment.services.note_listening(self.position);
@@ -85,23 +90,23 @@ impl NodeProcesses {
     /// Starts a service, and does not wait for its port.
     pub(in crate::hosts::engines) async fn start_private_service(
         &mut self,
-        private: &Private,
+        service: &Isolated,
     ) -> Result<(), NodeFailure> {
-        self.spawn_private(private).await?;
-        self.open_other_ports(private).await;
+        self.spawn_private(service).await?;
+        self.open_other_ports(service).await;
         Ok(())
     }
 
     /// Returns the port of a service if it listens, and then opens the way to it.
     pub(in crate::hosts::engines) async fn open_found_port(
         &mut self,
-        private: &Private,
+        service: &Isolated,
         search: &mut PortSearch,
     ) -> Option<u16> {
-        let backend = self.find_backend(private, search)?;
+        let backend = self.find_backend(service, search)?;
 
         if self.environment.is_node(self.position)
-            && let Err(error) = self.open_client_port(private, backend).await
+            && let Err(error) = self.open_client_port(service, backend).await
         {
             self.environment
                 .output
@@ -110,25 +115,29 @@ impl NodeProcesses {
         Some(backend.port())
     }
 
-    async fn spawn_private(&mut self, private: &Private) -> Result<(), NodeFailure> {
+    async fn spawn_private(&mut self, service: &Isolated) -> Result<(), NodeFailure> {
         let environment = self.environment.clone();
         let command = environment
-            .container(private, self.position, self.needs_copy)
+            .container(service, self.position, self.needs_copy)
             .await;
         let command =
             command.map_err(|error| self.problem(format!("cannot make its files: {error}")))?;
         self.needs_copy = false;
 
-        private.switch.open(self.position).await;
+        service.networks.switch.open(self.position).await;
         let spawned = self.spawn(command, &environment.spec.recipe.processes[0]);
         let input =
             spawned.map_err(|error| self.problem(format!("cannot start a process: {error}")))?;
 
-        self.keep_input(input, &environment.services.description(self.position));
+        self.keep_input(input, &service.program);
         Ok(())
     }
 
-    async fn open_client_port(&mut self, private: &Private, backend: SocketAddr) -> io::Result<()> {
+    async fn open_client_port(
+        &mut self,
+        service: &Isolated,
+        backend: SocketAddr,
+    ) -> io::Result<()> {
         self.client_port = Some(backend.port());
         if backend.ip().is_loopback() {
             self.environment.warn(Warning::OnlyLoopback);
@@ -136,7 +145,7 @@ impl NodeProcesses {
 
         if !self.fronts.contains_key(OBSERVER) {
             let outer = ReservedPort::rebind(loopback(self.private_port(CLIENT_PORT))).await?;
-            let front = private.switch.observe(self.position, outer)?;
+            let front = service.networks.switch.observe(self.position, outer)?;
             self.fronts.insert(OBSERVER.to_owned(), front);
         }
         for name in [CLIENT_PORT, OBSERVER] {
@@ -150,19 +159,21 @@ impl NodeProcesses {
 
     /// Opens each published port but the one for the clients of a node. A port that we cannot get costs only a warning,
     /// because the nodes do not need it.
-    async fn open_other_ports(&mut self, private: &Private) {
-        let service = self.environment.services.description(self.position);
+    async fn open_other_ports(&mut self, service: &Isolated) {
         // With `--port`, the ports of the file do not count.
-        let Some(main_port) = service.published_port.filter(|_| private.opens_all_ports) else {
+        if !service.networks.opens_all_ports {
+            return;
+        }
+        let Some(main_port) = service.program.published_port else {
             return;
         };
 
         let is_node = self.environment.is_node(self.position);
-        for port in &service.settings.publications {
+        for port in &service.program.settings.publications {
             if is_node && port.outer == main_port {
                 continue;
             }
-            if let Err(why) = self.open_published_port(private, *port).await {
+            if let Err(why) = self.open_published_port(service, *port).await {
                 (self.environment.notify)(format!(
                     "the port {} is not published: {why}",
                     port.outer
@@ -173,75 +184,75 @@ impl NodeProcesses {
 
     async fn open_published_port(
         &mut self,
-        private: &Private,
+        service: &Isolated,
         port: PublishedPort,
-    ) -> Result<(), String> {
+    ) -> anyhow::Result<()> {
         let name = port.outer.to_string();
         if !self.fronts.contains_key(&name) {
             let reserved = reserve_port(loopback(port.outer), self.id.as_str());
             let reserved = reserved
-                .map_err(|error| format!("{error}; {}", explain_published_port(port.outer)))?;
+                .map_err(|error| anyhow!("{error}; {}", explain_published_port(port.outer)))?;
 
-            let front = private.switch.publish(self.position, reserved, port.inner);
-            self.fronts
-                .insert(name.clone(), front.map_err(|error| error.to_string())?);
+            let front = service
+                .networks
+                .switch
+                .publish(self.position, reserved, port.inner)?;
+            self.fronts.insert(name.clone(), front);
         }
 
-        self.fronts[&name]
-            .open()
-            .await
-            .map_err(|error| error.to_string())
+        self.fronts[&name].open().await?;
+        Ok(())
     }
 
     /// Returns the address for clients once it listens.
-    async fn await_port(&self, private: &Private) -> Result<SocketAddr, NodeFailure> {
+    async fn await_port(&self, service: &Isolated) -> Result<SocketAddr, NodeFailure> {
         let began = Instant::now();
         let mut search = PortSearch::default();
 
         while began.elapsed() < self.environment.spec.recipe.timers.start {
-            if let Some(backend) = self.find_backend(private, &mut search) {
+            if let Some(backend) = self.find_backend(service, &mut search) {
                 return Ok(backend);
             }
             if self.exit().is_some() {
-                return Err(self.explain_private_end().await);
+                return Err(self.explain_private_end(service).await);
             }
             sleep(POLL_INTERVAL).await;
         }
 
-        let cause = self.unreachable(private, began.elapsed());
+        let cause = self.unreachable(service, began.elapsed());
         Err(self.program_failure(cause).await)
     }
 
-    fn find_backend(&self, private: &Private, search: &mut PortSearch) -> Option<SocketAddr> {
-        let service = self.environment.services.description(self.position);
-        let backend_at = |port| private.switch.backend(self.position, port);
-        let port = self.client_port.or(isolation(&service).port);
+    /// Returns the address on which the service listens for clients. That is the port that its files name. If they name
+    /// none, or one that may be outdated and stays closed, it is the lowest port on which it listens.
+    fn find_backend(&self, service: &Isolated, search: &mut PortSearch) -> Option<SocketAddr> {
+        let backend_at = |port| service.networks.switch.backend(self.position, port);
+        let port = self.client_port.or(service.isolation.port);
         if let Some(backend) = port.and_then(backend_at) {
             return Some(backend);
         }
 
-        let mut published = service.settings.publications.iter();
+        let mut published = service.program.settings.publications.iter();
         if published.any(|port| backend_at(port.inner).is_some()) {
             search.published_port.get_or_insert_with(Instant::now);
         }
-        if self.client_port.is_some() || isolation(&service).is_port_certain {
+        if self.client_port.is_some() || service.isolation.is_port_certain {
             return None;
         }
 
-        let other = *private.backends(self.position).first()?;
+        let other = *service.networks.backends(self.position).first()?;
         let waited = search.any_port.get_or_insert_with(Instant::now).elapsed();
         (port.is_none() || waited > OTHER_PORT_DELAY).then_some(other)
     }
 
     pub(in crate::hosts::engines) fn unreachable(
         &self,
-        private: &Private,
+        service: &Isolated,
         waited: Duration,
     ) -> Cause {
-        let service = self.environment.services.description(self.position);
         Cause::Unreachable {
-            port: self.client_port.or(isolation(&service).port),
-            listeners: private.switch.listeners(self.position),
+            port: self.client_port.or(service.isolation.port),
+            listeners: service.networks.switch.listeners(self.position),
             waited,
         }
     }

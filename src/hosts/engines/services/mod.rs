@@ -25,7 +25,7 @@ use std::time::{Duration, SystemTime};
 use tokio::sync::watch;
 
 use crate::hosts::engines::node::Environment;
-use crate::hosts::student::{Condition, StudentNode};
+use crate::hosts::student::{Condition, Program};
 use crate::model::wire::services::ServiceState;
 
 pub(crate) use replace::Rereader;
@@ -43,7 +43,7 @@ pub(super) struct Services(watch::Sender<Vec<Service>>);
 
 #[derive(Clone)]
 pub(super) struct Service {
-    pub(super) description: Arc<StudentNode>,
+    pub(super) description: Arc<Program>,
     /// Never `Paused`: a pause is a fault, and the registry of faults knows it.
     pub(super) state: ServiceState,
     since: SystemTime,
@@ -92,7 +92,7 @@ enum ProblemKind {
 }
 
 impl Service {
-    fn new(description: StudentNode) -> Service {
+    fn new(description: Program) -> Service {
         let state = if description.starts_later {
             ServiceState::Created
         } else {
@@ -139,7 +139,7 @@ impl Service {
 }
 
 impl Services {
-    pub(super) fn new(descriptions: Vec<StudentNode>) -> Services {
+    pub(super) fn new(descriptions: Vec<Program>) -> Services {
         let services = descriptions.into_iter().map(Service::new);
         Services(watch::Sender::new(services.collect()))
     }
@@ -153,7 +153,7 @@ impl Services {
     }
 
     /// The cluster must come from a Compose file.
-    pub(super) fn description(&self, position: usize) -> Arc<StudentNode> {
+    pub(super) fn description(&self, position: usize) -> Arc<Program> {
         self.0.borrow()[position].description.clone()
     }
 
@@ -242,7 +242,7 @@ impl Environment {
         }
 
         let description = &service.description;
-        let isolation = description.isolation.as_ref();
+        let isolation = description.isolation();
         let is_server = isolation.is_some_and(|isolation| isolation.is_installed);
         let needs_health = |other: &Service| {
             let dependencies = &other.description.settings.dependencies;

@@ -12,12 +12,12 @@ use crate::base::types::NodeId;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::engines::StartError;
 use crate::hosts::engines::host::{ProcessHost, system};
-use crate::hosts::student::{AnonymousVolumes, Isolation, ServiceSettings, StudentNode};
+use crate::hosts::student::{AnonymousVolumes, Launch, Program, ServiceSettings};
 use crate::model::engine::{Caller, EngineError};
 use crate::model::wire::services::{Replaced, Replacement, ReplacementKind, ServiceState};
 
 type Variables = BTreeMap<String, String>;
-type Read = dyn Fn(Variables) -> Result<Vec<StudentNode>, StartError> + Send + Sync;
+type Read = dyn Fn(Variables) -> Result<Vec<Program>, StartError> + Send + Sync;
 
 /// Reads the services again, with the variables of another shell. It builds nothing.
 #[derive(Clone)]
@@ -25,12 +25,12 @@ pub(crate) struct Rereader(Arc<Read>);
 
 impl Rereader {
     pub(crate) fn new(
-        read: impl Fn(Variables) -> Result<Vec<StudentNode>, StartError> + Send + Sync + 'static,
+        read: impl Fn(Variables) -> Result<Vec<Program>, StartError> + Send + Sync + 'static,
     ) -> Rereader {
         Rereader(Arc::new(read))
     }
 
-    async fn read(self, variables: Variables) -> Result<Vec<StudentNode>, EngineError> {
+    async fn read(self, variables: Variables) -> Result<Vec<Program>, EngineError> {
         let reading = tokio::task::spawn_blocking(move || (self.0)(variables));
         let services = reading.await.map_err(|_| EngineError::Stopping)?;
         services.map_err(|error| EngineError::InvalidRequest(error.to_string()))
@@ -87,7 +87,7 @@ impl ProcessHost {
     async fn replace_one(
         &self,
         caller: &Caller,
-        wanted: StudentNode,
+        wanted: Program,
         kind: ReplacementKind,
     ) -> Result<NodeId, EngineError> {
         let id = wanted.id.clone();
@@ -138,40 +138,32 @@ impl ProcessHost {
     }
 }
 
-fn has_same_shape(present: &[Service], wanted: &[StudentNode]) -> bool {
+fn has_same_shape(present: &[Service], wanted: &[Program]) -> bool {
     let mut pairs = present.iter().zip(wanted);
     present.len() == wanted.len()
         && pairs.all(|(present, wanted)| fits(&present.description, wanted))
 }
 
 /// Whether `wanted` can run with the network, the ports and the volumes that were made for `present`.
-fn fits(present: &StudentNode, wanted: &StudentNode) -> bool {
-    let network = |service: &StudentNode| {
-        service.isolation.clone().map(|isolation| Isolation {
-            port: None,
-            is_port_certain: false,
-            ..isolation
-        })
+fn fits(present: &Program, wanted: &Program) -> bool {
+    let has_same_network = match (&present.launch, &wanted.launch) {
+        (Launch::Shared(present), Launch::Shared(wanted)) => {
+            present.further_ports == wanted.further_ports
+        }
+        (Launch::Private(present), Launch::Private(wanted)) => present.has_same_place(wanted),
+        _ => false,
     };
-    let mounts = |service: &StudentNode| service.files.as_ref().map(|files| files.mounts.clone());
+    let mounts = |service: &Program| service.files.as_ref().map(|files| files.mounts.clone());
 
     present.id == wanted.id
         && present.alias == wanted.alias
         && present.settings.publications == wanted.settings.publications
-        && present.further_ports == wanted.further_ports
-        && network(present) == network(wanted)
+        && has_same_network
         && mounts(present) == mounts(wanted)
 }
 
-fn is_outdated(present: &Service, wanted: &StudentNode) -> bool {
-    // Each shell may have another PATH, and the services get that.
-    let variables = |service: &StudentNode| {
-        let mut variables = service.env.clone();
-        variables.remove("PATH");
-        variables
-    };
-
-    let lifecycle = |service: &StudentNode| ServiceSettings {
+fn is_outdated(present: &Service, wanted: &Program) -> bool {
+    let lifecycle = |service: &Program| ServiceSettings {
         // This follows the code, which only a build may bring.
         may_have_status: false,
         ..service.settings.clone()
@@ -179,7 +171,26 @@ fn is_outdated(present: &Service, wanted: &StudentNode) -> bool {
 
     let description = &present.description;
     present.state == ServiceState::Removed
-        || description.command != wanted.command
+        || !starts_alike(&description.launch, &wanted.launch)
         || lifecycle(description) != lifecycle(wanted)
-        || variables(description) != variables(wanted)
+}
+
+/// Whether both have the same command and the same variables.
+fn starts_alike(present: &Launch, wanted: &Launch) -> bool {
+    match (present, wanted) {
+        (Launch::Shared(present), Launch::Shared(wanted)) => {
+            present.command == wanted.command
+                && without_path(&present.env).eq(without_path(&wanted.env))
+        }
+        (Launch::Private(present), Launch::Private(wanted)) => {
+            present.command == wanted.command
+                && without_path(&present.env).eq(without_path(&wanted.env))
+        }
+        _ => false,
+    }
+}
+
+/// Each shell may have another `PATH`, and the services get that. It is no change of the project.
+fn without_path<V>(variables: &BTreeMap<String, V>) -> impl Iterator<Item = (&String, &V)> {
+    variables.iter().filter(|(name, _)| *name != "PATH")
 }

@@ -1,0 +1,81 @@
+//! Describes one program of a user: a node, or a service beside the nodes, such as nginx.
+//!
+//! All programs have a name, files and settings. Their command and their variables depend on the network, and
+//! [`Launch`] has a type for each kind.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use super::causes::{self, Age, LikelyCause};
+use super::{BuildLines, Files, Isolation, Rewritten, ServiceSettings};
+use crate::base::types::NodeId;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Program {
+    pub(crate) id: NodeId,
+    /// A second name that commands accept.
+    pub(crate) alias: Option<String>,
+    /// Where it starts. This is a path of the container, if the program has `files`.
+    pub(crate) directory: PathBuf,
+    /// A program of `--exec` has none, and runs among the user's own files.
+    pub(crate) files: Option<Arc<Files>>,
+    /// The port for clients, unless the cluster is to take free ports.
+    pub(crate) published_port: Option<u16>,
+    pub(crate) build_lines: BuildLines,
+    /// The cluster begins as if this program were killed.
+    pub(crate) starts_later: bool,
+    pub(crate) settings: ServiceSettings,
+    pub(crate) launch: Launch,
+}
+
+/// How a program starts. All programs of a cluster have the same kind.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Launch {
+    /// It shares the network of the machine, so it gets other addresses and paths than its files name.
+    Shared(Rewritten),
+    /// It has a private network and its own root directory, so its command and its variables stay as they are.
+    Private(Isolation),
+}
+
+impl Program {
+    /// Returns `None` in a private network.
+    pub(crate) fn rewritten(&self) -> Option<&Rewritten> {
+        match &self.launch {
+            Launch::Shared(rewritten) => Some(rewritten),
+            Launch::Private(_) => None,
+        }
+    }
+
+    /// Returns `None` in the shared network.
+    pub(crate) fn isolation(&self) -> Option<&Isolation> {
+        match &self.launch {
+            Launch::Shared(_) => None,
+            Launch::Private(isolation) => Some(isolation),
+        }
+    }
+
+    /// Returns the parts of the command that are known before the start.
+    pub(crate) fn literal_words(&self) -> Vec<&str> {
+        match &self.launch {
+            Launch::Shared(rewritten) => rewritten.literal_words(),
+            Launch::Private(isolation) => isolation.command.iter().map(String::as_str).collect(),
+        }
+    }
+
+    /// Returns what may explain a failed start. This asks the installed interpreter for its version.
+    pub(crate) fn likely_causes(&self) -> Vec<LikelyCause> {
+        let Some(files) = &self.files else {
+            return Vec::new();
+        };
+
+        let words = self.literal_words();
+        let mut found = Vec::new();
+        found.extend(causes::windows_script(files, &self.directory, &words));
+        if self.isolation().is_some() {
+            // Only a private network lacks a route to the outside.
+            found.extend(causes::download(&words));
+        }
+        found.extend(causes::other_interpreter(&files.base_image, Age::Older));
+        found
+    }
+}
