@@ -7,6 +7,7 @@
 //! | `server` | HTTP connections and their limits |
 //! | `task` | starts Tokio tasks |
 //! | `own_connections` | tells the connections of this process from those of other programs |
+//! | `debug_log` | the log of `CLUSTER_LOG=debug` |
 //! | `event` | events that nodes and clusters report, and their description |
 //! | `shell` | builds the commands that hints suggest, and quotes them |
 //! | `secrets` | masks passwords |
@@ -20,6 +21,7 @@
 //! | `sync` | a mutex that ignores poison |
 //! | `mutants` | deliberate bugs for testing the tests |
 
+pub(crate) mod debug_log;
 pub mod event;
 pub(crate) mod glob;
 pub(crate) mod memory;

@@ -57,6 +57,12 @@ pub(crate) fn is_password_name(name: &str) -> bool {
         && !lower.ends_with("askpass")
 }
 
+/// Stricter than [`is_secret_name`], because a shell has many other variables with such words, such as `KEYTIMEOUT`.
+pub(crate) fn is_secret_variable(name: &str) -> bool {
+    let last_word = name.rsplit('_').next().unwrap_or(name).to_ascii_uppercase();
+    is_password_name(name) || ["SECRET", "TOKEN", "KEY", "APIKEY"].contains(&last_word.as_str())
+}
+
 pub(crate) fn is_secret_name(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     ["pass", "psw", "pwd", "secret", "token", "key"]

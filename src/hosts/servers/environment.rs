@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use super::address::Parts;
 use super::ways::Way;
 use super::{url, written};
-use crate::base::secrets::{Secrets, is_password_name, is_secret_name};
+use crate::base::secrets::{Secrets, is_password_name, is_secret_name, is_secret_variable};
 use crate::hosts::compose;
 use crate::hosts::engines::StartError;
 
@@ -86,12 +86,7 @@ impl Environment {
         let public =
             Vec::from_iter(all.filter_map(|(name, value)| is_public(name).then_some(&**value)));
         let mut secrets = Secrets::default();
-        // A shell has many other variables with such words, such as PWD and KEYTIMEOUT.
-        let is_secret = |name: &str| {
-            let last = name.rsplit('_').next().unwrap_or(name).to_ascii_uppercase();
-            is_password_name(name) || ["SECRET", "TOKEN", "KEY", "APIKEY"].contains(&&*last)
-        };
-        let passwords = own.iter().filter(|(name, _)| is_secret(name));
+        let passwords = own.iter().filter(|(name, _)| is_secret_variable(name));
         for (_, value) in passwords.chain(added.iter().filter(|(name, _)| is_secret_name(name))) {
             secrets.add(value, &public);
         }
