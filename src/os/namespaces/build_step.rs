@@ -19,6 +19,7 @@ use super::entry::{
     CANNOT_START, change_root, mount_all, mount_own_processes, own_mounts, read_plan, report,
 };
 use super::{BUILD_INIT, EntryFailure, OWN_EXECUTABLE, become_user};
+use crate::base::debug_log::OrLog;
 use crate::os::process::exit_code;
 
 /// The arguments of both processes are the file of the plan, and the command.
@@ -51,7 +52,7 @@ pub(super) fn make_namespaces() -> ExitCode {
             .and_then(|()| end_with_parent())
             .map_err(of_namespaces)?;
         // The files are safe without this one.
-        let _ = unshare(CloneFlags::CLONE_NEWPID);
+        unshare(CloneFlags::CLONE_NEWPID).or_log("make a PID namespace");
 
         let init = Command::new(OWN_EXECUTABLE)
             .arg(BUILD_INIT)

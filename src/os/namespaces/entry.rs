@@ -18,11 +18,13 @@ use rustix::mount::{
     MountFlags, MountPropagationFlags, mount, mount_bind, mount_bind_recursive, mount_change,
     mount_remount,
 };
+use tracing::debug;
 
 use super::{
     Bind, EntryFailure, OWN_FOLDER, Plan, become_user, make_mount_point, make_namespace,
     resolve_in, step,
 };
+use crate::base::debug_log::OrLog;
 
 const NOBODY: u32 = 65_534;
 /// The exit code of shells for a program that cannot start.
@@ -35,6 +37,7 @@ pub(super) fn run() -> ExitCode {
     {
         let failure = match enter(keeper, descriptor, &file) {
             Ok(()) => {
+                debug!(program = %program.display(), "the container is ready, and its program starts");
                 let error = Command::new(program).args(arguments).exec();
                 EntryFailure::Program(error.raw_os_error().unwrap_or_default())
             }
@@ -48,7 +51,9 @@ pub(super) fn run() -> ExitCode {
 /// Replaces the plan in `file`.
 pub(super) fn report(file: &File, failure: &EntryFailure) -> ExitCode {
     let text = serde_json::to_vec(failure).unwrap_or_default();
-    let _ = file.set_len(0).and_then(|()| file.write_all_at(&text, 0));
+    file.set_len(0)
+        .and_then(|()| file.write_all_at(&text, 0))
+        .or_log("report the failure in the file of the plan");
     ExitCode::from(CANNOT_START)
 }
 
@@ -102,7 +107,7 @@ pub(super) fn set_up(plan: &Plan) -> io::Result<()> {
 /// Shows only the processes of our PID namespace. Where the system refuses that, the machine's list stays.
 pub(super) fn mount_own_processes(plan: &Plan) {
     let flags = MountFlags::RDONLY | MountFlags::NOSUID | MountFlags::NODEV | MountFlags::NOEXEC;
-    let _ = mount("proc", plan.root.join("proc"), "proc", flags, None);
+    mount("proc", plan.root.join("proc"), "proc", flags, None).or_log("mount its own /proc");
 }
 
 pub(super) fn change_root(plan: &Plan) -> io::Result<()> {
@@ -116,37 +121,16 @@ pub(super) fn change_root(plan: &Plan) -> io::Result<()> {
     )
 }
 
+/// Makes all mounts of `plan` under its root directory.
 pub(super) fn mount_all(plan: &Plan) -> io::Result<()> {
-    let inside = |path: &Path| plan.root.join(path.strip_prefix("/").unwrap_or(path));
-    let show = |path: &Path| {
-        let what = format!("mount {}", path.display());
-        step(&what, mount_bind_recursive(path, inside(path)))
-    };
-    for path in ["/dev", "/proc", "/sys"].map(Path::new) {
-        fs::create_dir_all(inside(path))?;
-        show(path)?;
-    }
-    // If root runs `cluster`, a program could change the settings of the machine there.
-    show("/proc/sys".as_ref())?;
-    plan.shown.iter().try_for_each(|path| show(path))?;
-    // A shown directory may contain further mounts.
-    let (devices, processes) = (inside("/dev".as_ref()), inside("/proc".as_ref()));
-    for point in mount_points()? {
-        if point.starts_with(&plan.root) && !point.starts_with(&devices) && point != processes {
-            step(
-                &format!("protect {}", point.display()),
-                make_read_only(&point),
-            )?;
-        }
-    }
+    show_machine(plan)?;
+    protect_machine(plan)?;
+
     // The nodes must not share memory. A machine may lack this directory.
-    let _ = mount(
-        "tmpfs",
-        inside("/dev/shm".as_ref()),
-        "tmpfs",
-        MountFlags::empty(),
-        None,
-    );
+    let shared_memory = inside(plan, "/dev/shm".as_ref());
+    mount("tmpfs", shared_memory, "tmpfs", MountFlags::empty(), None)
+        .or_log("mount its own /dev/shm");
+
     for bind in &plan.mounts {
         let what = format!(
             "mount {} at {}",
@@ -157,18 +141,60 @@ pub(super) fn mount_all(plan: &Plan) -> io::Result<()> {
     }
 
     // A mount may hide the working directory. Docker then makes it too.
-    let _ = fs::create_dir_all(resolve_in(&plan.root, &plan.directory)?);
+    let directory = resolve_in(&plan.root, &plan.directory)?;
+    fs::create_dir_all(directory).or_log("make the working directory");
+    Ok(())
+}
+
+/// Returns where the root directory of `plan` has a path of the program.
+fn inside(plan: &Plan, path: &Path) -> PathBuf {
+    plan.root.join(path.strip_prefix("/").unwrap_or(path))
+}
+
+/// Mounts the directories of the machine that the program needs, each at its own path.
+fn show_machine(plan: &Plan) -> io::Result<()> {
+    let show = |path: &Path| {
+        let what = format!("mount {}", path.display());
+        step(&what, mount_bind_recursive(path, inside(plan, path)))
+    };
+
+    for path in ["/dev", "/proc", "/sys"].map(Path::new) {
+        fs::create_dir_all(inside(plan, path))?;
+        show(path)?;
+    }
+
+    // If root runs `cluster`, a program could change the settings of the machine there. Only a mount of its own can
+    // become read-only.
+    show("/proc/sys".as_ref())?;
+    plan.shown.iter().try_for_each(|path| show(path))
+}
+
+/// Makes the mounts of [`show_machine`] read-only, and each mount inside them. Programs must write to devices and to
+/// their own entries in `/proc`, so these two stay as they are.
+fn protect_machine(plan: &Plan) -> io::Result<()> {
+    let devices = inside(plan, "/dev".as_ref());
+    let processes = inside(plan, "/proc".as_ref());
+
+    for point in mount_points()? {
+        let stays_writable = point.starts_with(&devices) || point == processes;
+        if point.starts_with(&plan.root) && !stays_writable {
+            let what = format!("protect {}", point.display());
+            step(&what, make_read_only(&point))?;
+        }
+    }
     Ok(())
 }
 
 fn mount_at(root: &Path, bind: &Bind) -> io::Result<()> {
     let point = make_mount_point(root, bind)?;
 
-    // A recursive mount of the project would repeat all mounts of this root. Only a folder with mounts needs that kind.
+    // The project may contain this root directory, and a recursive mount would then repeat all its mounts. So we use
+    // that kind only if the kernel refuses the plain one, which it does for a folder that has mounts of the machine.
     if mount_bind(&bind.origin, &point).is_err() {
         mount_bind_recursive(&bind.origin, &point)?;
     }
-    // Tools that watch the project must not see the files of all services.
+
+    // Tools that watch the project must not see the files of all services, so an empty folder hides ours.
     let own_folder = point.join(OWN_FOLDER);
     if own_folder
         .symlink_metadata()

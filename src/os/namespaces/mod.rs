@@ -11,8 +11,9 @@
 //! program. `build_step` does the same for a command of a build, which keeps the network of the machine.
 //! `visit` does it for `exec`, beside a program that runs.
 //!
-//! The kernel of a front has no route to the program, so it never refuses a connection or answers a datagram by itself.
-//! Only our sockets reach the program, because they are bound to the veth.
+//! Each program has two network namespaces: its own, and a *front* at the other end of its veth. `network` is this
+//! process's side of them. The kernel of a front has no route to the program, so it never refuses a connection or
+//! answers a datagram by itself. Only our sockets reach the program, because they are bound to the veth.
 
 #[cfg(target_os = "linux")]
 mod build_step;
@@ -22,27 +23,21 @@ mod entry;
 mod keeper;
 #[cfg(target_os = "linux")]
 mod netlink;
+mod network;
 mod root;
 #[cfg(target_os = "linux")]
 mod visit;
 
-use std::io::{self, BufRead, BufReader, IoSliceMut, Write};
-use std::mem::MaybeUninit;
-use std::net::{Ipv4Addr, Shutdown, SocketAddr};
-use std::os::fd::{OwnedFd, RawFd};
+use std::io::{self, Write};
+use std::net::Ipv4Addr;
 use std::os::unix::net::UnixStream;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, ExitCode, Stdio};
-use std::sync::Arc;
+use std::process::ExitCode;
 
-use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, recvmsg};
 use serde::{Deserialize, Serialize};
-use socket2::Socket;
-use tokio::net::{TcpSocket, TcpStream};
 use tokio::process::Command;
 
-use crate::base::sync::Mutex;
+pub(crate) use network::PrivateNetwork;
 pub(crate) use root::{make_mount_point, resolve_in};
 
 const OWN_EXECUTABLE: &str = "/proc/self/exe";
@@ -64,7 +59,8 @@ const BATCH: usize = 16;
 /// A listener of a front takes only a SYN with this number in its urgent pointer, which a SYN does not use.
 pub(crate) const ADMITTED: u16 = 0xc105;
 
-#[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
+/// The kinds of sockets that the keeper opens for us.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Kind {
     /// TCP, in the front. It may bind any address but those of the program.
     Dialer,
@@ -81,6 +77,17 @@ pub(crate) enum Kind {
     /// Lists the program's TCP sockets.
     Table,
 }
+
+/// Asks the keeper for sockets in one network.
+#[derive(Serialize, Deserialize)]
+struct SocketRequest {
+    /// The index of the network in the first request.
+    position: usize,
+    kind: Kind,
+}
+
+/// The keeper's answer to the first request: its descriptor of each network, or why it could not make them.
+type Networks = Result<Vec<std::os::fd::RawFd>, String>;
 
 /// What a program finds around it.
 #[derive(Serialize, Deserialize)]
@@ -118,37 +125,11 @@ impl EntryFailure {
     }
 }
 
-struct Keeper {
-    id: u32,
-    child: Option<Child>,
-    socket: Mutex<UnixStream>,
-}
-
-impl Drop for Keeper {
-    fn drop(&mut self) {
-        let _ = self.socket.lock().shutdown(Shutdown::Both);
-        // The kernel takes a while to remove the networks, and no start should wait for that.
-        if let Some(mut child) = self.child.take() {
-            let _ = std::thread::Builder::new().spawn(move || child.wait());
-        }
-    }
-}
-
-/// The network of one program, with its front. It outlives the program.
-pub(crate) struct PrivateNetwork {
-    keeper: Arc<Keeper>,
-    position: usize,
-    /// The keeper's descriptor of the namespace.
-    descriptor: RawFd,
-    dialers: Mutex<Vec<Socket>>,
-    local_dialers: Mutex<Vec<Socket>>,
-}
-
 /// Serves in a hidden mode if this process was started for that, and then returns its exit code.
 pub(crate) fn serve_if_asked() -> Option<ExitCode> {
     #[cfg(target_os = "linux")]
     match std::env::args_os().nth(1)?.to_str()? {
-        KEEPER => return Some(keeper::run().map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)),
+        KEEPER => return Some(keeper::run()),
         ENTRY => return Some(entry::run()),
         VISIT => return Some(visit::join()),
         VISIT_INIT => return Some(visit::run_command()),
@@ -164,6 +145,7 @@ pub(crate) fn check() -> Result<(), String> {
     let Err(why) = PrivateNetwork::create(&[vec![Ipv4Addr::new(172, 30, 0, 2)]]) else {
         return Ok(());
     };
+    let why = format!("{why:#}");
 
     if std::fs::read_to_string(APPARMOR_SETTING).is_ok_and(|value| value.trim() == "1") {
         return Err(format!(
@@ -185,131 +167,17 @@ fn send_line(mut socket: &UnixStream, message: &impl Serialize) -> io::Result<()
     socket.write_all(&[serde_json::to_vec(message)?, vec![b'\n']].concat())
 }
 
-impl PrivateNetwork {
-    /// Makes one network for each list of addresses. This blocks for some milliseconds for each.
-    pub(crate) fn create(addresses: &[Vec<Ipv4Addr>]) -> Result<Vec<Arc<PrivateNetwork>>, String> {
-        if !cfg!(target_os = "linux") {
-            return Err("only Linux has network namespaces".to_owned());
-        }
-        let start = || -> io::Result<(Keeper, Result<Vec<RawFd>, String>)> {
-            let (socket, other_end) = UnixStream::pair()?;
-            let child = std::process::Command::new(OWN_EXECUTABLE)
-                .arg(KEEPER)
-                .stdin(OwnedFd::from(other_end))
-                .stdout(Stdio::null())
-                .stderr(Stdio::null())
-                // The nodes need their networks while they stop after Ctrl-C.
-                .process_group(0)
-                .spawn()?;
-            let socket = Mutex::new(socket);
-            let (keeper, mut line) = (
-                Keeper {
-                    id: child.id(),
-                    child: Some(child),
-                    socket,
-                },
-                String::new(),
-            );
-            send_line(&keeper.socket.lock(), &addresses)?;
-            BufReader::new(&*keeper.socket.lock()).read_line(&mut line)?;
-            Ok((keeper, serde_json::from_str(&line)?))
-        };
-        let (keeper, descriptors) =
-            start().map_err(|error| format!("cannot start their keeper: {error}"))?;
-        let keeper = Arc::new(keeper);
-        let network = |(position, descriptor)| PrivateNetwork {
-            keeper: keeper.clone(),
-            position,
-            descriptor,
-            dialers: Mutex::default(),
-            local_dialers: Mutex::default(),
-        };
-        let networks = descriptors?.into_iter().enumerate().map(network);
-        Ok(networks.map(Arc::new).collect())
-    }
-
-    /// Returns at least one socket. None of them blocks, apart from a [`Kind::Table`].
-    async fn sockets(&self, kind: Kind) -> io::Result<Vec<Socket>> {
-        let (keeper, position) = (self.keeper.clone(), self.position);
-        let ask = move || {
-            let socket = keeper.socket.lock();
-            send_line(&socket, &(position, kind))?;
-            let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(BATCH))];
-            let mut rights = RecvAncillaryBuffer::new(&mut space);
-            #[cfg(target_os = "linux")]
-            let flags = RecvFlags::CMSG_CLOEXEC;
-            #[cfg(not(target_os = "linux"))]
-            let flags = RecvFlags::empty();
-            let mut receive = || {
-                recvmsg(
-                    &*socket,
-                    &mut [IoSliceMut::new(&mut [0])],
-                    &mut rights,
-                    flags,
-                )
-            };
-            rustix::io::retry_on_intr(&mut receive)?;
-            let sockets = match rights.drain().next() {
-                Some(RecvAncillaryMessage::ScmRights(all)) => Vec::from_iter(all.map(Socket::from)),
-                _ => Vec::new(),
-            };
-            match sockets.is_empty() {
-                true => Err(io::Error::other("its network gives no more sockets")),
-                false => Ok(sockets),
-            }
-        };
-        tokio::task::spawn_blocking(ask).await?
-    }
-
-    pub(crate) async fn socket(&self, kind: Kind) -> io::Result<Socket> {
-        Ok(self.sockets(kind).await?.remove(0))
-    }
-
-    /// Connects to the program, which sees `source` as the sender, unless `to` is its loopback address.
-    pub(crate) async fn connect(&self, source: Ipv4Addr, to: SocketAddr) -> io::Result<TcpStream> {
-        let (kind, spare) = match to.ip().is_loopback() {
-            true => (Kind::LocalDialer, &self.local_dialers),
-            false => (Kind::Dialer, &self.dialers),
-        };
-        let socket = loop {
-            if let Some(socket) = spare.lock().pop() {
-                break socket;
-            }
-            let more = self.sockets(kind).await?;
-            spare.lock().extend(more);
-        };
-        let socket = TcpSocket::from_std_stream(socket.into());
-        if kind == Kind::Dialer {
-            socket.bind((source, 0).into())?;
-        }
-        socket.connect(to).await
-    }
-
-    /// Returns a command that runs its further arguments in this network. `file` keeps the plan.
-    pub(crate) fn command(&self, plan: &Plan, file: &Path) -> io::Result<Command> {
-        std::fs::write(file, serde_json::to_vec(plan)?)?;
-        let mut command = Command::new(OWN_EXECUTABLE);
-        let ids = [self.keeper.id.to_string(), self.descriptor.to_string()];
-        command.arg(ENTRY).args(ids).arg(file);
-        Ok(command)
-    }
-
-    /// Returns the first arguments with which this program runs a command beside the program of the plan in `file`.
-    /// The working directory and the command must follow them.
-    pub(crate) fn visit_arguments(&self, file: &Path) -> Vec<String> {
-        vec![
-            VISIT.to_owned(),
-            self.keeper.id.to_string(),
-            self.descriptor.to_string(),
-            file.display().to_string(),
-        ]
-    }
-}
-
-/// Names the step in its error.
+/// Names a step in the debug log, and in its error.
 #[cfg(target_os = "linux")]
 fn step<T>(what: &str, result: Result<T, impl Into<io::Error>>) -> io::Result<T> {
-    result.map_err(|error| io::Error::other(format!("cannot {what}: {}", error.into())))
+    let named =
+        result.map_err(|error| io::Error::other(format!("cannot {what}: {}", error.into())));
+
+    match &named {
+        Ok(_) => tracing::debug!("done: {what}"),
+        Err(error) => tracing::debug!("{error}"),
+    }
+    named
 }
 
 /// `kind` is the name that people use for it.
@@ -335,8 +203,10 @@ fn make_namespace(kind: &str, flags: nix::sched::CloneFlags) -> io::Result<()> {
 /// Enters a new user namespace, in which the present user and group have the number `id`.
 #[cfg(target_os = "linux")]
 fn become_user(id: u32) -> io::Result<()> {
-    let (user, group) = (rustix::process::geteuid(), rustix::process::getegid());
+    let user = rustix::process::geteuid();
+    let group = rustix::process::getegid();
     make_namespace("user", nix::sched::CloneFlags::CLONE_NEWUSER)?;
+
     for (name, text) in [
         ("setgroups", "deny".to_owned()),
         ("uid_map", format!("{id} {} 1", user.as_raw())),

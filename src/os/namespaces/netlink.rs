@@ -42,6 +42,7 @@ pub(super) fn set_up_front(addresses: &[Ipv4Addr], other_network: &File) -> io::
         ]
         .concat()
     };
+
     let place = attribute(IFLA_NET_NS_FD, &other_network.as_raw_fd().to_ne_bytes());
     let peer = attribute(VETH_INFO_PEER, &[device(ETH0, "eth0"), place].concat());
     let veth = [
@@ -56,11 +57,15 @@ pub(super) fn set_up_front(addresses: &[Ipv4Addr], other_network: &File) -> io::
         ],
     )?;
     bring_up(FRONT)?;
+
+    // The front takes packets for every address as its own, so that our sockets can stand for any other service.
     let all = route(0, RT_TABLE_LOCAL, RT_SCOPE_HOST, RTN_LOCAL);
     request(
         RTM_NEWROUTE,
         &[all, attribute(RTA_OIF, &LOOPBACK.to_ne_bytes())],
     )?;
+
+    // It has no route to the addresses of the program, so its kernel sends nothing there by itself.
     addresses.iter().try_for_each(|address| {
         let one = route(32, RT_TABLE_LOCAL, RT_SCOPE_UNIVERSE, RTN_UNREACHABLE);
         request(RTM_NEWROUTE, &[one, attribute(RTA_DST, &address.octets())])
@@ -80,6 +85,7 @@ pub(super) fn set_up_program(addresses: &[Ipv4Addr]) -> io::Result<()> {
         ];
         request(RTM_NEWADDR, &parts)?;
     }
+
     // Many programs find their own address by asking for the route to 8.8.8.8. This route ends in the front, too.
     let default = route(0, RT_TABLE_MAIN, RT_SCOPE_LINK, RTN_UNICAST);
     request(
@@ -122,10 +128,8 @@ fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
 }
 
 fn request(kind: u16, parts: &[Vec<u8>]) -> io::Result<()> {
-    let (body, flags) = (
-        parts.concat(),
-        (NLM_F_REQUEST | NLM_F_ACK | NLM_F_CREATE) as u16,
-    );
+    let body = parts.concat();
+    let flags = (NLM_F_REQUEST | NLM_F_ACK | NLM_F_CREATE) as u16;
     let length = (16 + body.len() as u32).to_ne_bytes();
     let message = [
         &length[..],
@@ -134,8 +138,10 @@ fn request(kind: u16, parts: &[Vec<u8>]) -> io::Result<()> {
         &[0; 8],
         &body,
     ];
+
     let kernel = net::socket(AddressFamily::NETLINK, SocketType::DGRAM, None)?;
     net::send(&kernel, &message.concat(), SendFlags::empty())?;
+
     // After its header, the answer has 0 or a negated error number.
     let mut answer = [0; 20];
     net::recv(&kernel, &mut answer, RecvFlags::empty())?;
