@@ -32,7 +32,8 @@ impl Container {
 
     /// Compose 1 joins the parts of a name with `_`, and many scripts still do.
     fn has_name(&self, name: &str) -> bool {
-        let (project, service) = (&self.cluster.state.name, &self.row.service);
+        let project = &self.cluster.state.name;
+        let service = &self.row.service;
         let has_default_name = self.row.container == format!("{project}-{service}-1");
         self.row.container == name || has_default_name && name == format!("{project}_{service}_1")
     }

@@ -207,7 +207,8 @@ impl Change {
             ));
         }
 
-        let (control, id) = (&cluster.control, &row.id);
+        let control = &cluster.control;
+        let id = &row.id;
         let changing = async {
             match self {
                 Change::Stop(grace) => control.stop(id, grace.duration()).await,

@@ -138,7 +138,8 @@ pub(super) async fn print_project(
         && rows.len() < services.len()
         && !args.ps.all
     {
-        let (up, total) = (rows.len(), services.len());
+        let up = rows.len();
+        let total = services.len();
         out::note(
             global,
             &format!(
@@ -181,8 +182,14 @@ fn add_roles(records: &mut [Record], rows: &[&ServiceRow], status: &ClusterStatu
 fn record(cluster: &RunningCluster, row: &ServiceRow) -> Record {
     let project = &cluster.state.name;
     let service = &row.service;
-    let ports = row.ports.iter().filter(|_| row.state.has_process());
-    let ports = ports.map(|port| format!("127.0.0.1:{}->{}/tcp", port.outer, port.inner));
+    let open_ports = if row.state.has_process() {
+        row.ports.as_slice()
+    } else {
+        &[]
+    };
+    let ports = open_ports
+        .iter()
+        .map(|port| format!("127.0.0.1:{}->{}/tcp", port.outer, port.inner));
 
     let exit_code = if row.state.has_process() {
         None

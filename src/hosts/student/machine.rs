@@ -18,6 +18,7 @@ use crate::os::process::find_program;
 const SYSTEM: [&str; 11] = [
     "/bin", "/etc", "/gnu", "/lib", "/lib32", "/lib64", "/nix", "/opt", "/sbin", "/snap", "/usr",
 ];
+const BIN_NAMES: [&str; 3] = ["bin", "sbin", "shims"];
 /// These variables list directories that installed programs need.
 const SEARCH_PATHS: [&str; 7] = [
     "PATH",
@@ -49,65 +50,77 @@ pub(crate) fn show(files: &Files, root: &Path, program: &str) -> io::Result<Vec<
     for path in SYSTEM.map(Path::new) {
         merge(path, files, root, &mut shown)?;
     }
+
     for path in tools(files, program) {
-        let mut outer = SYSTEM
-            .iter()
-            .map(Path::new)
-            .chain(shown.iter().map(|it| &**it));
-        if path.exists() && !files.contains(&path) && !outer.any(|it| path.starts_with(it)) {
+        let is_shown = is_system(&path) || shown.iter().any(|outer| path.starts_with(outer));
+        if path.exists() && !files.contains(&path) && !is_shown {
             add(&path, root, &mut shown)?;
         }
     }
     Ok(shown)
 }
 
-/// Returns what the user has installed elsewhere, each directory before its contents.
+/// Returns what the user has installed outside the system's directories, each directory before its contents.
 fn tools(files: &Files, program: &str) -> BTreeSet<PathBuf> {
-    let values = Vec::from_iter(SEARCH_PATHS.into_iter().filter_map(std::env::var_os));
-    let mut paths = Vec::from_iter(values.iter().flat_map(std::env::split_paths));
-    paths.extend(
-        home::installations()
-            .chain(files.links())
-            .chain(files.tools.clone()),
-    );
-    paths.extend(std::env::current_exe());
-    // A link or a virtual environment may lead to an installation that is not in `PATH`.
-    let programs = [program, "python3", "node"]
-        .into_iter()
-        .filter(|it| !it.contains('/'));
-    paths.extend(programs.filter_map(find_program));
-    paths.extend(files.tools.iter().map(|it| it.join("bin/python")));
+    let mut paths = known_paths(files, program);
     paths.retain(|path| path.is_absolute() && !path.starts_with("/dev"));
-    let real = Vec::from_iter(paths.iter().filter_map(|path| path.canonicalize().ok()));
-    let users = std::env::home_dir().unwrap_or_default();
-    let installation = |path: PathBuf| {
-        let is_bin = |it: &&Path| {
-            ["bin", "sbin", "shims"]
-                .iter()
-                .any(|name| it.ends_with(name))
-        };
-        let bin = path.ancestors().take(2).find(is_bin);
-        let prefix = bin
-            .and_then(Path::parent)
-            .filter(|it| !users.starts_with(it) && !files.contains(it));
-        prefix.or(bin).unwrap_or(&path).to_owned()
-    };
-    let is_plain = |path: &PathBuf| path.iter().all(|part| part != "..");
-    paths
-        .into_iter()
-        .filter(is_plain)
-        .chain(real)
-        .map(installation)
-        .collect()
+
+    // A link or a virtual environment may lead to an installation that is not in `PATH`.
+    let real_paths = Vec::from_iter(paths.iter().filter_map(|path| path.canonicalize().ok()));
+    paths.retain(|path| path.iter().all(|part| part != ".."));
+    paths.extend(real_paths);
+
+    let installations = paths.iter().map(|path| installation_of(path, files));
+    installations.map(Path::to_owned).collect()
 }
 
+/// Returns the programs that a node may run, and the directories in which it may look for programs and libraries.
+fn known_paths(files: &Files, program: &str) -> Vec<PathBuf> {
+    let values = Vec::from_iter(SEARCH_PATHS.into_iter().filter_map(std::env::var_os));
+    let mut paths = Vec::from_iter(values.iter().flat_map(std::env::split_paths));
+    paths.extend(home::installations());
+    paths.extend(files.links());
+    paths.extend(std::env::current_exe());
+
+    if let Some(tools) = &files.tools {
+        paths.push(tools.clone());
+        paths.push(tools.join("bin/python"));
+    }
+
+    for name in [program, "python3", "node"] {
+        if !name.contains('/') {
+            paths.extend(find_program(name));
+        }
+    }
+    paths
+}
+
+/// Returns `/home/ann/.pyenv` for `/home/ann/.pyenv/bin/python`, because a program needs the libraries beside its `bin`.
+fn installation_of<'a>(path: &'a Path, files: &Files) -> &'a Path {
+    let is_bin = |folder: &&Path| BIN_NAMES.iter().any(|name| folder.ends_with(name));
+    let Some(bin) = path.ancestors().take(2).find(is_bin) else {
+        return path;
+    };
+
+    // For `~/bin`, the folder above it would show the whole home directory.
+    let home = std::env::home_dir().unwrap_or_default();
+    match bin.parent() {
+        Some(prefix) if !home.starts_with(prefix) && !files.contains(prefix) => prefix,
+        _ => bin,
+    }
+}
+
+/// Shows a system directory. If the copy has it too, this shows each entry of it that the copy lacks.
 fn merge(path: &Path, files: &Files, root: &Path, shown: &mut Vec<PathBuf>) -> io::Result<()> {
     if files.is_directory(path) {
         let mut entries = fs::read_dir(path).into_iter().flatten().flatten();
         return entries.try_for_each(|entry| merge(&entry.path(), files, root, shown));
     }
+    if files.contains(path) {
+        return Ok(());
+    }
+
     match fs::read_link(path) {
-        _ if files.contains(path) => Ok(()),
         // An earlier start may have made the link.
         Ok(_) if within(root, path).symlink_metadata().is_ok() => Ok(()),
         Ok(target) => symlink(target, within(root, path)),
@@ -116,22 +129,23 @@ fn merge(path: &Path, files: &Files, root: &Path, shown: &mut Vec<PathBuf>) -> i
     }
 }
 
+/// Makes an empty directory or file in the copy, on which `path` can be mounted, and adds `path` to `shown`.
 fn add(path: &Path, root: &Path, shown: &mut Vec<PathBuf>) -> io::Result<()> {
     let place = within(root, path);
+
     // A mount would follow a link, and so leave the copy.
-    if place
-        .ancestors()
-        .take_while(|it| *it != root)
-        .any(Path::is_symlink)
-    {
+    let mut parts_in_copy = place.ancestors().take_while(|part| *part != root);
+    if parts_in_copy.any(Path::is_symlink) {
         return Ok(());
     }
+
     if path.is_dir() {
         fs::create_dir_all(&place)?;
     } else if !place.exists() {
         fs::create_dir_all(place.parent().unwrap_or(root))?;
         File::create(&place)?;
     }
+
     if place.is_dir() == path.is_dir() {
         shown.push(path.to_owned());
     }

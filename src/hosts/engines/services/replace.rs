@@ -115,7 +115,8 @@ impl ProcessHost {
             .description(slot.position)
             .files
             .clone();
-        let (root, data) = (environment.root(slot.position), processes.directory());
+        let root = environment.root(slot.position);
+        let data = processes.directory();
         let removing = move || {
             files
                 .unwrap_or_default()

@@ -76,7 +76,7 @@ impl Environment {
         for service in self.services.all() {
             // A judge publishes no port of a service beside the nodes.
             let matters = self.spec.only_runs() || !service.has_problem(ProblemKind::Closed);
-            if let Some(problem) = service.problem.filter(|_| matters) {
+            if matters && let Some(problem) = service.problem {
                 warnings.push(Warning::ServiceFails {
                     service: service.description.id.clone(),
                     problem: problem.summary,

@@ -210,10 +210,10 @@ impl Runner {
         let has_run = !processes.running.is_empty() && !failure.is_of_launch();
         self.core.end_pause_of_killed(&self.slot.id);
         processes.kill().await;
-        let exit_code = processes
-            .exit_code
-            .filter(|_| has_run)
-            .unwrap_or(CANNOT_START);
+        let exit_code = match processes.exit_code {
+            Some(code) if has_run => code,
+            _ => CANNOT_START,
+        };
 
         let why = failure.without_node(self.environment.spec.lang);
         self.slot.set_desired(true, Some(why.clone()));
