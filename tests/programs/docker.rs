@@ -167,7 +167,7 @@ fn habits_work_or_name_the_right_line() {
         ("restart node2 --wait", "node-2 stopped\nnode-2 revived"),
         ("partition node1 / node2,node3", "node-1"),
         ("heal all", "is undone"),
-        ("status", "\npromised: "),
+        ("status", "\nwhat to expect: "),
         ("status -v", "\nrecorded: "),
         (
             "chaos --sim --raft --nodes 5 --time 2s --faults kill",

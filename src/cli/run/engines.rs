@@ -75,7 +75,7 @@ fn list(global: &GlobalArgs) -> Result<(), CliError> {
             format!("not installed: {how}")
         });
         out::print(&format!(
-            "{name} ({state})\n  {description}\n  promised: {promise}"
+            "{name} ({state})\n  {description}\n  what to expect: {promise}"
         ))?;
     }
     out::print(

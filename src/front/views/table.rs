@@ -145,7 +145,7 @@ fn headline(status: &ClusterStatus, store: Option<&StoreInfo>) -> String {
     let (storage, promise) = (clean(storage), clean(&mode.promise));
     let recorded = status.recording.as_ref().map(recorded);
     let recorded = recorded.unwrap_or_default();
-    format!("{head}, {mode_name}, in {storage}\npromised: {promise}{recorded}")
+    format!("{head}, {mode_name}, in {storage}\nwhat to expect: {promise}{recorded}")
 }
 
 fn claims_to_lead(row: &NodeRow) -> bool {
@@ -171,7 +171,7 @@ fn describe_engine(store: &StoreInfo, reach: Option<&RecordingReach>) -> String 
     };
     let mut lines = vec![clean(&store.engine) + attached];
     let promise = Some(&store.promise.text).filter(|it| !it.is_empty());
-    lines.extend(promise.map(|it| format!("promised: {}", clean(it))));
+    lines.extend(promise.map(|it| format!("what to expect: {}", clean(it))));
     lines.extend(store.describe_network(Lang::En));
     if store.only_runs() && !store.beside().is_empty() {
         let names = clean(&join(store.beside(), ", "));
