@@ -31,7 +31,9 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, Sleep, sleep, timeout};
 use tokio_util::sync::CancellationToken;
+use tracing::debug;
 
+use crate::base::debug_log::OrLog;
 use crate::base::sync::Mutex;
 use crate::base::task;
 
@@ -121,9 +123,13 @@ impl Connections {
                 listener.poll_accept(context).map(Some)
             });
             match accepted.await {
-                Some(Ok((stream, _))) => return self.admit(stream, stop.child_token()),
+                Some(Ok((stream, source))) => {
+                    debug!(%source, "a connection arrives");
+                    return self.admit(stream, stop.child_token());
+                }
                 Some(Err(error)) if is_client_error(&error) => {}
-                Some(Err(_)) => {
+                Some(Err(error)) => {
+                    debug!("cannot accept a connection: {error}");
                     self.close_unused();
                     sleep(ACCEPT_RETRY_PAUSE).await;
                 }
@@ -159,7 +165,9 @@ impl Connections {
 
     fn admit(&self, stream: TcpStream, close: CancellationToken) -> ClientConnection {
         // An error here only makes responses slower.
-        let _ = stream.set_nodelay(true);
+        stream
+            .set_nodelay(true)
+            .or_log("turn off the delay of a socket");
         let activity = Arc::new(Activity {
             is_busy: AtomicBool::new(false),
             since: AtomicU64::new(self.now()),
@@ -288,7 +296,7 @@ impl ClientConnection {
                 let _ = connection.await;
             }
             // Errors of a client are not errors of the server. Only a head that cannot be parsed gets a response.
-            Some(Err(error)) if !error.is_parse() => {}
+            Some(Err(error)) if !error.is_parse() => debug!("a connection ends: {error}"),
             Some(_) => drop(timeout(READ_TIMEOUT, self.drain()).await),
         }
     }

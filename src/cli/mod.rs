@@ -36,6 +36,7 @@ use clap::error::{ContextKind, ErrorKind};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::CompleteEnv;
 
+use crate::base::debug_log;
 use crate::base::secrets::mask_passwords;
 use crate::cli::data::{dump, kv};
 use crate::cli::faults::{inject, kill, trigger};
@@ -139,7 +140,12 @@ enum Command {
 ///
 /// Call this first in your `main`: the executable starts itself again as the supervisor of each child process.
 pub fn main() -> ExitCode {
-    if let Some(code) = process::supervise_if_asked().or_else(namespaces::serve_if_asked) {
+    // The standard error of a supervisor carries orders, so its parent logs for it.
+    if let Some(code) = process::supervise_if_asked() {
+        return code;
+    }
+    debug_log::start();
+    if let Some(code) = namespaces::serve_if_asked() {
         return code;
     }
     if let Some(code) = docker::run_if_named_docker() {
@@ -154,6 +160,9 @@ pub fn main() -> ExitCode {
         Err(error) => return refuse(&error),
     };
     cli.global.choose_colour();
+    if let Some(warning) = debug_log::warning_of_unknown_value() {
+        notices::notify(warning);
+    }
     if cli.command.makes_changes() {
         out::defer_errors();
     }

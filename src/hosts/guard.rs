@@ -11,6 +11,7 @@ use std::sync::Arc;
 use tokio::io::unix::AsyncFd;
 use tokio_util::sync::CancellationToken;
 
+use crate::base::debug_log::OrLog;
 use crate::hosts::engines::StartError;
 use crate::hosts::launch::Launch;
 use crate::hosts::servers::ways::Way;
@@ -177,7 +178,7 @@ impl Guard {
         for (_, listener) in &self.0 {
             let (listener, stopped) = (listener.clone(), stopped.clone());
             tokio::spawn(async move {
-                let _ = listener.readable().await;
+                listener.readable().await.or_log("wait for a connection");
                 stopped.cancel();
             });
         }

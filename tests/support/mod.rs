@@ -39,6 +39,7 @@ pub fn clean(process: &mut Process, home: &Path) {
         "BROWSER",
         "CLUSTER_NAME",
         "CLUSTER_HOST",
+        "CLUSTER_LOG",
         "NODE_ID",
         "PORT",
         "PEERS",

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::Instant;
+use tracing::debug;
 
+use crate::base::debug_log::{self, OrLog};
 use crate::base::shell;
 use crate::cli::run::started::Started;
 use crate::cli::run::up::CLIENTS_REACH;
@@ -61,6 +63,8 @@ struct Boot<'a> {
     began: Instant,
     answers_since: Option<Instant>,
     has_noted: bool,
+    /// The latest line of the child's debug log that we have shown.
+    last_debug_line: String,
 }
 
 /// Why a boot has no cluster to show.
@@ -158,6 +162,8 @@ impl<'a> Boot<'a> {
             .and_then(|mut command| command.args(&start.words).stdin(Stdio::null()).spawn())
             .map_err(|error| CliError::system("cannot start in the background", &error))?;
 
+        debug!(process = child.id(), log = %log.path().display(), "the cluster starts in the background");
+
         Ok(Boot {
             start,
             global,
@@ -166,16 +172,20 @@ impl<'a> Boot<'a> {
             began: Instant::now(),
             answers_since: None,
             has_noted: false,
+            last_debug_line: String::new(),
         })
     }
 
     async fn finish(&mut self) -> Result<Started, Failure> {
         loop {
             if let Ok(Some(status)) = self.child.try_wait() {
+                self.show_debug_lines();
                 return Err(Failure::Ended(child_error(&self.log.text(), status.code())));
             }
 
-            match self.observe().await {
+            let observed = self.observe().await;
+            self.show_debug_lines();
+            match observed {
                 Some(started) => {
                     if let Some(started) = self.examine(started).await? {
                         return Ok(started);
@@ -186,6 +196,28 @@ impl<'a> Boot<'a> {
 
             self.note_long_wait();
             tokio::time::sleep(poll_interval(self.began)).await;
+        }
+    }
+
+    /// The child writes its debug log into a file. A user who waits for a start that hangs needs it on the terminal.
+    fn show_debug_lines(&mut self) {
+        if !debug_log::is_on() {
+            return;
+        }
+
+        let text = self.log.text();
+        let lines = text.split_inclusive('\n');
+        let whole_lines =
+            lines.filter(|line| line.ends_with('\n') && debug_log::is_debug_line(line));
+        let new_lines = Vec::from_iter(
+            whole_lines
+                .rev()
+                .take_while(|line| *line != self.last_debug_line),
+        );
+
+        for line in new_lines.into_iter().rev() {
+            debug_log::pass_on(line);
+            line.clone_into(&mut self.last_debug_line);
         }
     }
 
@@ -254,7 +286,7 @@ impl<'a> Boot<'a> {
         }
 
         // This fails only if the process has just ended.
-        let _ = self.child.kill();
+        self.child.kill().or_log("kill the background process");
         let message = format!("the cluster did not start within {limit:?}");
         Err(CliError::new("boot-failed", message)
             .hint(format!("see its log: {}", self.log.path().display())))
@@ -279,7 +311,7 @@ impl<'a> Boot<'a> {
 /// Ends the background process as `down` does, and waits for its end.
 async fn stop(child: &mut Child) {
     // Both calls fail only if the process has already ended.
-    let _ = kill_process(Pid::from_child(child), Signal::TERM);
+    kill_process(Pid::from_child(child), Signal::TERM).or_log("stop the background process");
     while let Ok(None) = child.try_wait() {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -360,7 +392,8 @@ fn no_election_error(
 
 /// Turns the last lines of the background process's log into an error, and keeps its exit code.
 pub(crate) fn child_error(log: &str, code: Option<i32>) -> CliError {
-    let lines: Vec<&str> = log.trim().lines().collect();
+    let mut lines: Vec<&str> = log.trim().lines().collect();
+    lines.retain(|line| !debug_log::is_debug_line(line));
     // An error may quote the last lines of a process.
     let start = lines.iter().rposition(|line| line.starts_with("cluster: "));
     let lines = &lines[start.unwrap_or(lines.len().saturating_sub(3))..];

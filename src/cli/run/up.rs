@@ -11,6 +11,7 @@ use futures_util::future::LocalBoxFuture;
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
+use crate::base::debug_log::OrLog;
 use crate::base::event::event_text::Lang;
 use crate::cli::run::{background_log, stop};
 use crate::cli::shared::boot_errors::CONTROL_SERVER;
@@ -105,9 +106,11 @@ async fn maintain_files(name_lock: &StateFileLock, state: &StateFile) -> Infalli
         tokio::time::sleep(MAINTENANCE_INTERVAL).await;
 
         // The cluster can run without these files, and the next round tries again.
-        let _ = name_lock.restore();
+        name_lock
+            .restore()
+            .or_log("restore the entry of the cluster");
         if state.log.is_some() {
-            let _ = background_log::shorten();
+            background_log::shorten().or_log("shorten the log");
         }
     }
 }
@@ -237,7 +240,7 @@ fn banner(global: &GlobalArgs, cluster: &dyn NodeHost, state: &StateFile) -> Str
         );
     }
     head.push_str(&format!(
-        "\n  {}\n\npromised: {}\nnext, in another terminal:\n  {} name Alice\n  {}\n  {} leader\n",
+        "\n  {}\n\nwhat to expect: {}\nnext, in another terminal:\n  {} name Alice\n  {}\n  {} leader\n",
         control_address(state),
         info.mode.promise,
         command("put"),

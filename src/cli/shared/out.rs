@@ -15,6 +15,7 @@ use signal_hook::consts::SIGXFSZ;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
+use crate::base::debug_log::OrLog;
 use crate::base::sync::Mutex;
 use crate::base::text::{for_terminal, safe, safe_json};
 use crate::cli::shared::{CliError, GlobalArgs};
@@ -34,7 +35,7 @@ pub(crate) fn defer_errors() {
     *ON_ERROR.lock() = OnError::Defer(None);
 
     // Without a handler, a write beyond `ulimit -f` ends the process. If this fails, only that rare case remains.
-    let _ = signal_hook::flag::register(SIGXFSZ, Arc::default());
+    signal_hook::flag::register(SIGXFSZ, Arc::default()).or_log("catch SIGXFSZ");
 }
 
 /// Returns the first error that [`defer_errors`] has hidden. A closed pipe is no error.

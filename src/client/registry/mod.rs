@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::debug_log::OrLog;
 use crate::base::sync::Mutex;
 pub use crate::client::registry::private::UnsafeReason;
 use crate::client::registry::private::{OpenError, PrivateDirectory};
@@ -245,8 +246,14 @@ impl Drop for StateFileLock {
         // Otherwise the files with these names belong to another cluster.
         if claim.is_in_place(&self.name) {
             // The next reader recognises remaining files as leftovers.
-            let _ = claim.directory.remove(&self.file("json"));
-            let _ = claim.directory.remove(&self.file("lock"));
+            claim
+                .directory
+                .remove(&self.file("json"))
+                .or_log("remove a file of the registry");
+            claim
+                .directory
+                .remove(&self.file("lock"))
+                .or_log("remove a file of the registry");
         }
     }
 }
@@ -378,8 +385,12 @@ fn running_state(directory: &PrivateDirectory, name: &str) -> Option<StateFile> 
     let (state_name, lock_name) = (format!("{name}.json"), format!("{name}.lock"));
     match lock(directory, &lock_name) {
         Ok(Some(_lock)) => {
-            let _ = directory.remove(&state_name);
-            let _ = directory.remove(&lock_name);
+            directory
+                .remove(&state_name)
+                .or_log("remove a file of the registry");
+            directory
+                .remove(&lock_name)
+                .or_log("remove a file of the registry");
             None
         }
         Ok(None) => read(directory, &state_name),

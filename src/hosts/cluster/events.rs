@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use tokio::sync::watch;
+use tracing::debug;
 
 use crate::base::event::{Event, LostWrite};
 use crate::base::memory::{arc_block, block, list_block};
@@ -69,6 +70,26 @@ fn data_bytes(event: &Event) -> usize {
         Event::Lost(loss) => of_writes(&loss.writes),
         Event::Found { writes, .. } => of_writes(writes),
         _ => 0,
+    }
+}
+
+/// Writes faults and changes of nodes to the debug log. Events with keys, values or output of a program stay out.
+fn log_event(node: Option<&NodeId>, event: &Event) {
+    let node = node.map(NodeId::as_str);
+
+    match event {
+        Event::FaultInjected { name, what, .. } => debug!(fault = %name, "a fault begins: {what}"),
+        Event::FaultHealed { name, what, .. } => debug!(fault = %name, "a fault ends: {what}"),
+        Event::Crashed { .. } => debug!(node, "a node has crashed"),
+        Event::Listening { .. }
+        | Event::Leader { .. }
+        | Event::DiskFailed { .. }
+        | Event::Killed
+        | Event::Wiped
+        | Event::Revived
+        | Event::Removed
+        | Event::Stopping => debug!(node, "{event:?}"),
+        _ => {}
     }
 }
 
@@ -159,6 +180,8 @@ impl EventLog {
     }
 
     fn push(&self, state: &mut LogState, node: Option<NodeId>, event: Event) {
+        log_event(node.as_ref(), &event);
+
         let time = rfc3339(SystemTime::now());
         state.last += 1;
         let seq = state.last;

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use futures_util::future::try_join_all;
 
+use crate::base::debug_log::OrLog;
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::engine::{Caller, EngineError};
 use crate::model::faults::DiskDamage;
@@ -51,7 +52,9 @@ where
     if kept.is_err() {
         for node in &running {
             // The caller gets the first error, and the status shows a node that did not start.
-            let _ = host.revive(&Caller::default(), &node.id, false).await;
+            host.revive(&Caller::default(), &node.id, false)
+                .await
+                .or_log("revive a node");
         }
     }
     kept

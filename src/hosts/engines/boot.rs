@@ -6,6 +6,7 @@ use std::time::SystemTime;
 use futures_util::future::{join_all, try_join_all};
 use tokio::sync::{MutexGuard, watch};
 
+use crate::base::debug_log::OrLog;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::boot::random_seed;
@@ -48,7 +49,7 @@ pub(super) async fn boot_once(
         }
     }
     // Each connection takes two descriptors in the proxy. A limit that stays low only allows fewer connections.
-    let _ = rlimit::increase_nofile_limit(1 << 16);
+    rlimit::increase_nofile_limit(1 << 16).or_log("raise the limit of open files");
 
     let host = prepare_host(spec, options, notify).await?;
     if host.environment.spec.only_runs() {

@@ -18,6 +18,7 @@ use std::{fmt, fs, io};
 use futures_util::future::try_join_all;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::base::debug_log::OrLog;
 use crate::base::text::{clean, clean_lines, cut};
 use crate::base::types::Role;
 use crate::hosts::cluster::ClusterOptions;
@@ -172,7 +173,8 @@ impl FirstBoot<'_> {
         let booted = timeout(second_limit(&shared_error, waited), booting).await;
         if !matches!(booted, Ok(Ok(_))) {
             // The error of the boot says more than a file that stays.
-            let _ = self.remove_data();
+            self.remove_data()
+                .or_log("remove the data of the failed start");
         }
 
         match booted {

@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::process::{ChildStdin, Command};
 use tokio::sync::watch;
+use tracing::debug;
 
 use crate::base::text::{clean, cut};
 use crate::base::types::NodeId;
@@ -386,6 +387,7 @@ impl NodeProcesses {
             user,
             ..
         } = &*self.environment;
+        debug!(node = %self.id, process = %recipe.name, "a node starts a process");
         let _starting = proxy.starting();
         let mut process = guardian.spawn_server(command, *user)?;
         let input = process.stdin.take();

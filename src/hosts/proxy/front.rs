@@ -20,12 +20,14 @@ use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::io::InspectReader;
 use tokio_util::sync::{CancellationToken, DropGuard};
+use tracing::debug;
 
 use super::handshake::Opening;
 use super::link::Link;
 use super::requests;
 use super::sender::Sender;
 use super::{Proxy, http};
+use crate::base::debug_log::OrLog;
 use crate::base::sync::Mutex;
 use crate::base::types::NodeId;
 use crate::base::{own_connections, task};
@@ -190,7 +192,7 @@ impl Front {
         *state = match std::mem::replace(&mut *state, State::Closed(None)) {
             State::Open(stop, task) => {
                 drop(stop);
-                let _ = task.await;
+                task.await.or_log("end the task of a front");
                 // If another program has taken the port, `open` reports that. In a private network, none can.
                 State::Closed(match self.address.ip().is_loopback() {
                     true => ReservedPort::for_dead_node(self.address)
@@ -207,10 +209,15 @@ impl Front {
 impl Route {
     pub(super) async fn connect(&self) -> io::Result<TcpStream> {
         let backend = *self.backend.lock();
-        match self.dialer.get() {
+        let connected = match self.dialer.get() {
             Some(Dialer { network, source }) => network.connect(*source, backend).await,
             None => own_connections::connect(backend).await,
+        };
+
+        if let Err(error) = &connected {
+            debug!(node = %self.node, %backend, "cannot connect to the node: {error}");
         }
+        connected
     }
 
     pub(super) async fn reuse_or_connect(&self, open: Option<TcpStream>) -> io::Result<TcpStream> {
@@ -231,6 +238,7 @@ impl Route {
                 Some(()) = in_order.next() => {}
                 accepted = listener.accept(), if connections.len() + in_order.len() < MAX_CONNECTIONS => match accepted {
                     Ok((stream, source)) => {
+                        debug!(node = %self.node, %source, "a connection arrives");
                         prepare(&stream);
                         if let Senders::One(sender) = &self.senders {
                             let is_held = Arc::<AtomicBool>::default();
@@ -240,7 +248,10 @@ impl Route {
                             connections.spawn(self.clone().serve(stream, source).boxed());
                         }
                     }
-                    Err(_) => tokio::time::sleep(ACCEPT_RETRY_DELAY).await,
+                    Err(error) => {
+                        debug!(node = %self.node, "cannot accept a connection: {error}");
+                        tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
+                    }
                 },
             }
         }
@@ -408,16 +419,24 @@ pub(super) async fn carry_both_ways(
     if ended.is_ok() {
         close_gracefully(to_sender);
         close_gracefully(to_node);
+    } else {
+        debug!("a connection ends with a reset");
     }
 }
 
 /// Makes `stream` end without a reset when it is dropped.
 pub(super) fn close_gracefully(stream: &TcpStream) {
-    let _ = SockRef::from(stream).set_linger(None);
+    SockRef::from(stream)
+        .set_linger(None)
+        .or_log("make a socket close gracefully");
 }
 
 /// Makes `stream` send without delay, and reset when it is dropped: a broken stream must not look complete.
 fn prepare(stream: &TcpStream) {
-    let _ = stream.set_nodelay(true);
-    let _ = SockRef::from(stream).set_linger(Some(Duration::ZERO));
+    stream
+        .set_nodelay(true)
+        .or_log("turn off the delay of a socket");
+    SockRef::from(stream)
+        .set_linger(Some(Duration::ZERO))
+        .or_log("make a socket close with a reset");
 }

@@ -30,6 +30,7 @@ use std::sync::{Arc, OnceLock};
 
 use tokio::sync::{Semaphore, watch};
 
+use crate::base::debug_log::OrLog;
 use crate::base::sync::Mutex;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::net::Network;
@@ -74,7 +75,7 @@ pub(crate) struct Proxy {
 impl Proxy {
     pub(crate) fn new(net: Network) -> Arc<Proxy> {
         // With a lower limit the fronts still work, but accept fewer connections.
-        let _ = rlimit::increase_nofile_limit(WANTED_DESCRIPTORS);
+        rlimit::increase_nofile_limit(WANTED_DESCRIPTORS).or_log("raise the limit of open files");
         Arc::new(Proxy {
             net,
             groups: watch::Sender::default(),

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::debug_log::OrLog;
 use crate::hosts::sites::node_id;
 use crate::replica::disk::DiskError;
 use crate::replica::disk::frame::{Frames, Next, frame};
@@ -133,7 +134,8 @@ impl LogFile {
             .and_then(|()| io.sync(&file, path))
         {
             // If this fails too, a restart may find writes whose outcome was reported as unknown.
-            let _ = io.truncate(path, self.length);
+            io.truncate(path, self.length)
+                .or_log("cut off a failed write");
             return Err(error);
         }
         self.length += bytes.len() as u64;

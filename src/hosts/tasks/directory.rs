@@ -8,6 +8,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Weak;
 
+use crate::base::debug_log::OrLog;
 use crate::base::event::Event;
 use crate::base::shell::quote_path;
 use crate::base::types::{DiskId, NodeId};
@@ -122,7 +123,7 @@ impl Disk for DirectoryDisk {
         if let Some(cluster) = self.cluster.upgrade() {
             // The list may have been deleted along with the directory. If it cannot be written, the next start finds
             // the nodes by their directories.
-            let _ = cluster.write_node_list();
+            cluster.write_node_list().or_log("write the list of nodes");
         }
         self.files = Some(files);
         Ok(recovered)

@@ -5,6 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use crate::base::debug_log::OrLog;
 use crate::base::event::{Event, Loss};
 use crate::base::types::{DiskId, NodeId};
 use crate::hosts::tasks::cluster::Cluster;
@@ -65,7 +66,7 @@ impl Cluster {
     pub(super) fn save_acknowledged(&self) {
         if let Some(directory) = &self.options().data_dir {
             let saved = self.context.acknowledged.save();
-            let _ = meta::write_acknowledged(directory, &saved);
+            meta::write_acknowledged(directory, &saved).or_log("save the acknowledged writes");
         }
     }
 
@@ -79,7 +80,7 @@ impl Cluster {
     /// Keeps the run after a crash from counting the same losses again.
     pub(super) fn forget_saved_acknowledged(&self) {
         if let Some(directory) = &self.options().data_dir {
-            let _ = meta::remove_acknowledged(directory);
+            meta::remove_acknowledged(directory).or_log("remove the file of acknowledged writes");
         }
     }
 

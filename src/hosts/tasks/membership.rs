@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
+use crate::base::debug_log::OrLog;
 use crate::base::event::Event;
 use crate::base::types::{NodeId, Role, Term};
 use crate::hosts::cluster::boot::reserve_node_port;
@@ -310,7 +311,7 @@ impl Cluster {
         drop(disk);
         self.report_lost_disk(id, None);
         // If this fails, the node starts again with the cluster, but is not a member.
-        let _ = self.write_node_list();
+        self.write_node_list().or_log("write the list of nodes");
         self.move_data_aside(id);
         let _fault_lock = self.core.fault_registry.change_lock.lock().await;
         self.core.remove_faults_of(id);
@@ -321,7 +322,8 @@ impl Cluster {
     fn move_data_aside(&self, id: &NodeId) {
         if let Some(directory) = &self.options().data_dir {
             // If this fails, the node starts again with the cluster, and a message names its directory.
-            let _ = meta::set_aside(directory, id, &timestamp().replace(':', ""));
+            meta::set_aside(directory, id, &timestamp().replace(':', ""))
+                .or_log("set the data of a node aside");
         }
     }
 

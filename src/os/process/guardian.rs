@@ -15,6 +15,7 @@ use super::User;
 use super::supervised::{Kind, Process, Supervisor};
 use super::supervisor::{self, Launch};
 
+use crate::base::debug_log::OrLog;
 use crate::base::sync::Mutex;
 
 /// Its orders hold only names that we made. It repeats a removal, because a program may have left a read-only
@@ -168,7 +169,9 @@ impl Guardian {
             supervisor.gone().await;
         }
         let shell = self.shell.clone();
-        let _ = tokio::task::spawn_blocking(move || shell.finish(&directories)).await;
+        tokio::task::spawn_blocking(move || shell.finish(&directories))
+            .await
+            .or_log("finish the clean-up");
     }
 
     fn hang_up(&self) -> (Vec<Arc<Supervisor>>, Vec<PathBuf>) {
@@ -210,7 +213,9 @@ impl GuardianShell {
     /// Ignores a shell that someone has killed.
     fn order(&self, order: &str, name: &str) {
         if let Some(orders) = &mut self.0.lock().stdin {
-            let _ = orders.write_all(format!("{order} {name}\n").as_bytes());
+            orders
+                .write_all(format!("{order} {name}\n").as_bytes())
+                .or_log("send an order to the guardian");
         }
     }
 
@@ -223,9 +228,9 @@ impl GuardianShell {
 
     /// Ends the orders, waits for the clean-up, and removes what a killed shell has left.
     fn finish(&self, directories: &[PathBuf]) {
-        let _ = self.0.lock().wait();
-        for directory in directories {
-            let _ = fs::remove_dir_all(directory);
+        self.0.lock().wait().or_log("wait for the guardian");
+        for directory in directories.iter().filter(|directory| directory.exists()) {
+            fs::remove_dir_all(directory).or_log("remove a temporary directory");
         }
     }
 }

@@ -8,6 +8,7 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
 use tokio_util::task::TaskTracker;
 
 use super::Process;
+use crate::base::debug_log;
 use crate::base::sync::Mutex;
 use crate::base::types::NodeId;
 use crate::model::wire::store::OutputLine;
@@ -217,7 +218,7 @@ impl Source {
                 return;
             };
             if starts_line {
-                self.store(line_text(&piece));
+                self.take(line_text(&piece));
             }
             starts_line = piece.ends_with(b"\n");
             bytes += size_of::<Line>() + piece.len();
@@ -231,6 +232,15 @@ impl Source {
             }
             // A flood of short lines must not keep the proxy from this thread.
             tokio::task::coop::consume_budget().await;
+        }
+    }
+
+    /// Our own debug lines are no output of the program, and must not count among its last lines.
+    fn take(&self, text: Box<str>) {
+        if debug_log::is_debug_line(&text) {
+            debug_log::pass_on(&text);
+        } else {
+            self.store(text);
         }
     }
 

@@ -14,10 +14,12 @@ use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command};
 use tokio::sync::watch;
+use tracing::debug;
 
 use super::guardian::Guardian;
 use super::shared_memory;
 use super::supervisor::{self, Launch, Order, Report};
+use crate::base::debug_log::OrLog;
 
 /// How often a supervisor that owes an answer gets SIGCONT, in case someone has stopped it.
 const WAKE_INTERVAL: Duration = Duration::from_secs(1);
@@ -85,6 +87,7 @@ impl Process {
         let (mut socket, other_end) = UnixStream::pair()?;
         let child = supervisor.stdin(OwnedFd::from(other_end)).spawn()?;
         drop(supervisor);
+        debug!(supervisor = child.id(), program = %launch.program().display(), "a program starts");
         launch.send(&socket, streams)?;
         let mut state = State::default();
         if kind == Kind::Foreground || !launch.is_sure_to_start() {
@@ -195,7 +198,12 @@ impl Drop for Process {
 impl Supervisor {
     /// Fails only if the supervisor is ending.
     fn order(&self, order: &Order) {
-        let _ = supervisor::send(&self.socket, order);
+        debug!(
+            supervisor = self.id.as_raw_nonzero().get(),
+            ?order,
+            "a supervisor gets an order"
+        );
+        supervisor::send(&self.socket, order).or_log("send an order to a supervisor");
     }
 
     /// Does to the supervisor what the death of this process does.
@@ -222,7 +230,7 @@ impl Supervisor {
     async fn answered(&self, has_answer: impl Fn(&State) -> bool) {
         let is_over = |state: &State| (state.ended.is_some() || has_answer(state)).then_some(());
         while (tokio::time::timeout(WAKE_INTERVAL, self.until(is_over)).await).is_err() {
-            let _ = kill_process(self.id, Signal::CONT);
+            kill_process(self.id, Signal::CONT).or_log("wake a supervisor");
         }
     }
 
@@ -263,10 +271,14 @@ impl Supervisor {
         }
         if last.is_none() {
             // The group has the id of the supervisor, which stays ours until we reap that.
-            let _ = kill_process_group(self.id, Signal::KILL);
+            kill_process_group(self.id, Signal::KILL).or_log("kill the group of a lost supervisor");
             self.note_escape("its supervisor was killed, so its processes may run on".to_owned());
         }
-        let _ = child.wait().await;
+        child.wait().await.or_log("wait for a supervisor");
+        debug!(
+            supervisor = self.id.as_raw_nonzero().get(),
+            "a supervisor has ended"
+        );
         let killed = ExitStatus::from_raw(Signal::KILL.as_raw());
         self.state.send_modify(|state| {
             let program = *state.program.get_or_insert(killed);
@@ -276,6 +288,7 @@ impl Supervisor {
     }
 
     fn note_exit(&self, status: ExitStatus, kind: Kind) {
+        debug!(supervisor = self.id.as_raw_nonzero().get(), %status, "a program has exited");
         if kind == Kind::Client || (kind == Kind::Server && !status.success()) {
             self.order(&Order::Kill);
         }
@@ -283,6 +296,7 @@ impl Supervisor {
     }
 
     fn note_escape(&self, sentence: String) {
+        debug!(supervisor = self.id.as_raw_nonzero().get(), "{sentence}");
         self.state.send_modify(|state| state.escapes.push(sentence));
     }
 }

@@ -50,7 +50,7 @@ pub(super) struct Launch {
     pub(super) user: Option<super::User>,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Order {
     /// Signals only the program.
     Signal(i32),
@@ -120,6 +120,10 @@ impl Launch {
             other_group,
             user: None,
         })
+    }
+
+    pub(super) fn program(&self) -> &Path {
+        Path::new(&self.words[0])
     }
 
     /// Whether the program is a binary that only a lack of resources can keep from starting.

@@ -9,6 +9,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
+use crate::base::debug_log::OrLog;
 use crate::base::task;
 use crate::base::value::Key;
 use crate::client::control::ControlClient;
@@ -218,7 +219,7 @@ impl LiveRun {
         stop.cancel();
         // Stopped clients still record which operations they skipped.
         while clients.join_next().await.is_some() {}
-        let _ = nemesis.await;
+        nemesis.await.or_log("end the faults");
         Ok(())
     }
 }

@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+use crate::base::debug_log::OrLog;
 use crate::base::rng::mix;
 use crate::base::sync::Mutex;
 use crate::base::types::NodeId;
@@ -272,7 +273,7 @@ impl Nemesis {
             }
         }
         // Also heals faults that the cluster still has although healing them one by one failed.
-        let _ = self.driver.heal_all().await;
+        self.driver.heal_all().await.or_log("heal the faults");
     }
 
     async fn operate(&self, operation: AdminOperation, target: Option<Target>, seed: u64) {

@@ -18,6 +18,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::base::debug_log::OrLog;
 use crate::base::event::event_text::{Lang, say};
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
@@ -295,7 +296,10 @@ impl Probe<'_> {
 
     async fn heal(&self, fault: FaultHandle) {
         // After an error, the fault ends by itself.
-        let _ = self.driver.heal(&fault.names).await;
+        self.driver
+            .heal(&fault.names)
+            .await
+            .or_log("heal the cut of the probe");
     }
 }
 

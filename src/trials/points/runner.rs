@@ -8,6 +8,7 @@ use tokio::sync::RwLock;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use crate::base::debug_log::OrLog;
 use crate::base::event::event_text::Lang;
 use crate::hosts::engines::StartError;
 use crate::hosts::launch::Launch;
@@ -251,7 +252,7 @@ impl<'a> Runner<'a> {
         }
         if trigger.is_none() {
             // This looks for bypasses now, and the store then lists them.
-            let _ = cluster.host().check_links().await;
+            cluster.host().check_links().await.or_log("check the links");
         }
         if core.net.requests().unwatched().not_accepted > 0 {
             let message = "your server stopped accepting connections".to_owned();

@@ -194,3 +194,30 @@ fn slow_service_is_not_ended_at_length() {
     await_that("the late port", || lab.get(0, "/value") == "nothing");
     lab.run("compose down");
 }
+
+#[test]
+fn debug_log_tells_the_start_and_keeps_secrets() {
+    let lab = Lab::new(
+        "
+  n1: {build: ., ports: ['@0:8000'], command: python3 node.py --key sesame-in-argument, environment: {PIN: sesame-in-file}}",
+    );
+
+    let started = lab
+        .shell("CLUSTER_LOG=debug docker compose up -d")
+        .success();
+    let log = String::from_utf8_lossy(&started.get_output().stderr).into_owned();
+    // These come from the command, the cluster, the keeper and the container.
+    for part in [
+        "the cluster starts in the background",
+        "a program starts",
+        "done: make a veth pair",
+        "done: mount /usr",
+    ] {
+        assert_has(&log, part);
+    }
+    assert!(!log.contains("sesame"), "{log}");
+
+    let output = lab.run("compose logs");
+    assert!(!output.contains("cluster-debug"), "{output}");
+    lab.run("compose down");
+}

@@ -7,6 +7,7 @@ use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
 use super::{Dialect, Down, ProjectCommand, Rm};
+use crate::base::debug_log::OrLog;
 use crate::base::shell::quote_path;
 use crate::base::text::{clean_lines, join};
 use crate::cli::docker::{self, Change, Nodes, ps};
@@ -342,7 +343,7 @@ fn confirm(args: &Rm, names: &str) -> Result<(), CliError> {
         out::warn(&format!("remove the files of {names}? [y/N]"));
     }
     // An input that fails gives no consent.
-    let _ = io::stdin().read_line(&mut answer);
+    io::stdin().read_line(&mut answer).or_log("read the answer");
 
     if answer.trim().to_lowercase().starts_with('y') {
         return Ok(());

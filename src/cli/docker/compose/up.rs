@@ -12,6 +12,7 @@ use tokio::time::sleep;
 
 use super::project::{Project, RunningProject};
 use super::selection::Graph;
+use crate::base::debug_log::OrLog;
 use crate::base::text::{clean_lines, join, name_of};
 use crate::cli::docker::{Change, Grace, Nodes};
 use crate::cli::run::detach::Awaited;
@@ -123,7 +124,10 @@ impl Project {
         let result = self.run_up(args, update).await;
         if result.is_err() && is_first && !self.is_running() {
             // The error of the start says more than a file that stays.
-            let _ = self.located.volumes.undo_first_start();
+            self.located
+                .volumes
+                .undo_first_start()
+                .or_log("remove the volumes of the failed start");
         }
         result
     }

@@ -8,6 +8,7 @@ use std::path::Path;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::base::debug_log::OrLog;
 use crate::cli::judge::sim::search_config::SearchConfig;
 use crate::cli::shared::CliError;
 use crate::cli::shared::command_line::CommandLine;
@@ -127,7 +128,7 @@ fn save(file: &Path, what: &impl Serialize) -> Result<(), CliError> {
     let text = serde_json::to_vec(what).map_err(|error| failed(&error))?;
     let temporary = file.with_extension("part");
     // In a shared directory such as /tmp, another user may have created a link with this name: never write through it.
-    let _ = fs::remove_file(&temporary);
+    fs::remove_file(&temporary).or_log("remove a temporary file");
     let created = fs::File::create_new(&temporary);
     let written = created.and_then(|mut file| file.write_all(&text));
     written.map_err(|error| failed(&error))?;

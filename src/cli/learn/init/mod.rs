@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, ValueEnum};
 use serde_json::json;
 
+use crate::base::debug_log::OrLog;
 use crate::base::shell::quote_path;
 use crate::cli::shared::command_line::{CommandLine, name_of};
 use crate::cli::shared::{CliError, GlobalArgs, out};
@@ -86,7 +87,7 @@ fn write_new(path: &Path, source: &str) -> Result<(), CliError> {
     let mut file = File::create_new(path).map_err(|error| cannot_create(path, &error))?;
     file.write_all(source.as_bytes()).map_err(|error| {
         // Half a file would block the next attempt.
-        let _ = fs::remove_file(path);
+        fs::remove_file(path).or_log("remove a file");
         cannot_create(path, &error)
     })
 }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use clap::Args;
 
 use self::access::Access;
+use crate::base::debug_log::OrLog;
 use crate::base::event::event_text::Lang;
 use crate::base::text::clean;
 use crate::cli::run::detach;
@@ -132,7 +133,10 @@ async fn start(args: &Attach, access: &Access, global: &GlobalArgs) -> Result<St
     };
     if state.is_err() {
         // Both calls fail only if the process has already ended.
-        let _ = child.kill().and_then(|()| child.wait());
+        child
+            .kill()
+            .and_then(|()| child.wait())
+            .or_log("kill the background process");
         log.discard();
     }
     state

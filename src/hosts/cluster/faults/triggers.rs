@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
+use crate::base::debug_log::OrLog;
 use crate::base::event::Event;
 use crate::base::task;
 use crate::base::types::NodeId;
@@ -274,7 +275,9 @@ impl ClusterCore {
             tokio::time::sleep(time).await;
             if let Some(host) = host.upgrade() {
                 // The status tells why a node cannot start.
-                let _ = host.revive(&Caller::default(), &node, false).await;
+                host.revive(&Caller::default(), &node, false)
+                    .await
+                    .or_log("revive a node after its trigger");
             }
         });
     }

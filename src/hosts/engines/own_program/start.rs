@@ -9,7 +9,9 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::process::{ChildStdin, Command};
 use tokio::time::{Instant, sleep, timeout};
+use tracing::debug;
 
+use crate::base::debug_log::OrLog;
 use crate::base::types::NodeId;
 use crate::base::{own_connections, task};
 use crate::hosts::cluster::warnings::Warning;
@@ -158,6 +160,7 @@ impl NodeProcesses {
                 self.failure(Cause::CannotStart(place, error))
             })?;
         ports.dedup();
+        debug!(node = %self.id, ?ports, "waiting until the program listens on one of its ports");
         let input = self.keep_input(input, node);
         let address = if environment.spec.only_runs() {
             drop(input);
@@ -310,7 +313,10 @@ impl NodeProcesses {
             }
             if let Some(mut input) = input.take_if(|_| began.elapsed() > SEARCH_INTERVAL) {
                 // The pipe is empty, so this does not block. It fails if the program has closed its input.
-                let _ = input.write_all(MAELSTROM_INIT).await;
+                input
+                    .write_all(MAELSTROM_INIT)
+                    .await
+                    .or_log("write to the input of a program");
             }
             let running = self.check_running(Some(port)).await;
             self.refuse_maelstrom()?;
@@ -318,6 +324,7 @@ impl NodeProcesses {
             if searched.elapsed() > SEARCH_INTERVAL {
                 searched = Instant::now();
                 let others = self.environment.proxy.listeners(&self.id).await;
+                debug!(node = %self.id, port, ?others, "the program does not listen on its port yet");
                 findings += usize::from(!others.is_empty());
                 if findings == MAX_SEARCHES_WITH_OTHER_PORT {
                     let cause = self.cause_of_other_ports(port, &others, began.elapsed());
@@ -452,6 +459,7 @@ pub(in crate::hosts::engines) async fn ask_for_status(
             Ok(Err(error)) => error.into(),
             Err(_) => ProbeFailure::Silent(ANSWER_TIMEOUT),
         };
+        debug!(%node, "the node has not given a status yet");
 
         let limit = match failure {
             ProbeFailure::OtherRoutes(_) if environment.spec.may_lack_status => {

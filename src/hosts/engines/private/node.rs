@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 use tokio::time::{Instant, sleep};
+use tracing::debug;
 
 use super::Isolated;
 use crate::hosts::cluster::boot::reserve_port;
@@ -124,6 +125,7 @@ impl NodeProcesses {
             command.map_err(|error| self.problem(format!("cannot make its files: {error}")))?;
         self.needs_copy = false;
 
+        debug!(service = %self.id, port = service.isolation.port, "the files are ready, and the service starts");
         service.networks.switch.open(self.position).await;
         let spawned = self.spawn(command, &environment.spec.recipe.processes[0]);
         let input =
@@ -138,6 +140,7 @@ impl NodeProcesses {
         service: &Isolated,
         backend: SocketAddr,
     ) -> io::Result<()> {
+        debug!(service = %self.id, %backend, "the service listens for clients");
         self.client_port = Some(backend.port());
         if backend.ip().is_loopback() {
             self.environment.warn(Warning::OnlyLoopback);

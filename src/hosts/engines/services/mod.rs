@@ -23,6 +23,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use tokio::sync::watch;
+use tracing::debug;
 
 use crate::hosts::engines::node::Environment;
 use crate::hosts::student::{Condition, Program};
@@ -159,8 +160,14 @@ impl Services {
 
     fn change(&self, position: usize, change: impl FnOnce(&mut Service)) {
         self.0.send_modify(|all| {
-            if let Some(service) = all.get_mut(position) {
-                change(service);
+            let Some(service) = all.get_mut(position) else {
+                return;
+            };
+
+            let before = service.state;
+            change(service);
+            if service.state != before {
+                debug!(service = service.name(), ?before, now = ?service.state, "a service changes its state");
             }
         });
     }

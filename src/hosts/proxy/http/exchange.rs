@@ -11,6 +11,7 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use super::framing::{Frame, Framing, Reader, RequestHead, Stop};
+use crate::base::debug_log::OrLog;
 use crate::base::task;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::holds::Held;
@@ -310,13 +311,17 @@ impl Exchange {
             self.record(part, &request, self.began, DeliveryStatus::Unreachable);
             return Response::RESET;
         };
-        let _ = inner.set_nodelay(true);
+        inner
+            .set_nodelay(true)
+            .or_log("turn off the delay of a socket");
         self.record(part, &request, self.began, DeliveryStatus::Delivered);
         let (source, mut sink) = inner.split();
         let mut reader = Reader::new(source, &self.route.proxy.memory);
         // A node may answer and close without reading the body.
         let write = async {
-            let _ = sink.write_all(&request.bytes).await;
+            sink.write_all(&request.bytes)
+                .await
+                .or_log("repeat a request");
             pending().await
         };
         let (status, keeps_alive) = tokio::select! {

@@ -27,6 +27,7 @@ use tokio::net::TcpStream;
 use super::front::{Route, close_gracefully};
 use super::handshake::Opening;
 use super::sender::Sender;
+use crate::base::debug_log::OrLog;
 use crate::hosts::cluster::requests::Interruption;
 use crate::model::wire::effect::Answer;
 use exchange::{Ending, Exchange, Lost, Response};
@@ -126,7 +127,11 @@ pub(super) async fn serve(
         };
         if let Some(frame) = response.frame {
             // A sender that has left may have pipelined more requests.
-            let _ = outer.stream().write_all(&frame.bytes).await;
+            outer
+                .stream()
+                .write_all(&frame.bytes)
+                .await
+                .or_log("send an answer");
         }
         match response.ending {
             Ending::KeepAlive => outer.skip_empty_lines().await,
@@ -160,10 +165,11 @@ async fn watch_both(route: &Route, sender: &Sender) {
 async fn read_request(outer: &mut Reader<TcpStream>) -> Result<RequestHead, Stop> {
     let head = outer.request_head().await?;
     if head.expects_continue {
-        let _ = outer
+        outer
             .stream()
             .write_all(b"HTTP/1.1 100 Continue\r\n\r\n")
-            .await;
+            .await
+            .or_log("send 100 Continue");
     }
     outer.body(head.framing).await?;
     Ok(head)
