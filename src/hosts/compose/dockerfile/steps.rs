@@ -6,7 +6,11 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::slice;
 
-use super::{BIN_DIRECTORIES, Builder, exec_form, split_flags};
+use anyhow::Result;
+
+use super::BIN_DIRECTORIES;
+use super::builder::Builder;
+use super::syntax::{exec_form, split_flags};
 use crate::hosts::compose::{Env, paths, runs};
 
 const BASE_DIRECTORIES: [&str; 9] = [
@@ -96,7 +100,7 @@ const RUN_SCRIPT: &str =
     r#"file=$(mktemp) && printf '%s\n' "$0" >"$file" && chmod +x "$file" && "$file" && rm "$file""#;
 
 impl Builder<'_> {
-    pub(super) fn copy_step(&mut self, text: &str) -> Result<CopyStep, String> {
+    pub(super) fn copy_step(&mut self, text: &str) -> Result<CopyStep> {
         let (flags, text) = split_flags(text);
         let flag = |name: &str| flags.iter().find_map(|flag| flag.strip_prefix(name));
         let mut sources = self.words(text)?;
@@ -108,52 +112,55 @@ impl Builder<'_> {
             from = Origin::Outside;
         }
 
-        // The base image has these directories.
-        let is_directory = BIN_DIRECTORIES
-            .iter()
-            .chain(&BASE_DIRECTORIES)
-            .any(|known| target == Path::new(known));
-        let is_directory = is_directory || written_target.ends_with(['/', '.']);
+        let is_into_directory = is_base_directory(&target) || written_target.ends_with(['/', '.']);
         Ok(CopyStep {
             from,
             sources,
             target,
-            is_into_directory: is_directory,
+            is_into_directory,
             mode: flag("--chmod=").and_then(permissions),
         })
     }
 
-    pub(super) fn run_step(&mut self, text: &str) -> Result<Run, String> {
+    pub(super) fn run_step(&mut self, text: &str) -> Result<Run> {
         let (flags, text) = split_flags(text);
+        let env = self.run_variables();
         let mut run = Run {
-            env: self.image.args.clone(),
+            wants_system_python: self.wants_system_python(text, &env),
+            env,
             workdir: self.image.workdir.clone(),
             ..Run::default()
         };
-        run.env.extend(
-            self.image
-                .home
-                .clone()
-                .map(|home| ("HOME".to_owned(), home)),
-        );
-        run.env.extend(self.image.env.clone());
 
-        let text_of_file = self.build.text.to_lowercase().replace(['"', '\''], "");
-        let mut signs = POETRY_WITHOUT_ENVIRONMENT.iter();
-        run.wants_system_python = signs.any(|sign| text_of_file.contains(sign))
-            || run.env.contains_key("UV_SYSTEM_PYTHON")
-            || text.contains("--system");
-
-        for settings in flags
-            .iter()
-            .filter_map(|flag| flag.strip_prefix("--mount="))
-        {
-            self.add_mount(settings, &mut run)?;
+        for flag in flags {
+            if let Some(settings) = flag.strip_prefix("--mount=") {
+                self.add_mount(settings, &mut run)?;
+            }
         }
 
         let words = exec_form(text).filter(|words| !words.is_empty());
         run.command = words.unwrap_or_else(|| self.shell_command(text));
         Ok(run)
+    }
+
+    /// `ENV` wins over the home of `USER`, and that wins over `ARG`.
+    fn run_variables(&self) -> Env {
+        let mut env = self.image.args.clone();
+        if let Some(home) = &self.image.home {
+            env.insert("HOME".to_owned(), home.clone());
+        }
+        env.extend(self.image.env.clone());
+        env
+    }
+
+    /// Poetry keeps its setting, so any line of the file may have made it.
+    fn wants_system_python(&self, script: &str, env: &Env) -> bool {
+        let file = self.build.text.to_lowercase().replace(['"', '\''], "");
+        let tells_poetry = POETRY_WITHOUT_ENVIRONMENT
+            .iter()
+            .any(|sign| file.contains(sign));
+
+        tells_poetry || env.contains_key("UV_SYSTEM_PYTHON") || script.contains("--system")
     }
 
     fn shell_command(&self, text: &str) -> Vec<String> {
@@ -176,7 +183,7 @@ impl Builder<'_> {
         command
     }
 
-    fn origin(&mut self, from: Option<&str>) -> Result<Origin, String> {
+    fn origin(&mut self, from: Option<&str>) -> Result<Origin> {
         let Some(name) = from else {
             return Ok(Origin::Context);
         };
@@ -186,7 +193,7 @@ impl Builder<'_> {
         Ok(stage.map_or(Origin::Outside, |stage| Origin::Stage(stage.position)))
     }
 
-    fn add_mount(&mut self, settings: &str, run: &mut Run) -> Result<(), String> {
+    fn add_mount(&mut self, settings: &str, run: &mut Run) -> Result<()> {
         let settings = self.value(settings)?;
         let pairs = settings.split(',').filter_map(|pair| pair.split_once('='));
         let pairs = BTreeMap::from_iter(pairs);
@@ -210,6 +217,12 @@ impl Builder<'_> {
         }
         Ok(())
     }
+}
+
+/// Whether every usual base image has a directory at `path`.
+fn is_base_directory(path: &Path) -> bool {
+    let mut known = BIN_DIRECTORIES.iter().chain(&BASE_DIRECTORIES);
+    known.any(|directory| path == Path::new(directory))
 }
 
 /// Returns the script of a `RUN` that consists only of a here-document.
