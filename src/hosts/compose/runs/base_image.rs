@@ -10,7 +10,8 @@
 
 use std::path::Path;
 
-use super::script::{Command, split_with_separators, unquoted};
+use super::command::{Command, unquoted};
+use super::script::split_with_separators;
 
 const BASE_ROOTS: [&str; 6] = ["/bin", "/etc", "/lib", "/sbin", "/usr", "/var"];
 /// These programs only handle files, so they build nothing.
@@ -29,7 +30,7 @@ pub(in crate::hosts::compose) fn tolerate_failures(script: &str, workdir: &Path)
 
     let mut tolerant = String::new();
     for (command, separator) in &commands {
-        let text = command.0.join(" ");
+        let text = command.text();
         if is_tolerated(command) {
             let note =
                 format!("cluster: the build goes on without this change to the base image: {text}");
@@ -45,10 +46,7 @@ pub(in crate::hosts::compose) fn tolerate_failures(script: &str, workdir: &Path)
 
 fn changes_base(command: &Command, workdir: &Path) -> bool {
     // A script from the network installs a tool, which the user must have.
-    let runs_shell = command
-        .programs()
-        .any(|name| name == "sh" || name == "bash");
-    if runs_shell && ["curl", "wget"].contains(&command.program()) {
+    if command.runs_download() {
         return true;
     }
 
@@ -57,15 +55,22 @@ fn changes_base(command: &Command, workdir: &Path) -> bool {
         return true;
     }
 
-    let is_of_base = |word: &String| {
-        let text = unquoted(word.trim_start_matches('>'));
-        let path = Path::new(&text);
-        let is_own = path.starts_with(workdir) && workdir.parent().is_some()
-            || PROJECT_ROOTS.iter().any(|root| path.starts_with(root));
-        BASE_ROOTS.iter().any(|root| path.starts_with(root)) && !is_own
-    };
-    let handles_files = |name: &str| FILE_PROGRAMS.split(' ').any(|known| known == name);
-    command.programs().all(handles_files) && command.arguments().iter().any(is_of_base)
+    let mut arguments = command.arguments().iter();
+    command.programs().all(only_handles_files)
+        && arguments.any(|word| names_file_of_base(word, workdir))
+}
+
+fn only_handles_files(program: &str) -> bool {
+    FILE_PROGRAMS.split(' ').any(|known| known == program)
+}
+
+fn names_file_of_base(word: &str, workdir: &Path) -> bool {
+    let text = unquoted(word.trim_start_matches('>'));
+    let path = Path::new(&text);
+
+    let is_in_workdir = path.starts_with(workdir) && workdir.parent().is_some();
+    let is_own = is_in_workdir || PROJECT_ROOTS.iter().any(|root| path.starts_with(root));
+    BASE_ROOTS.iter().any(|root| path.starts_with(root)) && !is_own
 }
 
 #[cfg(test)]
