@@ -1,48 +1,82 @@
 //! Matches paths against the patterns of `COPY` and `.dockerignore`.
+//!
+//! A pattern is a path whose names may have wildcards, such as `src/*.py`. In `.dockerignore`, `**` also stands for any
+//! number of directories, and a pattern that matches a directory applies to all that is in it.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 
+use anyhow::Result;
+
+use super::paths;
 use crate::base::glob::{name_matches, wildcard};
+use crate::os::text_file;
 
-use super::{paths, read};
-
-/// The lines of `.dockerignore` as absolute patterns, each with whether it excludes. The last match decides.
+/// The lines of `.dockerignore`. The last one that applies to a path decides.
 #[derive(Default)]
-pub(super) struct Ignore(Vec<(PathBuf, bool)>);
+pub(super) struct Ignore {
+    rules: Vec<Rule>,
+}
+
+struct Rule {
+    /// It begins with `/`, which stands for the context.
+    pattern: PathBuf,
+    /// A line with `!` brings back what an earlier line has excluded.
+    is_exception: bool,
+}
 
 impl Ignore {
-    pub(super) fn load(context: &Path, dockerfile: &str) -> Result<Ignore, String> {
-        let files = [dockerfile, ""].map(|name| context.join(format!("{name}.dockerignore")));
-        let file = files.iter().find(|file| file.is_file());
-        let text = file.map(|file| read(file)).transpose()?.unwrap_or_default();
-        let lines = text.lines().map(str::trim);
-        let rules = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
-        let rule = |line: &str| {
-            let pattern = paths::join("/", line.trim_start_matches('!').trim());
-            (pattern, !line.starts_with('!'))
+    /// A file for one Dockerfile, such as `Dockerfile.dockerignore`, replaces the usual one.
+    pub(super) fn load(context: &Path, dockerfile: &str) -> Result<Ignore> {
+        let own = context.join(format!("{dockerfile}.dockerignore"));
+        let usual = context.join(".dockerignore");
+        let Some(file) = [own, usual].into_iter().find(|file| file.is_file()) else {
+            return Ok(Ignore::default());
         };
-        Ok(Ignore(rules.map(rule).collect()))
+
+        let text = text_file::read(&file).map_err(anyhow::Error::msg)?;
+        let rules = text
+            .lines()
+            .map(str::trim)
+            .filter(|line| !line.is_empty() && !line.starts_with('#'))
+            .map(Rule::parse)
+            .collect();
+        Ok(Ignore { rules })
     }
 
     /// `path` begins in the context.
     pub(super) fn excludes(&self, path: &Path) -> bool {
         let path = Path::new("/").join(path);
-        let applies = |pattern| {
-            let mut ancestors = path.ancestors().filter(|path| path.parent().is_some());
-            ancestors.any(|path| matches(&parts(pattern), &parts(path)))
-        };
-        let last = self.0.iter().rfind(|(pattern, _)| applies(pattern));
-        last.is_some_and(|(_, excludes)| *excludes)
+        let last = self.rules.iter().rfind(|rule| rule.applies_to(&path));
+        last.is_some_and(|rule| !rule.is_exception)
     }
 
     /// Whether a line with `!` may bring back something in the directory `path`.
     pub(super) fn has_exception_in(&self, path: &Path) -> bool {
         let path = Path::new("/").join(path);
-        let mut exceptions = self.0.iter().filter(|(_, excludes)| !excludes);
-        exceptions.any(|(pattern, _)| {
-            let mut starts = pattern.ancestors();
-            starts.any(|start| matches(&parts(start), &parts(&path)))
-        })
+        let mut exceptions = self.rules.iter().filter(|rule| rule.is_exception);
+        exceptions.any(|rule| rule.leads_through(&path))
+    }
+}
+
+impl Rule {
+    fn parse(line: &str) -> Rule {
+        Rule {
+            pattern: paths::join("/", line.trim_start_matches('!').trim()),
+            is_exception: line.starts_with('!'),
+        }
+    }
+
+    /// Whether the pattern matches `path`, or a directory above it other than the context itself.
+    fn applies_to(&self, path: &Path) -> bool {
+        let mut ancestors = path.ancestors().filter(|above| above.parent().is_some());
+        ancestors.any(|above| matches(&parts(&self.pattern), &parts(above)))
+    }
+
+    /// Whether a beginning of the pattern matches `directory`.
+    fn leads_through(&self, directory: &Path) -> bool {
+        let mut starts = self.pattern.ancestors();
+        starts.any(|start| matches(&parts(start), &parts(directory)))
     }
 }
 
@@ -54,15 +88,20 @@ pub(super) fn expand(pattern: &Path) -> Vec<PathBuf> {
     let (Some(parent), Some(name)) = (pattern.parent(), pattern.file_name()) else {
         return Vec::new();
     };
-    let directories = expand(parent).into_iter().flat_map(std::fs::read_dir);
-    let entries = directories.flatten().flatten();
-    let found = entries.filter(|entry| {
-        name_matches(
-            name.as_encoded_bytes(),
-            entry.file_name().as_encoded_bytes(),
-        )
-    });
-    let mut found: Vec<_> = found.map(|entry| entry.path()).collect();
+
+    let mut found = Vec::new();
+    for directory in expand(parent) {
+        let Ok(entries) = fs::read_dir(directory) else {
+            continue;
+        };
+        for entry in entries.flatten() {
+            let own_name = entry.file_name();
+            if name_matches(name.as_encoded_bytes(), own_name.as_encoded_bytes()) {
+                found.push(entry.path());
+            }
+        }
+    }
+
     found.sort();
     found
 }
