@@ -150,13 +150,12 @@ impl Base {
 
     /// Lets the Dockerfile find `/install/lib/python3.12`, although the machine's `pip` has made `python3.11`.
     pub(super) fn link_versions(&self, root: &Path) -> io::Result<()> {
-        let Some(python) = self
-            .python
-            .as_ref()
-            .filter(|_| !self.versioned_names.is_empty())
-        else {
+        let Some(python) = &self.python else {
             return Ok(());
         };
+        if self.versioned_names.is_empty() {
+            return Ok(());
+        }
         let names = Vec::from_iter(self.versioned_names.iter().chain([&python.name]));
 
         let files = Files::of_tree(root)?;
@@ -164,12 +163,13 @@ impl Base {
             let version = names
                 .iter()
                 .find(|name| path.ends_with(format!("lib/{name}")));
-            // Below `/usr`, a link could hide the machine's own Python.
-            let (Some(version), Entry::Directory, false) =
-                (version, entry, path.starts_with("/usr"))
-            else {
+            let Some(version) = version else {
                 continue;
             };
+            // Below `/usr`, a link could hide the machine's own Python.
+            if *entry != Entry::Directory || path.starts_with("/usr") {
+                continue;
+            }
 
             for name in &names {
                 let link = within(root, &path.with_file_name(name));

@@ -53,7 +53,7 @@ impl Item {
 }
 
 impl Selection {
-    pub(super) fn in_context(copy: &CopyStep, build: &Build) -> Result<Selection, String> {
+    pub(super) fn in_context(copy: &CopyStep, build: &Build) -> anyhow::Result<Selection> {
         let mut selection = Selection::default();
         for source in &copy.sources {
             let pattern = paths::in_context(&build.context, source);

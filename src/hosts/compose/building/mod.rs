@@ -85,6 +85,10 @@ fn image_name(build: &Build) -> String {
     checksum(&format!("{:?}", (context, file_name, target, args, inline)))
 }
 
+fn invalid_context(why: &anyhow::Error) -> StartError {
+    StartError::invalid(format!("{why:#}"), "then build again")
+}
+
 fn failed_build(why: String) -> StartError {
     let hint = "correct that line or your code, and install the programs that the base image has";
     StartError::failed("build-failed", why, hint)
@@ -197,7 +201,7 @@ impl Job {
 
     fn error(&self, failure: Failure) -> StartError {
         match failure {
-            Failure::Context(why) => StartError::invalid(why, "then build again"),
+            Failure::Context(why) => invalid_context(&why),
             Failure::Step { why, .. } => failed_build(why),
             Failure::System(error) => self.cache.failed(&error),
         }

@@ -36,7 +36,7 @@ const OUTSIDE: &str =
 
 pub(super) enum Failure {
     /// The context is too large, or its `.dockerignore` cannot be read.
-    Context(String),
+    Context(anyhow::Error),
     Step {
         why: String,
         /// The user may have done this step by hand, in a way that the project's folder does not show.

@@ -46,7 +46,9 @@ pub(super) fn make(folder: &Path) -> io::Result<()> {
         let script = format!(r#"{WITHOUT_OWNER}; exec {} "$@""#, quote_path(&install));
         write_script(&folder.join("install"), &script)?;
     }
-    if let Some(shell) = find_program("sh").filter(|_| find_program("ash").is_none()) {
+    if let Some(shell) = find_program("sh")
+        && find_program("ash").is_none()
+    {
         symlink(shell, folder.join("ash"))?;
     }
     if let Some(corepack) = find_program("corepack") {

@@ -9,16 +9,17 @@
 //! Each build begins with a new copy, because lines such as `git clone` work only once. The scripts in that copy name
 //! its path, so the last good build waits beside it, in `1f0c93aa.last`.
 
-use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
-use std::{fs, iter};
+use std::{fs, io};
 
 use tokio::process::Command;
 
-use super::{Building, checksum, failed_build, image_name, make_folder, settings, show};
+use super::{
+    Building, checksum, failed_build, image_name, invalid_context, make_folder, settings, show,
+};
 use crate::base::shell::quote_path;
 use crate::base::text::clean_lines;
 use crate::hosts::compose::layers::Layers;
@@ -49,7 +50,7 @@ fn has_lines(build: &Build) -> bool {
 }
 
 fn context_of(build: &Build) -> Result<Files, StartError> {
-    Layers::of_context(build).map_err(|why| StartError::invalid(why, "then build again"))
+    Layers::of_context(build).map_err(|why| invalid_context(&why))
 }
 
 fn checksum_of_sources(build: &Build, context: &Files) -> String {
@@ -196,9 +197,11 @@ fn copy(files: &Files, folder: &Path) -> io::Result<()> {
     remove(folder)?;
     fs::create_dir_all(folder.join("root"))?;
     fs::create_dir_all(folder.join("context"))?;
+
     // npm installs into the nearest folder with this file, which must not be the user's.
     fs::write(folder.join("package.json"), "{}\n")?;
     files.copy(&folder.join("context"), &folder.join("root"))?;
+
     // Cargo would take a workspace of the user's project for that of the copy.
     let manifest = folder.join("context/Cargo.toml");
     match fs::read_to_string(&manifest) {
@@ -210,52 +213,14 @@ fn copy(files: &Files, folder: &Path) -> io::Result<()> {
 /// Runs all lines in one shell, because a line may set a variable for the next ones.
 fn run(lines: &[String], folder: &Path) -> io::Result<ExitStatus> {
     let tools = folder.join("tools");
-    let words = || lines.iter().flat_map(|it| it.split([' ', '(']));
-    let is_python = |word: &str| {
-        let name = word.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
-        ["pip", "pipenv", "poetry", "python", "uv"].contains(&name)
-    };
-    let python = words()
-        .find(|it| it.starts_with("python3.") && is_python(it))
-        .unwrap_or("python3");
-    let environment = words()
-        .any(is_python)
-        .then(|| format!("{python} -m venv {}", quote_path(&tools)));
-    let (mut script, mut shown) = (String::new(), Vec::new());
-    for line in environment.iter().chain(lines) {
-        // These options would lead out of the environment.
-        let line = match line.split([' ', '(']).any(|it| it == "pip" || it == "pip3") {
-            true => Vec::from_iter(
-                line.split(' ')
-                    .filter(|it| !["--user", "--system"].contains(it)),
-            )
-            .join(" "),
-            false => line.clone(),
-        };
-        shown.push(clean_lines(&line));
-        script += &format!(
-            "printf '$ %s\\n' \"${{{}}}\"\n{line}\nhash -r\n",
-            shown.len()
-        );
-    }
-    let mut command = Command::new("/bin/sh");
-    command
-        .args(["-ec", &script])
-        .args(iter::once("sh".to_owned()).chain(shown));
+    let mut all_lines = Vec::from_iter(python_environment_line(lines, &tools));
+    all_lines.extend_from_slice(lines);
+
+    let mut command = shell_for(&all_lines);
     confine(&mut command, folder);
     settings::replace(&mut command, &folder.join("settings"))?;
-    use_tools(&mut command, &tools);
-    let places: [(&str, PathBuf); 4] = [
-        ("CARGO_INSTALL_ROOT", tools.clone()),
-        ("GOBIN", tools.join("bin")),
-        ("NPM_CONFIG_PREFIX", tools.clone()),
-        ("PYTHONUSERBASE", tools),
-    ];
-    command.envs(places);
-    command.env("PIP_REQUIRE_VIRTUALENV", "1");
-    for name in ["CARGO_TARGET_DIR", "PIP_PREFIX", "PIP_TARGET", "PIP_USER"] {
-        command.env_remove(name);
-    }
+    install_into(&mut command, &tools);
+
     // Standard output is for results, such as JSON.
     let errors = io::stderr().as_fd().try_clone_to_owned()?;
     command
@@ -263,4 +228,73 @@ fn run(lines: &[String], folder: &Path) -> io::Result<ExitStatus> {
         .stdin(Stdio::null())
         .stdout(errors);
     command.into_std().status()
+}
+
+fn words_of(line: &str) -> impl Iterator<Item = &str> {
+    line.split([' ', '('])
+}
+
+/// Returns the line that makes `tools` a virtual environment, if one of `lines` uses Python.
+fn python_environment_line(lines: &[String], tools: &Path) -> Option<String> {
+    let words = lines.iter().flat_map(|line| words_of(line));
+    let programs = Vec::from_iter(words.filter(|word| is_python_program(word)));
+    if programs.is_empty() {
+        return None;
+    }
+
+    let versioned = programs
+        .into_iter()
+        .find(|name| name.starts_with("python3."));
+    let python = versioned.unwrap_or("python3");
+    Some(format!("{python} -m venv {}", quote_path(tools)))
+}
+
+fn is_python_program(word: &str) -> bool {
+    let name = word.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
+    ["pip", "pipenv", "poetry", "python", "uv"].contains(&name)
+}
+
+/// Returns a shell that shows each line before it runs it, and stops at the first failure.
+fn shell_for(lines: &[String]) -> Command {
+    let mut script = String::new();
+    // The shell gets the text to show as its arguments, so that text needs no quotes.
+    let mut shown = Vec::new();
+    for line in lines {
+        let line = keep_pip_in_environment(line);
+        shown.push(clean_lines(&line));
+
+        // After `hash -r`, the shell finds a program that the line has just installed.
+        let number = shown.len();
+        script += &format!("printf '$ %s\\n' \"${{{number}}}\"\n{line}\nhash -r\n");
+    }
+
+    let mut command = Command::new("/bin/sh");
+    command.args(["-ec", &script, "sh"]).args(shown);
+    command
+}
+
+/// Removes the options that would lead `pip` out of the virtual environment.
+fn keep_pip_in_environment(line: &str) -> String {
+    if !words_of(line).any(|word| word == "pip" || word == "pip3") {
+        return line.to_owned();
+    }
+
+    let kept = line
+        .split(' ')
+        .filter(|word| !["--user", "--system"].contains(word));
+    Vec::from_iter(kept).join(" ")
+}
+
+/// Makes the package managers install into `tools`, and not into the user's home.
+fn install_into(command: &mut Command, tools: &Path) {
+    use_tools(command, tools);
+    command.env("CARGO_INSTALL_ROOT", tools);
+    command.env("GOBIN", tools.join("bin"));
+    command.env("NPM_CONFIG_PREFIX", tools);
+    command.env("PYTHONUSERBASE", tools);
+    command.env("PIP_REQUIRE_VIRTUALENV", "1");
+
+    for name in ["CARGO_TARGET_DIR", "PIP_PREFIX", "PIP_TARGET", "PIP_USER"] {
+        command.env_remove(name);
+    }
 }
