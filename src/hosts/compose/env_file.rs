@@ -1,6 +1,12 @@
 //! Reads `.env` and the files of `env_file`.
+//!
+//! A value in quotes may have several lines. So the reader does not go line by line: each `take_…` function removes one
+//! piece from the start of the text that is left.
 
 use std::path::Path;
+use std::str::Chars;
+
+use anyhow::{Result, anyhow, bail};
 
 use super::variables::Interpolator;
 use super::{Env, read};
@@ -8,17 +14,37 @@ use super::{Env, read};
 /// Each variable that uses a name without a value, with that name.
 type Incomplete = Vec<(String, String)>;
 
+struct Entry {
+    name: String,
+    value: String,
+}
+
+struct Mistake {
+    /// The line on which the entry begins.
+    line: usize,
+    why: anyhow::Error,
+}
+
+impl Mistake {
+    fn place(&self, path: &Path) -> String {
+        format!("{}, line {}", path.display(), self.line)
+    }
+}
+
 /// Adds the variables of a file to `env`. A value may use those of the scopes `outer`, then those of `env`.
 pub(super) fn load(
     path: &Path,
     outer: &[&Env],
     env: &mut Env,
     interpolator: &mut Interpolator,
-) -> Result<(), String> {
-    let loaded = parse(&read(path)?, outer, env, interpolator);
-    loaded
-        .map(drop)
-        .map_err(|(line, why)| format!("{}, line {line}: {why}", path.display()))
+) -> Result<()> {
+    let text = read(path)?;
+
+    if let Err(mistake) = parse(&text, outer, env, interpolator) {
+        let place = mistake.place(path);
+        return Err(mistake.why.context(place));
+    }
+    Ok(())
 }
 
 /// Like [`load`], for a file with passwords: an error quotes nothing of it.
@@ -26,88 +52,121 @@ pub(in crate::hosts) fn load_private(
     path: &Path,
     shell: &Env,
     env: &mut Env,
-) -> Result<Incomplete, String> {
-    let loaded = parse(&read(path)?, &[shell], env, &mut Interpolator::default());
-    loaded.map_err(|(line, _)| {
-        format!(
-            "{}, line {line}: cannot read the name, a quote or a ${{…}}",
-            path.display()
-        )
+) -> Result<Incomplete> {
+    let text = read(path)?;
+
+    parse(&text, &[shell], env, &mut Interpolator::default()).map_err(|mistake| {
+        let place = mistake.place(path);
+        anyhow!("{place}: cannot read the name, a quote or a ${{…}}")
     })
 }
 
-/// An error has the number of its line.
-fn parse(
-    text: &str,
-    outer: &[&Env],
-    env: &mut Env,
-    interpolator: &mut Interpolator,
-) -> Result<Incomplete, (usize, String)> {
-    let (mut rest, mut incomplete) = (text.trim_start(), Vec::new());
-    while !rest.is_empty() {
-        let before = &text[..text.len() - rest.len()];
-        let earlier = std::mem::take(&mut interpolator.unset);
-        let entry = take_entry(&mut rest, &[outer, &[env]].concat(), interpolator);
-        if let Some((name, value)) = entry.map_err(|why| (before.split('\n').count(), why))? {
-            incomplete.extend(
-                interpolator
-                    .unset
-                    .iter()
-                    .map(|it| (name.clone(), it.clone())),
-            );
-            env.insert(name, value);
-        }
-        interpolator.unset.extend(earlier);
-        rest = rest.trim_start();
-    }
-    Ok(incomplete)
-}
-
 /// Reads `format: raw`, in which quotes and dollar signs mean nothing.
-pub(super) fn load_raw(path: &Path, outer: &Env, env: &mut Env) -> Result<(), String> {
-    for line in read(path)?.lines().map(str::trim_start) {
-        let inherited = || Some((line, outer.get(line)?.as_str()));
-        let entry = line.split_once('=').or_else(inherited);
-        if let Some((name, value)) = entry.filter(|_| !line.starts_with('#')) {
+pub(super) fn load_raw(path: &Path, outer: &Env, env: &mut Env) -> Result<()> {
+    let text = read(path)?;
+
+    for line in text.lines().map(str::trim_start) {
+        if line.starts_with('#') {
+            continue;
+        }
+
+        if let Some((name, value)) = line.split_once('=') {
             env.insert(name.to_owned(), value.to_owned());
+        } else if let Some(inherited) = outer.get(line) {
+            env.insert(line.to_owned(), inherited.clone());
         }
     }
     Ok(())
 }
 
+fn parse(
+    text: &str,
+    outer: &[&Env],
+    env: &mut Env,
+    interpolator: &mut Interpolator,
+) -> Result<Incomplete, Mistake> {
+    let mut incomplete = Vec::new();
+    let mut rest = text.trim_start();
+
+    while !rest.is_empty() {
+        let before = &text[..text.len() - rest.len()];
+        // While this entry is read, `unset` has only the names that this entry lacks.
+        let unset_earlier = std::mem::take(&mut interpolator.unset);
+
+        let mut scopes = outer.to_vec();
+        scopes.push(&*env);
+        let entry = take_entry(&mut rest, &scopes, interpolator).map_err(|why| Mistake {
+            line: before.split('\n').count(),
+            why,
+        })?;
+
+        if let Some(Entry { name, value }) = entry {
+            for missing in &interpolator.unset {
+                incomplete.push((name.clone(), missing.clone()));
+            }
+            env.insert(name, value);
+        }
+
+        interpolator.unset.extend(unset_earlier);
+        rest = rest.trim_start();
+    }
+    Ok(incomplete)
+}
+
+/// Returns `None` for a comment, and for a name that gets no value.
 fn take_entry(
     rest: &mut &str,
     scopes: &[&Env],
     interpolator: &mut Interpolator,
-) -> Result<Option<(String, String)>, String> {
+) -> Result<Option<Entry>> {
     if rest.starts_with('#') {
         take_line(rest);
         return Ok(None);
     }
-    let (name, after) = rest.split_at(rest.find(['=', ':', '\n']).unwrap_or(rest.len()));
-    let exported = name.strip_prefix("export");
-    let name = exported
-        .filter(|name| name.starts_with([' ', '\t']))
-        .unwrap_or(name)
-        .trim();
-    if name.is_empty() || name.contains(|c: char| !c.is_alphanumeric() && !"_.-[]".contains(c)) {
-        return Err("write NAME=VALUE".to_owned());
-    }
-    let Some(after) = after.strip_prefix(['=', ':']) else {
-        *rest = after;
-        let value = scopes.iter().find_map(|scope| scope.get(name));
-        return Ok(value.map(|value| (name.to_owned(), value.clone())));
+
+    let name = take_name(rest)?;
+    let value = match rest.strip_prefix(['=', ':']) {
+        Some(after) => {
+            *rest = after.trim_start_matches([' ', '\t', '\u{a0}']);
+            Some(take_value(rest, scopes, interpolator)?)
+        }
+        // A name alone takes the value that it has in the scopes.
+        None => scopes.iter().find_map(|scope| scope.get(&name)).cloned(),
     };
-    *rest = after.trim_start_matches([' ', '\t', '\u{a0}']);
-    let value = match rest.chars().next() {
-        Some('\'') => take_quoted(rest, '\'')?,
-        Some('"') => interpolator.fill(&take_quoted(rest, '"')?, scopes)?,
+    Ok(value.map(|value| Entry { name, value }))
+}
+
+fn take_name(rest: &mut &str) -> Result<String> {
+    let end = rest.find(['=', ':', '\n']).unwrap_or(rest.len());
+    let (written, after) = rest.split_at(end);
+    *rest = after;
+
+    let name = match written.strip_prefix("export") {
+        Some(exported) if exported.starts_with([' ', '\t']) => exported.trim(),
+        _ => written.trim(),
+    };
+
+    let is_allowed = |c: char| c.is_alphanumeric() || "_.-[]".contains(c);
+    if name.is_empty() || !name.chars().all(is_allowed) {
+        bail!("write NAME=VALUE");
+    }
+    Ok(name.to_owned())
+}
+
+/// Fills in the variables, unless the value is in single quotes.
+fn take_value(rest: &mut &str, scopes: &[&Env], interpolator: &mut Interpolator) -> Result<String> {
+    match rest.chars().next() {
+        Some('\'') => take_quoted(rest, '\''),
+        Some('"') => {
+            let value = take_quoted(rest, '"')?;
+            interpolator.fill(&value, scopes)
+        }
         _ => {
             let line = take_line(rest);
-            interpolator.fill(line.split(" #").next().unwrap_or(line).trim_end(), scopes)?
+            let without_comment = line.split(" #").next().unwrap_or(line);
+            interpolator.fill(without_comment.trim_end(), scopes)
         }
-    };
-    Ok(Some((name.to_owned(), value)))
+    }
 }
 
 fn take_line<'t>(rest: &mut &'t str) -> &'t str {
@@ -116,30 +175,64 @@ fn take_line<'t>(rest: &mut &'t str) -> &'t str {
     line
 }
 
-fn take_quoted(rest: &mut &str, quote: char) -> Result<String, String> {
+/// `rest` starts with `quote`.
+fn take_quoted(rest: &mut &str, quote: char) -> Result<String> {
     let mut value = String::new();
     let mut chars = rest[1..].chars();
+
     while let Some(c) = chars.next() {
         if c == quote {
             *rest = chars.as_str();
             return Ok(value);
         }
-        let escaped = if c == '\\' { chars.next() } else { None };
-        let control = escaped.and_then(|letter| "abtnvfr".find(letter));
-        let octal = chars.as_str().get(..3);
-        let octal = octal.and_then(|digits| u8::from_str_radix(digits, 8).ok());
-        match (quote, escaped, control, octal) {
-            (_, None, ..) | ('"', Some('\\'), ..) => value.push(c),
-            // These letters stand for the characters 7 to 13.
-            ('"', _, Some(place), _) => value.push(char::from(7 + place as u8)),
-            ('"', Some('0'), _, Some(code @ 1..)) => {
-                value.push(code.into());
-                chars.nth(2);
-            }
-            ('"', Some('$'), ..) => value.push_str("$$"),
-            (_, Some(next), ..) if next == quote => value.push(quote),
-            (_, Some(next), ..) => value.extend([c, next]),
+        if c != '\\' {
+            value.push(c);
+            continue;
+        }
+
+        let Some(escaped) = chars.next() else {
+            break;
+        };
+        if escaped == quote {
+            value.push(quote);
+        } else if quote == '"'
+            && let Some(meaning) = unescape(escaped, &mut chars)
+        {
+            value.push_str(&meaning);
+        } else {
+            value.extend(['\\', escaped]);
         }
     }
-    Err(format!("the value has no closing {quote}"))
+    bail!("the value has no closing {quote}")
+}
+
+/// Returns what a backslash and `escaped` mean in double quotes. An octal code takes its digits from `following`.
+fn unescape(escaped: char, following: &mut Chars<'_>) -> Option<String> {
+    let meaning = match escaped {
+        'a' => '\x07',
+        'b' => '\x08',
+        't' => '\t',
+        'n' => '\n',
+        'v' => '\x0b',
+        'f' => '\x0c',
+        'r' => '\r',
+        '\\' => '\\',
+        '0' => take_octal(following)?,
+        // The variables are filled in afterwards, which turns these two into one dollar sign.
+        '$' => return Some("$$".to_owned()),
+        _ => return None,
+    };
+    Some(meaning.to_string())
+}
+
+/// Takes three octal digits, if they are the code of a character that a variable can hold.
+fn take_octal(chars: &mut Chars<'_>) -> Option<char> {
+    let (digits, after) = chars.as_str().split_at_checked(3)?;
+    let code = u8::from_str_radix(digits, 8).ok()?;
+    if code == 0 {
+        return None;
+    }
+
+    *chars = after.chars();
+    Some(char::from(code))
 }

@@ -6,8 +6,11 @@
 use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle};
 
 pub(super) fn quote_numbers(yaml: &str) -> String {
-    let (mut quoted, mut done) = (String::new(), 0);
-    // The second pass reports an error, and must find it in its column.
+    let mut quoted = String::new();
+    // `quoted` has the text of `yaml` up to this byte.
+    let mut done = 0;
+
+    // A text with an error stays as it is, so that the second pass reports the right column.
     let events: Result<Vec<_>, _> = Parser::new_from_str(yaml).collect();
     for (event, span) in events.unwrap_or_default() {
         if let Event::Scalar {
@@ -29,31 +32,39 @@ pub(super) fn quote_numbers(yaml: &str) -> String {
     quoted + &yaml[done..]
 }
 
+/// Returns a number as Go prints it.
 fn number(text: &str) -> Option<String> {
     let plain = text.replace('_', "").to_lowercase();
     if let Some(integer) = integer(&plain) {
         return Some(integer.to_string());
     }
+
     let float: f64 = plain.parse().ok()?;
     if !float.is_finite() || text.starts_with("._") {
         return None;
     }
+
+    // Only a very small or a very large number is printed with its exponent.
     let scientific = format!("{float:e}");
     let (digits, exponent) = scientific.split_once('e')?;
-    Some(match exponent.parse().ok()? {
-        -4..6 => float.to_string(),
-        exponent => format!("{digits}e{exponent:+03}"),
-    })
+    let exponent: i32 = exponent.parse().ok()?;
+    if (-4..6).contains(&exponent) {
+        Some(float.to_string())
+    } else {
+        Some(format!("{digits}e{exponent:+03}"))
+    }
 }
 
+/// Reads an integer that fits into 64 bits, with or without a sign.
 fn integer(text: &str) -> Option<i128> {
-    let digits = text.strip_prefix(['+', '-']).unwrap_or(text);
-    let (radix, digits) = [(16, "0x"), (8, "0o"), (2, "0b"), (8, "0")]
-        .into_iter()
-        .find_map(|(radix, prefix)| Some((radix, digits.strip_prefix(prefix)?)))
-        .unwrap_or((10, digits));
-    let size = u64::from_str_radix(digits, radix).ok();
-    let size = size.filter(|_| !digits.starts_with('+'))?;
+    let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
+    let (radix, digits) = split_radix(unsigned);
+    // Rust would accept a second sign here.
+    if digits.starts_with('+') {
+        return None;
+    }
+
+    let size = u64::from_str_radix(digits, radix).ok()?;
     if text.starts_with('-') {
         0i64.checked_sub_unsigned(size).map(i128::from)
     } else {
@@ -61,23 +72,54 @@ fn integer(text: &str) -> Option<i128> {
     }
 }
 
+/// Splits `0x1f` into the radix 16 and the digits `1f`.
+fn split_radix(text: &str) -> (u32, &str) {
+    for (prefix, radix) in [("0x", 16), ("0o", 8), ("0b", 2), ("0", 8)] {
+        if let Some(digits) = text.strip_prefix(prefix) {
+            return (radix, digits);
+        }
+    }
+    (10, text)
+}
+
+/// Returns a date as Go prints it: `2024-1-5` is `2024-01-05 00:00:00 +0000 UTC`.
 fn date(text: &str) -> Option<String> {
-    let (day, time) = text
+    let (date, time) = text
         .split_once(['T', 't', ' '])
         .unwrap_or((text, "00:00:00"));
-    let (time, zone) = time.split_at(time.find(['Z', '+', '-']).unwrap_or(time.len()));
-    let zone = match (text.contains(['T', 't']), zone) {
-        (true, "Z" | "+00:00") | (false, "") => "+0000 UTC".to_owned(),
-        (true, _) if zone.len() == 6 => format!("{0} {0}", zone.replace(':', "")),
-        _ => return None,
-    };
-    let (year, rest) = day.split_once('-')?;
+    let zone_start = time.find(['Z', '+', '-']).unwrap_or(time.len());
+    let (time, zone) = time.split_at(zone_start);
+    let zone = time_zone(zone, text.contains(['T', 't']))?;
+
+    let (year, rest) = date.split_once('-')?;
     let (month, day) = rest.split_once('-')?;
     let moment = format!("{year}-{month:0>2}-{day:0>2} {time}");
+    // Text that only looks like a date stays as it is.
     humantime::parse_rfc3339_weak(&moment).ok()?;
-    let moment = match moment.split_once('.') {
-        Some(_) => moment.trim_end_matches('0').trim_end_matches('.'),
-        None => &moment,
+
+    // A fraction of a second loses the zeros at its end.
+    let moment = if moment.contains('.') {
+        moment.trim_end_matches('0').trim_end_matches('.')
+    } else {
+        moment.as_str()
     };
     Some(format!("{moment} {zone}"))
+}
+
+/// A time after a `T` must have a zone, and any other time must have none.
+fn time_zone(written: &str, follows_t: bool) -> Option<String> {
+    let utc = "+0000 UTC";
+    if !follows_t {
+        return written.is_empty().then(|| utc.to_owned());
+    }
+
+    match written {
+        "Z" | "+00:00" => Some(utc.to_owned()),
+        _ if written.len() == "+01:00".len() => {
+            // Go prints the offset and the name of a zone, and this zone is named after its offset.
+            let offset = written.replace(':', "");
+            Some(format!("{offset} {offset}"))
+        }
+        _ => None,
+    }
 }

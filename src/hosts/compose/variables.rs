@@ -1,6 +1,17 @@
 //! Fills in `$NAME` and `${NAME…}`, for Compose files, files of variables and Dockerfiles.
+//!
+//! | written | if `NAME` is set | otherwise |
+//! |---|---|---|
+//! | `$NAME`, `${NAME}` | its value | nothing |
+//! | `${NAME-word}` | its value | `word` |
+//! | `${NAME+word}` | `word` | nothing |
+//! | `${NAME?word}` | its value | an error with `word` |
+//!
+//! With a colon, as in `${NAME:-word}`, an empty variable counts as not set. `$$` is a dollar sign.
 
 use std::collections::BTreeSet;
+
+use anyhow::{Result, anyhow, bail};
 
 use super::Env;
 
@@ -17,7 +28,7 @@ pub(super) struct Interpolator {
 
 impl Interpolator {
     /// The first of `scopes` that has a variable gives its value.
-    pub(super) fn fill(&mut self, mut text: &str, scopes: &[&Env]) -> Result<String, String> {
+    pub(super) fn fill(&mut self, mut text: &str, scopes: &[&Env]) -> Result<String> {
         let mut filled = String::new();
         while let Some((before, after)) = text.split_once('$') {
             filled += before;
@@ -28,27 +39,24 @@ impl Interpolator {
     }
 
     /// Removes the variable from the start of `rest`, which follows a `$`, and returns its value.
-    pub(super) fn take_variable(
-        &mut self,
-        rest: &mut &str,
-        scopes: &[&Env],
-    ) -> Result<String, String> {
+    pub(super) fn take_variable(&mut self, rest: &mut &str, scopes: &[&Env]) -> Result<String> {
         let (expression, after) = if rest.starts_with('{') {
             split_braces(rest)?
         } else {
             split_name(rest)
         };
+
+        // Without a name, this is `$$` or a single `$`. Both stand for a dollar sign.
         if after.len() == rest.len() {
             *rest = rest.strip_prefix('$').unwrap_or(rest);
             return Ok("$".to_owned());
         }
         *rest = after;
+
         let value = self.evaluate(expression, scopes)?;
         self.inserted += value.len();
         if self.is_exhausted() {
-            return Err(format!(
-                "the variables expand to more than {MAX_INSERTED} bytes"
-            ));
+            bail!("the variables expand to more than {MAX_INSERTED} bytes");
         }
         Ok(value)
     }
@@ -57,32 +65,49 @@ impl Interpolator {
         self.inserted > MAX_INSERTED
     }
 
-    fn evaluate(&mut self, expression: &str, scopes: &[&Env]) -> Result<String, String> {
-        let (name, rest) = split_name(expression);
-        let value = scopes.iter().find_map(|scope| scope.get(name)).cloned();
-        if rest.is_empty() && !name.is_empty() {
+    /// `expression` is a name, or the text between the braces.
+    fn evaluate(&mut self, expression: &str, scopes: &[&Env]) -> Result<String> {
+        let (name, modifier) = split_name(expression);
+        if name.is_empty() {
+            return Err(malformed(expression));
+        }
+
+        let mut value = scopes.iter().find_map(|scope| scope.get(name)).cloned();
+        if modifier.is_empty() {
             if value.is_none() {
                 self.unset.insert(name.to_owned());
             }
             return Ok(value.unwrap_or_default());
         }
-        let value = value.filter(|value| !(rest.starts_with(':') && value.is_empty()));
-        let operation = rest.strip_prefix(':').unwrap_or(rest).split_at_checked(1);
-        match (operation.filter(|_| !name.is_empty()), value) {
-            (Some(("-" | "?", _)), Some(value)) => Ok(value),
-            (Some(("-", word)), None) | (Some(("+", word)), Some(_)) => self.fill(word, scopes),
-            (Some(("+", _)), None) => Ok(String::new()),
-            (Some(("?", word)), None) => Err(format!(
-                "the variable {name} needs a value: {}",
-                self.fill(word, scopes)?
-            )),
-            _ => Err(format!(
-                "cannot fill in ${{{expression:.60}}}; write ${{NAME}} or ${{NAME:-default}}, or $$ for a dollar sign"
-            )),
+
+        if modifier.starts_with(':') && value.as_deref() == Some("") {
+            value = None;
+        }
+        let operation = modifier.strip_prefix(':').unwrap_or(modifier);
+        let Some((operator, word)) = operation.split_at_checked(1) else {
+            return Err(malformed(expression));
+        };
+
+        match (operator, value) {
+            ("-" | "?", Some(value)) => Ok(value),
+            ("-", None) | ("+", Some(_)) => self.fill(word, scopes),
+            ("+", None) => Ok(String::new()),
+            ("?", None) => {
+                let explanation = self.fill(word, scopes)?;
+                bail!("the variable {name} needs a value: {explanation}")
+            }
+            _ => Err(malformed(expression)),
         }
     }
 }
 
+fn malformed(expression: &str) -> anyhow::Error {
+    anyhow!(
+        "cannot fill in ${{{expression:.60}}}; write ${{NAME}} or ${{NAME:-default}}, or $$ for a dollar sign"
+    )
+}
+
+/// Returns the name with which `text` starts, which may be empty, and the text after it.
 fn split_name(text: &str) -> (&str, &str) {
     if text.starts_with(|c: char| c.is_ascii_digit()) {
         return ("", text);
@@ -92,12 +117,12 @@ fn split_name(text: &str) -> (&str, &str) {
 }
 
 /// Returns the text inside the braces with which `text` starts, and the text after them.
-fn split_braces(text: &str) -> Result<(&str, &str), String> {
+fn split_braces(text: &str) -> Result<(&str, &str)> {
     let mut depth = 0;
     for (at, c) in text.char_indices() {
         match c {
             '{' if depth == MAX_DEPTH => {
-                return Err(format!("variables are nested more than {MAX_DEPTH} deep"));
+                bail!("variables are nested more than {MAX_DEPTH} deep");
             }
             '{' => depth += 1,
             '}' if depth == 1 => return Ok((&text[1..at], &text[at + 1..])),
@@ -105,5 +130,5 @@ fn split_braces(text: &str) -> Result<(&str, &str), String> {
             _ => {}
         }
     }
-    Err(format!("${text:.60} has no closing brace"))
+    bail!("${text:.60} has no closing brace")
 }

@@ -48,7 +48,7 @@ impl Environment {
         for file in files {
             let unset = compose::load_private_variables(file, &own, &mut added).map_err(|why| {
                 let hint = "--env-file takes a file with lines such as NAME=VALUE; put a value with $ in single quotes";
-                StartError::invalid(why, hint)
+                StartError::invalid(format!("{why:#}"), hint)
             })?;
             incomplete.extend(unset);
         }
