@@ -1,6 +1,7 @@
 //! The one table of what `cluster` does with each key of a Compose file. It ignores a key that is not in the table, and
 //! a note lists such keys.
 
+use anyhow::{Result, bail};
 use serde_json::Value;
 
 use super::Project;
@@ -99,13 +100,13 @@ impl Level {
 
 impl Project {
     /// Fails if `map` has a key that we refuse. Otherwise notes the keys that we ignore.
-    pub(super) fn check_keys(&mut self, map: &Value, level: Level) -> Result<(), String> {
+    pub(super) fn check_keys(&mut self, map: &Value, level: Level) -> Result<()> {
         let mut ignored = Vec::new();
 
         for (key, value) in map.as_object().into_iter().flatten() {
             let is_read = match level.treatment_of(key) {
                 Some(Refused(advice)) if !value.is_null() => {
-                    return Err(format!("`{key}` is not supported: {advice}"));
+                    bail!("`{key}` is not supported: {advice}");
                 }
                 Some(Read) => true,
                 Some(ReadIfPrivate) => self.is_private,

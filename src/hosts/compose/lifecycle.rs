@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use anyhow::{Result, bail};
 use serde_json::Value;
 
 use super::service::{items, text};
@@ -10,11 +11,7 @@ use super::{PROJECT_NAME, Project};
 use crate::hosts::student::{Condition, Dependency, Restart, ServiceSettings};
 
 /// The caller adds what depends on the image.
-pub(super) fn read(
-    name: &str,
-    entry: &Value,
-    project: &Project,
-) -> Result<ServiceSettings, String> {
+pub(super) fn read(name: &str, entry: &Value, project: &Project) -> Result<ServiceSettings> {
     let prefix = project.variables.get(PROJECT_NAME);
     let prefix = prefix.map_or("", String::as_str);
 
@@ -69,10 +66,12 @@ fn networks(entry: &Value, prefix: &str, project: &Project) -> Vec<String> {
 }
 
 fn dependencies(entry: &Value) -> BTreeMap<String, Dependency> {
-    let listed = items(entry).iter().filter_map(Value::as_str);
-    let mut all =
-        BTreeMap::from_iter(listed.map(|name| (name.to_owned(), dependency(&Value::Null))));
+    let mut all = BTreeMap::new();
 
+    // The entry is a list of names, or a map that gives each name its settings.
+    for name in items(entry).iter().filter_map(Value::as_str) {
+        all.insert(name.to_owned(), dependency(&Value::Null));
+    }
     for (name, settings) in entry.as_object().into_iter().flatten() {
         all.insert(name.clone(), dependency(settings));
     }
@@ -92,27 +91,35 @@ fn dependency(settings: &Value) -> Dependency {
     }
 }
 
-fn restart(policy: Option<&str>) -> Result<Restart, String> {
+fn restart(policy: Option<&str>) -> Result<Restart> {
     let policy = policy.unwrap_or("no");
-    let most = policy.strip_prefix("on-failure:").map(str::parse);
 
-    match (policy, most) {
-        ("" | "no" | "false", _) => Ok(Restart::No),
+    if let Some(count) = policy.strip_prefix("on-failure:")
+        && let Ok(count) = count.parse::<u32>()
+    {
+        // A count of 0 sets no limit.
+        let most = if count == 0 { None } else { Some(count) };
+        return Ok(Restart::OnFailure { most });
+    }
+
+    match policy {
+        "" | "no" | "false" => Ok(Restart::No),
         // These two differ only when Docker itself starts again.
-        ("always" | "unless-stopped", _) => Ok(Restart::Always),
-        ("on-failure", _) | (_, Some(Ok(0))) => Ok(Restart::OnFailure { most: None }),
-        (_, Some(Ok(most))) => Ok(Restart::OnFailure { most: Some(most) }),
-        _ => Err(format!(
+        "always" | "unless-stopped" => Ok(Restart::Always),
+        "on-failure" => Ok(Restart::OnFailure { most: None }),
+        _ => bail!(
             "`restart` is {policy:.60?}; write no, always, unless-stopped, on-failure or on-failure:3"
-        )),
+        ),
     }
 }
 
-fn stop_grace(period: Option<&str>) -> Result<Option<Duration>, String> {
-    let parse = |period: &str| {
-        humantime::parse_duration(period).map_err(|_| {
-            format!("`stop_grace_period` is {period:.60?}; write a time such as 30s or 1m30s")
-        })
+fn stop_grace(period: Option<&str>) -> Result<Option<Duration>> {
+    let Some(period) = period else {
+        return Ok(None);
     };
-    period.map(parse).transpose()
+
+    let Ok(duration) = humantime::parse_duration(period) else {
+        bail!("`stop_grace_period` is {period:.60?}; write a time such as 30s or 1m30s");
+    };
+    Ok(Some(duration))
 }
