@@ -6,7 +6,8 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use super::{Building, Compose, Env, load_for};
+use super::loading::load_for;
+use super::{Building, Compose, Env};
 use crate::client::registry::ClusterName;
 use crate::hosts::engines::{Fallback, PrivateProject, Rereader, StartError};
 use crate::model::wire::programs::Networking;

@@ -473,10 +473,8 @@ fn pointer_in_a_file_of_routes_is_no_shared_path() {
 fn unreadable_directory_is_left_out_with_a_warning() {
     use std::os::unix::fs::PermissionsExt;
     let project = tempfile::tempdir().unwrap();
-    let (file, locked) = (
-        project.path().join("compose.yml"),
-        project.path().join("pg"),
-    );
+    let file = project.path().join("compose.yml");
+    let locked = project.path().join("pg");
     fs::write(&file, pair("volumes: ['.:/app']")).unwrap();
     fs::write(project.path().join("Dockerfile"), DOCKERFILE).unwrap();
     fs::create_dir(&locked).unwrap();
@@ -674,10 +672,8 @@ fn image_runs_if_its_program_is_in_the_project() {
 
 #[test]
 fn refusals_give_the_reason() {
-    let (long, doubling) = (
-        "#".repeat(262_145),
-        format!("A=x\n{}", "A=$A$A\n".repeat(40)),
-    );
+    let long = "#".repeat(262_145);
+    let doubling = format!("A=x\n{}", "A=$A$A\n".repeat(40));
     for (settings, reason) in [
         ("command:\u{a0}x", "line 5 has a no-break space"),
         ("```", "line 5 is a Markdown fence"),
@@ -813,10 +809,13 @@ fn only_chosen_services_run_and_the_other_files_are_named() {
     );
 }
 
+/// An error is the text that the user would read.
 fn load_with(path: &Path, shell: Env, chosen: &[String]) -> Result<Compose, String> {
-    let mut project = Project::open(path, shell)?;
+    let as_text = |why: anyhow::Error| format!("{why:#}");
+
+    let mut project = Project::open(path, shell).map_err(as_text)?;
     project.chosen = chosen.to_vec();
 
-    let services = project.read_services(path)?;
-    project.finish(path, &services)
+    let services = project.read_services(path).map_err(as_text)?;
+    project.finish(path, &services).map_err(as_text)
 }

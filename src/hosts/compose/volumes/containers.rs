@@ -60,7 +60,8 @@ pub(super) fn move_folder(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to.parent().unwrap_or(to))?;
     remove_link(to)?;
     fs::rename(from, to).map_err(|error| {
-        let (from, to) = (quote_path(from), quote_path(to));
+        let from = quote_path(from);
+        let to = quote_path(to);
         io::Error::other(format!("cannot move {from} to {to}: {error}"))
     })
 }

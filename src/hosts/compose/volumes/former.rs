@@ -80,7 +80,10 @@ impl Volumes {
         let link = above.find(|part| data.join(part).is_symlink());
         let inside = link.and_then(|link| target.strip_prefix(link).ok());
 
-        let (Some((position, _)), Some(inside)) = (split_place(target), inside) else {
+        let Some(inside) = inside else {
+            return false;
+        };
+        let Some((position, _)) = split_place(target) else {
             return false;
         };
         node_directory(position).join(inside) == place
