@@ -7,6 +7,8 @@
 
 use std::collections::BTreeSet;
 
+use anyhow::{Result, anyhow};
+
 use super::Project;
 use super::container::Container;
 use super::paths::names;
@@ -34,33 +36,26 @@ pub(super) const PEER_WORDS: [&str; 10] = [
 /// The name of another service, which stays in a setting that does not call it an id.
 pub(super) struct Alone {
     pub(super) name: String,
+    /// The position of that service among all containers.
     pub(super) position: usize,
+    /// Where the name stands, in words for the user.
     pub(super) setting: String,
     pub(super) is_in_list: bool,
 }
 
 impl Alone {
-    pub(super) fn refusal(&self, all: &[Container]) -> String {
+    pub(super) fn refusal(&self, all: &[Container]) -> anyhow::Error {
         let Alone { name, setting, .. } = self;
-        let other = &all[self.position];
-        let all_ports = other.port.iter().chain(other.further_ports.keys());
-        let all_ports = BTreeSet::from_iter(all_ports.chain(&other.declared_ports));
-        let addresses = join(
-            all_ports.iter().map(|port| format!("{name}:{port}")),
-            " or ",
-        );
-        let address = match all_ports.len() {
-            0 => format!("{name}:PORT"),
-            1 => addresses,
-            _ => format!("the address that this setting is for ({addresses})"),
-        };
-        format!(
+        let address = suggest_address(name, &all[self.position]);
+        anyhow!(
             "{name} has no port in {setting}, and local processes differ only in their ports; write {address}, \
             or give one host a port of its own (LEADER_HOST with LEADER_PORT); if it is only an id, put ID into the \
             name of the setting (LEADER_ID, --peer-ids)"
         )
     }
 
+    /// Fails unless the name can be taken as an id.
+    ///
     /// `node` has the setting, and `has_links` says whether any node has the address of another.
     pub(super) fn check(
         &self,
@@ -68,19 +63,35 @@ impl Alone {
         all: &[Container],
         has_links: bool,
         project: &mut Project,
-    ) -> Result<(), String> {
+    ) -> Result<()> {
         let other = &all[self.position];
         let is_one_id = other.id.as_str() == self.name
             && !self.is_in_list
             && (has_links || other.env.contains_key("NODE_ID"));
-        if !(node.knows(self.position) || is_one_id) {
+        let is_id = is_one_id || node.knows(self.position);
+        if !is_id {
             return Err(self.refusal(all));
         }
+
         project.note(format!(
             "note: the names of services in {} stay, as ids; a program cannot connect to them",
             self.setting
         ));
         Ok(())
+    }
+}
+
+/// Says what the user should write in place of the bare `name` of `service`.
+fn suggest_address(name: &str, service: &Container) -> String {
+    let mut ports = BTreeSet::from_iter(&service.declared_ports);
+    ports.extend(&service.port);
+    ports.extend(service.further_ports.keys());
+
+    let addresses = join(ports.iter().map(|port| format!("{name}:{port}")), " or ");
+    match ports.len() {
+        0 => format!("{name}:PORT"),
+        1 => addresses,
+        _ => format!("the address that this setting is for ({addresses})"),
     }
 }
 
@@ -100,8 +111,13 @@ impl Container {
             .iter()
             .flat_map(move |word| word.split(separates));
         let words = words.filter(|word| !word.is_empty());
-        let variables = self.env.iter().map(|(name, value)| (&**name, value.trim()));
-        variables.chain(words.clone().zip(words.skip(1)))
+        let arguments = words.clone().zip(words.skip(1));
+
+        let variables = self
+            .env
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.trim()));
+        variables.chain(arguments)
     }
 
     /// Returns the name and the value of the other settings about the subject of `label`.

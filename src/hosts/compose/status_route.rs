@@ -34,9 +34,11 @@ pub(super) fn may_exist(service: &Service, container: &Container) -> bool {
     let has_route = ["/status", "totalKeys", "total_keys"]
         .into_iter()
         .any(mentions);
-    texts.is_empty() || has_route && (mentions("role") || mentions("Role"))
+    let has_role = mentions("role") || mentions("Role");
+    texts.is_empty() || (has_route && has_role)
 }
 
+/// Returns the files of code in and below the paths `unread`, or none if there are too many to look at.
 fn code_files(mut unread: Vec<PathBuf>) -> Vec<PathBuf> {
     let mut files = Vec::new();
 
@@ -53,7 +55,7 @@ fn code_files(mut unread: Vec<PathBuf>) -> Vec<PathBuf> {
         }
     }
 
-    // A part of the code shows nothing.
+    // The route could be in the part of the code that we have not seen.
     Vec::new()
 }
 

@@ -7,6 +7,7 @@ use crate::hosts::compose::service::Service;
 use crate::hosts::student::{Entry, Files};
 use crate::os::process::find_program;
 
+/// A well-known image, and what the installed program needs to behave like it.
 pub(in crate::hosts::compose) struct Server {
     image: &'static str,
     /// The program and its default arguments.
@@ -66,8 +67,8 @@ fn short_name(image: &str) -> Option<&str> {
 /// Whether the service runs a command of its own in such an image.
 pub(in crate::hosts::compose) fn is_plain(service: &Service) -> bool {
     let name = service.image.as_deref().and_then(short_name);
-    name.is_some_and(|it| PLAIN.contains(&it))
-        && (service.command.is_some() || service.entrypoint.is_some())
+    let has_own_command = service.command.is_some() || service.entrypoint.is_some();
+    has_own_command && name.is_some_and(|name| PLAIN.contains(&name))
 }
 
 impl Server {
@@ -87,7 +88,7 @@ impl Server {
     /// Adds what `image` would inherit.
     pub(in crate::hosts::compose) fn complete(&self, image: &mut Image) {
         if image.command.is_empty() && image.entrypoint.is_empty() {
-            image.command = Vec::from_iter(self.command.iter().map(|&it| it.to_owned()));
+            image.command = Vec::from_iter(self.command.iter().map(|&word| word.to_owned()));
         }
         if image.workdir.parent().is_none() {
             image.workdir = self.directories[0].into();
@@ -101,8 +102,9 @@ impl Server {
             command.insert(0, self.program().to_owned());
         }
         if Path::new(&command[0]).ends_with(self.program()) {
-            command.extend(self.options.iter().map(|&it| it.to_owned()));
+            command.extend(self.options.iter().map(|&word| word.to_owned()));
         }
+
         for directory in self.directories {
             files.add_directory(Path::new(directory));
         }

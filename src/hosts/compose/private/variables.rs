@@ -6,8 +6,9 @@
 use std::path::Path;
 
 use crate::base::text::join;
+use crate::hosts::compose::Project;
 use crate::hosts::compose::container::Container;
-use crate::hosts::compose::{Project, literals};
+use crate::hosts::compose::literals::{self, OwnFile};
 
 const DEFAULT_PORT: u16 = 4000;
 const DEFAULT_DATA: &str = "/.cluster/data";
@@ -19,59 +20,61 @@ pub(super) fn complete(all: &mut [Container], project: &mut Project) {
         if let Some(ids) = ids {
             own.env.entry("PEER_IDS".to_owned()).or_insert(ids);
         }
-        let texts = literals::texts(own);
-        let is_needed = |name: &&str| {
-            let has = |text: &str| {
-                ['"', '\'']
-                    .iter()
-                    .any(|it| text.contains(&format!("environ[{it}{name}{it}]")))
-            };
-            !own.env.contains_key(*name)
-                && texts
-                    .iter()
-                    .any(|(_, text)| has(text) && !text.contains(&format!("get(\"{name}\"")))
-        };
-        for name in Vec::from_iter(
-            ["DATA_DIR", "NODE_ID", "PORT"]
-                .into_iter()
-                .filter(is_needed),
-        ) {
-            let value = match name {
-                "NODE_ID" => own.id.to_string(),
-                "PORT" => own.port.get_or_insert(DEFAULT_PORT).to_string(),
-                _ => {
-                    let path = own.data.get_or_insert(Path::new(DEFAULT_DATA).to_owned());
-                    own.files.add_directory(path);
-                    path.display().to_string()
-                }
-            };
-            own.env.insert(name.to_owned(), value);
-            project.note(format!(
-                "note: the code needs the variable {name}, so cluster sets it; Docker would not"
-            ));
-        }
+        add_required(own, project);
     }
+}
+
+/// Sets the variables without which the code would fail.
+fn add_required(own: &mut Container, project: &mut Project) {
+    let files = literals::own_files(own);
+
+    for name in ["DATA_DIR", "NODE_ID", "PORT"] {
+        if own.env.contains_key(name) || !files.iter().any(|file| requires(file, name)) {
+            continue;
+        }
+
+        let value = match name {
+            "NODE_ID" => own.id.to_string(),
+            "PORT" => own.port.get_or_insert(DEFAULT_PORT).to_string(),
+            _ => provide_data_dir(own),
+        };
+        own.env.insert(name.to_owned(), value);
+        project.note(format!(
+            "note: the code needs the variable {name}, so cluster sets it; Docker would not"
+        ));
+    }
+}
+
+/// Whether `file` reads `environ["NAME"]`, and shows no sign that it expects the variable to be missing.
+fn requires(file: &OwnFile, name: &str) -> bool {
+    let reads = file.code.contains(&format!("environ[\"{name}\"]"))
+        || file.code.contains(&format!("environ['{name}']"));
+    reads && !file.code.contains(&format!("get(\"{name}\""))
+}
+
+/// Makes sure that the container has a directory for its data, and returns its path.
+fn provide_data_dir(own: &mut Container) -> String {
+    let path = own.data.get_or_insert(Path::new(DEFAULT_DATA).to_owned());
+    own.files.add_directory(path);
+    path.display().to_string()
 }
 
 /// Returns `None` unless each entry of `PEERS` is a service.
 fn peer_ids(own: &Container, all: &[Container]) -> Option<String> {
-    let id = |entry: &str| {
-        let host = entry
-            .trim()
-            .rsplit("://")
-            .next()?
-            .split([':', '/'])
-            .next()?;
-        Some(
-            &all.iter()
-                .find(|it| it.hosts.iter().any(|name| name == host))?
-                .id,
-        )
-    };
-    let entries = own
-        .env
-        .get("PEERS")?
-        .split(',')
-        .filter(|it| !it.trim().is_empty());
-    Some(join(entries.map(id).collect::<Option<Vec<_>>>()?, ","))
+    let entries = own.env.get("PEERS")?.split(',').map(str::trim);
+
+    let mut ids = Vec::new();
+    for entry in entries.filter(|entry| !entry.is_empty()) {
+        let host = host_of(entry)?;
+        let has_host = |other: &&Container| other.hosts.iter().any(|name| name == host);
+        let peer = all.iter().find(has_host)?;
+        ids.push(&peer.id);
+    }
+    Some(join(ids, ","))
+}
+
+/// Reads an address such as `node2:4000` or `http://node2/raft`.
+fn host_of(address: &str) -> Option<&str> {
+    let without_scheme = address.rsplit("://").next()?;
+    without_scheme.split([':', '/']).next()
 }
