@@ -62,6 +62,7 @@ const OF_SERVICE: &[(&str, Treatment)] = &[
     ("secrets", Refused(NO_MOUNTS)),
     ("stdin_open", Read),
     ("stop_grace_period", Read),
+    ("tty", Read),
     ("volumes", Read),
     (
         "volumes_from",
