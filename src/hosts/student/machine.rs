@@ -1,5 +1,6 @@
-//! Lets the programs of this machine stand in for the base image of a node that has its copy as its root directory.
+//! Lets the programs of this machine stand in for the base image of a node in a private network.
 //!
+//! Such a node has a *copy* as its root directory: a folder of its own, with the files that its container would have.
 //! The node sees the system's directories and the user's tools at their usual paths, read-only. Where the copy has such
 //! a directory too, as with `WORKDIR /usr/src/app`, the two are merged: the directory is that of the copy, and each
 //! entry of the machine appears in it. So whatever the node can write stays in its copy.
@@ -34,7 +35,7 @@ pub(crate) fn is_system(path: &Path) -> bool {
     SYSTEM.iter().any(|root| path.starts_with(root))
 }
 
-/// Whether `path` belongs to what a node sees of the machine in any case.
+/// Whether every node sees `path` of the machine, whatever its project is. A link of an image may lead there.
 pub(super) fn is_installed(path: &Path) -> bool {
     static TOOLS: LazyLock<BTreeSet<PathBuf>> = LazyLock::new(|| tools(&Files::default(), "sh"));
 
@@ -44,7 +45,8 @@ pub(super) fn is_installed(path: &Path) -> bool {
     is_system(path) || is_of_kernel || TOOLS.iter().any(|tool| path.starts_with(tool))
 }
 
-/// Returns the paths to mount, and makes a place for each in the copy at `root`. `program` is the node's.
+/// Returns the paths to mount, and makes a place for each in the copy. `files` lists what the copy has, `root` is its
+/// folder on the disk, and `program` is the first word of the node's command.
 pub(crate) fn show(files: &Files, root: &Path, program: &str) -> io::Result<Vec<PathBuf>> {
     let mut shown = Vec::new();
     for path in SYSTEM.map(Path::new) {
@@ -63,6 +65,7 @@ pub(crate) fn show(files: &Files, root: &Path, program: &str) -> io::Result<Vec<
 /// Returns what the user has installed outside the system's directories, each directory before its contents.
 fn tools(files: &Files, program: &str) -> BTreeSet<PathBuf> {
     let mut paths = known_paths(files, program);
+    // Each node gets all of `/dev` anyway, and a link such as `/dev/stdout` leads elsewhere for each process.
     paths.retain(|path| path.is_absolute() && !path.starts_with("/dev"));
 
     // A link or a virtual environment may lead to an installation that is not in `PATH`.
@@ -82,6 +85,7 @@ fn known_paths(files: &Files, program: &str) -> Vec<PathBuf> {
     paths.extend(files.links());
     paths.extend(std::env::current_exe());
 
+    // A build without namespaces has installed its packages there, in a virtual environment.
     if let Some(tools) = &files.tools {
         paths.push(tools.clone());
         paths.push(tools.join("bin/python"));

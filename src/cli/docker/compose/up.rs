@@ -104,6 +104,23 @@ impl Up {
     }
 }
 
+/// The services that `compose build` has built since they got their files.
+enum Rebuilt {
+    Nothing,
+    Everything,
+    Only(Vec<String>),
+}
+
+impl Rebuilt {
+    fn includes(&self, service: &str) -> bool {
+        match self {
+            Rebuilt::Nothing => false,
+            Rebuilt::Everything => true,
+            Rebuilt::Only(names) => names.iter().any(|name| name == service),
+        }
+    }
+}
+
 fn flag(name: &str, value: impl Into<OsString>) -> OsString {
     let mut flag = OsString::from(format!("--{name}="));
     flag.push(value.into());
@@ -180,25 +197,54 @@ impl Project {
         graph.with_dependencies(&args.services, self.dialect)
     }
 
+    fn rebuilt(&self) -> Rebuilt {
+        match self.located.volumes.rebuilt_services() {
+            None => Rebuilt::Nothing,
+            Some(names) if names.is_empty() => Rebuilt::Everything,
+            Some(names) => Rebuilt::Only(names),
+        }
+    }
+
     /// Replaces those services of a running project that must change, and starts those that do not run.
     async fn update(&self, args: &Up, running: &RunningProject) -> Result<Update, CliError> {
-        let graph = Graph::of_rows(&running.services);
-        let is_forced = args.build || args.force_recreate;
-        let rebuilt = self.located.volumes.rebuilt_services();
-        let can_replace = running
-            .cluster
-            .store()
-            .await?
-            .is_some_and(|store| store.only_runs());
+        // The process of an earlier version has no route that replaces a single service.
+        let store = running.cluster.store().await?;
+        let can_replace = store.is_some_and(|store| store.only_runs());
 
-        let is_whole = args.services.is_empty() || !can_replace;
-        let renews_all = is_whole
-            && (is_forced
-                || rebuilt
-                    .as_ref()
-                    .is_some_and(|names| names.is_empty() || !can_replace));
-        if renews_all || self.changes_nodes(args, &running.cluster) {
+        if self.renews_everything(args, can_replace) || self.changes_nodes(args, &running.cluster) {
             return Ok(Update::NeedsRestart);
+        }
+
+        let graph = Graph::of_rows(&running.services);
+        if can_replace && self.renew(args, running, &graph).await? == Update::NeedsRestart {
+            return Ok(Update::NeedsRestart);
+        }
+
+        self.revive(args, &graph).await?;
+        Ok(Update::Done)
+    }
+
+    /// Whether all services must get new files. A start of the whole project is the simplest way to that.
+    fn renews_everything(&self, args: &Up, can_replace: bool) -> bool {
+        let is_forced = args.build || args.force_recreate;
+        let rebuilt = self.rebuilt();
+
+        if !can_replace {
+            return is_forced || !matches!(rebuilt, Rebuilt::Nothing);
+        }
+        args.services.is_empty() && (is_forced || matches!(rebuilt, Rebuilt::Everything))
+    }
+
+    /// Builds the services that `args` name if they ask for that, and replaces those that must change.
+    async fn renew(
+        &self,
+        args: &Up,
+        running: &RunningProject,
+        graph: &Graph,
+    ) -> Result<Update, CliError> {
+        let rebuilt = self.rebuilt();
+        if args.build {
+            self.build(&args.services, true)?;
         }
 
         let named = if args.services.is_empty() {
@@ -206,33 +252,21 @@ impl Project {
         } else {
             args.services.clone()
         };
-        if can_replace {
-            if args.build {
-                self.build(&args.services, true)?;
-            }
+        let is_forced = args.build || args.force_recreate;
+        let mut renewed = named.clone();
+        renewed.retain(|name| is_forced || rebuilt.includes(name));
 
-            let is_rebuilt = |name: &&String| {
-                rebuilt
-                    .as_ref()
-                    .is_some_and(|names| names.is_empty() || names.contains(name))
-            };
-            let renewed = Vec::from_iter(
-                named
-                    .iter()
-                    .filter(|name| is_forced || is_rebuilt(name))
-                    .cloned(),
-            );
-            if self.replace(running, &named, &renewed).await? == Update::NeedsRestart {
-                if !renewed.is_empty() {
-                    self.note("note: all services start again, because the project has other services, ports or mounts now");
-                    return Ok(Update::NeedsRestart);
-                }
-                self.note("note: the project has other services, ports or mounts now; to start all of it again, add --build");
-            }
+        if self.replace(running, &named, &renewed).await? == Update::Done {
+            return Ok(Update::Done);
         }
 
-        self.revive(args, &graph).await?;
-        Ok(Update::Done)
+        // A restart ends all services, so it needs a build or `--force-recreate`.
+        if renewed.is_empty() {
+            self.note("note: the project has other services, ports or mounts now; to start all of it again, add --build");
+            return Ok(Update::Done);
+        }
+        self.note("note: all services start again, because the project has other services, ports or mounts now");
+        Ok(Update::NeedsRestart)
     }
 
     /// Whether `args` say something about the nodes that the running cluster does not know.
@@ -265,6 +299,8 @@ impl Project {
                 continue;
             }
 
+            // A name that the cluster does not know may be a new service. The request then replaces nothing, and only
+            // tells us whether the project needs a restart.
             let ids = names.iter().map(|name| Ok(running.find(name)?.id.clone()));
             let ids: Result<Vec<_>, CliError> = ids.collect();
             let request = Replacement {
@@ -310,7 +346,9 @@ impl Project {
             rows.any(|row| row.id.as_str() == id && row.state.is_active())
         };
         let names = Vec::from_iter(chosen.iter().filter(|id| !is_active(id)).cloned());
-        if !names.is_empty() || running.services.is_empty() {
+        // A cluster of an earlier version lists no services, so we cannot tell which ones run.
+        let are_states_unknown = running.services.is_empty();
+        if !names.is_empty() || are_states_unknown {
             return Nodes {
                 names,
                 wait: args.wait,
@@ -367,6 +405,8 @@ impl Project {
         Mounts::Copied
     }
 
+    /// Starts the process of the cluster. If the project runs, this ends it, and then starts all services, whichever
+    /// `args` name.
     async fn start(&self, args: &Up) -> Result<Started, CliError> {
         let volumes = &self.located.volumes;
         let is_new = args.build || args.force_recreate || volumes.rebuilt_services().is_some();

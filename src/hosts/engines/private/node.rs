@@ -40,6 +40,8 @@ pub(in crate::hosts::engines) struct PortSearch {
 }
 
 impl PortSearch {
+    /// Whether the service has served another of its published ports for a while. Its start then counts as complete,
+    /// although the port that we took for the one of its clients is closed.
     pub(in crate::hosts::engines) fn has_other_published_port(&self) -> bool {
         self.published_port
             .is_some_and(|since| since.elapsed() > OTHER_PORT_DELAY)
@@ -59,7 +61,7 @@ impl NodeProcesses {
             awaited.map_err(|why| self.problem(why))?;
         }
 
-        // Such a project may rely on its restart, because a peer is not ready yet.
+        // A service with `restart:` may end while a peer is not ready yet, and rely on its next start.
         let may_restart = is_boot && service.program.settings.restart != Restart::No;
         let mut attempts = 1;
         let backend = loop {
@@ -85,6 +87,8 @@ impl NodeProcesses {
         opened.map_err(|error| self.problem(format!("cannot open its ports: {error}")))?;
 
         environment.services.note_listening(self.position);
+
+        // A file of routes may have a request that tells each node its peers.
         Ok(self.send_setup(backend.port()).await?)
     }
 
@@ -151,6 +155,8 @@ impl NodeProcesses {
             let front = service.networks.switch.observe(self.position, outer)?;
             self.fronts.insert(OBSERVER.to_owned(), front);
         }
+
+        // Each node has had its front for clients since the cluster reserved its ports.
         for name in [CLIENT_PORT, OBSERVER] {
             self.fronts[name].lead_to(backend);
             self.fronts[name].open().await?;
@@ -167,6 +173,7 @@ impl NodeProcesses {
         if !service.networks.opens_all_ports {
             return;
         }
+        // The main port is one of the published ones, so a service without it publishes none.
         let Some(main_port) = service.program.published_port else {
             return;
         };

@@ -140,6 +140,7 @@ impl Switch {
             return sender.refuse(&syn, "nothing listens on that port");
         };
 
+        // Nodes may replicate through a service such as Redis. A judge must then not expect them to talk to each other.
         if sender.service.is_node != member.service.is_node {
             self.proxy.net.carried().note_service();
         }
@@ -149,7 +150,7 @@ impl Switch {
         if let Some(used) = reception.fronts.get_mut(&call) {
             used.last_syn = Instant::now();
             used.front.lead_to(backend);
-            // The front has lost its listener if the receiver has stopped since the last SYN.
+            // Only a closed front asks for a new listener. It is closed if the receiver has stopped since the last SYN.
             used.front.open_on(sender.listener_on(dialled)).await?;
         } else {
             reception.remove_idle_fronts();
@@ -158,6 +159,7 @@ impl Switch {
             reception.fronts.insert(call, UsedFront { front, last_syn });
         }
 
+        // The marked SYN leaves the sender's network once more, and now the listener of the front accepts it.
         let admitted = syn.admitted();
         sender.outward.send_to(&admitted.bytes, &dialled.into())?;
         Ok(())
