@@ -311,22 +311,40 @@ fn commands_in_readmes_print_what_is_shown() {
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }
 
-/// Reads the table of weaknesses: the options of `cluster up`, a command that shows the weakness, and its output.
-fn weaknesses(guarantees: &str) -> Vec<(String, String, String)> {
-    let cells = |line: &str| match line.split('`').collect::<Vec<_>>()[..] {
-        ["| ", options, " | ", command, " | ", shown, " |"]
-            if options.starts_with("--election") =>
-        {
-            Some((options.to_owned(), command.to_owned(), shown.to_owned()))
+/// Reads the examples of weaknesses: the options of `cluster up`, the commands that show the weakness, and their output.
+fn weaknesses(page: &str) -> Vec<(String, String, String)> {
+    let mut found = Vec::new();
+    let usual_output = page.split('`').nth(1).expect("the output of most examples");
+
+    for example in page.split("\nWith `--").skip(1) {
+        let Some((sentence, rest)) = example.split_once(":\n\n```sh\n") else {
+            continue;
+        };
+        let (commands, _) = rest.split_once("```").expect("the end of the block");
+
+        let sentence = format!("`--{sentence}");
+        let mut quoted = Vec::from_iter(sentence.split('`').skip(1).step_by(2).map(str::to_owned));
+        let own_output = quoted.pop_if(|last| !last.starts_with("--"));
+        let shown = own_output.unwrap_or_else(|| usual_output.to_owned());
+        if sentence.contains("any election") {
+            let with = |election| format!("--election {election} {}", quoted[0]);
+            quoted = ["lowest-id", "bully", "raft"].map(with).into();
         }
-        _ => None,
-    };
-    guarantees.lines().filter_map(cells).collect()
+
+        for options in quoted {
+            found.push((options, commands.to_owned(), shown.clone()));
+        }
+    }
+    found
 }
 
 #[test]
 fn every_mode_shows_the_weakness_that_its_guarantees_name() {
-    let weaknesses = weaknesses(&read(&root().join("src/manual/concepts.md")));
+    let page = read(&root().join("src/manual/concepts.md"));
+    let (_, section) = page
+        .split_once("### See each weakness")
+        .expect("the section");
+    let weaknesses = weaknesses(section);
     assert_eq!(weaknesses.len(), 9);
     std::thread::scope(|scope| {
         for (options, command, shown) in &weaknesses {
@@ -345,6 +363,12 @@ fn every_mode_shows_the_weakness_that_its_guarantees_name() {
                 let printed = [output.stdout, output.stderr].concat();
                 let printed = String::from_utf8_lossy(&printed).into_owned();
                 assert!(printed.contains(shown), "{options:?}: {command}\n{printed}");
+
+                // A write that waits for all nodes names the one that is dead.
+                if options.contains(&"sync") {
+                    let killed = printed.split(" killed").next().expect("the first line");
+                    assert!(printed.contains(&format!("missing: {killed}")), "{printed}");
+                }
             });
         }
     });
