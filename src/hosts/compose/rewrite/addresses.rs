@@ -1,7 +1,10 @@
-//! Replaces `HOST:PORT`, and finds the service that a host names.
+//! Replaces `HOST:PORT` for the shared network, and finds the service that a host names.
 //!
-//! The address of a node becomes the local address that leads to it. That of a service which is left out becomes a closed
-//! port. An address that the node binds keeps its host and gets the local port. Any other address stays.
+//! `node2:4000` becomes a local port of the proxy that leads to node2. That holds for each port of node2, so faults reach
+//! all of them. The address of a service that is left out becomes a closed port. An address that the node binds, such as
+//! `0.0.0.0:4000`, keeps its host and gets the node's local port. Any other address stays.
+//!
+//! A *label* is the name of the variable or the option that has the address, such as `PEERS` or `--peers`.
 
 use anyhow::{Result, anyhow, bail};
 
@@ -168,8 +171,11 @@ fn on_loopback(port: Part) -> Text {
 /// Only a published port shows which port the user means. Any other may be that of another protocol.
 fn out_of_reach(other: &Container, host: &str, port: u16, for_clients: u16) -> anyhow::Error {
     let name = &other.name;
+    // The ports that its own settings have after its own name, as in `ADVERTISE=node1:9090`.
+    let advertised = other.ports_of(&other.hosts);
+
     match other.published_as(port).filter(|inner| *inner != port) {
-        Some(inner) if other.ports_of(&other.hosts).contains(&port) => anyhow!(
+        Some(inner) if advertised.contains(&port) => anyhow!(
             "{host}:{port} is out of reach: {name} names {port} as a port of its own, and also publishes its port {inner} as {port}; \
             if these are two ports, change one of the numbers; if they are one port, use {inner} here"
         ),
