@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::Setup;
-use super::comparison::{Comparison, State};
+use super::comparison::{Comparison, Start, State};
 use super::execution::{CommandRunner, Failure};
 use super::listening::says_port_is_taken;
 use super::point::PointList;
@@ -63,6 +63,12 @@ enum Gaps<'a> {
     InSequences,
     /// Has the position of the subject, and the key.
     InCounter(usize, &'a str),
+}
+
+/// The requests of a run without faults, and the data that it has left.
+struct CleanRun {
+    trace: Trace,
+    state: State,
 }
 
 fn failed_without_faults(failure: &Failure, pool: &ServerPool) -> RunError {
@@ -120,10 +126,12 @@ async fn read_clean(runner: CommandRunner<'_, '_>) -> Result<State, RunError> {
     runner.pool.read(runner.servers).await?
 }
 
-async fn clean_run(runner: CommandRunner<'_, '_>) -> Result<(Trace, State), RunError> {
+async fn clean_run(runner: CommandRunner<'_, '_>) -> Result<CleanRun, RunError> {
     let (trace, failure) = traced_run(runner).await?;
     failure.map_or(Ok(()), |it| Err(failed_without_faults(&it, runner.pool)))?;
-    Ok((trace, read_clean(runner).await?))
+
+    let state = read_clean(runner).await?;
+    Ok(CleanRun { trace, state })
 }
 
 async fn first_run(
@@ -176,7 +184,7 @@ async fn clean_start<'b>(
     comparison: &RefCell<Comparison<'b>>,
     limit: impl Future<Output = Result<Duration, RunError>>,
     gaps: Gaps<'_>,
-) -> Result<(Trace, State), RunError> {
+) -> Result<CleanRun, RunError> {
     pool.with(async |servers: &ServerSet| {
         for (position, database) in servers.databases.iter().enumerate() {
             match (database, gaps) {
@@ -211,8 +219,8 @@ pub(super) async fn learn_more<'b>(
             comparison,
             limit,
         };
-        let (_, state) = clean_run(runner).await?;
-        comparison.borrow_mut().learn(&state);
+        let run = clean_run(runner).await?;
+        comparison.borrow_mut().learn(&run.state);
         let is_idempotent = comparison.borrow().is_idempotent();
         if !is_idempotent && runner.run().await?.is_none() {
             let state = read_clean(runner).await?;
@@ -242,115 +250,215 @@ async fn try_baseline<'b>(
     pool: &mut ServerPool<'b>,
     progress: &dyn Progress,
 ) -> Result<Baseline<'b>, RunError> {
-    let setup = pool.setup;
     let interrupted = pool.interrupted.clone();
-    interrupted
-        .run_until_cancelled(pool.prepare())
-        .await
-        .transpose()?;
+    let prepared = interrupted.run_until_cancelled(pool.prepare()).await;
+    prepared.transpose()?;
+
     let pool = &*pool;
+    let start = read_start(pool).await?;
+    let comparison = RefCell::new(new_comparison(pool, start.state));
+
+    let (in_a_row, with_gaps) = first_runs(pool, &comparison, progress).await?;
+    let learner = Learner {
+        pool,
+        comparison: &comparison,
+        limit: in_a_row.limit,
+    };
+    let other_trace = learner.learn_noise(&in_a_row.trace, with_gaps).await?;
+    learner.learn_counters(&in_a_row.trace).await;
+
+    // The change that the first run has shown may have been nothing but noise.
+    if pool.setup.check.is_none() && !comparison.borrow().sees_a_change() {
+        return Err(no_change());
+    }
+
+    let plan = PointList::new(pool.setup, &in_a_row.trace, &other_trace)?;
+    Ok(Baseline {
+        trace: in_a_row.trace,
+        plan,
+        comparison,
+        limit: in_a_row.limit,
+        second_failure: in_a_row.second_failure,
+        passes_at_start: start.has_succeeded,
+        read_time: start.took,
+    })
+}
+
+/// The result of reading the data before the first run.
+struct StartReading {
+    state: State,
+    /// Whether the command of `--state` or `--check` has succeeded, or there is none.
+    has_succeeded: bool,
+    took: Duration,
+}
+
+/// Reads the data that `--before` has left. It returns only when a run can no longer write one of its times again.
+async fn read_start(pool: &ServerPool<'_>) -> Result<StartReading, RunError> {
     let prepared = Instant::now();
-    let (start, passes_at_start, read_time) = pool
-        .with(async |servers: &ServerSet| {
-            let began = Instant::now();
-            let start = pool.read(servers).await?;
+    let reading = pool.with(async |servers: &ServerSet| {
+        let began = Instant::now();
+        let state = pool.read(servers).await?;
+        Ok(StartReading {
+            has_succeeded: state.is_ok(),
             // Before the first run, the tables that `--state` reads may not exist yet.
-            let is_read = start.is_ok();
-            Ok((
-                start.unwrap_or_else(|_| servers.state(Vec::new())),
-                is_read,
-                began.elapsed(),
-            ))
+            state: state.unwrap_or_else(|_| servers.state(Vec::new())),
+            took: began.elapsed(),
         })
-        .await?;
-    if pool.restores() && start.has_coarse_time() {
+    });
+    let start = reading.await?;
+
+    if pool.restores() && start.state.has_coarse_time() {
         sleep(NEXT_SECOND.saturating_sub(prepared.elapsed())).await;
     }
+    Ok(start)
+}
+
+fn new_comparison<'b>(pool: &ServerPool<'b>, state: State) -> Comparison<'b> {
+    let start = if pool.restores() {
+        Start::Copied(state)
+    } else {
+        Start::MadeAnew(state)
+    };
+
+    let setup = pool.setup;
     let waits = setup.settle.unwrap_or_default() + 4 * setup.idle.unwrap_or_default();
-    let comparison = RefCell::new(Comparison::new(
-        &setup.filter,
-        start,
-        pool.restores(),
-        waits,
-    ));
-    let (sender, receiver) = oneshot::channel();
-    let in_a_row = pool.with(async |servers: &ServerSet| {
-        let limit = setup.timeout.unwrap_or(setup.budget.first_limit());
+    Comparison::new(&setup.filter, start, waits)
+}
+
+/// What the first run, and the further runs on its data, have shown.
+struct RunsInARow {
+    /// The requests of the first run.
+    trace: Trace,
+    /// The time limit of each later run.
+    limit: Duration,
+    second_failure: Option<Failure>,
+}
+
+/// Does the runs in a row and the run with gaps, side by side if `--jobs` allows it. The run with gaps may fail.
+async fn first_runs<'b>(
+    pool: &ServerPool<'b>,
+    comparison: &RefCell<Comparison<'b>>,
+    progress: &dyn Progress,
+) -> Result<(RunsInARow, Option<CleanRun>), RunError> {
+    // The run with gaps waits for its time limit, which is known when the first run has succeeded.
+    let (limit_sender, limit_receiver) = oneshot::channel();
+    let in_a_row = run_in_a_row(pool, comparison, progress, limit_sender);
+    let with_gaps = run_with_gaps(pool, comparison, limit_receiver);
+
+    let (in_a_row, with_gaps) = if pool.setup.jobs > 1 {
+        tokio::join!(in_a_row, with_gaps)
+    } else {
+        (in_a_row.await, with_gaps.await)
+    };
+    Ok((in_a_row?, with_gaps.ok()))
+}
+
+async fn run_in_a_row<'b>(
+    pool: &ServerPool<'b>,
+    comparison: &RefCell<Comparison<'b>>,
+    progress: &dyn Progress,
+    limit_sender: oneshot::Sender<Duration>,
+) -> Result<RunsInARow, RunError> {
+    let setup = pool.setup;
+    pool.with(async |servers: &ServerSet| {
         let runner = CommandRunner {
             pool,
             servers,
-            comparison: &comparison,
-            limit,
+            comparison,
+            limit: setup.timeout.unwrap_or(setup.budget.first_limit()),
         };
         let trace = first_run(runner, progress).await?;
-        let limit = setup
-            .timeout
-            .unwrap_or(Duration::from_secs((MIN_LIMIT + 10 * trace.took).as_secs()));
-        let _ = sender.send(limit);
-        Ok((
+
+        let usual_limit = Duration::from_secs((MIN_LIMIT + 10 * trace.took).as_secs());
+        let limit = setup.timeout.unwrap_or(usual_limit);
+        // Nobody waits for the limit if the run with gaps has already failed.
+        let _ = limit_sender.send(limit);
+
+        let second_failure = further_runs(CommandRunner { limit, ..runner }).await?;
+        Ok(RunsInARow {
             trace,
             limit,
-            further_runs(CommandRunner { limit, ..runner }).await?,
-        ))
-    });
-    let from_the_start = async {
-        // If the first run fails, its own error is the one that counts.
-        let limit = async { receiver.await.map_err(|_| no_change()) };
-        let gaps = if setup.check.is_some() {
-            Gaps::None
-        } else {
-            Gaps::InSequences
-        };
-        clean_start(pool, &comparison, limit, gaps).await.ok()
-    };
-    let (first, with_gaps) = if setup.jobs > 1 {
-        tokio::join!(in_a_row, from_the_start)
-    } else {
-        (in_a_row.await, from_the_start.await)
-    };
-    let (trace, limit, second_failure) = first?;
-    // A command that relies on its ids fails with the gaps, or does less. What it leaves then is no noise.
-    let with_gaps = with_gaps.filter(|(other, _)| trace.writes().is_subset(&other.writes()));
-    let fits = |(_, state): &(Trace, State)| comparison.borrow().has_same_counts(state);
-    let learn = |(other, state): (Trace, State)| {
-        comparison.borrow_mut().learn(&state);
-        other
-    };
-    let other = match with_gaps {
-        Some(run) if fits(&run) => learn(run),
-        with_gaps => {
-            let other = learn(clean_start(pool, &comparison, ready(Ok(limit)), Gaps::None).await?);
-            // The table whose number of rows differed may now be left out.
-            with_gaps.filter(fits).map_or(other, learn)
-        }
-    };
-    let counters = trace
-        .counters()
-        .into_iter()
-        .filter(|_| setup.check.is_none() && setup.state.is_none());
-    for (subject, key) in counters.take(MAX_COUNTERS) {
-        let run = clean_start(
-            pool,
-            &comparison,
-            ready(Ok(limit)),
-            Gaps::InCounter(subject, &key),
-        )
-        .await;
-        run.ok()
-            .filter(|(_, state)| comparison.borrow().has_renumbered_keys(state))
-            .map(learn);
-    }
-    if setup.check.is_none() && !comparison.borrow().sees_a_change() {
-        return Err(no_change());
-    }
-    let plan = PointList::new(setup, &trace, &other)?;
-    Ok(Baseline {
-        trace,
-        plan,
-        comparison,
-        limit,
-        second_failure,
-        passes_at_start,
-        read_time,
+            second_failure,
+        })
     })
+    .await
+}
+
+async fn run_with_gaps<'b>(
+    pool: &ServerPool<'b>,
+    comparison: &RefCell<Comparison<'b>>,
+    limit_receiver: oneshot::Receiver<Duration>,
+) -> Result<CleanRun, RunError> {
+    // If the first run fails, its own error is the one that counts.
+    let limit = async { limit_receiver.await.map_err(|_| no_change()) };
+    let gaps = if pool.setup.check.is_some() {
+        Gaps::None
+    } else {
+        Gaps::InSequences
+    };
+    clean_start(pool, comparison, limit, gaps).await
+}
+
+/// Shows the comparison further runs from the start, so that it learns what differs without a fault.
+struct Learner<'a, 'b> {
+    pool: &'a ServerPool<'b>,
+    comparison: &'a RefCell<Comparison<'b>>,
+    limit: Duration,
+}
+
+impl Learner<'_, '_> {
+    /// Learns from the run with gaps, from a new run without gaps, or from both. Returns the trace of the run from which it
+    /// has learned last.
+    async fn learn_noise(
+        &self,
+        first: &Trace,
+        with_gaps: Option<CleanRun>,
+    ) -> Result<Trace, RunError> {
+        // A command that relies on its ids fails with the gaps, or does less. What it leaves then is no noise.
+        let mut with_gaps = with_gaps.filter(|run| first.writes().is_subset(&run.trace.writes()));
+        if let Some(run) = with_gaps.take_if(|run| self.has_same_counts(run)) {
+            return Ok(self.learn(run));
+        }
+
+        let without_gaps = self.run(Gaps::None).await?;
+        let trace = self.learn(without_gaps);
+
+        // The table whose number of rows differed may now be left out.
+        match with_gaps {
+            Some(run) if self.has_same_counts(&run) => Ok(self.learn(run)),
+            _ => Ok(trace),
+        }
+    }
+
+    /// Gives counters of Redis a gap, one in each run, to learn which keys they number.
+    async fn learn_counters(&self, first: &Trace) {
+        let setup = self.pool.setup;
+        if setup.check.is_some() || setup.state.is_some() {
+            return;
+        }
+
+        for (subject, key) in first.counters().into_iter().take(MAX_COUNTERS) {
+            let Ok(run) = self.run(Gaps::InCounter(subject, &key)).await else {
+                continue;
+            };
+
+            let numbers_keys = self.comparison.borrow().has_renumbered_keys(&run.state);
+            if numbers_keys {
+                self.learn(run);
+            }
+        }
+    }
+
+    async fn run(&self, gaps: Gaps<'_>) -> Result<CleanRun, RunError> {
+        clean_start(self.pool, self.comparison, ready(Ok(self.limit)), gaps).await
+    }
+
+    fn has_same_counts(&self, run: &CleanRun) -> bool {
+        self.comparison.borrow().has_same_counts(&run.state)
+    }
+
+    fn learn(&self, run: CleanRun) -> Trace {
+        self.comparison.borrow_mut().learn(&run.state);
+        run.trace
+    }
 }

@@ -1,17 +1,19 @@
 //! Says how a state differs from the expected one, with a few of its values.
 //!
-//! The rows of a table are a multiset. What one side has more often than the other is its *surplus*. If both sides have
-//! one, the two rows that are most alike show which value has changed.
+//! Each group that differs gives one [`Difference`]. We find the rows that are missing and those that are too many. If
+//! there are both, the two rows that are most alike show which value has changed.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
 
 use serde::Serialize;
 
+use super::group::{Basis, GroupName};
 use super::names::without_numbers;
-use super::noise::Level;
-use super::view::{Group, GroupName, Member, Role, View};
+use super::rows::{Cell, Row, hashes, rows, surplus};
+use super::view::{View, Views};
 use crate::base::text::{cut, format_count, join};
-use crate::stores::contents::{NULL, Rows, TableKind};
+use crate::stores::contents::{NULL, TableKind};
 
 /// A report shows so many cells of a row, each with at most so many characters.
 const SHOWN_CELLS: usize = 3;
@@ -44,339 +46,346 @@ pub(crate) struct Difference {
     pub(crate) is_whole: bool,
 }
 
-#[derive(Clone, Copy)]
-pub(super) struct Row<'a> {
-    member: &'a Member<'a>,
-    text: &'a str,
-    pub(super) hash: u64,
-}
-
-/// A cell, or the leaves of its JSON that have one path.
-struct Cell<'a> {
-    column: &'a str,
-    path: String,
-    value: String,
-    /// What is compared of it.
-    reduced: Vec<String>,
-    /// `None` for a foreign key.
-    level: Option<Level>,
-}
-
-pub(super) fn all(start: &View, expected: &View, found: &View) -> Vec<Difference> {
-    let names = BTreeSet::from_iter(expected.groups.keys().chain(found.groups.keys()));
-    let with = |links: bool| {
-        let digest = |view: &View, name| {
-            view.groups.get(name).map(|it| {
-                if links {
-                    it.digest.linked
-                } else {
-                    it.digest.own
-                }
-            })
-        };
-        // A key that is missing also lacks its expiry.
-        let has_key = |view: &View, name: &str| {
-            let fields = (TableKind::Key, format!("{name}."))..(TableKind::Key, format!("{name}/"));
-            view.groups.contains_key(&(TableKind::Key, name.to_owned()))
-                || view.groups.range(fields).next().is_some()
-        };
-        let is_told = |(kind, name): &GroupName| {
-            *kind == TableKind::Expiry && has_key(expected, name) != has_key(found, name)
-        };
-        let names = names
-            .iter()
-            .filter(|name| digest(expected, *name) != digest(found, *name) && !is_told(name));
-        Vec::from_iter(
-            names.map(|name| Sides::new(name, [start, expected, found], links).describe()),
-        )
-    };
-    // A wrong row would also show in all rows that refer to it.
-    Some(with(false))
-        .filter(|own| !own.is_empty())
-        .unwrap_or_else(|| with(true))
-}
-
-pub(super) fn rows<'a>(group: Option<&'a Group<'a>>, links: bool) -> impl Iterator<Item = Row<'a>> {
-    group
-        .into_iter()
-        .flat_map(|it| &it.members)
-        .flat_map(move |member| {
-            let hashes = if links { &member.linked } else { &member.own };
-            member
-                .table
-                .rows
-                .iter()
-                .zip(hashes)
-                .map(move |(text, hash)| Row {
-                    member,
-                    text,
-                    hash: *hash,
-                })
-        })
-}
-
-pub(super) fn surplus<'a>(
-    rows: impl Iterator<Item = Row<'a>>,
-    others: impl Iterator<Item = Row<'a>>,
-) -> Vec<Row<'a>> {
-    let mut counts = HashMap::<u64, usize>::new();
-    others.for_each(|row| *counts.entry(row.hash).or_default() += 1);
-    let mut take_one = |row: &Row| {
-        counts
-            .get_mut(&row.hash)
-            .filter(|it| **it > 0)
-            .map(|count| *count -= 1)
-    };
-    rows.filter(|row| take_one(row).is_none()).collect()
-}
-
-fn show(value: &str) -> String {
-    // A string of JSON has its quotes.
-    let unquoted = value.strip_prefix('"').and_then(|it| it.strip_suffix('"'));
-    match unquoted.unwrap_or(value) {
-        NULL => "null".to_owned(),
-        ABSENT => "absent".to_owned(),
-        _ if value.len() <= SHOWN_CHARACTERS && value.parse::<f64>().is_ok() => value.to_owned(),
-        value => format!("{:?}", cut(value, SHOWN_CHARACTERS)),
+pub(super) fn all(views: Views) -> Vec<Difference> {
+    // A wrong row would also show in all rows that refer to it. So the links count only if all own cells are right.
+    let in_own_cells = differences(views, Basis::OwnCells);
+    if !in_own_cells.is_empty() {
+        return in_own_cells;
     }
+
+    differences(views, Basis::Links)
 }
 
-/// Two long values are shown from near the place where they part.
-fn show_both(found: &str, expected: &str) -> String {
-    let shared = found
-        .chars()
-        .zip(expected.chars())
-        .take_while(|(one, other)| one == other)
-        .count();
-    let skipped = if shared > SHOWN_CHARACTERS * 2 / 3 {
-        shared - SHOWN_CHARACTERS / 3
-    } else {
-        0
-    };
-    let rest = |value: &str| match skipped {
-        0 => show(value),
-        _ => show(&String::from_iter(
-            "…".chars().chain(value.chars().skip(skipped)),
-        )),
-    };
-    format!("is {}, and {} without faults", rest(found), rest(expected))
-}
+fn differences(views: Views, basis: Basis) -> Vec<Difference> {
+    let names = views
+        .expected
+        .groups
+        .keys()
+        .chain(views.found.groups.keys());
 
-impl<'a> Row<'a> {
-    fn cells(self) -> Vec<Cell<'a>> {
-        let (columns, mut cells) = (&self.member.table.columns, Vec::<(usize, Cell)>::new());
-        let mut add = |at: usize, path: &str, value: &str, reduced: &str, level| {
-            let path = path.trim_end_matches('.');
-            if let Some((_, cell)) = cells.iter_mut().find(|it| it.1.path == path) {
-                cell.value.extend([", ", value]);
-                return cell.reduced.push(reduced.to_owned());
-            }
-            let (path, value, reduced) =
-                (path.to_owned(), value.to_owned(), vec![reduced.to_owned()]);
-            cells.push((
-                at,
-                Cell {
-                    column: &columns[at].name,
-                    path,
-                    value,
-                    reduced,
-                    level,
-                },
-            ));
-        };
-        self.member.leaves(self.text, &mut |at, leaf| {
-            let reduced = leaf.reduced(self.member.period, |_| {});
-            add(at, leaf.path, leaf.value, &reduced, Some(leaf.level));
-        });
-        for (at, (value, role)) in Rows::cells(self.text).zip(&self.member.roles).enumerate() {
-            if *role == Role::ForeignKey {
-                add(at, &columns[at].name, value, value, None);
-            }
+    let mut differences = Vec::new();
+    for name in BTreeSet::from_iter(names) {
+        let differs = views.expected.hash(name, basis) != views.found.hash(name, basis);
+        if differs && !is_expiry_of_absent_key(name, views) {
+            differences.push(Mismatch::new(name, views, basis).describe());
         }
-        cells.sort_by_key(|(at, _)| *at);
-        cells.iter_mut().for_each(|(_, cell)| cell.reduced.sort());
-        cells.into_iter().map(|(_, cell)| cell).collect()
     }
-
-    fn line(self) -> String {
-        Rows::cells(self.text).collect()
-    }
-
-    /// Shows the first cells that are compared exactly, without the paths in `others`.
-    fn label(self, others: &[Change]) -> String {
-        let is_shown = |cell: &Cell| {
-            cell.level.is_none_or(|it| it == Level::Exact)
-                && others.iter().all(|it| it.path != cell.path)
-        };
-        let shown = self.cells().into_iter().filter(is_shown).take(SHOWN_CELLS);
-        let shown = shown.map(|it| format!("{} = {}", it.path, show(&it.value)));
-        Some(join(shown, ", "))
-            .filter(|it| !it.is_empty())
-            .map_or(String::new(), |it| format!(" ({it})"))
-    }
+    differences
 }
 
-/// A path at which two rows differ, with the value that was found and the expected one.
-struct Change<'a> {
-    column: &'a str,
-    path: String,
-    values: [String; 2],
+/// A key that one state lacks also lacks its expiry there, and we report only the key.
+fn is_expiry_of_absent_key(name: &GroupName, views: Views) -> bool {
+    name.kind == TableKind::Expiry
+        && has_key(views.expected, &name.text) != has_key(views.found, &name.text)
 }
 
-struct Sides<'a> {
+fn has_key(view: &View, key: &str) -> bool {
+    let name = |suffix: &str| GroupName::new(TableKind::Key, format!("{key}{suffix}"));
+
+    // The fields of a hash have names such as `key.field`, and `/` is the next character after `.`.
+    let mut fields = view.groups.range(name(".")..name("/"));
+    view.groups.contains_key(&name("")) || fields.next().is_some()
+}
+
+/// The rows in which one group differs from the expected one.
+struct Mismatch<'a> {
     name: &'a GroupName,
-    views: [&'a View<'a>; 3],
-    links: bool,
+    views: Views<'a>,
+    basis: Basis,
     missing: Vec<Row<'a>>,
     extra: Vec<Row<'a>>,
 }
 
-impl<'a> Sides<'a> {
-    /// Takes the views of the start, of the expected state, and of the one that was found.
-    fn new(name: &'a GroupName, views: [&'a View<'a>; 3], links: bool) -> Sides<'a> {
-        let of = |at: usize| rows(views[at].groups.get(name), links);
-        Sides {
+/// A row that was found in place of an expected one.
+struct ChangedRow<'a> {
+    found: Row<'a>,
+    expected: Row<'a>,
+    changes: Vec<Change<'a>>,
+}
+
+/// A path at which two rows differ, with their values.
+struct Change<'a> {
+    column: &'a str,
+    path: String,
+    found: String,
+    expected: String,
+}
+
+/// Says that a group has too few rows, or too many.
+struct WrongCount<'a> {
+    /// Such as `2 rows missing`.
+    text: String,
+    example: Row<'a>,
+}
+
+impl<'a> Mismatch<'a> {
+    fn new(name: &'a GroupName, views: Views<'a>, basis: Basis) -> Mismatch<'a> {
+        let expected = || rows(views.expected, name, basis);
+        let found = || rows(views.found, name, basis);
+        Mismatch {
             name,
             views,
-            links,
-            missing: surplus(of(1), of(2)),
-            extra: surplus(of(2), of(1)),
+            basis,
+            missing: surplus(expected(), found()),
+            extra: surplus(found(), expected()),
         }
     }
 
-    fn kind(&self) -> Kind {
-        let has_all_extra = |view: &View| {
-            let hashes = HashSet::<u64>::from_iter(
-                rows(view.groups.get(self.name), self.links).map(|it| it.hash),
-            );
-            self.extra.iter().all(|row| hashes.contains(&row.hash))
+    fn describe(&self) -> Difference {
+        let kind = self.kind();
+        let changed = self.most_alike();
+        let pattern = self.pattern(changed.as_ref());
+
+        let is_whole = match self.name.kind {
+            TableKind::Table => pattern == self.name.text,
+            TableKind::Key => self.missing.is_empty(),
+            TableKind::Schema | TableKind::Expiry | TableKind::Lines => false,
         };
-        if self.missing.is_empty() && has_all_extra(self.views[1]) {
+
+        Difference {
+            kind,
+            what: self.sentence(kind, changed.as_ref()),
+            pattern,
+            has_other_value: self.has_right_count(),
+            is_whole,
+        }
+    }
+
+    fn has_right_count(&self) -> bool {
+        self.missing.len() == self.extra.len()
+    }
+
+    fn kind(&self) -> Kind {
+        if self.missing.is_empty() && self.has_all_extra_rows_in(self.views.expected) {
             Kind::Twice
-        } else if has_all_extra(self.views[0]) {
+        } else if self.has_all_extra_rows_in(self.views.start) {
             Kind::Missing
         } else {
             Kind::Differs
         }
     }
 
-    fn describe(self) -> Difference {
-        let (kind, (table_kind, name)) = (self.kind(), self.name);
-        let mut pattern = match table_kind {
+    fn has_all_extra_rows_in(&self, view: &View) -> bool {
+        let known = hashes(rows(view, self.name, self.basis));
+        self.extra.iter().all(|row| known.contains(&row.hash))
+    }
+
+    /// Compares the first extra row with the missing row that is most like it.
+    fn most_alike(&self) -> Option<ChangedRow<'a>> {
+        let found = *self.extra.first()?;
+        let found_cells = found.cells();
+
+        let candidates = self.missing.iter().take(CANDIDATES);
+        let compared = candidates.map(|&expected| ChangedRow {
+            found,
+            expected,
+            changes: changes(&found_cells, &expected.cells(), self.basis),
+        });
+        compared.min_by_key(|row| row.changes.len())
+    }
+
+    fn pattern(&self, changed: Option<&ChangedRow>) -> String {
+        let name = &self.name.text;
+        match self.name.kind {
+            TableKind::Table => match changed.and_then(ChangedRow::only_column) {
+                Some(column) if self.has_right_count() => format!("{name}.{column}"),
+                _ => name.clone(),
+            },
+            TableKind::Schema => name.clone(),
             TableKind::Key | TableKind::Expiry => without_numbers(name),
             TableKind::Lines => String::new(),
-            _ => name.clone(),
-        };
-        let mut parts = Vec::new();
-        if let Some((found, expected, changes)) = self.most_alike() {
-            parts.push(self.change(found, expected, &changes));
-            let columns = BTreeSet::from_iter(changes.iter().map(|it| it.column));
-            if let (Some(column), 1, TableKind::Table) =
-                (columns.first(), columns.len(), table_kind)
-                && self.missing.len() == self.extra.len()
-            {
-                pattern = format!("{name}.{column}");
-            }
         }
-        parts.extend(self.counts(kind, parts.is_empty()));
-        let what = match table_kind {
-            TableKind::Lines => format!("--state{}", parts.concat()),
+    }
+
+    fn sentence(&self, kind: Kind, changed: Option<&ChangedRow>) -> String {
+        let name = &self.name.text;
+        let details = self.details(kind, changed);
+        match self.name.kind {
+            TableKind::Lines => format!("--state{details}"),
             TableKind::Expiry if self.extra.is_empty() => {
                 format!("{name}: the key never expires, but it does without faults")
             }
             TableKind::Expiry if self.missing.is_empty() => {
                 format!("{name}: the key expires, but it does not without faults")
             }
-            _ => format!("{}{}", cut(name, 2 * SHOWN_CHARACTERS), parts.concat()),
-        };
-        let is_whole = match table_kind {
-            TableKind::Table => pattern == *name,
-            TableKind::Key => self.missing.is_empty(),
-            TableKind::Schema | TableKind::Expiry | TableKind::Lines => false,
-        };
-        Difference {
-            is_whole,
-            kind,
-            what,
-            pattern,
-            has_other_value: self.missing.len() == self.extra.len(),
+            _ => format!("{}{details}", cut(name, 2 * SHOWN_CHARACTERS)),
         }
     }
 
-    /// Returns a row that was found, the missing row that is most like it, and how they differ.
-    fn most_alike(&self) -> Option<(Row<'a>, Row<'a>, Vec<Change<'a>>)> {
-        let found = *self.extra.first()?;
-        let own = found.cells();
-        let differing = |expected: Row<'a>| {
-            let others = expected.cells();
-            let is_new = |other: &&Cell| own.iter().all(|it| it.path != other.path);
-            let change = |cell: &Cell<'a>| {
-                let both = [&own, &others].map(|all| all.iter().find(|it| it.path == cell.path));
-                let [mine, theirs] = both.map(|it| it.map(|it| &it.reduced));
-                (cell.level.is_none() == self.links && mine != theirs).then(|| Change {
-                    column: cell.column,
-                    path: cell.path.clone(),
-                    values: both.map(|it| it.map_or(ABSENT, |it| &it.value).to_owned()),
-                })
-            };
-            let cells = own.iter().chain(others.iter().filter(is_new));
-            (found, expected, Vec::from_iter(cells.filter_map(change)))
-        };
-        let candidates = self.missing.iter().take(CANDIDATES).copied();
-        candidates
-            .map(differing)
-            .min_by_key(|(.., changes)| changes.len())
-    }
+    /// Returns what follows the name in the sentence: one row as an example, and how many rows are wrong.
+    fn details(&self, kind: Kind, changed: Option<&ChangedRow>) -> String {
+        let change = changed.map(|row| self.show_change(row)).unwrap_or_default();
 
-    fn change(&self, found: Row, expected: Row, changes: &[Change]) -> String {
-        let one = |it: &Change| format!("{} {}", it.path, show_both(&it.values[0], &it.values[1]));
-        match self.name.0 {
-            TableKind::Lines => format!(": a line {}", show_both(&found.line(), &expected.line())),
-            _ if self.links => format!(
-                "{}: an id does not lead to the same row as without faults",
-                found.label(&[])
-            ),
-            _ => format!(
-                "{}: {}",
-                found.label(changes),
-                join(changes.iter().take(SHOWN_CELLS).map(one), "; ")
-            ),
+        match self.wrong_count(kind) {
+            Some(count) if changed.is_some() => format!("{change}; {}", count.text),
+            Some(count) => self.with_example(&count),
+            None if self.extra.len() > 1 => {
+                format!("{change}; {} differ", self.count(self.extra.len()))
+            }
+            None => change,
         }
     }
 
-    /// Counts the rows that are missing or too many. With `needs_example`, shows one of them.
-    fn counts(&self, kind: Kind, needs_example: bool) -> Option<String> {
-        let (missing, extra) = (self.missing.len(), self.extra.len());
-        let count = |number: usize| match self.name.0 {
+    fn show_change(&self, row: &ChangedRow) -> String {
+        if self.name.kind == TableKind::Lines {
+            let lines = show_both(&row.found.line(), &row.expected.line());
+            return format!(": a line {lines}");
+        }
+
+        match self.basis {
+            Basis::Links => {
+                let label = label(row.found, &[]);
+                format!("{label}: an id does not lead to the same row as without faults")
+            }
+            Basis::OwnCells => {
+                let label = label(row.found, &row.changes);
+                let shown = row.changes.iter().take(SHOWN_CELLS).map(Change::show);
+                format!("{label}: {}", join(shown, "; "))
+            }
+        }
+    }
+
+    fn wrong_count(&self, kind: Kind) -> Option<WrongCount<'a>> {
+        let missing = self.missing.len();
+        let extra = self.extra.len();
+
+        match missing.cmp(&extra) {
+            Ordering::Equal => None,
+            Ordering::Greater => Some(WrongCount {
+                text: format!("{} missing", self.count(missing - extra)),
+                example: self.missing[0],
+            }),
+            Ordering::Less if kind == Kind::Twice => Some(WrongCount {
+                text: format!("{} there twice", self.count(extra)),
+                example: self.extra[0],
+            }),
+            Ordering::Less => Some(WrongCount {
+                text: format!("{} too many", self.count(extra - missing)),
+                example: self.extra[0],
+            }),
+        }
+    }
+
+    fn with_example(&self, count: &WrongCount) -> String {
+        let example = match self.name.kind {
+            TableKind::Lines => format!(" {}", show(&count.example.line())),
+            _ => label(count.example, &[]),
+        };
+
+        let is_one_of_several = self.missing.len() + self.extra.len() > 1;
+        if is_one_of_several && !example.is_empty() {
+            format!(": {}, such as{example}", count.text)
+        } else {
+            format!(": {}{example}", count.text)
+        }
+    }
+
+    fn count(&self, number: usize) -> String {
+        match self.name.kind {
             TableKind::Table => format_count(number, "row", "rows"),
             TableKind::Schema => format_count(number, "definition", "definitions"),
             TableKind::Lines => format_count(number, "line", "lines"),
             TableKind::Key | TableKind::Expiry => format_count(number, "value", "values"),
-        };
-        let (what, row) = match missing.cmp(&extra) {
-            std::cmp::Ordering::Equal => {
-                return (extra > 1).then(|| format!("; {} differ", count(extra)));
-            }
-            std::cmp::Ordering::Greater => (
-                format!("{} missing", count(missing - extra)),
-                self.missing[0],
-            ),
-            _ if kind == Kind::Twice => (format!("{} there twice", count(extra)), self.extra[0]),
-            _ => (
-                format!("{} too many", count(extra - missing)),
-                self.extra[0],
-            ),
-        };
-        let example = match self.name.0 {
-            TableKind::Lines => format!(" {}", show(&row.line())),
-            _ => row.label(&[]),
-        };
-        Some(
-            match (needs_example, missing + extra > 1 && !example.is_empty()) {
-                (false, _) => format!("; {what}"),
-                (true, true) => format!(": {what}, such as{example}"),
-                (true, false) => format!(": {what}{example}"),
-            },
-        )
+        }
     }
+}
+
+impl ChangedRow<'_> {
+    /// Returns the column that has all changes, if there is one.
+    fn only_column(&self) -> Option<&str> {
+        let column = self.changes.first()?.column;
+        let has_all = self.changes.iter().all(|change| change.column == column);
+        has_all.then_some(column)
+    }
+}
+
+impl Change<'_> {
+    fn show(&self) -> String {
+        format!("{} {}", self.path, show_both(&self.found, &self.expected))
+    }
+}
+
+/// Returns the paths at which two rows differ: among their own cells or their foreign keys, as `basis` says.
+fn changes<'a>(found: &[Cell<'a>], expected: &[Cell<'a>], basis: Basis) -> Vec<Change<'a>> {
+    let only_expected = expected
+        .iter()
+        .filter(|cell| cell_at(found, &cell.path).is_none());
+
+    let mut changes = Vec::new();
+    for cell in found.iter().chain(only_expected) {
+        let mine = cell_at(found, &cell.path);
+        let theirs = cell_at(expected, &cell.path);
+        let differs = mine.map(|cell| &cell.reduced) != theirs.map(|cell| &cell.reduced);
+
+        if differs && cell.basis() == basis {
+            changes.push(Change {
+                column: cell.column,
+                path: cell.path.clone(),
+                found: value_or_absent(mine),
+                expected: value_or_absent(theirs),
+            });
+        }
+    }
+    changes
+}
+
+fn cell_at<'c, 'a>(cells: &'c [Cell<'a>], path: &str) -> Option<&'c Cell<'a>> {
+    cells.iter().find(|cell| cell.path == path)
+}
+
+fn value_or_absent(cell: Option<&Cell>) -> String {
+    cell.map_or(ABSENT, |cell| &cell.value).to_owned()
+}
+
+/// Shows the first cells that say which row this is, such as ` (name = "ann")`. It leaves out the paths of `changes`.
+fn label(row: Row, changes: &[Change]) -> String {
+    let has_changed = |cell: &Cell| changes.iter().any(|change| change.path == cell.path);
+    let mut cells = row.cells();
+    cells.retain(|cell| cell.identifies_row() && !has_changed(cell));
+    if cells.is_empty() {
+        return String::new();
+    }
+
+    let show_cell = |cell: &Cell| format!("{} = {}", cell.path, show(&cell.value));
+    let shown = cells.iter().take(SHOWN_CELLS).map(show_cell);
+    format!(" ({})", join(shown, ", "))
+}
+
+fn show(value: &str) -> String {
+    // A string of JSON has its quotes.
+    let unquoted = value
+        .strip_prefix('"')
+        .and_then(|rest| rest.strip_suffix('"'));
+    let is_number = value.len() <= SHOWN_CHARACTERS && value.parse::<f64>().is_ok();
+
+    match unquoted.unwrap_or(value) {
+        NULL => "null".to_owned(),
+        ABSENT => "absent".to_owned(),
+        _ if is_number => value.to_owned(),
+        text => format!("{:?}", cut(text, SHOWN_CHARACTERS)),
+    }
+}
+
+/// Two long values are shown from near the place where they part.
+fn show_both(found: &str, expected: &str) -> String {
+    let pairs = found.chars().zip(expected.chars());
+    let shared = pairs.take_while(|(one, other)| one == other).count();
+    let skipped = if shared > SHOWN_CHARACTERS * 2 / 3 {
+        shared - SHOWN_CHARACTERS / 3
+    } else {
+        0
+    };
+
+    let found = show_rest(found, skipped);
+    let expected = show_rest(expected, skipped);
+    format!("is {found}, and {expected} without faults")
+}
+
+fn show_rest(value: &str, skipped: usize) -> String {
+    if skipped == 0 {
+        return show(value);
+    }
+
+    let rest = String::from_iter(value.chars().skip(skipped));
+    show(&format!("…{rest}"))
 }

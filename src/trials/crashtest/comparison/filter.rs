@@ -27,7 +27,9 @@ struct Libraries {
 
 #[derive(Deserialize)]
 struct Library {
+    /// The patterns that must all match before we believe that the command uses this library.
     signs: Vec<String>,
+    /// The patterns of what it records about its own work.
     records: Vec<String>,
 }
 
@@ -36,11 +38,13 @@ struct Library {
 pub(crate) struct Seen {
     /// The patterns of `--only` that have matched.
     chosen: BTreeSet<String>,
+    /// The signs of libraries that have matched.
     signs: BTreeSet<String>,
     /// The rules must not change once a state has been accepted.
     has_all_signs: bool,
     /// The patterns of each library that have matched.
     pub(crate) libraries: BTreeMap<String, BTreeSet<String>>,
+    /// The keys that are left out because they expire soon.
     pub(crate) expiring: BTreeSet<String>,
 }
 
@@ -54,21 +58,37 @@ fn selects(pattern: &str, table: &Table) -> bool {
 }
 
 fn selects_column(pattern: &str, table: &Table, column: &str) -> bool {
-    let parts = pattern
-        .rsplit_once('.')
-        .filter(|_| table.kind != TableKind::Schema);
-    parts.is_some_and(|(owner, name)| matches(name, column) && selects(owner, table))
+    if table.kind == TableKind::Schema {
+        return false;
+    }
+    let Some((table_pattern, column_pattern)) = pattern.rsplit_once('.') else {
+        return false;
+    };
+
+    matches(column_pattern, column) && selects(table_pattern, table)
 }
 
 /// Whether the pattern selects a column, or a field of a key that has not been read yet.
 fn selects_part(pattern: &str, table: &Table) -> bool {
     let is_unread_key = table.kind == TableKind::Key && table.rows.len() == 0;
-    let owners = pattern.match_indices('.').map(|(end, _)| &pattern[..end]);
-    (is_unread_key && owners.into_iter().any(|owner| selects(owner, table)))
-        || table
-            .columns
-            .iter()
-            .any(|column| selects_column(pattern, table, &column.name))
+    if is_unread_key && may_select_field(pattern, table) {
+        return true;
+    }
+
+    let mut columns = table.columns.iter();
+    columns.any(|column| selects_column(pattern, table, &column.name))
+}
+
+/// The name of a key may contain dots too, so the field may begin after any dot of the pattern.
+fn may_select_field(pattern: &str, key: &Table) -> bool {
+    let mut dots = pattern.match_indices('.');
+    dots.any(|(dot, _)| selects(&pattern[..dot], key))
+}
+
+impl Library {
+    fn is_used(&self, seen: &Seen) -> bool {
+        self.signs.iter().all(|sign| seen.signs.contains(sign))
+    }
 }
 
 impl Filter {
@@ -89,24 +109,33 @@ impl Filter {
 
     /// Decides whether a table is read.
     pub(crate) fn wants(&self, table: &Table) -> bool {
-        let mut seen = self.seen.borrow_mut();
-        if !seen.has_all_signs {
-            let signs = self.libraries_of(table).flat_map(|(_, it)| &it.signs);
-            seen.signs
-                .extend(signs.filter(|it| selects(it, table)).cloned());
-        }
-        let chosen = self
-            .only
-            .iter()
-            .filter(|it| selects(it, table) || selects_part(it, table));
-        let chosen = Vec::from_iter(chosen);
-        if (chosen.is_empty() && !self.only.is_empty())
-            || self.ignore.iter().any(|it| selects(it, table))
-        {
+        self.note_signs(table);
+
+        let mut choosing = Vec::from_iter(&self.only);
+        choosing.retain(|pattern| selects(pattern, table) || selects_part(pattern, table));
+        if !self.only.is_empty() && choosing.is_empty() {
             return false;
         }
-        seen.chosen.extend(chosen.into_iter().cloned());
+        if self.ignore.iter().any(|pattern| selects(pattern, table)) {
+            return false;
+        }
+
+        let mut seen = self.seen.borrow_mut();
+        seen.chosen.extend(choosing.into_iter().cloned());
         true
+    }
+
+    /// Notes the signs of libraries that this table shows.
+    fn note_signs(&self, table: &Table) {
+        let mut seen = self.seen.borrow_mut();
+        if seen.has_all_signs {
+            return;
+        }
+
+        for (_, library) in self.libraries_of(table) {
+            let shown = library.signs.iter().filter(|sign| selects(sign, table));
+            seen.signs.extend(shown.cloned());
+        }
     }
 
     pub(super) fn close_search_for_libraries(&self) {
@@ -114,7 +143,7 @@ impl Filter {
     }
 
     pub(super) fn is_record_of_library(&self, table: &Table) -> bool {
-        self.is_record(|pattern| selects(pattern, table), table)
+        self.is_record(table, |pattern| selects(pattern, table))
     }
 
     pub(super) fn note_expiring(&self, key: &str) {
@@ -122,14 +151,16 @@ impl Filter {
     }
 
     pub(super) fn wants_column(&self, table: &Table, column: &str) -> bool {
-        let selects_it = |pattern: &str| selects_column(pattern, table, column);
-        let is_chosen = self
-            .only
-            .iter()
-            .any(|it| selects(it, table) || selects_it(it));
-        (self.only.is_empty() || is_chosen)
-            && !self.ignore.iter().any(|it| selects_it(it))
-            && !self.is_record(selects_it, table)
+        let names_column = |pattern: &str| selects_column(pattern, table, column);
+        let chooses = |pattern: &String| selects(pattern, table) || names_column(pattern);
+
+        if !self.only.is_empty() && !self.only.iter().any(chooses) {
+            return false;
+        }
+        if self.ignore.iter().any(|pattern| names_column(pattern)) {
+            return false;
+        }
+        !self.is_record(table, names_column)
     }
 
     fn libraries_of(&self, table: &Table) -> impl Iterator<Item = (&String, &Library)> {
@@ -142,26 +173,29 @@ impl Filter {
         libraries.into_iter().flatten()
     }
 
-    fn is_record(&self, applies: impl Fn(&str) -> bool, table: &Table) -> bool {
+    /// Whether a library that the data uses has a pattern that `applies`. The first such pattern is noted for the report.
+    fn is_record(&self, table: &Table, applies: impl Fn(&str) -> bool) -> bool {
         let mut seen = self.seen.borrow_mut();
-        let is_used = |(_, it): &(_, &Library)| it.signs.iter().all(|it| seen.signs.contains(it));
-        let used = self.libraries_of(table).filter(is_used);
-        let patterns = used.flat_map(|(name, it)| it.records.iter().map(move |it| (name, it)));
-        let Some((library, pattern)) = { patterns }.find(|(_, pattern)| applies(pattern)) else {
-            return false;
-        };
-        seen.libraries
-            .entry(library.clone())
-            .or_default()
-            .insert(pattern.clone());
-        true
+        for (name, library) in self.libraries_of(table) {
+            if !library.is_used(&seen) {
+                continue;
+            }
+
+            if let Some(pattern) = library.records.iter().find(|pattern| applies(pattern)) {
+                let matched = seen.libraries.entry(name.clone()).or_default();
+                matched.insert(pattern.clone());
+                return true;
+            }
+        }
+        false
     }
 
+    /// Returns the patterns of `--only` that have matched nothing.
     pub(crate) fn unused_patterns(&self) -> Vec<&String> {
         let seen = self.seen.borrow();
         self.only
             .iter()
-            .filter(|it| !seen.chosen.contains(*it))
+            .filter(|pattern| !seen.chosen.contains(*pattern))
             .collect()
     }
 }

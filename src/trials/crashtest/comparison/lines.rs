@@ -11,58 +11,78 @@ const SEPARATORS: [char; 6] = [' ', '\t', '|', ',', '=', ':'];
 /// The last word of a longer line takes all the rest.
 const MAX_WORDS: usize = 256;
 
+pub(crate) fn tables(output: &str) -> Vec<Table> {
+    let mut by_name = BTreeMap::<&str, Vec<Vec<&str>>>::new();
+    for line in output.lines().map(str::trim) {
+        if line.is_empty() {
+            continue;
+        }
+
+        let words = words(line);
+        by_name.entry(table_name(&words)).or_default().push(words);
+    }
+
+    by_name
+        .into_iter()
+        .map(|(name, lines)| table(name, lines))
+        .collect()
+}
+
+/// The lines that begin with a number or have one word share the table with the empty name.
+fn table_name<'a>(words: &[&'a str]) -> &'a str {
+    let begins_with_number = words[0].starts_with(|first: char| first.is_ascii_digit());
+    if words.len() == 1 || begins_with_number {
+        return "";
+    }
+
+    words[0].trim_end_matches(SEPARATORS)
+}
+
+/// The columns have the names 1, 2, 3 and so on.
+fn table(name: &str, lines: Vec<Vec<&str>>) -> Table {
+    let width = lines.iter().map(Vec::len).max().unwrap_or(0);
+    let columns = Vec::from_iter(1..=width);
+
+    let mut table = Table::new(TableKind::Lines, name.to_owned(), &columns);
+    for words in lines {
+        table.rows.push(words);
+    }
+    table
+}
+
 /// Each word keeps the separators behind it. A time such as `2030-01-31 12:00:00` stays one word.
 fn words(line: &str) -> Vec<&str> {
-    let (bytes, mut words, mut start) = (line.as_bytes(), Vec::new(), 0);
-    let is_separator = |at: usize| SEPARATORS.contains(&char::from(bytes[at]));
-    let is_in_time = |at: usize| {
-        let follows_date = at >= 3 && bytes[at - 3] == b'-' && bytes.get(at + 3) == Some(&b':');
-        at > 0
-            && bytes[at - 1].is_ascii_digit()
-            && bytes[at + 1].is_ascii_digit()
-            && (bytes[at] == b':' || follows_date)
-    };
-    for at in 1..bytes.len() {
-        if is_separator(at - 1)
-            && !is_separator(at)
-            && !is_in_time(at - 1)
-            && words.len() + 1 < MAX_WORDS
-        {
-            words.push(&line[start..at]);
-            start = at;
+    let mut words = Vec::new();
+    let mut start = 0;
+
+    for position in 1..line.len() {
+        if begins_word(line.as_bytes(), position) && words.len() + 1 < MAX_WORDS {
+            words.push(&line[start..position]);
+            start = position;
         }
     }
+
     words.push(&line[start..]);
     words
 }
 
-pub(crate) fn tables(output: &str) -> Vec<Table> {
-    let mut by_first_word = BTreeMap::<&str, Vec<Vec<&str>>>::new();
-    for words in output
-        .lines()
-        .map(str::trim)
-        .filter(|it| !it.is_empty())
-        .map(words)
-    {
-        let is_name = words.len() > 1 && !words[0].starts_with(|c: char| c.is_ascii_digit());
-        let name = if is_name {
-            words[0].trim_end_matches(SEPARATORS)
-        } else {
-            ""
-        };
-        by_first_word.entry(name).or_default().push(words);
-    }
-    let table = |(name, lines): (&str, Vec<Vec<&str>>)| {
-        let width = lines.iter().map(Vec::len).max().unwrap_or(0);
-        let mut table = Table::new(
-            TableKind::Lines,
-            name.to_owned(),
-            &Vec::from_iter(1..=width),
-        );
-        lines.into_iter().for_each(|words| table.rows.push(words));
-        table
-    };
-    by_first_word.into_iter().map(table).collect()
+fn begins_word(line: &[u8], position: usize) -> bool {
+    let previous = position - 1;
+    is_separator(line[previous]) && !is_separator(line[position]) && !is_in_time(line, previous)
+}
+
+fn is_separator(byte: u8) -> bool {
+    SEPARATORS.contains(&char::from(byte))
+}
+
+/// Whether the separator at `position` is a colon of `12:00:00`, or stands between a date and such a time.
+fn is_in_time(line: &[u8], position: usize) -> bool {
+    let is_between_digits =
+        position > 0 && line[position - 1].is_ascii_digit() && line[position + 1].is_ascii_digit();
+    let follows_date = position >= 3 && line[position - 3] == b'-';
+    let precedes_time = line.get(position + 3) == Some(&b':');
+
+    is_between_digits && (line[position] == b':' || (follows_date && precedes_time))
 }
 
 /// Names a table, or one of its columns.

@@ -6,112 +6,282 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
+use super::values::Token;
 use crate::model::wire::triggers::Likeness;
 use crate::stores::contents::{NULL, Reference, Rows, Table};
 
 /// A value in more columns than this names a run, and not a row.
 const MAX_OWNERS: usize = 8;
 
-/// The position of a table in the state, and that of a row in it.
-pub(super) type RowId = (u32, u32);
+/// The position of a table in the state, and that of a row in it. The numbers are narrow, because there may be millions.
+#[derive(Clone, Copy)]
+pub(super) struct RowId {
+    table: u32,
+    index: u32,
+}
+
+impl RowId {
+    pub(super) fn new(table: usize, index: usize) -> RowId {
+        RowId {
+            table: table as u32,
+            index: index as u32,
+        }
+    }
+
+    pub(super) fn table(self) -> usize {
+        self.table as usize
+    }
+
+    pub(super) fn index(self) -> usize {
+        self.index as usize
+    }
+}
 
 pub(super) struct Link {
     pub(super) from: RowId,
     /// The hash of the column.
     pub(super) name: u64,
+    /// `None` if the link leads to no row.
     pub(super) to: Option<RowId>,
+}
+
+/// The hash of the name of a group and of a path in it.
+type ColumnId = u64;
+
+/// The column `source` holds ids of the column `target`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct Pair {
+    source: ColumnId,
+    target: ColumnId,
+}
+
+/// A token that counts as `<new>`.
+struct NewToken {
+    hash: u64,
+    is_short: bool,
+    row: RowId,
 }
 
 /// The new tokens of one column.
 #[derive(Default)]
 pub(super) struct NewValues {
-    pub(super) is_serial: bool,
-    /// The hash of each token, whether it is short, and its row.
-    pub(super) tokens: Vec<(u64, bool, RowId)>,
+    is_serial: bool,
+    tokens: Vec<NewToken>,
 }
 
-/// By the hash of the table and the path.
-pub(super) type NewColumns = BTreeMap<u64, NewValues>;
-
-/// A column, and the column whose ids it holds.
-pub(super) type Pair = (u64, u64);
+pub(super) type NewColumns = BTreeMap<ColumnId, NewValues>;
 
 impl NewValues {
     /// Returns the tokens that can name a row of `target`. Small numbers are ids only if a sequence has made them.
-    fn ids_of(&self, target: &NewValues) -> impl Iterator<Item = (u64, RowId)> {
+    fn ids_of(&self, target: &NewValues) -> impl Iterator<Item = &NewToken> {
         let takes_short = target.is_serial;
-        let ids = self.tokens.iter().filter(move |it| takes_short || !it.1);
-        ids.map(|(hash, _, row)| (*hash, *row))
+        self.tokens
+            .iter()
+            .filter(move |token| takes_short || !token.is_short)
+    }
+
+    /// Returns the hashes of its own ids, unless one of them is there twice and so cannot name a row.
+    fn unique_ids(&self) -> Option<HashSet<u64>> {
+        let mut ids = HashSet::new();
+        for token in self.ids_of(self) {
+            if !ids.insert(token.hash) {
+                return None;
+            }
+        }
+        Some(ids)
     }
 }
 
-/// Returns the pairs that one state shows.
-pub(super) fn pairs(columns: &NewColumns) -> BTreeSet<Pair> {
-    let mut owners = HashMap::<u64, Vec<u64>>::new();
-    let has_source = columns.values().any(|it| !it.is_serial);
-    for (to, target) in columns.iter().filter(|_| has_source) {
-        let mut ids = HashSet::new();
-        if target.ids_of(target).all(|(hash, _)| ids.insert(hash)) {
-            ids.into_iter()
-                .for_each(|id| owners.entry(id).or_default().push(*to));
+/// The column in which a new token stands.
+#[derive(Clone, Copy)]
+pub(super) struct Origin<'a> {
+    /// The hash of the name of the group.
+    pub(super) group: u64,
+    pub(super) path: &'a str,
+    pub(super) is_serial: bool,
+}
+
+impl Origin<'_> {
+    /// The random words in the name of a group count as one more column, which has an empty path.
+    pub(super) fn name_of(group: u64) -> Self {
+        Origin {
+            group,
+            path: "",
+            is_serial: false,
         }
     }
-    let mut pairs = BTreeSet::new();
-    for (from, source) in columns.iter().filter(|(_, it)| !it.is_serial) {
-        let mut matches = HashMap::<u64, usize>::new();
-        for (hash, is_short, _) in &source.tokens {
-            let targets = owners
-                .get(hash)
-                .filter(|it| *is_short || it.len() <= MAX_OWNERS);
-            let others = targets.into_iter().flatten().filter(|to| *to != from);
-            others.for_each(|to| *matches.entry(*to).or_default() += 1);
+}
+
+/// Gathers new tokens while a view is made.
+pub(super) struct Collector {
+    wanted: Wanted,
+    pub(super) columns: NewColumns,
+}
+
+enum Wanted {
+    AllColumns,
+    Only(HashSet<ColumnId>),
+}
+
+impl Collector {
+    pub(super) fn for_all_columns() -> Collector {
+        Collector {
+            wanted: Wanted::AllColumns,
+            columns: NewColumns::new(),
         }
-        // If a column holds the numbers of several tables, one of them could match by chance.
-        matches.retain(|to, count| !columns[to].is_serial || *count == source.tokens.len());
-        pairs.extend(matches.into_keys().map(|to| (*from, to)));
+    }
+
+    pub(super) fn for_pairs(pairs: &BTreeSet<Pair>) -> Collector {
+        let paired = pairs.iter().flat_map(|pair| [pair.source, pair.target]);
+        Collector {
+            wanted: Wanted::Only(paired.collect()),
+            columns: NewColumns::new(),
+        }
+    }
+
+    /// Whether it wants the tokens of any column.
+    pub(super) fn is_active(&self) -> bool {
+        match &self.wanted {
+            Wanted::AllColumns => true,
+            Wanted::Only(columns) => !columns.is_empty(),
+        }
+    }
+
+    pub(super) fn note(&mut self, origin: Origin, token: Token, row: RowId) {
+        // Most data has no pairs, and then we save the time for the hash.
+        if !self.is_active() {
+            return;
+        }
+
+        let column = Likeness::hash((origin.group, origin.path));
+        if let Wanted::Only(columns) = &self.wanted
+            && !columns.contains(&column)
+        {
+            return;
+        }
+
+        let values = self.columns.entry(column).or_default();
+        values.is_serial = origin.is_serial;
+        values.tokens.push(NewToken {
+            hash: Likeness::hash(token.text),
+            is_short: token.is_short(),
+            row,
+        });
+    }
+}
+
+/// For the hash of each id, the columns in which it names one row.
+type Owners = HashMap<u64, Vec<ColumnId>>;
+
+/// Returns the pairs that one state shows.
+pub(super) fn pairs(columns: &NewColumns) -> BTreeSet<Pair> {
+    // A column whose values come from a sequence refers to nothing.
+    let mut sources = Vec::from_iter(columns);
+    sources.retain(|(_, values)| !values.is_serial);
+    if sources.is_empty() {
+        return BTreeSet::new();
+    }
+
+    let owners = owners(columns);
+    let mut pairs = BTreeSet::new();
+    for (&source, values) in sources {
+        for (target, count) in count_matches(values, &owners) {
+            // If a column holds the numbers of several tables, one of them could match by chance.
+            let may_be_chance = columns[&target].is_serial && count != values.tokens.len();
+            if target != source && !may_be_chance {
+                pairs.insert(Pair { source, target });
+            }
+        }
     }
     pairs
 }
 
-pub(super) fn of_pairs(pairs: &BTreeSet<Pair>, columns: &NewColumns) -> Vec<Link> {
-    let (mut links, none) = (Vec::new(), NewValues::default());
-    for pair in pairs {
-        let [source, target] = [pair.0, pair.1].map(|it| columns.get(&it).unwrap_or(&none));
-        let index = HashMap::<u64, RowId>::from_iter(target.ids_of(target));
-        let name = Likeness::hash(pair);
-        let link = |(hash, from)| Link {
-            from,
-            name,
-            to: index.get(&hash).copied(),
+fn owners(columns: &NewColumns) -> Owners {
+    let mut owners = Owners::new();
+    for (&column, values) in columns {
+        for id in values.unique_ids().unwrap_or_default() {
+            owners.entry(id).or_default().push(column);
+        }
+    }
+    owners
+}
+
+/// Counts for each column how many tokens of `source` are among its ids.
+fn count_matches(source: &NewValues, owners: &Owners) -> HashMap<ColumnId, usize> {
+    let mut counts = HashMap::new();
+    for token in &source.tokens {
+        let Some(targets) = owners.get(&token.hash) else {
+            continue;
         };
-        links.extend(source.ids_of(target).map(link));
+        if !token.is_short && targets.len() > MAX_OWNERS {
+            continue;
+        }
+
+        for &target in targets {
+            *counts.entry(target).or_default() += 1;
+        }
+    }
+    counts
+}
+
+pub(super) fn of_pairs(pairs: &BTreeSet<Pair>, columns: &NewColumns) -> Vec<Link> {
+    let no_values = NewValues::default();
+    let mut links = Vec::new();
+
+    for pair in pairs {
+        let source = columns.get(&pair.source).unwrap_or(&no_values);
+        let target = columns.get(&pair.target).unwrap_or(&no_values);
+        let ids = target.ids_of(target).map(|token| (token.hash, token.row));
+        let rows_by_id = HashMap::<u64, RowId>::from_iter(ids);
+
+        let name = Likeness::hash(pair);
+        links.extend(source.ids_of(target).map(|token| Link {
+            from: token.row,
+            name,
+            to: rows_by_id.get(&token.hash).copied(),
+        }));
+    }
+    links
+}
+
+/// Returns one link for each row of the table at `source`. The foreign key leads to the table at `target`.
+pub(super) fn of_foreign_key(
+    tables: &[Table],
+    reference: &Reference,
+    source: usize,
+    target: usize,
+) -> Vec<Link> {
+    let mut rows_by_key = HashMap::new();
+    for (index, row) in tables[target].rows.iter().enumerate() {
+        if let Some(key) = hash_of_key(row, &reference.targets) {
+            rows_by_key.insert(key, RowId::new(target, index));
+        }
+    }
+
+    let first_column = &tables[source].columns[reference.columns[0]];
+    let name = Likeness::hash(&first_column.name);
+
+    let mut links = Vec::with_capacity(tables[source].rows.len());
+    for (index, row) in tables[source].rows.iter().enumerate() {
+        let key = hash_of_key(row, &reference.columns);
+        links.push(Link {
+            from: RowId::new(source, index),
+            name,
+            to: key.and_then(|key| rows_by_key.get(&key).copied()),
+        });
     }
     links
 }
 
 /// Returns `None` if a cell is null, because such a key leads nowhere.
-fn key(row: &str, columns: &[usize]) -> Option<u64> {
-    let cell = |position: &usize| Rows::cells(row).nth(*position).filter(|it| *it != NULL);
-    columns.iter().try_fold(0, |hash, position| {
-        Some(Likeness::hash((hash, cell(position)?)))
-    })
-}
-
-/// Takes the positions of the two tables.
-pub(super) fn of_foreign_key(
-    tables: &[Table],
-    reference: &Reference,
-    [own, other]: [usize; 2],
-) -> Vec<Link> {
-    let targets = tables[other].rows.iter().zip(0..);
-    let index: HashMap<u64, RowId> = targets
-        .filter_map(|(row, at)| Some((key(row, &reference.targets)?, (other as u32, at))))
-        .collect();
-    let name = Likeness::hash(&tables[own].columns[reference.columns[0]].name);
-    let link = |(row, at)| Link {
-        from: (own as u32, at),
-        name,
-        to: key(row, &reference.columns).and_then(|it| index.get(&it).copied()),
-    };
-    tables[own].rows.iter().zip(0..).map(link).collect()
+fn hash_of_key(row: &str, columns: &[usize]) -> Option<u64> {
+    let mut hash = 0u64;
+    for &column in columns {
+        let cell = Rows::cells(row).nth(column)?;
+        if cell == NULL {
+            return None;
+        }
+        hash = Likeness::hash((hash, cell));
+    }
+    Some(hash)
 }

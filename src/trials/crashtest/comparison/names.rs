@@ -16,19 +16,19 @@ pub(super) struct Names {
     shared: HashSet<String>,
 }
 
-/// `keeps` gets the name up to a word, and that word.
+/// Puts a `*` in place of each word that `keeps` refuses. `keeps` gets the name up to the end of a word, and that word.
 fn replace_words(name: &str, mut keeps: impl FnMut(&str, &str) -> bool) -> String {
     let mut replaced = String::new();
     for part in name.split_inclusive(SEPARATORS) {
-        let (start, word) = (
-            replaced.len(),
-            part.strip_suffix(SEPARATORS).unwrap_or(part),
-        );
+        let word = part.strip_suffix(SEPARATORS).unwrap_or(part);
+        let separator = &part[word.len()..];
+
+        let word_start = replaced.len();
         replaced += word;
         if !keeps(&replaced, word) {
-            replaced.replace_range(start.., "*");
+            replaced.replace_range(word_start.., "*");
         }
-        replaced += &part[word.len()..];
+        replaced += separator;
     }
     replaced
 }
@@ -41,11 +41,15 @@ pub(super) fn without_numbers(name: &str) -> String {
 /// Returns the words of `name` for which `general` has a `*`.
 pub(super) fn replaced_words<'a>(name: &'a str, general: &'a str) -> impl Iterator<Item = &'a str> {
     let pairs = name.split(SEPARATORS).zip(general.split(SEPARATORS));
-    pairs.filter(|(own, general)| own != general).map(|it| it.0)
+    let replaced = pairs.filter(|(own, general)| own != general);
+    replaced.map(|(own, _)| own)
 }
 
 fn without_last_word(beginning: &str) -> &str {
-    &beginning[..beginning.rfind(SEPARATORS).map_or(0, |at| at + 1)]
+    match beginning.rfind(SEPARATORS) {
+        Some(separator) => &beginning[..=separator],
+        None => "",
+    }
 }
 
 impl Names {
@@ -53,9 +57,12 @@ impl Names {
     fn beginnings(&self, names: &HashSet<String>, position: usize) -> HashSet<String> {
         let mut found = HashSet::new();
         for name in names {
-            let mut positions = 0..;
+            let mut current = 0;
             replace_words(name, |beginning, _| {
-                found.extend((positions.next() == Some(position)).then(|| beginning.to_owned()));
+                if current == position {
+                    found.insert(beginning.to_owned());
+                }
+                current += 1;
                 self.keeps(beginning)
             });
         }
@@ -64,28 +71,39 @@ impl Names {
 
     /// Takes the names that two runs without faults have left.
     pub(super) fn learn(&mut self, one: &HashSet<String>, other: &HashSet<String>) {
-        for position in (0..).take_while(|_| one != other) {
-            let [one, other] = [one, other].map(|names| self.beginnings(names, position));
-            if one.is_empty() {
+        if one == other {
+            return;
+        }
+
+        // We go from left to right, because the beginning of a name has a `*` for each earlier word that has varied.
+        for position in 0.. {
+            let mine = self.beginnings(one, position);
+            let theirs = self.beginnings(other, position);
+            if mine.is_empty() {
                 break;
             }
-            let shared = Vec::from_iter(
-                one.intersection(&other)
-                    .filter(|it| self.keeps(it))
-                    .cloned(),
-            );
-            self.shared.extend(shared);
-            for varied in one.symmetric_difference(&other) {
-                self.shared.remove(varied);
-                self.open.insert(without_last_word(varied).to_owned());
-            }
+            self.learn_last_words(&mine, &theirs);
         }
     }
 
+    /// Takes the beginnings of two runs, all with the same number of words.
+    fn learn_last_words(&mut self, one: &HashSet<String>, other: &HashSet<String>) {
+        let mut shared = one & other;
+        shared.retain(|beginning| self.keeps(beginning));
+        self.shared.extend(shared);
+
+        for varied in one.symmetric_difference(other) {
+            self.shared.remove(varied);
+            self.open.insert(without_last_word(varied).to_owned());
+        }
+    }
+
+    /// Whether the last word of this beginning counts.
     fn keeps(&self, beginning: &str) -> bool {
         !self.open.contains(without_last_word(beginning)) || self.shared.contains(beginning)
     }
 
+    /// Returns the name with a `*` for each word that does not count.
     pub(super) fn general(&self, name: &str) -> String {
         replace_words(name, |beginning, _| self.keeps(beginning))
     }

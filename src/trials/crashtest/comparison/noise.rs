@@ -2,19 +2,22 @@
 //!
 //! Each column begins at [`Level::Exact`]. As long as two runs without faults differ in it, it goes to the next level.
 //! So we leave out only what those runs have shown to vary. The leaves of JSON have levels of their own, under paths such
-//! as `doc.items[].id`.
+//! as `doc.items[].id`. A path that ends with a dot stands for the values there that are no object and no array.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::LazyLock;
 
-use super::values::{Period, Token, children, tokens};
+use super::times::Period;
+use super::values::{Token, children, tokens};
 use crate::model::wire::triggers::Likeness;
 use crate::stores::contents::NULL;
 
 const NEW: &str = "<new>";
+/// These values are never random, so they stay at each level that compares anything.
+const EMPTY_VALUES: [&str; 3] = ["", "\"\"", NULL];
 
-#[derive(Clone, Copy, Default, PartialEq, PartialOrd)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Level {
     #[default]
     Exact,
@@ -29,6 +32,22 @@ pub(super) enum Level {
     LeftOut,
 }
 
+impl Level {
+    pub(super) fn keeps_stable_tokens(self) -> bool {
+        matches!(self, Level::Tokens | Level::Whole)
+    }
+}
+
+/// What decides the next level of a path.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Survey {
+    /// The least level of its column.
+    pub(super) least: Level,
+    /// Whether a value there may be JSON.
+    pub(super) has_json: bool,
+}
+
+/// How the values at one path are compared. It knows each token by its [`Place::hash_of`].
 #[derive(Default)]
 pub(super) struct Rule {
     pub(super) level: Level,
@@ -41,20 +60,41 @@ pub(super) struct Rule {
     shift: Option<f64>,
 }
 
-/// The position of a token in its value, and the number of tokens.
-type Place = (usize, usize);
+/// Where a token stands in its value.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct Place {
+    position: usize,
+    /// The number of tokens in the value.
+    count: usize,
+}
 
-/// The tokens of one column in one state. A tiny token has its place, and a time its distance.
+/// The tokens of one column in one state, by their hashes.
 #[derive(Default)]
-pub(super) struct Vocabulary(HashMap<u64, (Option<Place>, Option<f64>)>);
+pub(super) struct Vocabulary(HashMap<u64, TokenFacts>);
+
+struct TokenFacts {
+    /// Only a tiny token has it.
+    place: Option<Place>,
+    /// Only a time has it: its distance from the run.
+    distance: Option<f64>,
+}
+
+/// The tokens of one column before the command, and after two runs without faults.
+#[derive(Default)]
+pub(super) struct Vocabularies {
+    pub(super) start: Vocabulary,
+    pub(super) one: Vocabulary,
+    pub(super) other: Vocabulary,
+}
 
 /// What differs in a table between runs without faults.
 #[derive(Default)]
 pub(super) struct Noise {
-    /// The number of rows.
-    pub(super) is_whole: bool,
-    /// The rows to which its foreign keys lead.
-    pub(super) has_links: bool,
+    /// Whether no level makes the table equal, mostly because its number of rows differs.
+    pub(super) is_left_out: bool,
+    /// Whether its foreign keys lead to other rows.
+    pub(super) has_unsteady_links: bool,
+    /// The rule for each path that has varied.
     pub(super) rules: BTreeMap<String, Rule>,
 }
 
@@ -66,49 +106,67 @@ pub(super) struct Leaf<'a> {
     rule: &'a Rule,
 }
 
+impl Place {
+    /// Two tokens are the same only if they also stand at the same place.
+    fn hash_of(self, token: &Token) -> u64 {
+        Likeness::hash((self, token.text))
+    }
+}
+
+fn placed_tokens(value: &str) -> impl Iterator<Item = (Place, Token<'_>)> {
+    let tokens = tokens(value);
+    let count = tokens.len();
+    let places = (0..count).map(move |position| Place { position, count });
+    places.zip(tokens)
+}
+
 impl Vocabulary {
     pub(super) fn add(&mut self, value: &str, period: Period) {
-        let all = tokens(value);
-        for (at, token) in all.iter().enumerate() {
-            let place = (at, all.len());
-            let hash = Likeness::hash((place, token.text));
-            let distance = token.time.map(|it| period.distance(it));
-            self.0
-                .insert(hash, (token.is_tiny().then_some(place), distance));
+        for (place, token) in placed_tokens(value) {
+            let facts = TokenFacts {
+                place: token.is_tiny().then_some(place),
+                distance: token.time.map(|time| period.distance(time)),
+            };
+            self.0.insert(place.hash_of(&token), facts);
         }
     }
 }
 
 impl Rule {
-    /// Takes the tokens from before the command, and those of two runs without faults.
-    pub(super) fn learn(&mut self, [start, one, other]: [Vocabulary; 3]) {
-        let is_shared = |hash| one.0.contains_key(hash) && other.0.contains_key(hash);
+    pub(super) fn learn(&mut self, Vocabularies { start, one, other }: &Vocabularies) {
         let mut distances = Vec::new();
-        for (hash, (place, distance)) in one.0.iter().chain(&other.0).filter(|it| !is_shared(it.0))
-        {
-            self.varied.insert(*hash);
-            self.loose.extend(place);
-            distances.extend(*distance);
+        for (hash, facts) in one.0.iter().chain(&other.0) {
+            let is_shared = one.0.contains_key(hash) && other.0.contains_key(hash);
+            if !is_shared {
+                self.varied.insert(*hash);
+                self.loose.extend(facts.place);
+                distances.extend(facts.distance);
+            }
         }
-        let latest = distances.into_iter().reduce(f64::max);
-        self.shift = self.shift.or(latest.map(|it| it.round() - it));
+
+        if self.shift.is_none() {
+            let latest = distances.into_iter().reduce(f64::max);
+            self.shift = latest.map(|distance| distance.round() - distance);
+        }
+
         self.stable.extend(one.0.keys());
-        self.stable.retain(|it| !self.varied.contains(it));
+        self.stable.retain(|hash| !self.varied.contains(hash));
+        // A token from before the command is never new, even if one of the runs has removed it.
         self.stable.extend(start.0.keys());
     }
 
-    fn keeps(&self, token: &Token, place: Place) -> bool {
-        !(token.is_tiny() && self.loose.contains(&place))
-            && self.stable.contains(&Likeness::hash((place, token.text)))
+    fn is_stable(&self, token: &Token, place: Place) -> bool {
+        let may_be_chance = token.is_tiny() && self.loose.contains(&place);
+        !may_be_chance && self.stable.contains(&place.hash_of(token))
     }
 }
 
 impl Noise {
     /// Goes to the next level. Returns false if there is none.
-    pub(super) fn raise(&mut self, path: &str, least: Level, has_json: bool) -> bool {
-        let level = &mut self.rules.entry(path.to_owned()).or_default().level;
-        *level = match if *level > least { *level } else { least } {
-            Level::Exact if has_json && !path.ends_with('.') => Level::Leaves,
+    pub(super) fn raise(&mut self, path: &str, survey: Survey) -> bool {
+        let rule = self.rules.entry(path.to_owned()).or_default();
+        rule.level = match rule.level.max(survey.least) {
+            Level::Exact if survey.has_json && !path.ends_with('.') => Level::Leaves,
             Level::Exact | Level::Leaves => Level::Tokens,
             Level::Tokens => Level::Whole,
             Level::Whole => Level::Presence,
@@ -120,34 +178,37 @@ impl Noise {
 
     /// Returns the path of the JSON that has this leaf.
     pub(super) fn parent(&self, path: &str) -> Option<String> {
-        let is_parent = |(own, rule): &(&String, &Rule)| {
-            let rest = path.strip_prefix(*own);
-            rule.level == Level::Leaves && rest.is_some_and(|it| it.starts_with(['.', '[']))
+        let is_parent = |(candidate, rule): &(&String, &Rule)| {
+            let rest = path.strip_prefix(candidate.as_str());
+            rule.level == Level::Leaves && rest.is_some_and(|rest| rest.starts_with(['.', '[']))
         };
-        self.rules.iter().rfind(is_parent).map(|it| it.0.clone())
+
+        // The nearest parent has the longest path, and so it is the last one in the map.
+        let (parent, _) = self.rules.iter().rfind(is_parent)?;
+        Some(parent.clone())
     }
 
     /// Visits the leaves of a cell, whose level is at least `least`.
     pub(super) fn leaves(&self, path: &str, value: &str, least: Level, take: &mut dyn FnMut(Leaf)) {
         static EXACT: LazyLock<Rule> = LazyLock::new(Rule::default);
         let rule = self.rules.get(path).unwrap_or(&EXACT);
-        let level = if rule.level > least {
-            rule.level
-        } else {
-            least
-        };
+        let level = rule.level.max(least);
         let leaf = |value| Leaf {
             path,
             value,
             level,
             rule,
         };
+
         if level != Level::Leaves {
-            return take(leaf(value));
+            take(leaf(value));
+            return;
         }
         let Some(children) = children(value) else {
-            return self.leaves(&format!("{path}."), value, least, take);
+            self.leaves(&format!("{path}."), value, least, take);
+            return;
         };
+
         // The bracket stands for the object or the array, which may be empty.
         take(leaf(value.get(..1).unwrap_or_default()));
         for (name, child) in children {
@@ -159,41 +220,57 @@ impl Noise {
 impl<'a> Leaf<'a> {
     /// Returns what is compared. `take_new` gets each token that it leaves out, because that may be the id of a row.
     pub(super) fn reduced(&self, period: Period, mut take_new: impl FnMut(Token)) -> Cow<'a, str> {
-        match self.level {
-            Level::LeftOut => return "".into(),
-            _ if self.level <= Level::Leaves || ["", "\"\"", NULL].contains(&self.value) => {
-                return self.value.into();
-            }
-            _ => {}
+        if self.level == Level::LeftOut {
+            return "".into();
         }
-        let all = tokens(self.value);
-        let mut parts = Vec::<Cow<str>>::new();
-        for (at, token) in all.iter().enumerate() {
-            let may_stay = match self.level {
-                Level::Tokens => true,
-                level => level == Level::Whole && (all.len() > 1 || !token.is_tiny()),
-            };
-            match token.time {
-                _ if may_stay && self.rule.keeps(token, (at, all.len())) => {
-                    parts.push(token.text.into());
-                }
-                Some(time) if self.level == Level::Tokens => {
-                    let distance = period.distance(time) + self.rule.shift.unwrap_or(0.0);
-                    parts.push(format!("<{}>", distance.round() as i64).into());
-                }
-                Some(_) => parts.push(NEW.into()),
-                None => {
-                    take_new(*token);
-                    parts.push(NEW.into());
-                }
-            }
+        if self.level <= Level::Leaves || EMPTY_VALUES.contains(&self.value) {
+            return self.value.into();
         }
-        // A random value may contain separators.
+
+        let mut parts = Vec::new();
+        for (place, token) in placed_tokens(self.value) {
+            parts.push(self.reduced_token(token, place, period, &mut take_new));
+        }
+        // A random value may contain separators, so several new tokens in a row count as one.
         parts.dedup_by(|one, other| one == NEW && other == NEW);
+
         match self.level {
             Level::Tokens => parts.join(" ").into(),
-            Level::Whole if !parts.iter().any(|it| it == NEW) => self.value.into(),
+            Level::Whole if parts.iter().all(|part| part != NEW) => self.value.into(),
             _ => NEW.into(),
         }
+    }
+
+    fn reduced_token(
+        &self,
+        token: Token<'a>,
+        place: Place,
+        period: Period,
+        take_new: &mut impl FnMut(Token),
+    ) -> Cow<'a, str> {
+        if self.keeps(&token, place) {
+            return token.text.into();
+        }
+
+        match token.time {
+            Some(time) if self.level == Level::Tokens => {
+                let distance = period.distance(time) + self.rule.shift.unwrap_or(0.0);
+                format!("<{}>", distance.round() as i64).into()
+            }
+            Some(_) => NEW.into(),
+            None => {
+                take_new(token);
+                NEW.into()
+            }
+        }
+    }
+
+    fn keeps(&self, token: &Token, place: Place) -> bool {
+        let may_stay = match self.level {
+            Level::Tokens => true,
+            Level::Whole => place.count > 1 || !token.is_tiny(),
+            _ => false,
+        };
+        may_stay && self.rule.is_stable(token, place)
     }
 }

@@ -5,10 +5,12 @@
 
 use std::collections::{BTreeSet, HashSet};
 
-use super::difference::{Row, rows, surplus};
+use super::group::{Basis, Group, GroupName, GroupPath};
 use super::noise::Level;
+use super::rows::{Row, hashes, rows, surplus};
+use super::times::Period;
 use super::values::tokens;
-use super::view::{Group, GroupName, View};
+use super::view::{View, Views};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Repeat {
@@ -20,121 +22,203 @@ pub(crate) enum Repeat {
     Numbered,
 }
 
-fn digest(view: &View, name: &GroupName) -> Option<(u64, u64)> {
-    let group = view.groups.get(name)?;
-    Some((group.digest.own, group.digest.linked))
-}
-
-/// Returns the groups whose own cells differ.
-fn differing<'a>(one: &'a View, other: &'a View) -> HashSet<&'a GroupName> {
-    let own = |view, name| digest(view, name).map(|it| it.0);
-    let names = one.groups.keys().chain(other.groups.keys());
-    names
-        .filter(|name| own(one, name) != own(other, name))
-        .collect()
-}
-
 /// Returns the paths, such as `updated_at`, at which a second run writes nothing but the present time.
-pub(super) fn stamps(first: &View, second: &View) -> BTreeSet<(GroupName, String)> {
+pub(super) fn stamps(first: &View, second: &View) -> BTreeSet<GroupPath> {
     let mut stamps = BTreeSet::new();
-    for (name, group) in &second.groups {
-        let Some(old) = first
-            .groups
-            .get(name)
-            .filter(|it| it.digest.rows == group.digest.rows)
-        else {
+    for (name, after) in &second.groups {
+        let Some(before) = first.group(name) else {
             continue;
         };
-        for (path, sum) in &group.digest.leaves {
-            if old.digest.leaves.get(path) == Some(sum) {
-                continue;
+        if before.digest.rows != after.digest.rows {
+            continue;
+        }
+
+        for path in changed_paths(before, after) {
+            if is_stamp(before, after, path) {
+                stamps.insert(GroupPath {
+                    group: name.clone(),
+                    path: path.clone(),
+                });
             }
-            let (known, mut are_recent) = (HashSet::<_>::from_iter(values(old, path)), Vec::new());
-            group.leaves(&mut |member, _, leaf| {
-                if leaf.path == path && !known.contains(leaf.value) {
-                    let all = tokens(leaf.value);
-                    let time = all
-                        .first()
-                        .filter(|_| all.len() == 1)
-                        .and_then(|it| it.time);
-                    are_recent.push(time.is_some_and(|it| member.period.contains(it)));
-                }
-            });
-            let is_stamp = !are_recent.is_empty() && !are_recent.contains(&false);
-            stamps.extend(is_stamp.then(|| (name.clone(), path.clone())));
         }
     }
     stamps
 }
 
-fn values(group: &Group, path: &str) -> Vec<String> {
-    let mut all = Vec::new();
-    group.leaves(&mut |_, _, leaf| {
-        if leaf.path == path && leaf.level != Level::LeftOut {
-            all.push(leaf.value.to_owned());
+/// Whether `after` has new values at this path, and each of them is a time of its own run.
+fn is_stamp(before: &Group, after: &Group, path: &str) -> bool {
+    let known = HashSet::<String>::from_iter(values(before, path));
+
+    let mut has_new_value = false;
+    let mut are_all_recent = true;
+    after.leaves(&mut |member, _, leaf| {
+        if leaf.path == path && !known.contains(leaf.value) {
+            has_new_value = true;
+            are_all_recent &= is_recent_time(leaf.value, member.period);
         }
     });
-    all
+    has_new_value && are_all_recent
 }
 
-/// Says whether `found` differs from the data after one run only as that after two runs does.
-pub(super) fn in_part([start, first, second, found]: [&View; 4]) -> Option<Repeat> {
-    let (wrong, repeated) = (differing(first, found), differing(first, second));
+fn is_recent_time(value: &str, period: Period) -> bool {
+    match tokens(value).as_slice() {
+        [only] => only.time.is_some_and(|time| period.contains(time)),
+        _ => false,
+    }
+}
+
+/// Says whether the data differs from that after one run only as `second`, the data after two runs, does.
+pub(super) fn in_part(views: Views, second: &View) -> Option<Repeat> {
+    let wrong = differing_groups(views.expected, views.found);
+    let repeated = differing_groups(views.expected, second);
     if wrong.is_empty() || !wrong.is_subset(&repeated) {
         return None;
     }
-    // Each run does the next part of the work, and leaves the earlier parts alone.
-    let is_further = wrong.into_iter().all(|name| {
-        let of = |view| rows(View::group(view, name), false);
-        let hashes = |view| HashSet::<u64>::from_iter(of(view).map(|it| it.hash));
-        let (untouched, done) = (hashes(start), hashes(first));
-        let [missing, extra] =
-            [(first, found), (found, first)].map(|(one, other)| surplus(of(one), of(other)));
-        let is_part_of_change = |all: &[Row], one, other| {
-            surplus(all.iter().copied(), surplus(of(one), of(other)).into_iter()).is_empty()
-        };
-        missing.iter().all(|it| untouched.contains(&it.hash))
-            && extra.iter().all(|it| !done.contains(&it.hash))
-            && is_part_of_change(&missing, first, second)
-            && is_part_of_change(&extra, second, first)
-    });
-    let has_other_work = !differing(start, first).is_subset(&repeated);
-    let recorded = has_other_work.then_some(Repeat::Recorded);
-    is_further.then_some(Repeat::Again).or(recorded)
+
+    if wrong
+        .iter()
+        .all(|name| has_part_of_next_work(name, views, second))
+    {
+        return Some(Repeat::Again);
+    }
+
+    let changed_by_first_run = differing_groups(views.start, views.expected);
+    let has_other_work = !changed_by_first_run.is_subset(&repeated);
+    has_other_work.then_some(Repeat::Recorded)
+}
+
+/// Whether the group looks as if each run did the next part of the work, and left the earlier parts alone.
+fn has_part_of_next_work(name: &GroupName, views: Views, second: &View) -> bool {
+    let missing = rows_only_in(views.expected, views.found, name);
+    let extra = rows_only_in(views.found, views.expected, name);
+
+    let untouched = hashes(rows(views.start, name, Basis::OwnCells));
+    let done = hashes(rows(views.expected, name, Basis::OwnCells));
+    let leaves_earlier_work_alone = missing.iter().all(|row| untouched.contains(&row.hash))
+        && extra.iter().all(|row| !done.contains(&row.hash));
+    if !leaves_earlier_work_alone {
+        return false;
+    }
+
+    let removed_by_second_run = rows_only_in(views.expected, second, name);
+    let added_by_second_run = rows_only_in(second, views.expected, name);
+    surplus(missing, removed_by_second_run).is_empty()
+        && surplus(extra, added_by_second_run).is_empty()
+}
+
+/// Returns the rows of a group that `view` has more often than `other`.
+fn rows_only_in<'a>(view: &'a View<'a>, other: &'a View<'a>, name: &GroupName) -> Vec<Row<'a>> {
+    let mine = rows(view, name, Basis::OwnCells);
+    let theirs = rows(other, name, Basis::OwnCells);
+    surplus(mine, theirs)
 }
 
 /// Whether the only difference is a column in which all rows of one run get the next number.
-pub(super) fn is_numbered([start, first, found]: [&View; 3]) -> bool {
-    let is_numbered = |name: &GroupName| {
-        let (expected, group) = (first.groups.get(name)?, found.groups.get(name)?);
-        // A counter that was raised twice looks the same, but its row has been updated.
-        group
-            .members
-            .iter()
-            .all(|it| it.table.has_only_grown)
-            .then_some(())?;
-        let mut paths = group.digest.leaves.iter();
-        let (path, _) = paths.find(|(path, sum)| expected.digest.leaves.get(*path) != Some(sum))?;
-        let numbers = |view: &View| {
-            let all = view.groups.get(name).map(|it| values(it, path));
-            all.iter()
-                .flatten()
-                .map(|it| it.parse::<i64>().ok())
-                .collect::<Option<Vec<_>>>()
-        };
-        let [old, clean, now] = [numbers(start)?, numbers(first)?, numbers(found)?];
-        let next = old.iter().max().unwrap_or(&0).checked_add(1)?;
-        let count = |all: &[i64], more: i64| {
-            all.iter()
-                .filter(|it| it.checked_sub(more) == Some(next))
-                .count()
-        };
-        let added = clean.len().checked_sub(old.len())?;
-        let fits = count(&clean, 0) == added
-            && count(&now, 0) > 0
-            && count(&now, 0) + count(&now, 1) == added;
-        (fits && expected.own_without(path) == group.own_without(path)).then_some(())
+pub(super) fn is_numbered(views: Views) -> bool {
+    let wrong = differing_groups(views.expected, views.found);
+    !wrong.is_empty() && wrong.iter().all(|name| is_group_numbered(name, views))
+}
+
+fn is_group_numbered(name: &GroupName, views: Views) -> bool {
+    let Some(expected) = views.expected.group(name) else {
+        return false;
     };
-    let wrong = differing(first, found);
-    !wrong.is_empty() && wrong.into_iter().all(|name| is_numbered(name).is_some())
+    let Some(found) = views.found.group(name) else {
+        return false;
+    };
+
+    // A counter that was raised twice looks the same, but its row has been updated.
+    if !found
+        .members
+        .iter()
+        .all(|member| member.table.has_only_grown)
+    {
+        return false;
+    }
+
+    let Some(path) = changed_paths(expected, found).next() else {
+        return false;
+    };
+    let Some(numbers) = Numbers::at(name, path, views) else {
+        return false;
+    };
+    numbers.are_of_two_runs() && expected.own_without(path) == found.own_without(path)
+}
+
+/// The numbers of one column in each of the [`Views`].
+struct Numbers {
+    start: Vec<i64>,
+    expected: Vec<i64>,
+    found: Vec<i64>,
+}
+
+impl Numbers {
+    /// Returns `None` if a value is no number.
+    fn at(name: &GroupName, path: &str, views: Views) -> Option<Numbers> {
+        let numbers = |view: &View| -> Option<Vec<i64>> {
+            let texts = view.group(name).map(|group| values(group, path));
+            texts
+                .iter()
+                .flatten()
+                .map(|text| text.parse().ok())
+                .collect()
+        };
+
+        Some(Numbers {
+            start: numbers(views.start)?,
+            expected: numbers(views.expected)?,
+            found: numbers(views.found)?,
+        })
+    }
+
+    /// Whether one run gives all its rows the next number, and the found rows have that number or the one after it.
+    fn are_of_two_runs(&self) -> bool {
+        let highest = self.start.iter().max().unwrap_or(&0);
+        let Some(next) = highest.checked_add(1) else {
+            return false;
+        };
+        let Some(added) = self.expected.len().checked_sub(self.start.len()) else {
+            return false;
+        };
+
+        let of_first_run = count(&self.found, next);
+        let of_rerun = match next.checked_add(1) {
+            Some(after_next) => count(&self.found, after_next),
+            None => 0,
+        };
+        count(&self.expected, next) == added && of_first_run > 0 && of_first_run + of_rerun == added
+    }
+}
+
+fn count(numbers: &[i64], wanted: i64) -> usize {
+    numbers.iter().filter(|&&number| number == wanted).count()
+}
+
+/// Returns the groups whose own cells differ.
+fn differing_groups<'a>(one: &'a View, other: &'a View) -> HashSet<&'a GroupName> {
+    let names = one.groups.keys().chain(other.groups.keys());
+    names
+        .filter(|name| one.hash(name, Basis::OwnCells) != other.hash(name, Basis::OwnCells))
+        .collect()
+}
+
+/// Returns the paths of `after` that `before` lacks, or at which it has other values.
+fn changed_paths<'a>(
+    before: &'a Group<'a>,
+    after: &'a Group<'a>,
+) -> impl Iterator<Item = &'a String> {
+    let sums = after.digest.leaves.iter();
+    let changed = sums.filter(move |&(path, sum)| before.digest.leaves.get(path) != Some(sum));
+    changed.map(|(path, _)| path)
+}
+
+/// Returns the values at one path, unless the rules leave that path out.
+fn values(group: &Group, path: &str) -> Vec<String> {
+    let mut values = Vec::new();
+    group.leaves(&mut |_, _, leaf| {
+        if leaf.path == path && leaf.level != Level::LeftOut {
+            values.push(leaf.value.to_owned());
+        }
+    });
+    values
 }

@@ -1,26 +1,55 @@
 //! Learns from two runs without faults what may differ, until the two look equal.
+//!
+//! 1. Each column in which the two states differ goes to its next [`Level`], again and again until it is equal. A table
+//!    whose number of rows differs, or that has no further level, is left out.
+//! 2. The columns whose new values are ids of other rows become pairs.
+//! 3. If the links of a table still differ, we stop following them.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
 use super::State;
 use super::filter::Filter;
+use super::group::{Group, GroupName, GroupPath};
 use super::links::{self, Pair};
 use super::names::Names;
-use super::noise::{Level, Noise, Vocabulary};
-use super::view::{Group, GroupName, Purpose, View};
-use crate::stores::contents::Table;
+use super::noise::{Level, Noise, Rule, Survey, Vocabularies, Vocabulary};
+use super::view::{Purpose, View};
+use crate::stores::contents::{Expiry, Table};
 
 const MAX_RETRIED_PAIRS: usize = 32;
 
 pub(super) struct Rules<'a> {
     pub(super) filter: &'a Filter,
-    pub(super) names: Names,
-    pub(super) noise: BTreeMap<GroupName, Noise>,
+    names: Names,
+    noise: BTreeMap<GroupName, Noise>,
     pub(super) pairs: BTreeSet<Pair>,
     has_learned: bool,
     /// The keys that expire, and that are compared.
     lasting: HashSet<String>,
+}
+
+/// A group whose own cells differ between two states.
+struct VaryingGroup {
+    name: GroupName,
+    /// Where they differ. It is empty if the numbers of rows differ.
+    paths: BTreeMap<String, Survey>,
+}
+
+/// The paths whose tokens are learned.
+#[derive(Clone, Copy)]
+enum Paths<'a> {
+    All,
+    Only(&'a BTreeSet<GroupPath>),
+}
+
+impl Paths<'_> {
+    fn contains(self, path: &GroupPath) -> bool {
+        match self {
+            Paths::All => true,
+            Paths::Only(paths) => paths.contains(path),
+        }
+    }
 }
 
 impl<'a> Rules<'a> {
@@ -35,15 +64,25 @@ impl<'a> Rules<'a> {
         }
     }
 
+    pub(super) fn group_name(&self, table: &Table) -> GroupName {
+        GroupName::new(table.kind, self.names.general(&table.name))
+    }
+
     pub(super) fn noise(&self, name: &GroupName) -> &Noise {
         static NONE: Noise = Noise {
-            is_whole: false,
-            has_links: false,
+            is_left_out: false,
+            has_unsteady_links: false,
             rules: BTreeMap::new(),
         };
         self.noise.get(name).unwrap_or(&NONE)
     }
 
+    pub(super) fn groups_left_out(&self) -> impl Iterator<Item = &GroupName> {
+        let left_out = self.noise.iter().filter(|(_, noise)| noise.is_left_out);
+        left_out.map(|(name, _)| name)
+    }
+
+    /// Whether a table counts at all. If it does not, the filter notes why, for the report.
     pub(super) fn compares(&self, table: &Table) -> bool {
         if self.filter.is_record_of_library(table) {
             return false;
@@ -51,6 +90,7 @@ impl<'a> Rules<'a> {
         let Some(expiry) = &table.expiry else {
             return true;
         };
+
         let lasts = self.lasting.contains(&self.names.general(&expiry.key));
         if !lasts {
             self.filter.note_expiring(&expiry.key);
@@ -61,158 +101,285 @@ impl<'a> Rules<'a> {
     /// A key that expires counts if the data has it before or after a run without faults, for longer than `horizon`.
     /// A lock that only a crash leaves behind is in neither state.
     pub(super) fn choose_lasting(&mut self, start: &State, end: &State, horizon: Duration) {
-        let keys = |state: &State, is_long: bool| {
-            let expiries = state.tables.iter().filter_map(|it| it.expiry.as_ref());
-            let chosen = expiries.filter(|it| (it.left > horizon) == is_long);
-            HashSet::<String>::from_iter(chosen.map(|it| self.names.general(&it.key)))
-        };
-        self.lasting = &(&keys(start, true) | &keys(end, true)) - &keys(end, false);
+        let mut lasting = HashSet::new();
+        for expiry in expiries(start).chain(expiries(end)) {
+            if expiry.left > horizon {
+                lasting.insert(self.names.general(&expiry.key));
+            }
+        }
+
+        for expiry in expiries(end) {
+            if expiry.left <= horizon {
+                lasting.remove(&self.names.general(&expiry.key));
+            }
+        }
+        self.lasting = lasting;
     }
 
-    pub(super) fn learn_names(&mut self, states: [&State; 2]) {
-        let names = |state: &State| state.tables.iter().map(|it| it.name.clone()).collect();
-        self.names.learn(&names(states[0]), &names(states[1]));
+    pub(super) fn learn_names(&mut self, [one, other]: [&State; 2]) {
+        self.names.learn(&table_names(one), &table_names(other));
     }
 
     /// `start` is the data before the command, if all runs begin with the same.
     pub(super) fn learn(&mut self, start: Option<&State>, states: [&State; 2]) {
-        loop {
-            self.learn_tokens(start, states, None);
-            if !self.raise_cells(states) {
-                break;
+        self.learn_tokens(start, states, Paths::All);
+        self.raise_until_equal(start, states);
+        self.learn_pairs(states);
+        self.drop_unsteady_links(start, states);
+    }
+
+    /// Lets each of the `stamps` count by its distance from the run. One that is already reduced is left out.
+    pub(super) fn reduce_stamps(
+        &mut self,
+        stamps: &BTreeSet<GroupPath>,
+        start: Option<&State>,
+        states: [&State; 2],
+    ) {
+        if stamps.is_empty() {
+            return;
+        }
+
+        for stamp in stamps {
+            let rule = self.rule_mut(stamp.clone());
+            rule.level = match rule.level {
+                Level::Exact => Level::Tokens,
+                _ => Level::LeftOut,
+            };
+        }
+        self.learn_tokens(start, states, Paths::Only(stamps));
+    }
+
+    fn view<'v>(&'v self, state: &'v State) -> View<'v> {
+        View::of(state, self, Purpose::Compare)
+    }
+
+    fn rule_mut(&mut self, GroupPath { group, path }: GroupPath) -> &mut Rule {
+        let noise = self.noise.entry(group).or_default();
+        noise.rules.entry(path).or_default()
+    }
+
+    /// Learns which tokens are stable.
+    fn learn_tokens(&mut self, start: Option<&State>, [one, other]: [&State; 2], paths: Paths) {
+        let mut rules = self.noise.values().flat_map(|noise| noise.rules.values());
+        if !rules.any(|rule| rule.level.keeps_stable_tokens()) {
+            return;
+        }
+
+        let mut by_path = BTreeMap::<GroupPath, Vocabularies>::new();
+        if let Some(start) = start {
+            for (path, vocabulary) in self.vocabularies(start) {
+                by_path.entry(path).or_default().start = vocabulary;
             }
         }
-        let [one, other] =
-            states.map(|it| links::pairs(&View::of(it, self, Purpose::FindPairs).new));
+        for (path, vocabulary) in self.vocabularies(one) {
+            by_path.entry(path).or_default().one = vocabulary;
+        }
+        for (path, vocabulary) in self.vocabularies(other) {
+            by_path.entry(path).or_default().other = vocabulary;
+        }
+
+        for (path, vocabularies) in by_path {
+            if paths.contains(&path) {
+                self.rule_mut(path).learn(&vocabularies);
+            }
+        }
+    }
+
+    /// Returns the tokens of a state, at each path whose level asks which of them are stable.
+    fn vocabularies(&self, state: &State) -> Vec<(GroupPath, Vocabulary)> {
+        let mut all = Vec::new();
+        for (name, group) in self.view(state).groups {
+            for (path, vocabulary) in vocabularies_of(&group) {
+                let group = name.clone();
+                all.push((GroupPath { group, path }, vocabulary));
+            }
+        }
+        all
+    }
+
+    /// Raises levels, one step at a time, until the own cells of the two states are equal.
+    fn raise_until_equal(&mut self, start: Option<&State>, states: [&State; 2]) {
+        loop {
+            let varying = self.varying_groups(states);
+            if varying.is_empty() {
+                return;
+            }
+
+            for group in varying {
+                self.raise(group);
+            }
+            self.learn_tokens(start, states, Paths::All);
+        }
+    }
+
+    fn varying_groups(&self, states: [&State; 2]) -> Vec<VaryingGroup> {
+        let [one, other] = states.map(|state| self.view(state));
+        let no_rows = Group::default();
+
+        let mut varying = Vec::new();
+        for name in BTreeSet::from_iter(one.groups.keys().chain(other.groups.keys())) {
+            let mine = one.group(name).unwrap_or(&no_rows);
+            let theirs = other.group(name).unwrap_or(&no_rows);
+
+            let paths = if mine.digest.rows != theirs.digest.rows {
+                BTreeMap::new()
+            } else if mine.digest.own != theirs.digest.own {
+                let paths = varying_paths(mine, theirs, self.noise(name));
+                survey_paths(paths, &[mine.survey(), theirs.survey()])
+            } else {
+                continue;
+            };
+
+            let name = name.clone();
+            varying.push(VaryingGroup { name, paths });
+        }
+        varying
+    }
+
+    /// Takes one step at each path that varies. If no step is possible, the whole group is left out.
+    fn raise(&mut self, group: VaryingGroup) {
+        let noise = self.noise.entry(group.name).or_default();
+
+        let mut has_raised = false;
+        for (path, survey) in group.paths {
+            has_raised |= noise.raise(&path, survey);
+        }
+
+        if !has_raised {
+            noise.is_left_out = true;
+        }
+    }
+
+    /// Keeps the pairs that all runs without faults have shown.
+    fn learn_pairs(&mut self, states: [&State; 2]) {
+        let [one, other] = states.map(|state| {
+            let view = View::of(state, self, Purpose::FindPairs);
+            links::pairs(&view.new_columns)
+        });
         let shown = &one & &other;
+
         self.pairs = if self.has_learned {
             &self.pairs & &shown
         } else {
             shown
         };
         self.has_learned = true;
-        self.drop_unsteady_links(start, states);
-    }
-
-    /// Learns which tokens are stable: at `only` these paths, or at all.
-    pub(super) fn learn_tokens(
-        &mut self,
-        start: Option<&State>,
-        [one, other]: [&State; 2],
-        only: Option<&BTreeSet<(GroupName, String)>>,
-    ) {
-        let has_tokens = |level| matches!(level, Level::Tokens | Level::Whole);
-        let mut rules = self.noise.values().flat_map(|it| it.rules.values());
-        if !rules.any(|it| has_tokens(it.level)) || only.is_some_and(BTreeSet::is_empty) {
-            return;
-        }
-        let mut all = BTreeMap::<GroupName, BTreeMap<String, [Vocabulary; 3]>>::new();
-        for (position, state) in [start, Some(one), Some(other)].into_iter().enumerate() {
-            let groups = state.map(|it| View::of(it, self, Purpose::Compare).groups);
-            for (name, group) in groups.into_iter().flatten() {
-                let paths = all.entry(name).or_default();
-                group.leaves(&mut |member, _, leaf| {
-                    if has_tokens(leaf.level) {
-                        paths.entry(leaf.path.to_owned()).or_default()[position]
-                            .add(leaf.value, member.period);
-                    }
-                });
-            }
-        }
-        for (name, paths) in all {
-            for (path, vocabularies) in paths {
-                if only.is_none_or(|it| it.contains(&(name.clone(), path.clone()))) {
-                    let noise = self.noise.entry(name.clone()).or_default();
-                    noise.rules.entry(path).or_default().learn(vocabularies);
-                }
-            }
-        }
-    }
-
-    /// Takes one step for each table whose own cells differ. Returns whether there was one.
-    fn raise_cells(&mut self, states: [&State; 2]) -> bool {
-        let mut steps = Vec::new();
-        let [one, other] = states.map(|it| View::of(it, self, Purpose::Compare).groups);
-        let none = Group::default();
-        for name in BTreeSet::from_iter(one.keys().chain(other.keys())) {
-            let both = [&one, &other].map(|it| it.get(name).unwrap_or(&none));
-            let [mine, theirs] = both.map(|it| &it.digest);
-            if (mine.rows, mine.own) == (theirs.rows, theirs.own) {
-                continue;
-            }
-            let paths = match mine.rows == theirs.rows {
-                true => varying_paths(both, self.noise(name)),
-                false => BTreeSet::new(),
-            };
-            let surveys = both.map(Group::survey);
-            let survey = |path: String| {
-                let found = surveys.iter().filter_map(|it| it.get(&path));
-                let (has_json, least) =
-                    found.fold((false, Level::Exact), |all, it| (all.0 || it.0, it.1));
-                (path, least, has_json)
-            };
-            steps.push((name.clone(), Vec::from_iter(paths.into_iter().map(survey))));
-        }
-        drop((one, other, none));
-        for (name, paths) in &steps {
-            let (noise, mut has_raised) = (self.noise.entry(name.clone()).or_default(), false);
-            for (path, least, has_json) in paths {
-                has_raised |= noise.raise(path, *least, *has_json);
-            }
-            noise.is_whole |= !has_raised;
-        }
-        !steps.is_empty()
     }
 
     /// Our own pairs go first, and then the foreign keys of the tables that still differ.
     fn drop_unsteady_links(&mut self, start: Option<&State>, states: [&State; 2]) {
-        let unsteady = |rules: &Rules| {
-            let [one, other] = states.map(|it| View::of(it, rules, Purpose::Compare).digests());
-            let names = one
-                .into_iter()
-                .filter(|(name, it)| other.get(name) != Some(it));
-            Vec::from_iter(names.map(|(name, _)| name))
-        };
-        if unsteady(self).is_empty() {
+        if self.unequal_groups(states).is_empty() {
             return;
         }
+
         let pairs = std::mem::take(&mut self.pairs);
-        for name in unsteady(self) {
-            self.noise.entry(name).or_default().has_links = true;
+        for name in self.unequal_groups(states) {
+            self.noise.entry(name).or_default().has_unsteady_links = true;
         }
-        while self.raise_cells(states) {
-            self.learn_tokens(start, states, None);
-        }
-        // Each attempt reads all data.
+        self.raise_until_equal(start, states);
+
+        self.restore_steady_pairs(pairs, states);
+    }
+
+    /// Takes back each pair with which the two states stay equal.
+    fn restore_steady_pairs(&mut self, pairs: BTreeSet<Pair>, states: [&State; 2]) {
+        // Each attempt reads all data, so their number has a limit.
         for pair in pairs.into_iter().take(MAX_RETRIED_PAIRS) {
             self.pairs.insert(pair);
-            if !unsteady(self).is_empty() {
+            if !self.unequal_groups(states).is_empty() {
                 self.pairs.remove(&pair);
             }
         }
     }
+
+    /// Names the groups of the first state that have another digest in the second.
+    fn unequal_groups(&self, states: [&State; 2]) -> Vec<GroupName> {
+        let [mut one, other] = states.map(|state| self.view(state).digests());
+        one.retain(|name, digest| other.get(name) != Some(&*digest));
+        one.into_keys().collect()
+    }
+}
+
+fn expiries(state: &State) -> impl Iterator<Item = &Expiry> {
+    state
+        .tables
+        .iter()
+        .filter_map(|table| table.expiry.as_ref())
+}
+
+fn table_names(state: &State) -> HashSet<String> {
+    state
+        .tables
+        .iter()
+        .map(|table| table.name.clone())
+        .collect()
+}
+
+fn vocabularies_of(group: &Group) -> BTreeMap<String, Vocabulary> {
+    let mut by_path = BTreeMap::<String, Vocabulary>::new();
+    group.leaves(&mut |member, _, leaf| {
+        if leaf.level.keeps_stable_tokens() {
+            let vocabulary = by_path.entry(leaf.path.to_owned()).or_default();
+            vocabulary.add(leaf.value, member.period);
+        }
+    });
+    by_path
+}
+
+/// Combines for each of the `paths` what the `surveys` of two groups say about it.
+fn survey_paths(
+    paths: BTreeSet<String>,
+    surveys: &[HashMap<String, Survey>; 2],
+) -> BTreeMap<String, Survey> {
+    let mut by_path = BTreeMap::new();
+    for path in paths {
+        let mut combined = Survey::default();
+        for survey in surveys.iter().filter_map(|group| group.get(&path)) {
+            combined.has_json |= survey.has_json;
+            combined.least = survey.least;
+        }
+        by_path.insert(path, combined);
+    }
+    by_path
 }
 
 /// Returns the paths at which two groups with the same number of rows differ.
-fn varying_paths(both: [&Group; 2], noise: &Noise) -> BTreeSet<String> {
-    let [one, other] = both.map(|it| &it.digest.leaves);
-    let varying = |path: &String| match (one.get(path), other.get(path)) {
-        (Some(one), Some(other)) => (one != other).then(|| path.clone()),
-        // The keys of this JSON are random.
-        _ => noise.parent(path).or(Some(path.clone())),
-    };
-    let paths = BTreeSet::from_iter(one.keys().chain(other.keys()).filter_map(varying));
+fn varying_paths(one: &Group, other: &Group, noise: &Noise) -> BTreeSet<String> {
+    let paths = paths_with_other_values(one, other, noise);
     if !paths.is_empty() {
         return paths;
     }
-    // Each column has the same values, but in other rows. The first columns usually say which row it is.
-    let (member, mut in_order) = (&both[0].members[0], Vec::new());
-    for row in member.table.rows.iter().take(1) {
-        member.leaves(row, &mut |_, leaf| in_order.push(leaf.path.to_owned()));
-    }
-    let explains = |path: &String| both[0].own_without(path) == both[1].own_without(path);
-    match in_order.into_iter().rfind(explains) {
+
+    match shuffled_path(one, other) {
         Some(path) => BTreeSet::from([path]),
-        None => one.keys().cloned().collect(),
+        None => one.digest.leaves.keys().cloned().collect(),
     }
+}
+
+fn paths_with_other_values(one: &Group, other: &Group, noise: &Noise) -> BTreeSet<String> {
+    let mine = &one.digest.leaves;
+    let theirs = &other.digest.leaves;
+
+    let mut paths = BTreeSet::new();
+    for path in mine.keys().chain(theirs.keys()) {
+        if !mine.contains_key(path) || !theirs.contains_key(path) {
+            // The keys of this JSON are random, so the object around them varies.
+            paths.insert(noise.parent(path).unwrap_or_else(|| path.clone()));
+        } else if mine[path] != theirs[path] {
+            paths.insert(path.clone());
+        }
+    }
+    paths
+}
+
+/// Each column has the same values, but in other rows. Returns a path without which the groups are equal.
+fn shuffled_path(one: &Group, other: &Group) -> Option<String> {
+    let member = &one.members[0];
+    let first_row = member.table.rows.iter().next()?;
+    let mut paths = Vec::new();
+    member.leaves(first_row, &mut |_, leaf| paths.push(leaf.path.to_owned()));
+
+    // The first columns usually say which row it is, so the search begins with the last one.
+    let explains = |path: &String| one.own_without(path) == other.own_without(path);
+    paths.into_iter().rfind(explains)
 }

@@ -8,11 +8,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::difference::{Difference, Kind};
+use super::group::{Group, GroupName};
 use super::lines;
 use super::names::without_numbers;
 use super::noise::Level;
 use super::values::{Token, tokens};
-use super::view::{Group, GroupName, View};
+use super::view::View;
 use crate::stores::contents::TableKind;
 
 /// A fault can add so many digits to a number inside a word, such as `job-9`.
@@ -160,9 +161,9 @@ impl Shapes {
 
 impl Measure {
     fn place(&self) -> String {
-        let (kind, name) = &self.group;
+        let name = &self.group.text;
         let path = self.path.trim_end_matches('.');
-        match kind {
+        match self.group.kind {
             TableKind::Table => format!("{name}.{path}"),
             TableKind::Lines => lines::describe(name, Some(path)),
             TableKind::Schema | TableKind::Key | TableKind::Expiry => name.clone(),
@@ -171,8 +172,8 @@ impl Measure {
 
     /// Returns the value of `--ignore` that leaves this out.
     fn pattern(&self) -> String {
-        let (kind, name) = &self.group;
-        match kind {
+        let name = &self.group.text;
+        match self.group.kind {
             TableKind::Table => format!("{name}.{}", self.column),
             TableKind::Schema => name.clone(),
             TableKind::Key | TableKind::Expiry => without_numbers(name),

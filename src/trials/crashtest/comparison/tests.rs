@@ -1,10 +1,12 @@
+//! Gives the comparison small states that are written as text, so that no test needs a server.
+
 use std::time::{Duration, SystemTime};
 
 use super::difference::Kind;
 use super::filter::Filter;
 use super::repeats::Repeat;
-use super::values::Period;
-use super::{Comparison, State, lines};
+use super::times::Period;
+use super::{Comparison, Start, State, lines};
 use crate::stores::contents::{Expiry, NULL, Reference, Table, TableKind};
 
 const UUIDS: [&str; 3] = [
@@ -15,32 +17,35 @@ const UUIDS: [&str; 3] = [
 /// 2027-01-15T08:00:00Z.
 const BEGAN: Duration = Duration::from_secs(1_800_000_000);
 
-/// Reads tables such as `account id name: 1 ann, 2 bob`. A column `id` is serial, and `@account` refers to that of
-/// `account`. A name that begins with `=` is a key of Redis.
 fn state(tables: &[&str]) -> State {
-    let table = |text: &&str| {
-        let (head, rows) = text.split_once(": ").unwrap();
-        let head = Vec::from_iter(head.split(' '));
-        let mut table = match head[0].strip_prefix('=') {
-            Some(key) => Table::new(TableKind::Key, key.to_owned(), &["value"]),
-            None => Table::new(TableKind::Table, head[0].to_owned(), &head[1..]),
-        };
-        for (position, column) in table.columns.iter_mut().enumerate() {
-            column.is_serial = column.name == "id";
-            let reference = |name: &str| Reference {
-                columns: vec![position],
-                table: name.to_owned(),
-                targets: vec![0],
-            };
-            table
-                .references
-                .extend(column.name.strip_prefix('@').map(reference));
-        }
-        rows.split(", ")
-            .for_each(|row| table.rows.push(row.split(' ')));
-        table
+    of_tables(tables.iter().copied().map(table).collect())
+}
+
+/// Reads a table such as `account id name: 1 ann, 2 bob`. A column `id` is serial, and `@account` refers to that of
+/// `account`. A name that begins with `=` is a key of Redis.
+fn table(text: &str) -> Table {
+    let (head, rows) = text.split_once(": ").unwrap();
+    let head = Vec::from_iter(head.split(' '));
+    let mut table = match head[0].strip_prefix('=') {
+        Some(key) => Table::new(TableKind::Key, key.to_owned(), &["value"]),
+        None => Table::new(TableKind::Table, head[0].to_owned(), &head[1..]),
     };
-    of_tables(tables.iter().map(table).collect())
+
+    for (position, column) in table.columns.iter_mut().enumerate() {
+        column.is_serial = column.name == "id";
+        if let Some(target) = column.name.strip_prefix('@') {
+            table.references.push(Reference {
+                columns: vec![position],
+                table: target.to_owned(),
+                targets: vec![0],
+            });
+        }
+    }
+
+    for row in rows.split(", ") {
+        table.rows.push(row.split(' '));
+    }
+    table
 }
 
 fn of_tables(tables: Vec<Table>) -> State {
@@ -54,36 +59,37 @@ fn of_tables(tables: Vec<Table>) -> State {
 }
 
 fn comparison(filter: &Filter, start: State, [one, other]: [State; 2]) -> Comparison<'_> {
-    let mut comparison = Comparison::new(filter, start, true, Duration::ZERO);
+    let mut comparison = Comparison::new(filter, Start::Copied(start), Duration::ZERO);
     comparison.accept(one);
     comparison.learn(&other);
     comparison
 }
 
 fn sentences(comparison: &Comparison, found: &State) -> Vec<String> {
-    comparison
-        .differences(found)
-        .0
+    let (differences, _) = comparison.differences(found);
+    differences
         .into_iter()
-        .map(|it| it.what)
+        .map(|difference| difference.what)
         .collect()
 }
 
 /// Compares with two equal runs without faults.
 fn differences(start: &[&str], clean: &[&str], found: &[&str]) -> Vec<(Kind, String)> {
     let filter = Filter::new(&[], &[]);
-    let found = comparison(&filter, state(start), [state(clean), state(clean)])
-        .differences(&state(found))
-        .0;
-    found.into_iter().map(|it| (it.kind, it.what)).collect()
+    let comparison = comparison(&filter, state(start), [state(clean), state(clean)]);
+
+    let (differences, _) = comparison.differences(&state(found));
+    differences
+        .into_iter()
+        .map(|difference| (difference.kind, difference.what))
+        .collect()
 }
 
 #[test]
 fn each_kind_of_difference_shows_its_values() {
-    let (start, clean) = (
-        ["t name cents: ann 1, bob 2"],
-        ["t name cents: ann 100, bob 200"],
-    );
+    let start = ["t name cents: ann 1, bob 2"];
+    let clean = ["t name cents: ann 100, bob 200"];
+
     for (found, kind, what) in [
         (
             "ann 100",
@@ -178,7 +184,7 @@ fn varying_value_must_be_new() {
 fn varying_time_counts_by_its_distance_in_any_zone() {
     for hour in ["08:00", "09:00", "13:45"] {
         let [old, one, other, right] =
-            ["00.1", "01.5", "20.5", "40.5"].map(|it| format!("2027-01-15 {hour}:{it}"));
+            ["00.1", "01.5", "20.5", "40.5"].map(|seconds| format!("2027-01-15 {hour}:{seconds}"));
         let times = [&*old, &one, &other];
         assert!(!differs(times, &right));
         for wrong in [&old, NULL, "2027-02-15 08:00:40.5"] {
@@ -231,7 +237,7 @@ fn secret_among_settings_hides_no_other_setting() {
 fn values_in_other_rows_reduce_only_their_column() {
     let filter = Filter::new(&[], &[]);
     let [one, other] =
-        ["ann t, bob f", "ann f, bob t"].map(|it| state(&[&format!("t name flag: {it}")]));
+        ["ann t, bob f", "ann f, bob t"].map(|rows| state(&[&format!("t name flag: {rows}")]));
     let comparison = comparison(&filter, state(&[]), [one, other]);
     assert!(sentences(&comparison, &state(&["t name flag: ann t, bob t"])).is_empty());
     assert_eq!(
@@ -246,7 +252,7 @@ fn new_id_must_lead_to_its_row() {
     let run = |order: &str, copy: &str| {
         state(&[&format!("orders key: {order}"), &format!("=cart: {copy}")])
     };
-    let clean = [UUIDS[0], UUIDS[1]].map(|it| run(it, it));
+    let clean = [UUIDS[0], UUIDS[1]].map(|id| run(id, id));
     let by_uuid = comparison(&filter, state(&[]), clean);
     assert!(sentences(&by_uuid, &run(UUIDS[2], UUIDS[2])).is_empty());
     assert!(!sentences(&by_uuid, &run(UUIDS[2], UUIDS[0])).is_empty());
@@ -288,8 +294,8 @@ fn key_that_lasts_is_compared_but_a_lock_that_remains_is_not() {
 fn second_run_explains_only_what_it_does() {
     let repeat = |states: [&str; 3], found: &str| {
         let filter = Filter::new(&[], &[]);
-        let [start, first, second] = states.map(|it| state(&[it]));
-        let mut comparison = Comparison::new(&filter, start, true, Duration::ZERO);
+        let [start, first, second] = states.map(|table| state(&[table]));
+        let mut comparison = Comparison::new(&filter, Start::Copied(start), Duration::ZERO);
         comparison.accept(first);
         comparison.accept(second);
         comparison.learn(&state(&[states[1]]));
@@ -355,7 +361,8 @@ fn noise_is_left_out_and_named_but_hides_nothing_else() {
 #[test]
 fn change_that_is_only_noise_is_no_change() {
     let filter = Filter::new(&[], &[]);
-    let [start, one, other] = ["t token: a", "t token: b", "t token: c"].map(|it| state(&[it]));
+    let [start, one, other] =
+        ["t token: a", "t token: b", "t token: c"].map(|table| state(&[table]));
     assert!(!comparison(&filter, start, [one, other]).sees_a_change());
 }
 
@@ -394,10 +401,10 @@ fn patterns_choose_tables_and_columns() {
             state.tables.retain(|table| filter.wants(table));
             state
         };
-        let found = comparison(&filter, state(&[]), [run(1), run(1)])
-            .differences(&run(2))
-            .0;
-        Vec::from_iter(found.into_iter().map(|it| it.pattern))
+
+        let comparison = comparison(&filter, state(&[]), [run(1), run(1)]);
+        let (differences, _) = comparison.differences(&run(2));
+        Vec::from_iter(differences.into_iter().map(|difference| difference.pattern))
     };
     assert_eq!(found(&[], &[]), ["t.b"]);
     assert_eq!(found(&["rq:*"], &[]), ["rq:workers"]);
@@ -442,8 +449,9 @@ fn pattern_of_a_library_needs_its_signs() {
         1
     );
     let is_record = |keys: &[&str]| {
-        let (filter, state) = (Filter::new(&[], &[]), state(keys));
-        assert!(state.tables.iter().all(|it| filter.wants(it)));
+        let filter = Filter::new(&[], &[]);
+        let state = state(keys);
+        assert!(state.tables.iter().all(|table| filter.wants(table)));
         filter.is_record_of_library(&state.tables[0])
     };
     assert!(!is_record(&["=processes: a"]));

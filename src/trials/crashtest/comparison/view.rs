@@ -3,57 +3,20 @@
 //! A row has two hashes. `own` covers its cells without its foreign keys. `linked` also covers the rows that its
 //! [`links`] lead to, over two steps. Hashes are added, so the order of rows and columns does not matter.
 
-use std::borrow::Cow;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 
 use super::State;
-use super::links::{self, Link, NewColumns};
-use super::noise::{Leaf, Level, Noise};
+use super::group::{Basis, Digest, Digests, Group, GroupName, Member};
+use super::links::{self, Collector, Link, NewColumns, Origin, RowId};
+use super::names::replaced_words;
+use super::noise::{Leaf, Level};
 use super::rules::Rules;
-use super::values::{Period, Token, may_be_json, tokens};
+use super::times::Period;
+use super::values::{Token, tokens};
 use crate::model::wire::triggers::Likeness;
-use crate::stores::contents::{Rows, Table, TableKind};
+use crate::stores::contents::{Table, TableKind};
 
 const LINK_STEPS: usize = 2;
-
-pub(super) type GroupName = (TableKind, String);
-
-/// The tables that have one name without its random words. Mostly that is one table.
-#[derive(Default)]
-pub(super) struct Group<'a> {
-    pub(super) members: Vec<Member<'a>>,
-    pub(super) digest: Digest,
-}
-
-#[derive(Default, Clone, PartialEq)]
-pub(crate) struct Digest {
-    pub(super) rows: usize,
-    pub(super) own: u64,
-    pub(super) linked: u64,
-    /// The sum of the hashes at each path.
-    pub(super) leaves: BTreeMap<String, u64>,
-}
-
-/// The digests of the groups that have rows. Two states are equal if these are.
-pub(crate) type Digests = BTreeMap<GroupName, Digest>;
-
-pub(super) struct Member<'a> {
-    pub(super) table: &'a Table,
-    pub(super) roles: Vec<Role>,
-    pub(super) noise: &'a Noise,
-    pub(super) period: Period,
-    pub(super) own: Vec<u64>,
-    pub(super) linked: Vec<u64>,
-}
-
-#[derive(Clone, Copy, PartialEq)]
-pub(super) enum Role {
-    /// Has the least level of the column.
-    Compared(Level),
-    ForeignKey,
-    /// A pattern leaves it out.
-    Ignored,
-}
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Purpose {
@@ -64,255 +27,246 @@ pub(super) enum Purpose {
     Watch,
 }
 
+/// One state, as the rules see it.
 pub(super) struct View<'a> {
     pub(super) groups: BTreeMap<GroupName, Group<'a>>,
-    pub(super) new: NewColumns,
-    /// The columns that are in a pair.
-    paired: HashSet<u64>,
+    pub(super) new_columns: NewColumns,
 }
 
-fn sum(hashes: &[u64]) -> u64 {
-    hashes.iter().fold(0, |sum, hash| sum.wrapping_add(*hash))
-}
-
-fn without_recent_times(text: Cow<str>, period: Period) -> Cow<str> {
-    let is_recent = |token: &Token| token.time.is_some_and(|it| period.contains(it));
-    let all = tokens(&text);
-    let parts = all
-        .iter()
-        .map(|it| if is_recent(it) { "<now>" } else { it.text });
-    Vec::from_iter(parts).join(" ").into()
+/// The three views that a verdict needs.
+#[derive(Clone, Copy)]
+pub(super) struct Views<'a> {
+    /// Before the command.
+    pub(super) start: &'a View<'a>,
+    /// After one run without faults.
+    pub(super) expected: &'a View<'a>,
+    /// After the run that is judged.
+    pub(super) found: &'a View<'a>,
 }
 
 impl<'a> View<'a> {
     pub(super) fn of(state: &'a State, rules: &'a Rules, purpose: Purpose) -> View<'a> {
-        let tables = state.tables.iter().enumerate();
-        let tables = tables.filter(|(_, it)| it.kind == TableKind::Table && rules.compares(it));
-        let positions = HashMap::<&str, usize>::from_iter(tables.map(|(at, it)| (&*it.name, at)));
-        let mut view = View {
-            groups: BTreeMap::new(),
-            new: NewColumns::new(),
-            paired: rules.pairs.iter().flat_map(|it| [it.0, it.1]).collect(),
-        };
-        let (mut members, mut names, mut all_links) = (Vec::new(), Vec::new(), Vec::new());
-        for (position, table) in state.tables.iter().enumerate() {
-            let name = (table.kind, rules.names.general(&table.name));
-            let mut member = Member::new(table, rules.noise(&name), rules, state.period);
-            // The time that a key has left changes by itself.
-            if rules.compares(table) && (purpose, table.kind) != (Purpose::Watch, TableKind::Expiry)
-            {
-                all_links.extend(member.foreign_keys(state, position, &positions));
-                view.hash_rows(&mut member, position as u32, &name, rules, purpose);
-            }
-            members.push(member);
-            names.push(name);
+        let mut builder = Builder::new(state, rules, purpose);
+        for table in &state.tables {
+            builder.add(table);
         }
-        all_links.extend(links::of_pairs(&rules.pairs, &view.new));
-        for _ in 0..LINK_STEPS {
-            follow_links(&mut members, &all_links);
-        }
-        for (member, name) in members.into_iter().zip(names) {
-            if !member.own.is_empty() {
-                let group = view.groups.entry(name).or_default();
-                group.digest.rows += member.own.len();
-                group.digest.own = group.digest.own.wrapping_add(sum(&member.own));
-                group.digest.linked = group.digest.linked.wrapping_add(sum(&member.linked));
-                group.members.push(member);
-            }
-        }
-        view.groups
-            .retain(|name, group| group.digest.rows > 0 && !rules.noise(name).is_whole);
-        view
+
+        builder.follow_links();
+        builder.into_view()
     }
 
     pub(super) fn group(&self, name: &GroupName) -> Option<&Group<'a>> {
         self.groups.get(name)
     }
 
+    /// Returns the hash of a group, or `None` if it has no rows.
+    pub(super) fn hash(&self, name: &GroupName, basis: Basis) -> Option<u64> {
+        Some(self.group(name)?.digest.hash(basis))
+    }
+
     pub(super) fn digests(&self) -> Digests {
-        let groups = self.groups.iter();
-        groups
+        self.groups
+            .iter()
             .map(|(name, group)| (name.clone(), group.digest.clone()))
             .collect()
     }
+}
 
-    fn hash_rows(
-        &mut self,
-        member: &mut Member,
-        position: u32,
-        name: &GroupName,
-        rules: &Rules,
-        purpose: Purpose,
-    ) {
-        let (table, group) = (member.table, Likeness::hash(name));
-        let sums = &mut self.groups.entry(name.clone()).or_default().digest.leaves;
-        let collects = purpose == Purpose::FindPairs || !rules.pairs.is_empty();
-        let mut note = |path: &str, is_serial: bool, token: Token, row: u32| {
-            let column = Likeness::hash((group, path));
-            if purpose == Purpose::FindPairs || self.paired.contains(&column) {
-                let new = self.new.entry(column).or_default();
-                new.is_serial = is_serial;
-                new.tokens.push((
-                    Likeness::hash(token.text),
-                    token.is_short(),
-                    (position, row),
-                ));
+/// Makes a view. The members join their groups only at the end, because a link finds a table by its position.
+struct Builder<'a> {
+    state: &'a State,
+    rules: &'a Rules<'a>,
+    purpose: Purpose,
+    /// The positions of the tables to which a foreign key can lead.
+    compared: HashMap<&'a str, usize>,
+    /// One for each table of the state, also for those that are not compared.
+    members: Vec<Member<'a>>,
+    /// The name of the group of each member.
+    names: Vec<GroupName>,
+    groups: BTreeMap<GroupName, Group<'a>>,
+    links: Vec<Link>,
+    collector: Collector,
+}
+
+impl<'a> Builder<'a> {
+    fn new(state: &'a State, rules: &'a Rules<'a>, purpose: Purpose) -> Builder<'a> {
+        let mut compared = HashMap::new();
+        for (position, table) in state.tables.iter().enumerate() {
+            if table.kind == TableKind::Table && rules.compares(table) {
+                compared.insert(table.name.as_str(), position);
             }
-        };
-        let random_words = super::names::replaced_words(&table.name, &name.1);
-        let in_name = Vec::from_iter(random_words.flat_map(tokens).filter(|_| collects));
-        let mut own = Vec::with_capacity(table.rows.len());
-        for (text, row) in table.rows.iter().zip(0..) {
-            let mut whole = 0u64;
-            in_name
-                .iter()
-                .for_each(|token| note("", false, *token, row));
-            member.leaves(text, &mut |column, leaf| {
-                if leaf.level == Level::LeftOut {
-                    return;
-                }
-                let mut reduced = leaf.reduced(member.period, |token| {
-                    if collects {
-                        note(leaf.path, table.columns[column].is_serial, token, row);
-                    }
-                });
-                if purpose == Purpose::Watch && leaf.level == Level::Exact {
-                    reduced = without_recent_times(reduced, member.period);
-                }
-                let hash = Likeness::hash((leaf.path, reduced));
-                whole = whole.wrapping_add(hash);
-                match sums.get_mut(leaf.path) {
-                    Some(sum) => *sum = sum.wrapping_add(hash),
-                    None => drop(sums.insert(leaf.path.to_owned(), hash)),
-                }
-            });
-            own.push(Likeness::hash(whole));
         }
-        (member.linked, member.own) = (own.clone(), own);
+
+        let collector = match purpose {
+            Purpose::FindPairs => Collector::for_all_columns(),
+            Purpose::Compare | Purpose::Watch => Collector::for_pairs(&rules.pairs),
+        };
+
+        Builder {
+            state,
+            rules,
+            purpose,
+            compared,
+            members: Vec::new(),
+            names: Vec::new(),
+            groups: BTreeMap::new(),
+            links: Vec::new(),
+            collector,
+        }
+    }
+
+    /// Takes the next table of the state.
+    fn add(&mut self, table: &'a Table) {
+        let name = self.rules.group_name(table);
+        let noise = self.rules.noise(&name);
+        let mut member = Member::new(table, noise, self.rules.filter, self.state.period);
+
+        // The time that a key has left changes by itself, so it does not show that a worker is busy.
+        let is_watched_expiry = self.purpose == Purpose::Watch && table.kind == TableKind::Expiry;
+        if self.rules.compares(table) && !is_watched_expiry {
+            self.hash_rows(&mut member, &name);
+        }
+
+        self.members.push(member);
+        self.names.push(name);
+    }
+
+    fn hash_rows(&mut self, member: &mut Member, name: &GroupName) {
+        let position = self.members.len();
+        let links = member.resolve_foreign_keys(&self.state.tables, position, &self.compared);
+        self.links.extend(links);
+
+        let group = self.groups.entry(name.clone()).or_default();
+        let mut hasher = RowHasher {
+            member,
+            group: Likeness::hash(name),
+            purpose: self.purpose,
+            digest: &mut group.digest,
+            collector: &mut self.collector,
+        };
+        member.own = hasher.hash_rows(position, name);
+        member.linked = member.own.clone();
+    }
+
+    fn follow_links(&mut self) {
+        let of_pairs = links::of_pairs(&self.rules.pairs, &self.collector.columns);
+        self.links.extend(of_pairs);
+
+        for _ in 0..LINK_STEPS {
+            follow_one_step(&mut self.members, &self.links);
+        }
+    }
+
+    fn into_view(self) -> View<'a> {
+        let mut groups = self.groups;
+        for (member, name) in self.members.into_iter().zip(self.names) {
+            if !member.own.is_empty() {
+                groups.entry(name).or_default().add(member);
+            }
+        }
+        groups.retain(|name, group| group.digest.rows > 0 && !self.rules.noise(name).is_left_out);
+
+        View {
+            groups,
+            new_columns: self.collector.columns,
+        }
     }
 }
 
-fn follow_links(members: &mut [Member], links: &[Link]) {
-    let target = |(table, row): (u32, u32)| members[table as usize].linked[row as usize];
-    let hashes = Vec::from_iter(
-        links
-            .iter()
-            .map(|it| Likeness::hash((it.name, it.to.map(target)))),
-    );
-    members
-        .iter_mut()
-        .for_each(|it| it.linked.clone_from(&it.own));
-    for (link, hash) in links.iter().zip(hashes) {
-        let linked = &mut members[link.from.0 as usize].linked[link.from.1 as usize];
+/// Hashes the rows of one table. On the way, it adds each leaf to the digest and gives new tokens to the collector.
+struct RowHasher<'a> {
+    member: &'a Member<'a>,
+    /// The hash of the name of the group.
+    group: u64,
+    purpose: Purpose,
+    digest: &'a mut Digest,
+    collector: &'a mut Collector,
+}
+
+impl RowHasher<'_> {
+    /// `position` is that of the table in the state.
+    fn hash_rows(&mut self, position: usize, name: &GroupName) -> Vec<u64> {
+        let table = self.member.table;
+
+        // A random word in the name of a key may be the id of a row, too.
+        let mut tokens_in_name = Vec::new();
+        if self.collector.is_active() {
+            tokens_in_name.extend(replaced_words(&table.name, &name.text).flat_map(tokens));
+        }
+
+        let mut hashes = Vec::with_capacity(table.rows.len());
+        for (index, text) in table.rows.iter().enumerate() {
+            let row = RowId::new(position, index);
+            for token in &tokens_in_name {
+                self.collector
+                    .note(Origin::name_of(self.group), *token, row);
+            }
+            hashes.push(self.hash_row(text, row));
+        }
+        hashes
+    }
+
+    fn hash_row(&mut self, text: &str, row: RowId) -> u64 {
+        let member = self.member;
+        let mut sum = 0u64;
+        member.leaves(text, &mut |column, leaf| {
+            if leaf.level == Level::LeftOut {
+                return;
+            }
+
+            let hash = self.hash_leaf(&leaf, column, row);
+            self.digest.add_leaf(leaf.path, hash);
+            sum = sum.wrapping_add(hash);
+        });
+        Likeness::hash(sum)
+    }
+
+    fn hash_leaf(&mut self, leaf: &Leaf, column: usize, row: RowId) -> u64 {
+        let period = self.member.period;
+        let origin = Origin {
+            group: self.group,
+            path: leaf.path,
+            is_serial: self.member.table.columns[column].is_serial,
+        };
+
+        let mut reduced = leaf.reduced(period, |token| self.collector.note(origin, token, row));
+        if self.purpose == Purpose::Watch && leaf.level == Level::Exact {
+            reduced = without_recent_times(&reduced, period).into();
+        }
+        Likeness::hash((leaf.path, reduced))
+    }
+}
+
+fn without_recent_times(text: &str, period: Period) -> String {
+    let is_recent = |token: &Token| token.time.is_some_and(|time| period.contains(time));
+
+    let mut parts = Vec::new();
+    for token in tokens(text) {
+        parts.push(if is_recent(&token) {
+            "<now>"
+        } else {
+            token.text
+        });
+    }
+    parts.join(" ")
+}
+
+/// Gives each row a new `linked` hash: of its own cells, and of the old `linked` hashes of the rows to which it refers.
+fn follow_one_step(members: &mut [Member], links: &[Link]) {
+    let old_hash = |row: RowId| members[row.table()].linked[row.index()];
+    let link_hash = |link: &Link| Likeness::hash((link.name, link.to.map(old_hash)));
+    let link_hashes = Vec::from_iter(links.iter().map(link_hash));
+
+    for member in members.iter_mut() {
+        member.linked.clone_from(&member.own);
+    }
+    for (link, hash) in links.iter().zip(link_hashes) {
+        let linked = &mut members[link.from.table()].linked[link.from.index()];
         *linked = linked.wrapping_add(hash);
     }
+
     // A plain sum over all rows would not show which row has which link.
-    let all = members.iter_mut().flat_map(|it| &mut it.linked);
-    all.for_each(|it| *it = Likeness::hash(*it));
-}
-
-impl Group<'_> {
-    /// Visits each leaf with the position of its column.
-    pub(super) fn leaves(&self, take: &mut dyn FnMut(&Member, usize, Leaf)) {
-        for member in &self.members {
-            for row in member.table.rows.iter() {
-                member.leaves(row, &mut |column, leaf| take(member, column, leaf));
-            }
-        }
-    }
-
-    /// Returns for each path whether a value there may be JSON, and the least level of its column.
-    pub(super) fn survey(&self) -> HashMap<String, (bool, Level)> {
-        let mut found = HashMap::<String, (bool, Level)>::new();
-        self.leaves(&mut |member, column, leaf| {
-            if let Role::Compared(least) = member.roles[column] {
-                found
-                    .entry(leaf.path.to_owned())
-                    .or_insert((false, least))
-                    .0 |= may_be_json(leaf.value);
-            }
-        });
-        found
-    }
-
-    /// Returns a hash of all rows, as if they lacked this path.
-    pub(super) fn own_without(&self, path: &str) -> u64 {
-        let mut all = 0u64;
-        for member in &self.members {
-            for row in member.table.rows.iter() {
-                let mut whole = 0u64;
-                member.leaves(row, &mut |_, leaf| {
-                    if leaf.path != path && leaf.level != Level::LeftOut {
-                        let reduced = leaf.reduced(member.period, |_| {});
-                        whole = whole.wrapping_add(Likeness::hash((leaf.path, reduced)));
-                    }
-                });
-                all = all.wrapping_add(Likeness::hash(whole));
-            }
-        }
-        all
-    }
-}
-
-impl<'a> Member<'a> {
-    fn new(table: &'a Table, noise: &'a Noise, rules: &Rules, period: Period) -> Member<'a> {
-        let roles = table.columns.iter().map(|column| match column.is_serial {
-            _ if !rules.filter.wants_column(table, &column.name) => Role::Ignored,
-            true => Role::Compared(Level::Presence),
-            false => Role::Compared(Level::Exact),
-        });
-        Member {
-            table,
-            roles: roles.collect(),
-            noise,
-            period,
-            own: Vec::new(),
-            linked: Vec::new(),
-        }
-    }
-
-    /// If the other table is not compared, a foreign key stays a column like any other.
-    fn foreign_keys(
-        &mut self,
-        state: &State,
-        own: usize,
-        positions: &HashMap<&str, usize>,
-    ) -> Vec<Link> {
-        let mut all = Vec::new();
-        for reference in &self.table.references {
-            let is_wanted = reference
-                .columns
-                .iter()
-                .all(|it| self.roles[*it] != Role::Ignored);
-            let Some(other) = positions.get(&*reference.table).filter(|_| is_wanted) else {
-                continue;
-            };
-            let role = if self.noise.has_links {
-                Role::Compared(Level::Presence)
-            } else {
-                all.extend(links::of_foreign_key(
-                    &state.tables,
-                    reference,
-                    [own, *other],
-                ));
-                Role::ForeignKey
-            };
-            reference
-                .columns
-                .iter()
-                .for_each(|it| self.roles[*it] = role);
-        }
-        all
-    }
-
-    /// Visits the leaves of a row, each with the position of its column.
-    pub(super) fn leaves(&self, row: &str, take: &mut dyn FnMut(usize, Leaf)) {
-        for (at, (cell, role)) in Rows::cells(row).zip(&self.roles).enumerate() {
-            if let Role::Compared(least) = role {
-                let name = &self.table.columns[at].name;
-                self.noise
-                    .leaves(name, cell, *least, &mut |leaf| take(at, leaf));
-            }
-        }
+    for linked in members.iter_mut().flat_map(|member| &mut member.linked) {
+        *linked = Likeness::hash(*linked);
     }
 }

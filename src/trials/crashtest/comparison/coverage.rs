@@ -1,0 +1,103 @@
+//! Says for the report how much data is compared, and which parts are compared only roughly or not at all.
+//!
+//! Both answers come from the state after the first run without faults, and from the rules as they are now.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+
+use super::group::{Group, GroupName};
+use super::names::without_numbers;
+use super::noise::Level;
+use super::{Comparison, lines};
+use crate::stores::contents::{Table, TableKind};
+
+/// How much data is compared.
+#[derive(Default, Serialize)]
+pub(crate) struct Extent {
+    pub(crate) tables: usize,
+    pub(crate) rows: usize,
+    pub(crate) definitions: usize,
+    /// Each field of a hash counts.
+    pub(crate) keys: usize,
+    pub(crate) lines: usize,
+}
+
+impl Extent {
+    fn add(&mut self, table: &Table) {
+        let rows = table.rows.len();
+        match table.kind {
+            TableKind::Table => {
+                self.tables += 1;
+                self.rows += rows;
+            }
+            TableKind::Schema => self.definitions += rows,
+            TableKind::Key => self.keys += usize::from(rows > 0),
+            TableKind::Lines => self.lines += rows,
+            TableKind::Expiry => {}
+        }
+    }
+}
+
+impl Comparison<'_> {
+    pub(crate) fn extent(&self) -> Extent {
+        let mut extent = Extent::default();
+        for table in &self.first().state.tables {
+            let name = self.rules.group_name(table);
+            if self.rules.compares(table) && !self.rules.noise(&name).is_left_out {
+                extent.add(table);
+            }
+        }
+        extent
+    }
+
+    /// Names the columns and keys that are compared roughly, and those that the rules leave out.
+    pub(crate) fn reduced_and_uncompared(&self) -> [BTreeSet<String>; 2] {
+        let mut reduced = BTreeSet::new();
+        let mut uncompared = BTreeSet::new();
+
+        for (name, group) in &self.view(&self.first().state).groups {
+            for (path, level) in inexact_paths(group) {
+                let description = describe_path(name, path.trim_end_matches('.'));
+                if level == Level::LeftOut {
+                    uncompared.insert(description);
+                } else {
+                    reduced.insert(description);
+                }
+            }
+        }
+
+        uncompared.extend(self.rules.groups_left_out().map(describe_group));
+        [reduced, uncompared]
+    }
+}
+
+/// Returns the level of each path whose values are not compared exactly.
+fn inexact_paths(group: &Group) -> BTreeMap<String, Level> {
+    let mut levels = BTreeMap::new();
+    group.leaves(&mut |_, _, leaf| {
+        if leaf.level > Level::Leaves && !levels.contains_key(leaf.path) {
+            levels.insert(leaf.path.to_owned(), leaf.level);
+        }
+    });
+    levels
+}
+
+fn describe_group(name: &GroupName) -> String {
+    match name.kind {
+        TableKind::Table | TableKind::Schema => name.text.clone(),
+        TableKind::Key => without_numbers(&name.text),
+        TableKind::Expiry => format!("the expiry of {}", without_numbers(&name.text)),
+        TableKind::Lines => lines::describe(&name.text, None),
+    }
+}
+
+fn describe_path(name: &GroupName, path: &str) -> String {
+    match (name.kind, path.strip_prefix("value")) {
+        (TableKind::Lines, _) => lines::describe(&name.text, Some(path)),
+        (TableKind::Expiry, _) => describe_group(name),
+        // The column `value` of a key is our own invention, so the user does not know that name.
+        (TableKind::Key, Some(rest)) => describe_group(name) + rest,
+        _ => format!("{}.{path}", name.text),
+    }
+}
