@@ -15,6 +15,7 @@ use crate::cli::shared::ending::{Ending, Summary, Verdict};
 use crate::cli::shared::report::{broken_promise, repeat_line, to_sentence, verdict_reason};
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::subject_args::StoreArgs;
+use crate::cli::shared::up_args::Up;
 use crate::cli::shared::{CliError, GlobalArgs, out, report, temporary_cluster, up_option};
 use crate::front::views::chaos::RunPage;
 use crate::front::views::intervals;
@@ -25,7 +26,7 @@ use crate::model::plan::Expect;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
 use crate::trials::hunt::shapes::{SHAPES, Schedule};
 use crate::trials::hunt::shrink::{ROUNDS, Violation};
-use crate::trials::hunt::{Hunt, Search, Tally};
+use crate::trials::hunt::{Hunt, Run, Search, Tally};
 use crate::trials::scenario::Setup;
 
 /// The most nodes of a scenario.
@@ -38,53 +39,14 @@ pub(super) async fn run(
     global: &GlobalArgs,
     ending: &Ending<'_>,
 ) -> Result<(), CliError> {
-    let up = up_option::parse(args.up.as_deref(), &args.subject)?.ok_or_else(|| {
-        CliError::usage("the hunt starts a new cluster for each schedule, so it needs --up")
-            .hint("for example: cluster chaos --hunt --up '--engine etcd'")
-    })?;
-    if args.expect == Expect::Available {
-        let message = "the hunt cannot judge availability: each of its clients asks one node, which may be cut off";
-        return Err(CliError::usage(message).hint("leave out --hunt"));
-    }
-    let mut launch = up.launch(global)?;
-    ending.hide_secrets_of(&launch);
-    // The schedules depend on the nodes, and those depend on the network.
-    if let Some(spec) = launch.engine().filter(|spec| spec.may_change_network()) {
-        temporary_cluster::try_start(spec.clone(), global).await?;
-        launch.nodes = spec.with_chosen_network().into();
-    }
-    ending.name_network(launch.store().as_ref(), Lang::En);
-    let (engine, options) = (launch.engine(), &launch.options);
-    if launch.servers().is_some() {
-        let message =
-            "the hunt writes to the store, and cluster sends your server no request of its own";
-        return Err(CliError::usage(message)
-            .hint("hunt on an engine: --engine patroni; or test your command: cluster sweep"));
-    }
-    let listed = engine
-        .and_then(EngineSpec::listed_nodes)
-        .map(|nodes| nodes.len());
-    let nodes = listed
-        .or(options.nodes)
-        .unwrap_or(engine.map_or(3, EngineSpec::default_nodes));
-    if launch.subject().has_sites()
-        || options.data_dir.is_some()
-        || options.snapshot_every.is_some()
-        || nodes > MAX_NODES
-    {
-        let message = format!(
-            "the hunt needs a cluster with one leader and at most {MAX_NODES} nodes, without --data-dir or --snapshot-every"
-        );
-        return Err(CliError::usage(message).hint("change --up, or leave out --hunt"));
-    }
-    if args.scenario.is_none() {
-        out::check_writable(Some(&new_file(u64::from(std::process::id())))).map_err(|error| {
-            error.hint("say where the hunt may write its file: --scenario FILE")
-        })?;
-    }
-    [&args.history, &args.html, &args.scenario]
-        .into_iter()
-        .try_for_each(|file| out::check_writable(file.as_ref()))?;
+    let up = parse_up(args)?;
+    check_expectation(args.expect)?;
+
+    let launch = prepare_launch(&up, global, ending).await?;
+    let nodes = count_nodes(&launch);
+    check_cluster(&launch, nodes)?;
+    check_files(args)?;
+
     let boot = |setup: &Setup| {
         let mut launch = temporary_cluster::launch(launch.nodes.clone(), Some(setup), global);
         launch.options.recorder = temporary_cluster::recorder(true);
@@ -93,7 +55,7 @@ pub(super) async fn run(
     let hunt = Hunt {
         head: head(args.expect, &up.subject.store, &launch, nodes),
         failover: launch.failover().max(MIN_FAILOVER),
-        store: engine.map(EngineSpec::store),
+        store: launch.engine().map(EngineSpec::store),
         nodes,
         seed: seed_or_random(args.seed)?,
         boot: &boot,
@@ -101,55 +63,142 @@ pub(super) async fn run(
         log: &|line| out::detail(global, &clean(line.trim_start_matches('\n'))),
         stop: &ShutdownSignal::new()?.into_token(),
     };
-    let report = HuntReport {
-        version: match &engine {
-            Some(engine) => engine.version().await,
-            None => Some(format!("cluster {}", env!("CARGO_PKG_VERSION"))),
-        },
-        store: hunt
-            .store
-            .as_ref()
-            .map_or(options.mode.to_string(), |store| store.engine.clone()),
-        left_out: SHAPES
-            .iter()
-            .filter_map(|shape| Some((shape.name, hunt.refusal(shape)?)))
-            .collect(),
-        args,
-        flags: &up.subject.store,
-        hunt: &hunt,
-    };
-    if report.left_out.len() == SHAPES.len() {
-        let message = format!(
-            "no schedule is possible here: {}",
-            report.left_out[SHAPES.len() - 1].1
-        );
+
+    let report = HuntReport::new(args, &up.subject.store, &launch, &hunt).await;
+    check_some_shape_is_possible(&report)?;
+
+    let summary = search(&report, global).await;
+    ending.report(summary);
+    Ok(())
+}
+
+fn parse_up(args: &Chaos) -> Result<Up, CliError> {
+    let up = up_option::parse(args.up.as_deref(), &args.subject)?;
+    up.ok_or_else(|| {
+        CliError::usage("the hunt starts a new cluster for each schedule, so it needs --up")
+            .hint("for example: cluster chaos --hunt --up '--engine etcd'")
+    })
+}
+
+fn check_expectation(expect: Expect) -> Result<(), CliError> {
+    if expect == Expect::Available {
+        let message = "the hunt cannot judge availability: each of its clients asks one node, which may be cut off";
         return Err(CliError::usage(message).hint("leave out --hunt"));
     }
-    out::note(
-        global,
-        &format!(
-            "{}: hunting for {}",
-            report.name(),
-            format_duration(args.time)
-        ),
-    );
-    let mut search = hunt.search(args.time).await;
-    let Some((schedule, run)) = search.found.take() else {
-        ending.report(report.without_violation(&search));
+    Ok(())
+}
+
+/// Returns how the cluster of each schedule starts, with its network already chosen.
+async fn prepare_launch(
+    up: &Up,
+    global: &GlobalArgs,
+    ending: &Ending<'_>,
+) -> Result<Launch, CliError> {
+    let mut launch = up.launch(global)?;
+    ending.hide_secrets_of(&launch);
+
+    // The schedules depend on the nodes, and those depend on the network.
+    if let Some(spec) = launch.engine().filter(|spec| spec.may_change_network()) {
+        temporary_cluster::try_start(spec.clone(), global).await?;
+        launch.nodes = spec.with_chosen_network().into();
+    }
+
+    ending.name_network(launch.store().as_ref(), Lang::En);
+    Ok(launch)
+}
+
+fn count_nodes(launch: &Launch) -> usize {
+    let engine = launch.engine();
+    if let Some(listed) = engine.and_then(EngineSpec::listed_nodes) {
+        return listed.len();
+    }
+
+    let default = engine.map_or(3, EngineSpec::default_nodes);
+    launch.options.nodes.unwrap_or(default)
+}
+
+/// Refuses the user's own servers, and a cluster that a scenario cannot describe.
+fn check_cluster(launch: &Launch, nodes: usize) -> Result<(), CliError> {
+    if launch.servers().is_some() {
+        let message =
+            "the hunt writes to the store, and cluster sends your server no request of its own";
+        return Err(CliError::usage(message)
+            .hint("hunt on an engine: --engine patroni; or test your command: cluster sweep"));
+    }
+
+    if launch.subject().has_sites()
+        || launch.options.data_dir.is_some()
+        || launch.options.snapshot_every.is_some()
+        || nodes > MAX_NODES
+    {
+        let message = format!(
+            "the hunt needs a cluster with one leader and at most {MAX_NODES} nodes, without --data-dir or --snapshot-every"
+        );
+        return Err(CliError::usage(message).hint("change --up, or leave out --hunt"));
+    }
+    Ok(())
+}
+
+/// A hunt can take long, so the user learns before it that a file cannot be written.
+fn check_files(args: &Chaos) -> Result<(), CliError> {
+    if args.scenario.is_none() {
+        // The seed is not chosen yet, but any new name shows whether we may write to this directory.
+        let probe = new_file(u64::from(std::process::id()));
+        let hint = "say where the hunt may write its file: --scenario FILE";
+        out::check_writable(Some(&probe)).map_err(|error| error.hint(hint))?;
+    }
+
+    for file in [&args.history, &args.html, &args.scenario] {
+        out::check_writable(file.as_ref())?;
+    }
+    Ok(())
+}
+
+fn check_some_shape_is_possible(report: &HuntReport) -> Result<(), CliError> {
+    if report.left_out.len() < SHAPES.len() {
         return Ok(());
-    };
-    // The file exists from here on, even if the user ends the command.
-    let file = args.scenario.clone().unwrap_or_else(|| new_file(hunt.seed));
+    }
+
+    let (_, why) = &report.left_out[SHAPES.len() - 1];
+    let message = format!("no schedule is possible here: {why}");
+    Err(CliError::usage(message).hint("leave out --hunt"))
+}
+
+/// Plays schedules until one breaks the promise, or until the time is over.
+async fn search(report: &HuntReport<'_>, global: &GlobalArgs) -> Summary {
+    let time = report.args.time;
+    let note = format!("{}: hunting for {}", report.name(), format_duration(time));
+    out::note(global, &note);
+
+    let mut search = report.hunt.search(time).await;
+    match search.found.take() {
+        Some((schedule, run)) => shrink_and_save(report, &search, schedule, run).await,
+        None => report.without_violation(&search),
+    }
+}
+
+/// Removes the unneeded steps of a schedule that broke the promise, saves it as a scenario, and replays it.
+async fn shrink_and_save(
+    report: &HuntReport<'_>,
+    search: &Search,
+    schedule: Schedule,
+    run: Run,
+) -> Summary {
+    let hunt = report.hunt;
+    let chosen_file = report.args.scenario.clone();
+    let file = chosen_file.unwrap_or_else(|| new_file(hunt.seed));
     let save = |schedule: &Schedule| {
-        out::write(&file, &report.scenario(&file, &hunt.text(schedule, ROUNDS)))
+        let scenario = report.scenario(&file, &hunt.text(schedule, ROUNDS));
+        out::write(&file, &scenario)
     };
-    // The second call reports what goes wrong.
+
+    // The file exists from here on, even if the user ends the command. The second call reports what goes wrong.
     let _ = save(&schedule);
     let mut found = hunt.shrink(schedule, run).await;
     let written = save(&found.schedule);
+
     hunt.replay(&mut found).await;
-    ending.report(report.write_violation(&search, &found, &file, written));
-    Ok(())
+    report.write_violation(search, &found, &file, written)
 }
 
 /// Returns the keys of a scenario for this promise and this cluster.
@@ -209,7 +258,36 @@ struct HuntReport<'a> {
     left_out: Vec<(&'static str, String)>,
 }
 
-impl HuntReport<'_> {
+impl<'a> HuntReport<'a> {
+    async fn new(
+        args: &'a Chaos,
+        flags: &'a StoreArgs,
+        launch: &Launch,
+        hunt: &'a Hunt<'a>,
+    ) -> HuntReport<'a> {
+        let version = match launch.engine() {
+            Some(engine) => engine.version().await,
+            None => Some(format!("cluster {}", env!("CARGO_PKG_VERSION"))),
+        };
+        let store = match &hunt.store {
+            Some(store) => store.engine.clone(),
+            None => launch.options.mode.to_string(),
+        };
+        let left_out = SHAPES
+            .iter()
+            .filter_map(|shape| Some((shape.name, hunt.refusal(shape)?)))
+            .collect();
+
+        HuntReport {
+            args,
+            flags,
+            hunt,
+            store,
+            version,
+            left_out,
+        }
+    }
+
     fn name(&self) -> String {
         report::run_name(&self.store, self.hunt.nodes, self.hunt.seed, false)
     }
