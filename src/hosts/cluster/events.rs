@@ -78,6 +78,10 @@ fn log_event(node: Option<&NodeId>, event: &Event) {
     let node = node.map(NodeId::as_str);
 
     match event {
+        // A trigger that acts on a single request names no caller, and its text quotes the path or the key.
+        Event::FaultInjected { name, by, .. } if by.is_empty() => {
+            debug!(fault = %name, "a fault begins");
+        }
         Event::FaultInjected { name, what, .. } => debug!(fault = %name, "a fault begins: {what}"),
         Event::FaultHealed { name, what, .. } => debug!(fault = %name, "a fault ends: {what}"),
         Event::Crashed { .. } => debug!(node, "a node has crashed"),

@@ -9,8 +9,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use futures_util::future::try_join_all;
+use tracing::debug;
 
-use crate::base::debug_log::OrLog;
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::engine::{Caller, EngineError};
 use crate::model::faults::DiskDamage;
@@ -51,10 +51,12 @@ where
 
     if kept.is_err() {
         for node in &running {
-            // The caller gets the first error, and the status shows a node that did not start.
-            host.revive(&Caller::default(), &node.id, false)
-                .await
-                .or_log("revive a node");
+            // The caller gets the first error, and the status shows a node that did not start. This error quotes the
+            // program, so it stays out of the log.
+            let revived = host.revive(&Caller::default(), &node.id, false).await;
+            if revived.is_err() {
+                debug!(node = %node.id, "cannot revive a node");
+            }
         }
     }
     kept

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use tracing::debug;
 
-use crate::base::debug_log::OrLog;
 use crate::base::event::Event;
 use crate::base::task;
 use crate::base::types::NodeId;
@@ -274,10 +274,11 @@ impl ClusterCore {
         task::spawn(async move {
             tokio::time::sleep(time).await;
             if let Some(host) = host.upgrade() {
-                // The status tells why a node cannot start.
-                host.revive(&Caller::default(), &node, false)
-                    .await
-                    .or_log("revive a node after its trigger");
+                // The status tells why a node cannot start. The error quotes the program, so it stays out of the log.
+                let revived = host.revive(&Caller::default(), &node, false).await;
+                if revived.is_err() {
+                    debug!(%node, "cannot revive a node after its trigger");
+                }
             }
         });
     }
