@@ -91,6 +91,8 @@ fn exercise_1_runs_in_any_mode() {
     assert_eq!(printed.matches("$ cluster up").count(), 1, "{printed}");
     let printed = run_exercise(&["1", "--mode", "bully+quorum"], "", 0);
     in_order(&printed, &["bully + quorum", "not written: no leader"]);
+    // The highest id takes over when it returns, and the lesson waits for that.
+    in_order(&printed, &["$ cluster revive all", "\"Paris\"  (node-3"]);
 }
 
 #[test]

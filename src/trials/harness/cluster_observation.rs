@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crate::base::text::join;
 use crate::base::types::{EntryId, NodeId, Role, Term};
 use crate::client::cluster_status::is_unobserved;
+use crate::client::takeover;
 use crate::model::wire::control::{ClusterStatus, NodeRow, NodeState};
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
@@ -16,6 +17,8 @@ pub(crate) struct ClusterObservation {
     pub(crate) silent: Vec<NodeId>,
     /// The nodes that stand for election.
     pub(crate) candidates: Vec<NodeId>,
+    /// A node with a higher id will soon replace the `bully` leader. Only a live cluster tells that.
+    pub(crate) has_successor: bool,
     /// Why nodes have crashed or cannot start, with the exit code and the last lines of a process.
     pub(crate) failures: BTreeMap<NodeId, String>,
     /// Number of acknowledged writes that were lost.
@@ -118,6 +121,7 @@ impl ClusterObservation {
         };
         ClusterObservation {
             candidates: candidates.map(|row| row.id.clone()).collect(),
+            has_successor: takeover::successor(status).is_some(),
             failures: status.members().filter_map(failure).collect(),
             nodes: status.members().map(NodeObservation::from).collect(),
             silent: silent.map(|row| row.id.clone()).collect(),

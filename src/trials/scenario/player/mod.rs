@@ -87,6 +87,8 @@ struct Player<'l, D> {
     recorder: SharedRecorder,
     setup: Setup,
     is_check: bool,
+    /// A lesson asks its question after a wait, and a takeover at that moment would leave no choice right.
+    waits_for_takeover: bool,
     pace: Pace,
     processes: Processes,
     clients: Vec<(DropGuard, JoinHandle<Kinds>)>,
@@ -225,6 +227,7 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
             }),
             setup: scenario.setup,
             is_check: scenario.check.is_some(),
+            waits_for_takeover: false,
             processes: Processes::default(),
             clients: Vec::new(),
             asked: Kinds::default(),
@@ -651,6 +654,13 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
         loop {
             let observed = self.observe().await?;
             self.take_bad_answers();
+            let will_change =
+                self.waits_for_takeover && condition.settled && observed.has_successor;
+            if will_change && self.driver.now() < end {
+                self.poll(Micros::MAX).await?;
+                continue;
+            }
+
             let Some(unmet) = self.find_unmet(condition, &observed).await else {
                 return Ok(observed);
             };

@@ -48,6 +48,7 @@ impl<'s> Stepper<'s> {
 
         let mut player = Player::new(script, driver, seed, &|_| {});
         player.lost_before = lost_before;
+        player.waits_for_takeover = true;
         Ok(Stepper { script, player })
     }
 
