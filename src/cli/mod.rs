@@ -161,7 +161,7 @@ pub fn main() -> ExitCode {
     };
     cli.global.choose_colour();
     if let Some(warning) = debug_log::warning_of_unknown_value() {
-        notices::notify(warning);
+        out::warn(&warning);
     }
     if cli.command.makes_changes() {
         out::defer_errors();

@@ -63,8 +63,8 @@ struct Boot<'a> {
     began: Instant,
     answers_since: Option<Instant>,
     has_noted: bool,
-    /// The latest line of the child's debug log that we have shown.
-    last_debug_line: String,
+    /// How much of `log` we have searched for debug lines.
+    shown_bytes: u64,
 }
 
 /// Why a boot has no cluster to show.
@@ -172,7 +172,7 @@ impl<'a> Boot<'a> {
             began: Instant::now(),
             answers_since: None,
             has_noted: false,
-            last_debug_line: String::new(),
+            shown_bytes: 0,
         })
     }
 
@@ -205,19 +205,13 @@ impl<'a> Boot<'a> {
             return;
         }
 
-        let text = self.log.text();
-        let lines = text.split_inclusive('\n');
-        let whole_lines =
-            lines.filter(|line| line.ends_with('\n') && debug_log::is_debug_line(line));
-        let new_lines = Vec::from_iter(
-            whole_lines
-                .rev()
-                .take_while(|line| *line != self.last_debug_line),
-        );
+        let lines = self.log.whole_lines_from(self.shown_bytes);
+        self.shown_bytes += lines.len() as u64;
 
-        for line in new_lines.into_iter().rev() {
-            debug_log::pass_on(line);
-            line.clone_into(&mut self.last_debug_line);
+        for line in String::from_utf8_lossy(&lines).lines() {
+            if debug_log::is_debug_line(line) {
+                debug_log::pass_on(line);
+            }
         }
     }
 

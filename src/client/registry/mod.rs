@@ -315,6 +315,17 @@ impl NewLog {
         String::from_utf8_lossy(&text).into_owned()
     }
 
+    /// Returns the log from the byte `start` on, without a last line that is still being written.
+    pub(crate) fn whole_lines_from(&self, start: u64) -> Vec<u8> {
+        let length = self.file.metadata().map_or(0, |file| file.len());
+        let mut bytes = vec![0; length.saturating_sub(start) as usize];
+        let read = self.file.read_at(&mut bytes, start).unwrap_or(0);
+
+        let last_newline = bytes[..read].iter().rposition(|byte| *byte == b'\n');
+        bytes.truncate(last_newline.map_or(0, |position| position + 1));
+        bytes
+    }
+
     /// Returns the present path.
     pub fn path(&self) -> PathBuf {
         let temporary = self.directory.path().join(&self.name);
