@@ -175,8 +175,13 @@ fn other_services_run_beside_the_nodes_in_their_order() {
         .run("compose up -d")
         .success()
         .stderr(contains("left out: service dashboard"))
-        .stderr(contains("listens only on 127.0.0.1"))
         .stdout(contains("network: private"));
+
+    // `up` does not wait for b, which publishes no port.
+    await_that("the warning about the address of b", || {
+        let status = project.run("status").success();
+        String::from_utf8_lossy(&status.get_output().stdout).contains("listens only on 127.0.0.1")
+    });
     assert_eq!(redis("get seeded"), "yes");
     assert_eq!(at(&gateway, "ask('b', 'socket.gethostname()')"), "b");
     await_that("the shared volume", || {
