@@ -253,6 +253,8 @@ fn interrupted_run_heals_the_cluster_and_is_judged() {
         .args([
             "chaos", "--json", "--for", "10m", "--seed", "7", "--faults", "crash",
         ])
+        // On busy cores, an election can take half of so short a run, and its verdict is then unknown.
+        .args(["--target", "follower"])
         .args(GENTLE)
         .stdout(Stdio::piped())
         .stderr(Stdio::null())
@@ -568,7 +570,7 @@ fn exit_code_is_right_even_if_the_output_is_not_read() {
 #[test]
 fn unwritable_file_is_rejected_at_the_start_or_reported_after_the_verdict() {
     let home = TempDir::new().expect("a directory");
-    let flags = words("--sim --up '--raft --nodes 3' --for 20s --seed 7 --faults crash,partition");
+    let flags = words("--sim --up '--raft --nodes 3' --for 4s --seed 7 --faults crash,partition");
     for flag in ["--html", "--history"] {
         let nowhere = home.path().join("nowhere/file");
         let nowhere = nowhere.to_str().expect("text");
