@@ -8,7 +8,7 @@
 //! | `task` | starts Tokio tasks |
 //! | `own_connections` | tells the connections of this process from those of other programs |
 //! | `debug_log` | the log of `CLUSTER_LOG=debug` |
-//! | `event` | events that nodes and clusters report, and their description |
+//! | `event` | events and facts that nodes and clusters report, and their description |
 //! | `shell` | builds the commands that hints suggest, and quotes them |
 //! | `secrets` | masks passwords |
 //! | `waiting` | says what a slow command waits for |

@@ -1,6 +1,8 @@
 //! Events of nodes and clusters. The protocol reports them; the cluster numbers, stores, prints and serves them.
 
 pub mod event_text;
+pub(crate) mod fact;
+mod fact_text;
 
 use serde::{Deserialize, Serialize};
 

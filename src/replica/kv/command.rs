@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::event::fact::ConditionKind;
 use crate::base::types::{EntryId, Members};
 use crate::base::value::{Key, Value};
 
@@ -49,6 +50,15 @@ pub struct Preconditions {
 }
 
 impl Preconditions {
+    pub(crate) fn condition_kind(&self) -> Option<ConditionKind> {
+        Some(match self.condition.as_ref()? {
+            Condition::Absent => ConditionKind::Absent,
+            Condition::Present => ConditionKind::Present,
+            Condition::VersionIn(_) => ConditionKind::Version,
+            Condition::VersionNotIn(_) => ConditionKind::OtherVersion,
+        })
+    }
+
     /// Returns the approximate size of the content in memory, in bytes.
     #[inline]
     pub(crate) fn size(&self) -> usize {
@@ -153,6 +163,10 @@ impl Command {
             key,
             preconditions: None,
         }
+    }
+
+    pub(crate) fn condition_kind(&self) -> Option<ConditionKind> {
+        self.preconditions()?.condition_kind()
     }
 
     pub fn preconditions(&self) -> Option<&Preconditions> {

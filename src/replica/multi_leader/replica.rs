@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::types::Time;
+use crate::base::types::{NodeId, Time};
 use crate::base::value::{Key, Value};
 use crate::replica::multi_leader::context::{Context, Dot, MAX_CONTEXT, Writer};
 use crate::replica::multi_leader::register::{Register, Registers, Version};
@@ -141,6 +141,37 @@ pub(crate) struct Save {
     /// The disks that hold these states already.
     sources: BTreeMap<Key, Writer>,
     receipts: Vec<(usize, Span)>,
+}
+
+impl Save {
+    /// Returns the writes of this node's own clients.
+    pub(crate) fn own_writes(&self) -> impl Iterator<Item = (&Key, &Version)> {
+        self.writes.iter().map(|write| (&write.key, &write.version))
+    }
+
+    /// Returns the writes that `saved` lacks.
+    pub(crate) fn new_writes<'a>(
+        &'a self,
+        saved: &'a Registers,
+    ) -> impl Iterator<Item = (&'a Key, &'a Version)> {
+        self.registers.iter().flat_map(move |(key, register)| {
+            let former = saved.get(key);
+            let is_new =
+                move |version: &&Version| former.is_none_or(|former| !former.holds(version.dot));
+
+            register
+                .versions
+                .iter()
+                .filter(is_new)
+                .map(move |version| (key, version))
+        })
+    }
+
+    /// Returns the node that sent the new state of `key`, if one node had all of it.
+    pub(crate) fn sender(&self, key: &Key) -> Option<NodeId> {
+        let Writer(position, _) = self.sources.get(key)?;
+        Some(NodeId::nth(position.saturating_add(1)))
+    }
 }
 
 #[derive(Debug, Clone, Default)]

@@ -26,7 +26,7 @@
 //! | `rejoin.rs` | nodes that restart, with their disks or without, and lost writes |
 //!
 //! The others serve these: `durable_state.rs` (what is on disk), `flow.rs` (how much to send at a time), `timers.rs`,
-//! `peers.rs` (a map) and `status.rs`.
+//! `peers.rs` (a map), `notes.rs` (what the log shows) and `status.rs`.
 //!
 //! # Find it in the code
 //!
@@ -65,6 +65,7 @@ pub mod status;
 
 mod identity;
 mod membership;
+pub(crate) mod notes;
 mod peers;
 mod read_index;
 mod rejoin;

@@ -47,6 +47,7 @@ use crate::replica::protocol::follower::{NO_SEQ, PartialSnapshot};
 use crate::replica::protocol::leader::LeaderState;
 use crate::replica::protocol::log::Log;
 use crate::replica::protocol::message::{Body, Header, Message};
+use crate::replica::protocol::notes::Note;
 use crate::replica::protocol::read_index::ForwardedReads;
 use crate::replica::protocol::stall::Handovers;
 
@@ -100,6 +101,8 @@ pub struct Node {
     pub(crate) partial_snapshot: Option<PartialSnapshot>,
     pub(crate) forwarded_reads: ForwardedReads,
     pub(crate) out: Output,
+    /// `None` unless the host has asked for notes.
+    pub(crate) notes: Option<Vec<Note>>,
 }
 
 #[derive(Debug, Clone)]
@@ -175,6 +178,7 @@ impl Node {
             partial_snapshot: None,
             forwarded_reads: ForwardedReads::default(),
             out: Output::default(),
+            notes: None,
         };
 
         // The log has the newest members (§4.1), and the committed entries that the snapshot lacks.
@@ -746,7 +750,10 @@ impl Node {
     pub(super) fn report(&mut self, event: Event) {
         match event {
             Event::Lost(loss) => self.out.lost.push(loss),
-            event => self.out.events.push(event),
+            event => {
+                self.add_note(Note::Event);
+                self.out.events.push(event);
+            }
         }
     }
 

@@ -200,6 +200,7 @@ impl Node {
         // The host syncs this record before it sends any acknowledgement of the entries (§3.8).
         self.persist(WalOp::Append(entries.clone()));
         for entry in entries {
+            self.note_logged(&entry);
             self.log.push(entry);
         }
 
@@ -322,6 +323,7 @@ impl Node {
         {
             let result = self.store.apply(&entry.id, &entry.command);
             self.applied += 1;
+            self.note_applied(&result);
 
             // The leader keeps the result until it may reply to the client.
             if let RoleState::Leader(leader) = &mut self.state {

@@ -24,6 +24,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::base::event::Event;
+use crate::base::event::fact::Refusal;
 use crate::base::types::{Election, EntryId, NodeId, TERM_LIMIT, Term, Time};
 use crate::replica::protocol::election::{Campaign, CandidateState, Stage, VoteDecision};
 use crate::replica::protocol::message::{Body, Data, Header};
@@ -155,7 +156,7 @@ impl Node {
             let own_id = self.config.id.clone();
             self.raise_term(term);
             self.vote_for(&own_id);
-            self.become_leader(now, term);
+            self.win_election(now, term);
         }
     }
 
@@ -197,29 +198,46 @@ impl Node {
         let defers_to_it = self.defers(now) && data >= self.data();
         let ranks_first = self.outranks(&candidate, data) || defers_to_it;
 
-        let knows_better = self.knows_better_than(now, &candidate, data);
-        let granted = ranks_first && !knows_better && self.has_vote_for(&candidate, term);
+        let hears_better = self.hears_better_than(now, &candidate, data);
+        let awaits_better = self.awaits_better_than(&candidate, data);
+        let has_vote = self.has_vote_for(&candidate, term);
+        let granted = ranks_first && !hears_better && !awaits_better && has_vote;
+
+        let decision = VoteDecision::vote(term, granted);
+        let has_voted_in_term = term == self.term && self.vote.is_some();
+        let objections = [
+            (data < self.data(), Refusal::LessData),
+            (!ranks_first, Refusal::HigherId),
+            (hears_better, self.leader_refusal()),
+            (
+                awaits_better || (!has_vote && has_voted_in_term),
+                Refusal::HasVoted,
+            ),
+            (!has_vote, Refusal::OldTerm),
+        ];
+        self.note_vote(&candidate, decision, &objections);
+
         if granted {
             self.grant_bully_vote(now, &candidate, term);
         }
-        self.send_vote_response(now, candidate.clone(), VoteDecision::vote(term, granted));
+        self.send_vote_response(now, candidate.clone(), decision);
 
         if !ranks_first {
             self.compete_with(now, candidate);
         }
     }
 
-    /// Returns whether this node hears a leader, or waits for a candidate, that ranks before `candidate`.
-    fn knows_better_than(&self, now: Time, candidate: &NodeId, data: Data) -> bool {
-        let is_better = |other: &NodeId| other > candidate || !data.is_complete();
-        let hears_better = self.hears_leader(now) && self.leader.as_ref().is_some_and(is_better);
+    /// Returns whether this node hears a leader that ranks before `candidate`.
+    fn hears_better_than(&self, now: Time, candidate: &NodeId, data: Data) -> bool {
+        self.hears_leader(now) && ranks_before(self.leader.as_ref(), candidate, data)
+    }
 
+    /// Returns whether this node waits for a candidate that ranks before `candidate`.
+    fn awaits_better_than(&self, candidate: &NodeId, data: Data) -> bool {
         // A node with complete data votes only for nodes with complete data, so the candidate that it voted for has
         // them too.
         let awaits_complete = self.awaits_candidate() && self.data().is_complete();
-        let awaits_better = awaits_complete && self.vote.as_ref().is_some_and(is_better);
-
-        hears_better || awaits_better
+        awaits_complete && ranks_before(self.vote.as_ref(), candidate, data)
     }
 
     /// Returns whether this node can still give its vote in `term` to `candidate`.
@@ -342,4 +360,9 @@ impl Node {
             self.lead_if_highest(now);
         }
     }
+}
+
+/// Returns whether `other`, a node with complete data, should lead rather than `candidate`, which holds `data`.
+fn ranks_before(other: Option<&NodeId>, candidate: &NodeId, data: Data) -> bool {
+    other.is_some_and(|other| other > candidate || !data.is_complete())
 }

@@ -20,9 +20,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::base::event::Event;
+use crate::base::event::fact::{Fact, PassReason, SomeNodes};
 use crate::base::types::{NodeId, Term, Time};
 use crate::replica::protocol::election::CandidateState;
-use crate::replica::protocol::message::{Body, Header, MessageKind};
+use crate::replica::protocol::message::{Body, Data, Header, MessageKind};
 use crate::replica::protocol::node::{Node, RoleState};
 
 /// A candidate's pings.
@@ -103,6 +104,11 @@ impl Node {
 
         poll.deadline = now + timeout;
         poll.unanswered.extend(batch.iter().cloned());
+
+        let nodes = SomeNodes::of(&batch);
+        if nodes.count > 0 {
+            self.note(Fact::Ping { nodes });
+        }
         for peer in batch {
             self.ping(peer);
         }
@@ -138,7 +144,9 @@ impl Node {
     /// Counts all nodes that have not responded as dead.
     pub(in crate::replica::protocol) fn poll_timed_out(&mut self, now: Time) {
         if let RoleState::Candidate(CandidateState::Poll(poll)) = &mut self.state {
-            poll.unanswered.clear();
+            for peer in std::mem::take(&mut poll.unanswered) {
+                self.pass_over(peer, PassReason::Silent);
+            }
         }
         self.continue_poll(now);
     }
@@ -196,11 +204,45 @@ impl Node {
         }
 
         // The peer itself should lead.
-        if can_lead && self.outranks(&from, response.data.unwrap_or_default()) {
+        let data = response.data.unwrap_or_default();
+        if can_lead && self.outranks(&from, data) {
+            if from > self.config.id {
+                let reason = pass_reason(self.data(), data);
+                self.note(Fact::PassedOver {
+                    lower: None,
+                    reason,
+                });
+            }
+
             self.report(Event::WaitingForLeader { leader: from });
             return self.await_leader(now);
         }
 
+        let reason = if can_lead {
+            pass_reason(data, self.data())
+        } else {
+            PassReason::CannotLead
+        };
+        self.pass_over(from, reason);
         self.continue_poll(now);
+    }
+
+    /// Notes why this candidate does not wait for `peer`. A higher id needs no reason.
+    fn pass_over(&mut self, peer: NodeId, reason: PassReason) {
+        if peer < self.config.id {
+            let lower = Some(peer);
+            self.note(Fact::PassedOver { lower, reason });
+        }
+    }
+}
+
+/// Returns why a node that holds `less` ranks after one that holds `more`.
+fn pass_reason(less: Data, more: Data) -> PassReason {
+    if less.is_recovering() {
+        PassReason::LostDisk
+    } else if more.is_complete() {
+        PassReason::NotCaughtUp
+    } else {
+        PassReason::OlderLog
     }
 }

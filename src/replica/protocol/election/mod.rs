@@ -34,6 +34,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::base::event::Event;
+use crate::base::event::fact::{Fact, Refusal};
 use crate::base::types::{Election, EntryId, NodeId, Term, Time};
 use crate::replica::protocol::follower::NO_SEQ;
 use crate::replica::protocol::message::{Body, Data, Header, Message, MessageKind};
@@ -311,6 +312,9 @@ impl Node {
 
     /// Asks all other voters for their votes in `term`.
     fn ask_voters(&mut self, term: Term, request: &Body) {
+        let pre = matches!(request, Body::PreVote { .. });
+        self.note(Fact::Request { term, pre });
+
         let voters: Vec<NodeId> = self.other_voters().cloned().collect();
         for voter in voters {
             self.ask_voter(voter, term, request.clone());
@@ -358,6 +362,44 @@ impl Node {
         }
     }
 
+    /// Notes this node's answer to `candidate`. `objections` are all reasons to refuse, each with whether it applies. The
+    /// note names the first that does.
+    fn note_vote(
+        &mut self,
+        candidate: &NodeId,
+        decision: VoteDecision,
+        objections: &[(bool, Refusal)],
+    ) {
+        let refusal = objections
+            .iter()
+            .find_map(|(applies, reason)| applies.then_some(*reason));
+
+        self.note(Fact::Vote {
+            candidate: candidate.clone(),
+            term: decision.term,
+            pre: decision.pre,
+            refusal,
+        });
+    }
+
+    /// Returns why this node, which hears a leader, refuses its vote.
+    fn leader_refusal(&self) -> Refusal {
+        if self.is_leader() {
+            Refusal::Leads
+        } else {
+            Refusal::HearsLeader
+        }
+    }
+
+    /// Leads `term`, in which a majority has voted for this node.
+    fn win_election(&mut self, now: Time, term: Term) {
+        self.note(Fact::Majority {
+            votes: self.counted_votes(),
+            of: self.members.voters.len(),
+        });
+        self.become_leader(now, term);
+    }
+
     fn send_vote_response(&mut self, now: Time, candidate: NodeId, decision: VoteDecision) {
         let response = Body::VoteResponse {
             term: decision.term,
@@ -402,15 +444,17 @@ impl Node {
 
     /// Returns whether a majority of the voters granted their vote (§3.4).
     pub(super) fn is_elected(&self) -> bool {
+        self.counted_votes() >= self.members.majority()
+    }
+
+    fn counted_votes(&self) -> usize {
         let Some(campaign) = self.campaign() else {
-            return false;
+            return 0;
         };
 
         // Only voters count. A candidate that is being removed does not count its own vote (§4.2.2).
         let is_voter = |id: &&NodeId| self.members.is_voter(id);
-        let votes = campaign.granted.iter().filter(is_voter).count();
-
-        votes >= self.members.majority()
+        campaign.granted.iter().filter(is_voter).count()
     }
 }
 

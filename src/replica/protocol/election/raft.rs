@@ -27,6 +27,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::base::event::fact::Refusal;
 use crate::base::types::{EntryId, NodeId, TERM_LIMIT, Term, Time};
 use crate::replica::protocol::election::{Campaign, CandidateState, Stage, VoteDecision};
 use crate::replica::protocol::message::Body;
@@ -66,6 +67,18 @@ impl Node {
 
         // A granted pre-vote changes nothing: this node keeps its term, its vote and its election timeout.
         let granted = would_vote && !has_leader && log_is_current;
+        let objections = [
+            (has_leader, self.leader_refusal()),
+            (self.recovering, Refusal::LostDisk),
+            (!would_vote, Refusal::OldTerm),
+            (!log_is_current, Refusal::OlderLog),
+        ];
+
+        self.note_vote(
+            &candidate,
+            VoteDecision::pre_vote(term, granted),
+            &objections,
+        );
         self.send_vote_response(now, candidate, VoteDecision::pre_vote(term, granted));
     }
 
@@ -125,7 +138,9 @@ impl Node {
         // for this election (§3.10).
         let protects_leader = self.config.raft_options.check_quorum && self.hears_leader(now);
         if protects_leader && !transfer {
-            return self.send_vote_response(now, candidate, VoteDecision::refusal(term));
+            let decision = VoteDecision::refusal(term);
+            self.note_vote(&candidate, decision, &[(true, self.leader_refusal())]);
+            return self.send_vote_response(now, candidate, decision);
         }
 
         // This is the last entry of the log, unless this node leads and hands over. So it is read before a leader steps
@@ -151,7 +166,17 @@ impl Node {
             self.vote_for(&candidate);
             self.give_candidate_time(now);
         }
-        self.send_vote_response(now, candidate, VoteDecision::vote(term, granted));
+
+        let decision = VoteDecision::vote(term, granted);
+        let objections = [
+            (self.is_leader(), Refusal::Leads),
+            (self.recovering, Refusal::LostDisk),
+            (!may_vote, Refusal::OldTerm),
+            (!vote_is_free, Refusal::HasVoted),
+            (!log_is_current, Refusal::OlderLog),
+        ];
+        self.note_vote(&candidate, decision, &objections);
+        self.send_vote_response(now, candidate, decision);
     }
 
     /// Counts the response of `voter` to this candidate's request for a vote or a pre-vote.
@@ -191,7 +216,7 @@ impl Node {
             }
 
             // Any two majorities share a voter, so no other candidate wins this term (§3.4).
-            Stage::Vote => self.become_leader(now, campaign.term),
+            Stage::Vote => self.win_election(now, campaign.term),
 
             // `bully.rs` decides when such a candidate leads.
             Stage::Bully => {}

@@ -61,6 +61,7 @@ impl Node {
             partial_snapshot,
             forwarded_reads,
             out: _,
+            notes: _,
         } = self;
         sketch.id(&config.id);
         sketch.number(*incarnation);

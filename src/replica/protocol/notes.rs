@@ -1,0 +1,126 @@
+//! What a node notes for people while it steps: each stage of a write, and each decision in an election.
+//!
+//! A host that wants notes calls [`Node::begin_notes`] before a batch, and [`Node::take_notes`] after it. No rule of the
+//! protocol reads them, so a node does the same with notes and without.
+
+use crate::base::event::fact::{ConditionKind, Fact, NoEffect, WriteStage};
+use crate::base::types::{EntryId, NodeId};
+use crate::base::value::{Key, Value};
+use crate::replica::kv::{Applied, Command, Outcome};
+use crate::replica::protocol::log::Entry;
+use crate::replica::protocol::node::Node;
+
+#[derive(Debug, Clone)]
+pub(crate) enum Note {
+    /// Here the node reported the next event of its output. So a host can keep the order of events and facts.
+    Event,
+    Fact(Fact),
+    Write(WriteNote),
+}
+
+/// A write that shares its key and its value with the log. Under load most are only counted, so nothing is copied yet.
+#[derive(Debug, Clone)]
+pub(crate) struct WriteNote {
+    pub(crate) stage: WriteStage,
+    pub(crate) from: Option<NodeId>,
+    pub(crate) entry: EntryId,
+    pub(crate) key: Key,
+    pub(crate) value: Option<Value>,
+    pub(crate) condition: Option<ConditionKind>,
+    pub(crate) no_effect: Option<NoEffect>,
+}
+
+impl Node {
+    pub(crate) fn begin_notes(&mut self) {
+        self.notes = Some(Vec::new());
+    }
+
+    pub(crate) fn take_notes(&mut self) -> Vec<Note> {
+        self.notes.take().unwrap_or_default()
+    }
+
+    pub(super) fn note(&mut self, fact: Fact) {
+        self.add_note(Note::Fact(fact));
+    }
+
+    pub(super) fn add_note(&mut self, note: Note) {
+        if let Some(notes) = &mut self.notes {
+            notes.push(note);
+        }
+    }
+
+    /// Notes an entry that enters the log. With `async` the node applies it at once, and one note tells both.
+    #[inline]
+    pub(super) fn note_logged(&mut self, entry: &Entry) {
+        if self.notes.is_none() || !self.config.mode.waits_for_commit() {
+            return;
+        }
+
+        let stage = if self.is_leader() {
+            WriteStage::Proposed
+        } else {
+            WriteStage::Copied
+        };
+        if let Some(write) = self.write_note(stage, entry, None) {
+            self.add_note(Note::Write(write));
+        }
+    }
+
+    /// Notes the entry that the node has just applied.
+    #[inline]
+    pub(super) fn note_applied(&mut self, result: &Applied) {
+        if self.notes.is_none() {
+            return;
+        }
+
+        let stage = match (self.config.mode.waits_for_commit(), self.is_leader()) {
+            (false, true) => WriteStage::Stored,
+            (false, false) => WriteStage::Copied,
+            (true, true) => WriteStage::Committed,
+            (true, false) => WriteStage::Applied,
+        };
+        if let Some(entry) = self.log.entry(self.applied)
+            && let Some(write) = self.write_note(stage, entry, no_effect(entry, result))
+        {
+            self.add_note(Note::Write(write));
+        }
+    }
+
+    /// Returns `None` if the entry is not the write of a client.
+    fn write_note(
+        &self,
+        stage: WriteStage,
+        entry: &Entry,
+        no_effect: Option<NoEffect>,
+    ) -> Option<WriteNote> {
+        let (key, value) = match &entry.command {
+            Command::Put { key, value, .. } => (key, Some(value)),
+            Command::Delete { key, .. } => (key, None),
+            Command::Noop | Command::Members(_) => return None,
+        };
+        let sender = self.leader.as_ref().filter(|_| stage == WriteStage::Copied);
+
+        Some(WriteNote {
+            stage,
+            from: sender.cloned(),
+            entry: entry.id.clone(),
+            key: key.clone(),
+            value: value.cloned(),
+            condition: entry.command.condition_kind(),
+            no_effect,
+        })
+    }
+}
+
+fn no_effect(entry: &Entry, result: &Applied) -> Option<NoEffect> {
+    if result.by.index != entry.id.index {
+        return Some(NoEffect::Repeated);
+    }
+
+    match result.outcome {
+        Outcome::Put | Outcome::Deleted | Outcome::Nothing => None,
+        Outcome::NoSuchKey => Some(NoEffect::NoSuchKey),
+        Outcome::PreconditionFailed(_) => Some(NoEffect::ConditionFailed),
+        Outcome::IdempotencyKeyReused => Some(NoEffect::Repeated),
+    }
+}
