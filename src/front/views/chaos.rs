@@ -6,8 +6,10 @@ use crate::check::Explanation;
 use crate::front::page;
 use crate::front::views::intervals;
 use crate::front::views::page::Tone;
-use crate::front::views::spacetime::run_records;
-use crate::model::recording::{FaultView, RunRecord, VerdictView, append, started_at};
+use crate::front::views::spacetime::typed_run_records;
+use crate::model::recording::{
+    FaultView, RunRecord, TypedRecord, VerdictView, append_lines, is_of_built_in_store, started_at,
+};
 use crate::trials::chaos::verdict::BrokenPromise;
 use crate::trials::harness::recorded_run::RecordedRun;
 
@@ -46,11 +48,17 @@ impl RunPage<'_> {
             0 => 0,
             start => self.run.started_at.saturating_sub(start * 1000),
         };
-        append(&mut recording, &self.records(began, at));
+
+        let mut records = self.records(began, at);
+        if !is_of_built_in_store(&recording) {
+            records.iter_mut().for_each(remove_value);
+        }
+
+        append_lines(&mut recording, &records);
         page::saved(&recording)
     }
 
-    fn records(&self, began: u64, at: Option<u64>) -> Vec<RunRecord> {
+    fn records(&self, began: u64, at: Option<u64>) -> Vec<TypedRecord> {
         let broken = self.broken.map_or(&[][..], |broken| &broken.events);
         let lost = self.lost.iter();
         let lost = lost.map(|number| self.run.operations[*number].invoked);
@@ -86,8 +94,14 @@ impl RunPage<'_> {
             command: self.repeat_command.to_owned(),
             began,
         });
-        let mut records = vec![verdict];
-        records.extend(run_records(self.run, &marked, began));
+        let mut records = vec![TypedRecord::Other(verdict)];
+        records.extend(typed_run_records(self.run, &marked, began));
         records
+    }
+}
+
+fn remove_value(record: &mut TypedRecord) {
+    if let TypedRecord::Operation(operation) = record {
+        operation.fields.value = None;
     }
 }

@@ -11,6 +11,7 @@
 //!   [`append`] adds what the clients saw and the verdict (`run.rs`).
 //! - The senders of messages and the ports of nodes hand over each message and operation (`traffic.rs`). A
 //!   message is recorded when it ends. Until then, `waiting.rs` lists it if a fault delays it.
+//! - Beside its sentence, each message and operation has typed fields (`fields.rs`). A view carries the facts of its node.
 //! - `front/page` shows a recording in a browser. In Rust, [`Record`] reads a line and [`State`] adds the lines up.
 //!
 //! # Space
@@ -24,6 +25,7 @@
 //! `manual/schemas/recording.json` describes the lines that a reader gets. Inputs are not among them.
 
 mod cluster_view;
+pub(crate) mod fields;
 mod french;
 pub(crate) mod http_messages;
 mod inputs;
@@ -72,12 +74,14 @@ pub use run::{
     FaultView, MarkView, MessageView, OperationView, RunRecord, SentenceView, Topic, VerdictView,
     append, started_at,
 };
+pub(crate) use run::{TypedRecord, append_lines, is_of_built_in_store};
 pub(crate) use site_messages::{Passage, SiteFlight};
 pub(crate) use traffic::ClientWrite;
 pub use traffic::{COLLECTION_INTERVAL, EndedOperation, RecordedMessage, SentMessage};
 pub(crate) use waiting::WaitingMessage;
 pub use writes::{WriteCounters, WriteCounts};
 
+use fields::{Origin, TimedFact};
 use inputs::Inputs;
 use node_view::{Changes, micros};
 use tape::{Excerpt, Tape};
@@ -139,6 +143,8 @@ enum NewContent<'a> {
     View {
         node: &'a NodeId,
         changes: NewView<'a>,
+        #[serde(skip_serializing_if = "<[_]>::is_empty")]
+        facts: &'a [TimedFact],
     },
     /// How a node answered the writes of clients since its last such record.
     Writes {
@@ -192,9 +198,20 @@ impl Recording {
         view: NodeView,
         data: Option<NodeData>,
     ) {
+        self.add_view_with_facts(at, node, view, data, &[]);
+    }
+
+    fn add_view_with_facts(
+        &mut self,
+        at: Time,
+        node: &NodeId,
+        view: NodeView,
+        data: Option<NodeData>,
+        facts: &[TimedFact],
+    ) {
         let has_new_data = self.set_data(node, data);
         let fields = view.changes(self.nodes.get(node));
-        if fields.is_empty() && !has_new_data {
+        if fields.is_empty() && !has_new_data && facts.is_empty() {
             return;
         }
 
@@ -203,7 +220,12 @@ impl Recording {
             data: self.data.get(node).filter(|_| has_new_data),
         };
         let at = self.tape.time(micros(at));
-        push(&mut self.tape, at, &NewContent::View { node, changes });
+        let content = NewContent::View {
+            node,
+            changes,
+            facts,
+        };
+        push(&mut self.tape, at, &content);
         self.nodes.insert(node.clone(), view);
         self.add_state_if_due(at);
     }
@@ -225,7 +247,12 @@ impl Recording {
             data: self.data.get(node).filter(|_| has_new_data),
         };
         let at = self.tape.time(micros(at));
-        push(&mut self.tape, at, &NewContent::View { node, changes });
+        let content = NewContent::View {
+            node,
+            changes,
+            facts: &[],
+        };
+        push(&mut self.tape, at, &content);
         self.probed.insert(node.clone(), view);
         self.add_state_if_due(at);
     }
@@ -672,9 +699,15 @@ impl Recorder {
         self.0.recording.lock().add_view(self.now(), node, view);
     }
 
-    fn add_view_with_data(&self, node: &NodeId, view: NodeView, data: NodeData) {
+    fn add_view_with_facts(
+        &self,
+        node: &NodeId,
+        view: NodeView,
+        data: NodeData,
+        facts: &[TimedFact],
+    ) {
         let mut recording = self.0.recording.lock();
-        recording.add_view_with_data(self.now(), node, view, Some(data));
+        recording.add_view_with_facts(self.now(), node, view, Some(data), facts);
     }
 
     pub(crate) fn add_probed_view(&self, node: &NodeId, view: ProbedView, data: Option<NodeData>) {
@@ -709,11 +742,15 @@ impl Recorder {
 
     /// Records an operation that ends now, unless there are too many.
     pub fn add_operation(&self, began: Instant, ended: &EndedOperation) {
+        self.add_operation_of(Origin::OtherStore, began, ended);
+    }
+
+    pub(crate) fn add_operation_of(&self, origin: Origin, began: Instant, ended: &EndedOperation) {
         let status = ended.answer.map(|(status, _)| status);
         let is_routine = status == Some(StatusCode::OK);
         if self.0.operations.has_room(is_routine) {
             let times = [self.time(began), self.now()].map(micros);
-            let operation = PortOperation::new(ended, times);
+            let operation = PortOperation::new(origin, ended, times);
             self.0.operations.push(operation);
         }
     }

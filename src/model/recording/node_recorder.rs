@@ -3,7 +3,10 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crate::base::event::fact::Fact;
 use crate::base::types::{EntryId, NodeId, Role, Term, Time};
+use crate::model::recording::fields::TimedFact;
+use crate::model::recording::node_view::micros;
 use crate::model::recording::{NodeData, NodeView, Recorder, Step, WriteCounters};
 use crate::replica::protocol::{Input, Node};
 
@@ -11,12 +14,14 @@ use crate::replica::protocol::{Input, Node};
 const INTERVAL: Duration = Duration::from_millis(20);
 
 /// Records the inputs and the views of one node. A view is recorded at once if the node's role, term or leader changes,
-/// a vote arrives or it truncates its log, and otherwise at most once in an interval.
+/// a vote arrives, it truncates its log or it has facts, and otherwise at most once in an interval.
 pub struct NodeRecorder {
     recorder: Recorder,
     writes: Arc<WriteCounters>,
     /// The steps of the present batch.
     steps: Vec<Step>,
+    /// The facts for the next view.
+    facts: Vec<TimedFact>,
     last: Option<Landmarks>,
     last_entry: Option<EntryId>,
     /// The node's clock at which the next view may be recorded.
@@ -48,6 +53,7 @@ impl NodeRecorder {
             recorder,
             writes,
             steps: Vec::new(),
+            facts: Vec::new(),
             last: None,
             last_entry: None,
             next: Time::ZERO,
@@ -85,6 +91,21 @@ impl NodeRecorder {
         }
     }
 
+    /// Keeps what the node has just done for its next view.
+    pub(crate) fn add_facts(&mut self, facts: Vec<Fact>) {
+        for fact in facts {
+            let at = micros(self.recorder.now());
+            self.facts.push(TimedFact { at, fact });
+        }
+    }
+
+    /// Records a view if facts wait for one.
+    pub(crate) fn record_facts(&mut self, node: &Node, now: Time) {
+        if !self.facts.is_empty() {
+            self.observe(node, now);
+        }
+    }
+
     /// Returns when [`observe`](NodeRecorder::observe) must be called again even if the node does nothing.
     pub fn due(&self) -> Option<Time> {
         self.is_behind.then_some(self.next)
@@ -109,7 +130,8 @@ impl NodeRecorder {
         });
         let has_truncated = !node.log().contains(self.last_entry.as_ref());
         self.last_entry = node.log().last();
-        let is_early = landmarks == self.last && !has_truncated && now < self.next;
+        let is_ordinary = landmarks == self.last && !has_truncated && self.facts.is_empty();
+        let is_early = is_ordinary && now < self.next;
         if is_early && self.is_behind {
             return;
         }
@@ -129,7 +151,9 @@ impl NodeRecorder {
             self.recorded = Some(view.clone());
         }
         let data = NodeData::of(node.store());
-        self.recorder.add_view_with_data(id, view, data);
+        self.recorder
+            .add_view_with_facts(id, view, data, &self.facts);
+        self.facts.clear();
         if let Some(counts) = self.writes.take() {
             self.recorder.add_writes(id, counts);
         }

@@ -202,7 +202,7 @@ pub enum Operation {
 }
 
 impl EntryView {
-    fn of(entry: &Entry) -> EntryView {
+    pub(super) fn of(entry: &Entry) -> EntryView {
         let (operation, key, value) = match &entry.command {
             Command::Put { key, value, .. } => {
                 (Operation::Put, Some(key), Some(shorten(value.as_str())))

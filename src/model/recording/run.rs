@@ -4,6 +4,7 @@ use serde::Serialize;
 
 use crate::base::types::NodeId;
 use crate::model::recording::Header;
+use crate::model::recording::fields::{MessageFields, OperationFields, Typed};
 use crate::model::wire::messages::DeliveryStatus;
 use crate::replica::protocol::MessageKind;
 
@@ -26,6 +27,27 @@ pub enum RunRecord {
     Mark(MarkView),
     Sentence(SentenceView),
     Verdict(VerdictView),
+}
+
+/// A [`RunRecord`] with its typed fields.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum TypedRecord {
+    /// The messages of clients have no fields, because their operations have them.
+    Message(Typed<MessageView, Option<MessageFields>>),
+    Operation(Typed<OperationView, OperationFields>),
+    #[serde(untagged)]
+    Other(RunRecord),
+}
+
+impl TypedRecord {
+    pub(crate) fn without_fields(self) -> RunRecord {
+        match self {
+            TypedRecord::Message(message) => RunRecord::Message(message.view),
+            TypedRecord::Operation(operation) => RunRecord::Operation(operation.view),
+            TypedRecord::Other(record) => record,
+        }
+    }
 }
 
 #[derive(Debug, Clone, Serialize)]
@@ -165,6 +187,10 @@ pub struct FaultView {
 
 /// Adds records about the whole run to the text of a recording.
 pub fn append(recording: &mut String, records: &[RunRecord]) {
+    append_lines(recording, records);
+}
+
+pub(crate) fn append_lines(recording: &mut String, records: &[impl Serialize]) {
     for record in records {
         recording.push_str(&serde_json::to_string(record).expect("records are always JSON"));
         recording.push('\n');
@@ -175,4 +201,13 @@ pub fn append(recording: &mut String, records: &[RunRecord]) {
 pub fn started_at(recording: &str) -> u64 {
     let header = recording.lines().next().unwrap_or_default();
     serde_json::from_str(header).map_or(0, |header: Header| header.started_at)
+}
+
+/// Returns whether a recording shows our own nodes, with one leader or with several.
+pub(crate) fn is_of_built_in_store(recording: &str) -> bool {
+    let header = recording.lines().next().unwrap_or_default();
+    let header: serde_json::Value = serde_json::from_str(header).unwrap_or_default();
+
+    let store = &header["store"];
+    store.is_null() || store["sites"].get(0).is_some()
 }

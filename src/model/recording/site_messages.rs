@@ -11,6 +11,7 @@ use serde::Serialize;
 use crate::base::memory::{arc_block, block, list_block};
 use crate::base::text::{cut, join};
 use crate::base::types::{NodeId, Time};
+use crate::model::recording::fields::MessageFields;
 use crate::model::recording::node_view::micros;
 use crate::model::recording::traffic::{AnyMessage, MAX_ENTRIES, message_text};
 use crate::model::recording::waiting::{AnySent, Ticket};
@@ -42,6 +43,10 @@ pub(super) struct SentView {
     /// With several leaders: the first three writes of a copy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) writes: Option<Vec<CopiedWrite>>,
+    /// With one leader: the fields that the schema of a recording describes.
+    #[serde(flatten)]
+    #[cfg_attr(test, schemars(skip))]
+    pub(super) fields: Option<MessageFields>,
 }
 
 #[derive(Debug, Clone, Copy, Serialize)]
@@ -178,6 +183,7 @@ impl SiteMessage {
             text: message_text([&self.from, &self.to], &self.describe(), self.is_duplicate),
             label: self.label().filter(|_| !self.is_duplicate),
             writes: self.writes().cloned(),
+            fields: None,
         }
     }
 }

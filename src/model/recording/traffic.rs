@@ -14,14 +14,18 @@ use http::{HeaderMap, Method, StatusCode, header};
 use serde::Serialize;
 
 use crate::base::event::event_text::{Lang, say};
+use crate::base::event::fact::ConditionKind;
 use crate::base::memory::{arc_block, block, list_block};
 use crate::base::sync::Mutex;
 use crate::base::types::{EntryId, NodeId, Time};
 use crate::base::value::{Key, Value};
+use crate::model::recording::fields::{
+    CallKind, MessageFields, OperationFields, Origin, SentEntries, Typed,
+};
 use crate::model::recording::http_messages::{HttpRecord, HttpView};
 use crate::model::recording::node_view::micros;
 use crate::model::recording::site_messages::{SiteRecord, SiteView};
-use crate::model::recording::{MessageView, OperationView, Topic};
+use crate::model::recording::{MessageView, OperationView, Topic, shorten};
 use crate::model::wire::data::ENTRY_HEADER;
 use crate::model::wire::messages::{DeliveryStatus, describe_excerpt, label};
 use crate::model::wire::outcome::Outcome;
@@ -109,10 +113,18 @@ pub(super) trait Item {
 #[derive(Serialize)]
 #[serde(untagged)]
 pub(super) enum TrafficRecord {
-    BuiltIn { message: MessageView },
-    Http { message: HttpView },
-    Site { message: SiteView },
-    Operation { operation: OperationView },
+    BuiltIn {
+        message: Typed<MessageView, MessageFields>,
+    },
+    Http {
+        message: HttpView,
+    },
+    Site {
+        message: SiteView,
+    },
+    Operation {
+        operation: Typed<OperationView, OperationFields>,
+    },
 }
 
 #[derive(Debug)]
@@ -134,7 +146,10 @@ impl Item for AnyMessage {
     fn to_record(&self, _: Lang) -> TrafficRecord {
         match self {
             AnyMessage::BuiltIn(message) => TrafficRecord::BuiltIn {
-                message: message.view(),
+                message: Typed {
+                    view: message.view(),
+                    fields: message.sent.fields(),
+                },
             },
             AnyMessage::Site(message) => TrafficRecord::Site {
                 message: message.view(),
@@ -240,6 +255,7 @@ pub struct SentMessage {
     pub(super) message: Message,
     /// How many entries or items `message` lacks.
     pub(super) omitted: usize,
+    entries: SentEntries,
     pub(super) sent: Time,
 }
 
@@ -297,8 +313,13 @@ impl SentMessage {
                 body,
             },
             omitted,
+            entries: SentEntries::of(message),
             sent,
         }
+    }
+
+    pub(super) fn fields(&self) -> MessageFields {
+        MessageFields::of_excerpt(&self.message, self.entries.clone(), self.omitted)
     }
 
     pub(super) fn text(&self, is_copy: bool) -> String {
@@ -318,7 +339,9 @@ pub(super) fn message_text([from, to]: [&NodeId; 2], content: &str, is_duplicate
 
 impl RecordedMessage {
     fn size(&self) -> usize {
-        arc_block(size_of::<SentMessage>()) + block(self.sent.message.size())
+        arc_block(size_of::<SentMessage>())
+            + block(self.sent.message.size())
+            + self.sent.entries.size()
     }
 
     fn view(&self) -> MessageView {
@@ -345,6 +368,9 @@ pub struct PortOperation {
     key: Key,
     /// The value that was written or read.
     value: Option<Value>,
+    /// The same for the typed field, which is cut in another way.
+    short_value: Option<Box<str>>,
+    condition: Option<ConditionKind>,
     /// The entry that wrote or deleted the key, as an ETag.
     version: Option<Box<str>>,
     /// `None`: there was no answer.
@@ -377,14 +403,21 @@ pub struct EndedOperation<'a> {
 }
 
 impl PortOperation {
-    pub(super) fn new(ended: &EndedOperation, times: [u64; 2]) -> PortOperation {
+    pub(super) fn new(origin: Origin, ended: &EndedOperation, times: [u64; 2]) -> PortOperation {
         let headers = ended.answer.map(|(_, headers)| headers);
         let version = headers.and_then(|all| all.get(header::ETAG).or(all.get(ENTRY_HEADER)));
+        let (shown_value, condition) = match origin {
+            Origin::BuiltIn { condition } => (ended.value, condition),
+            Origin::OtherStore => (None, None),
+        };
+
         PortOperation {
             node: ended.node.clone(),
             method: ended.method.clone(),
             key: excerpt_of_key(ended.key),
             value: ended.value.map(excerpt_of_value),
+            short_value: shown_value.map(|value| shorten(value.as_str()).into()),
+            condition,
             version: version.and_then(|tag| tag.to_str().ok()).map(Box::from),
             status: ended.answer.map(|(status, _)| status),
             invoked: times[0],
@@ -403,10 +436,30 @@ impl PortOperation {
         })
     }
 
+    fn version(&self) -> Option<EntryId> {
+        EntryId::from_etag(self.version.as_deref()?.trim_matches('"'))
+    }
+
+    fn fields(&self) -> OperationFields {
+        let call = match self.method {
+            Method::PUT => CallKind::Put,
+            Method::DELETE => CallKind::Delete,
+            _ => CallKind::Get,
+        };
+
+        OperationFields {
+            call,
+            key: shorten(self.key.as_str()),
+            value: self.short_value.as_deref().map(str::to_owned),
+            condition: self.condition,
+            status: self.status.map(|status| status.as_u16()),
+            version: self.version(),
+        }
+    }
+
     /// Returns the outcome, and the answer in words.
     fn result(&self, lang: Lang) -> (&'static str, String) {
-        let version = self.version.as_deref();
-        let version = version.and_then(|tag| EntryId::from_etag(tag.trim_matches('"')));
+        let version = self.version();
         let version = version.map_or(String::new(), |version| format!(", version {version:?}"));
         let is_read = !matches!(self.method, Method::PUT | Method::DELETE);
         let Some(status) = self.status else {
@@ -443,7 +496,11 @@ impl Item for PortOperation {
             .as_ref()
             .map_or(0, |value| arc_block(value.as_str().len()));
         let version = self.version.as_ref().map_or(0, |tag| block(tag.len()));
-        arc_block(self.key.as_str().len()) + value + version
+        let short_value = self
+            .short_value
+            .as_ref()
+            .map_or(0, |text| block(text.len()));
+        arc_block(self.key.as_str().len()) + value + short_value + version
     }
 
     fn to_record(&self, lang: Lang) -> TrafficRecord {
@@ -455,7 +512,7 @@ impl Item for PortOperation {
             _ => say!(lang, "read {key}", "get {key}"),
         };
         let (outcome, result) = self.result(lang);
-        let operation = OperationView {
+        let view = OperationView {
             client: None,
             node: Some(self.node.clone()),
             text: format!("{request} {result}"),
@@ -464,7 +521,11 @@ impl Item for PortOperation {
             outcome,
             is_marked: false,
         };
-        TrafficRecord::Operation { operation }
+
+        let fields = self.fields();
+        TrafficRecord::Operation {
+            operation: Typed { view, fields },
+        }
     }
 }
 

@@ -43,6 +43,7 @@ impl AnySent {
                 text: sent.text(*is_copy),
                 label: sent.label(*is_copy),
                 writes: None,
+                fields: Some(sent.fields()),
             },
         }
     }

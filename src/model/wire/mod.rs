@@ -8,6 +8,7 @@ pub(crate) mod effect;
 pub mod faults;
 pub mod key;
 pub(crate) mod load;
+pub(crate) mod log;
 pub mod lost;
 pub mod messages;
 pub(crate) mod outcome;

@@ -10,7 +10,7 @@ use crate::cli::shared::{CliError, GlobalArgs, report};
 use crate::front::page;
 use crate::front::views::story::SentenceKind;
 use crate::front::views::{spacetime, story};
-use crate::model::recording::append;
+use crate::model::recording::append_lines;
 use crate::sim::{
     Plan, SHORT, SeedViolation, Shrunk, THOROUGH, TraceEvent, events_of, recording, run, shrink,
     trace_lines,
@@ -88,9 +88,9 @@ impl InspectedRun {
     /// Returns the recording of the run, with its story and its messages.
     fn record(&self, heading: &spacetime::Heading) -> String {
         let mut text = recording::record(&self.plan, |event| Lang::En.sentence(event), false);
-        append(
+        append_lines(
             &mut text,
-            &spacetime::records(heading, &self.plan, &self.trace),
+            &spacetime::typed_records(heading, &self.plan, &self.trace),
         );
         text
     }

@@ -2,14 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use crate::base::event::fact::ConditionKind;
 use crate::check::history::{Call, Completion};
 use crate::front::views::spacetime::marks;
-use crate::front::views::spacetime::message_arrows::Arrows;
+use crate::front::views::spacetime::message_arrows::{Arrow, Arrows};
 use crate::front::views::story::operation_log::OperationRecord;
 use crate::front::views::story::{Narration, SentenceKind};
 use crate::model::plan::Plan;
+use crate::model::recording::fields::{CallKind, OperationFields, Typed};
 use crate::model::recording::{
-    MarkView, MessageView, OperationView, RunRecord, SentenceView, Topic,
+    MarkView, OperationView, RunRecord, SentenceView, Topic, TypedRecord, shorten,
 };
 use crate::model::wire::messages::DeliveryStatus;
 use crate::sim::{TraceEvent, TraceEventKind};
@@ -22,9 +24,9 @@ const MOST: usize = 20_000;
 pub(super) struct Chart {
     narration: Narration,
     marks: Vec<MarkView>,
-    arrows: Vec<MessageView>,
+    arrows: Vec<Arrow>,
     /// Heartbeats while nothing else happens.
-    idle: Vec<MessageView>,
+    idle: Vec<Arrow>,
     /// The time and name of the violation.
     pub(super) broken: Option<(u64, &'static str)>,
 }
@@ -68,13 +70,13 @@ impl Chart {
     }
 
     /// Returns the records for a recording in which the run begins after `began` microseconds.
-    pub(super) fn records(self, marked: &BTreeSet<usize>, began: u64) -> Vec<RunRecord> {
+    pub(super) fn records(self, marked: &BTreeSet<usize>, began: u64) -> Vec<TypedRecord> {
         let micros = |nanos: u64| began + nanos / 1000;
         let mut records = Vec::new();
         for record in self.narration.operations.all.into_values() {
             let (outcome, result) = outcome(&record);
             let (position, invoked) = record.invoked;
-            records.push(RunRecord::Operation(OperationView {
+            let view = OperationView {
                 client: Some(record.lane()),
                 node: None,
                 text: format!("{} {result}", record.label()),
@@ -82,30 +84,33 @@ impl Chart {
                 ended: record.ended.map(|(_, at)| micros(at)),
                 outcome,
                 is_marked: marked.contains(&position),
-            }));
+            };
+            let fields = fields(&record);
+            records.push(TypedRecord::Operation(Typed { view, fields }));
         }
         for sentence in self.narration.sentences {
-            records.push(RunRecord::Sentence(SentenceView {
+            records.push(TypedRecord::Other(RunRecord::Sentence(SentenceView {
                 at: micros(sentence.at),
                 about: subject(sentence.tone),
                 text: sentence.text,
-            }));
+            })));
         }
         for mut mark in self.marks {
             mark.at = micros(mark.at);
-            records.push(RunRecord::Mark(mark));
+            records.push(TypedRecord::Other(RunRecord::Mark(mark)));
         }
         for mut arrow in self.arrows {
-            (arrow.sent, arrow.arrives) = (micros(arrow.sent), micros(arrow.arrives));
-            records.push(RunRecord::Message(arrow));
+            (arrow.view.sent, arrow.view.arrives) =
+                (micros(arrow.view.sent), micros(arrow.view.arrives));
+            records.push(TypedRecord::Message(arrow));
         }
         if !self.idle.is_empty() {
-            let is_lost = |arrow: &&MessageView| arrow.fate != DeliveryStatus::Delivered;
-            let sent = |arrow: &MessageView| micros(arrow.sent);
-            records.push(RunRecord::Heartbeats {
+            let is_lost = |arrow: &&Arrow| arrow.view.fate != DeliveryStatus::Delivered;
+            let sent = |arrow: &Arrow| micros(arrow.view.sent);
+            records.push(TypedRecord::Other(RunRecord::Heartbeats {
                 sent: self.idle.iter().map(sent).collect(),
                 lost: self.idle.iter().filter(is_lost).map(sent).collect(),
-            });
+            }));
         }
         records
     }
@@ -115,15 +120,15 @@ impl Chart {
         let mut sent: Vec<u64> = self
             .arrows
             .iter()
-            .filter(|f| f.kind != Topic::Heartbeats)
-            .map(|f| f.sent)
+            .filter(|arrow| arrow.view.kind != Topic::Heartbeats)
+            .map(|arrow| arrow.view.sent)
             .collect();
         if sent.len() <= MOST {
             return;
         }
         sent.sort_unstable();
         let begin = sent[sent.len() - MOST];
-        self.arrows.retain(|arrow| arrow.sent >= begin);
+        self.arrows.retain(|arrow| arrow.view.sent >= begin);
         self.marks.retain(|mark| mark.at >= begin);
     }
 
@@ -140,7 +145,7 @@ impl Chart {
         };
         (self.arrows, self.idle) = std::mem::take(&mut self.arrows)
             .into_iter()
-            .partition(|arrow| arrow.kind != Topic::Heartbeats || is_near(arrow.sent));
+            .partition(|arrow| arrow.view.kind != Topic::Heartbeats || is_near(arrow.view.sent));
     }
 
     /// Returns the times of all events except heartbeats and starts.
@@ -148,9 +153,9 @@ impl Chart {
         let arrows = self
             .arrows
             .iter()
-            .filter(|arrow| arrow.kind != Topic::Heartbeats);
+            .filter(|arrow| arrow.view.kind != Topic::Heartbeats);
         let mut busy: Vec<u64> = arrows
-            .flat_map(|arrow| [arrow.sent, arrow.arrives])
+            .flat_map(|arrow| [arrow.view.sent, arrow.view.arrives])
             .collect();
         let marks = self.marks.iter().filter(|mark| mark.kind != "start");
         busy.extend(marks.map(|mark| mark.at));
@@ -173,6 +178,36 @@ fn outcome(record: &OperationRecord) -> (&'static str, String) {
         Some(Completion::Ok(Some(seen))) => return ("done", format!("→ {seen}")),
     };
     (outcome, result.to_owned())
+}
+
+fn fields(record: &OperationRecord) -> OperationFields {
+    // In a history, `null` stands for an absent key.
+    let read = match &record.end {
+        Some(Completion::Ok(Some(seen))) if &**seen != "null" => Some(seen),
+        _ => None,
+    };
+    let condition = match &record.call {
+        Call::Cas(expected, _) if &**expected == "null" => Some(ConditionKind::Absent),
+        Call::Cas(..) => Some(ConditionKind::Version),
+        _ => None,
+    };
+
+    let (call, value) = match &record.call {
+        Call::Read => (CallKind::Get, read),
+        Call::Write(value) | Call::Cas(_, value) => (CallKind::Put, Some(value)),
+        Call::Delete => (CallKind::Delete, None),
+        Call::Append(value) => (CallKind::Append, Some(value)),
+        Call::Add(value) => (CallKind::Add, Some(value)),
+    };
+
+    OperationFields {
+        call,
+        key: shorten(record.key.as_str()),
+        value: value.map(|value| shorten(value)),
+        condition,
+        status: None,
+        version: None,
+    }
 }
 
 fn subject(kind: SentenceKind) -> &'static str {

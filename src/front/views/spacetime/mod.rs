@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 use crate::front::views::story::names::span;
 use crate::model::plan::Plan;
-use crate::model::recording::{RunRecord, VerdictView};
+use crate::model::recording::{RunRecord, TypedRecord, VerdictView};
 use crate::sim::TraceEvent;
 use crate::trials::harness::recorded_run::RecordedRun;
 use chart::Chart;
@@ -29,6 +29,21 @@ pub struct Heading {
 
 /// Returns what the page shows of a simulated run besides the views of its nodes.
 pub fn records(heading: &Heading, plan: &Plan, trace: &[TraceEvent]) -> Vec<RunRecord> {
+    without_fields(typed_records(heading, plan, trace))
+}
+
+fn without_fields(records: Vec<TypedRecord>) -> Vec<RunRecord> {
+    records
+        .into_iter()
+        .map(TypedRecord::without_fields)
+        .collect()
+}
+
+pub(crate) fn typed_records(
+    heading: &Heading,
+    plan: &Plan,
+    trace: &[TraceEvent],
+) -> Vec<TypedRecord> {
     let chart = Chart::of_trace(plan, trace);
     let verdict = RunRecord::Verdict(VerdictView {
         title: heading.title.clone(),
@@ -48,7 +63,7 @@ pub fn records(heading: &Heading, plan: &Plan, trace: &[TraceEvent]) -> Vec<RunR
         command: heading.command.clone(),
         began: 0,
     });
-    let mut records = vec![verdict];
+    let mut records = vec![TypedRecord::Other(verdict)];
     records.extend(chart.records(&BTreeSet::new(), 0));
     records
 }
@@ -77,5 +92,13 @@ fn facts(heading: &Heading, plan: &Plan, trace: &[TraceEvent]) -> Vec<String> {
 /// [`RecordedOperation::invoked`](crate::trials::harness::recorded_run::RecordedOperation::invoked). `began` is the time of the
 /// run's start in the recording, in microseconds.
 pub fn run_records(run: &RecordedRun, marked: &BTreeSet<usize>, began: u64) -> Vec<RunRecord> {
+    without_fields(typed_run_records(run, marked, began))
+}
+
+pub(super) fn typed_run_records(
+    run: &RecordedRun,
+    marked: &BTreeSet<usize>,
+    began: u64,
+) -> Vec<TypedRecord> {
     Chart::of_run(run, marked).records(marked, began)
 }

@@ -17,7 +17,7 @@ pub(super) type When = (usize, u64);
 #[derive(Debug)]
 pub(in crate::front::views) struct OperationRecord {
     pub(super) client: u16,
-    pub(super) key: Key,
+    pub(in crate::front::views) key: Key,
     pub(in crate::front::views) call: Call,
     pub(super) reading: Option<ReadConsistency>,
     pub(in crate::front::views) invoked: When,

@@ -1,0 +1,72 @@
+//! `GET /api/log`: the events and the facts of a cluster in one order, as `up`, `logs` and `watch` show them.
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::event::Event;
+use crate::base::event::fact::Fact;
+use crate::base::types::NodeId;
+use crate::model::wire::control::EventRecord;
+
+/// A part of the log, oldest first.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct LogPage {
+    /// The events and facts. An event is left out if facts say the same in more detail.
+    pub(crate) items: Vec<LogItem>,
+    /// Where the next page begins.
+    pub(crate) next: LogPosition,
+}
+
+impl LogPage {
+    pub(crate) const MAX_ITEMS: usize = 5000;
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.items.len() >= LogPage::MAX_ITEMS
+    }
+
+    /// Returns whether the cluster stops in this page.
+    pub(crate) fn is_last(&self) -> bool {
+        let is_end = |item: &LogItem| matches!(item, LogItem::Event(record) if record.event == Event::Stopping);
+        self.items.iter().any(is_end)
+    }
+}
+
+/// A place in the log.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct LogPosition {
+    /// The number of events before this place.
+    pub(crate) events: u64,
+    /// The number of facts before this place.
+    pub(crate) facts: u64,
+}
+
+/// An event or a fact.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(untagged)]
+pub(crate) enum LogItem {
+    Event(EventRecord),
+    Fact(FactRecord),
+}
+
+impl LogItem {
+    pub(crate) fn node(&self) -> Option<&NodeId> {
+        match self {
+            LogItem::Event(record) => record.node.as_ref(),
+            LogItem::Fact(record) => Some(&record.node),
+        }
+    }
+}
+
+/// One step of a built-in node.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct FactRecord {
+    /// When it happened (RFC 3339 in UTC with milliseconds). Several writes have the time of the last one.
+    pub(crate) time: String,
+    /// The node that took the step.
+    pub(crate) node: NodeId,
+    #[serde(flatten)]
+    pub(crate) fact: Fact,
+}
