@@ -202,14 +202,17 @@ impl SitesHost {
             source: io::Error::other(error),
         })?;
         let slot = |node| Slot::new(node, shared.true_clock.accurate_copy());
-        Ok(Arc::new_cyclic(|host: &Weak<SitesHost>| SitesHost {
+        let host = Arc::new_cyclic(|host: &Weak<SitesHost>| SitesHost {
             core: ClusterCore::new(&options.name, host.clone(), options.recorder.clone(), seeds),
             slots: (0..topology.nodes).map(slot).collect(),
             shared: shared.clone(),
             info,
             clients,
             directory_lock: SyncMutex::new(directory_lock),
-        }))
+        });
+
+        host.core.events.expect_facts(options);
+        Ok(host)
     }
 
     fn slot(&self, id: &NodeId) -> Result<&Slot, EngineError> {

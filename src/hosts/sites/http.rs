@@ -24,6 +24,7 @@ use crate::hosts::tasks::http::{
     triggers,
 };
 use crate::model::recording::EndedOperation;
+use crate::model::recording::fields::Origin;
 use crate::model::wire::data::{Consistency, NotLeaderResponse, Redirection, WriteResponse};
 use crate::model::wire::siblings::{
     self, CONTEXT_HEADER, NO_COMPARE_AND_SET, NO_LINEARIZABLE_READS, SiblingsResponse,
@@ -215,7 +216,7 @@ impl Drop for Operation<'_> {
             value: self.value.as_ref(),
             answer: self.status.map(|status| (status, &headers)),
         };
-        recorder.add_operation(self.began, &ended);
+        recorder.add_operation_of(Origin::BuiltIn { condition: None }, self.began, &ended);
     }
 }
 

@@ -8,6 +8,7 @@ mod http;
 mod link;
 mod losses;
 mod node;
+mod notes;
 mod views;
 
 pub(crate) use description::store_info;

@@ -22,8 +22,8 @@ use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::sites::disk::LogFile;
 use crate::hosts::sites::link::Link;
 use crate::hosts::sites::losses::Losses;
-use crate::hosts::sites::node_id;
 use crate::hosts::sites::views::{self, ViewBudget};
+use crate::hosts::sites::{node_id, notes};
 use crate::hosts::tasks::pause::NodePause;
 use crate::model::recording::{NodeData, ProbedView, WriteCounters};
 use crate::model::wire::data::NodeStatus;
@@ -160,16 +160,19 @@ impl Node {
                 let replica = &mut self.state().replica;
                 (replica.tick(self.clock.now()), replica.next_tick())
             };
+
+            // A new leader reports itself before another node can follow it.
+            let (status, now) = (self.status(), self.cluster.true_clock.now());
+            if status.leader_id != leader || now >= next_view {
+                self.show(leader, &status);
+                (leader, next_view) = (status.leader_id, now + self.cluster.options.heartbeat);
+            }
+
             for message in &messages {
                 links
                     .get_mut(&message.to)
                     .expect("each peer has a link")
                     .send(self, message);
-            }
-            let (status, now) = (self.status(), self.cluster.true_clock.now());
-            if status.leader_id != leader || now >= next_view {
-                self.show(leader, &status);
-                (leader, next_view) = (status.leader_id, now + self.cluster.options.heartbeat);
             }
             sleep(PACE).await;
             tokio::select! {
@@ -260,6 +263,10 @@ impl Node {
                     return;
                 }
             }
+
+            let notes = notes::of_save(&save, self.state().replica.saved());
+            self.core.events.add_notes(&self.id, notes.into_iter());
+
             // The ledger comes first: a reader of the new state must also find the losses that it has caused.
             self.cluster
                 .losses

@@ -86,6 +86,7 @@ impl Cluster {
             );
             core.net.peer_pool().resize(budget.peer_connections);
             let events = &core.events;
+            events.expect_facts(&options);
             events
                 .acknowledged()
                 .set_mode(options.mode, layout.mode, count);
@@ -146,9 +147,8 @@ impl Cluster {
         // Reads all disks in parallel.
         let started = join_all(slots.iter().map(|(id, slot)| async move {
             let mut state = slot.state.lock().await;
-            let started = self.start(id, slot, &mut state).await;
-            let reported = started.inspect(|()| self.report_listening(id, slot));
-            reported.map_err(|source| match source.downcast::<DiskError>() {
+            let started = self.start(id, slot, &mut state, None).await;
+            started.map_err(|source| match source.downcast::<DiskError>() {
                 Ok(error) => BootError::Disk(error),
                 Err(source) => BootError::Listen {
                     address: slot.address,
@@ -233,12 +233,14 @@ impl Cluster {
         }
     }
 
-    /// Starts a killed node on its disk and port. If that fails, the node stays dead and keeps its disk.
+    /// Starts a killed node on its disk and port. If that fails, the node stays dead and keeps its disk. Otherwise it
+    /// reports `occasion`, and that it listens.
     pub(super) async fn start(
         &self,
         id: &NodeId,
         slot: &Slot,
         state: &mut SlotState,
+        occasion: Option<Event>,
     ) -> io::Result<()> {
         let SlotState::Killed(disk, reserved) = std::mem::replace(state, SlotState::Gone) else {
             return Ok(());
@@ -279,7 +281,16 @@ impl Cluster {
         };
         self.unreadable().remove(id);
         let seed = self.core.seeds().draw();
-        let mut node = node_task::start(setup, recovered, seed);
+
+        // A reader of the first events looks at the state of the node.
+        slot.set_desired(true);
+        let mut first_events = Vec::from_iter(occasion);
+        first_events.push(Event::Listening {
+            url: slot.url.clone(),
+        });
+
+        let log = Some(self.core.events.clone());
+        let mut node = node_task::start_reporting(setup, recovered, seed, log, first_events);
         self.clean_up_after_crash(id, node.crash());
         *state = SlotState::Running(node);
         Ok(())
@@ -294,11 +305,6 @@ impl Cluster {
 
     pub(super) fn unreadable(&self) -> MutexGuard<'_, BTreeMap<NodeId, String>> {
         self.unreadable.lock()
-    }
-
-    pub(super) fn report_listening(&self, id: &NodeId, slot: &Slot) {
-        let url = slot.url.clone();
-        self.report(Some(id.clone()), Event::Listening { url });
     }
 
     /// Returns the number of nodes, dead ones and those that boot included.

@@ -79,8 +79,8 @@ impl Cluster {
 
         // End the node, and reserve its port at once, so that no other process takes it.
         let disk = node.kill().await;
-        let reserved = ReservedPort::for_dead_node(slot.address).await;
         self.report(Some(id.clone()), Event::Killed);
+        let reserved = ReservedPort::for_dead_node(slot.address).await;
 
         let mut disk = match disk {
             Some(disk) => disk,
@@ -162,7 +162,8 @@ impl Cluster {
             SlotState::Gone => return Err(EngineError::Stopping),
             SlotState::Killed(..) => {
                 self.remove_ended_faults(id);
-                if let Err(source) = self.start(id, &slot, &mut state).await {
+                let started = self.start(id, &slot, &mut state, Some(Event::Revived));
+                if let Err(source) = started.await {
                     let source = match source.downcast::<DiskError>() {
                         Ok(error) => std::io::Error::other(self.mark_unreadable(id, &error)),
                         Err(source) => source,
@@ -176,9 +177,6 @@ impl Cluster {
                         source,
                     });
                 }
-                self.report(Some(id.clone()), Event::Revived);
-                self.report_listening(id, &slot);
-                slot.set_desired(true);
                 slot.set_restart_pending(false);
                 true
             }

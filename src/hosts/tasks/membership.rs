@@ -259,9 +259,8 @@ impl Cluster {
         let node_list = self.write_node_list();
         node_list.map_err(|error| creation_error(id, error))?;
         let mut state = slot.state.lock().await;
-        let started = self.start(id, slot, &mut state).await;
+        let started = self.start(id, slot, &mut state, None).await;
         started.map_err(|error| creation_error(id, error))?;
-        self.report_listening(id, slot);
         if let SlotState::Running(node) = &*state {
             node.start(false).await;
         }

@@ -6,7 +6,6 @@ use std::future::Future;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
@@ -20,6 +19,7 @@ use crate::base::task;
 use crate::base::types::{ClusterId, DiskId, Election, Index, Members, NodeId, Role, Time, sooner};
 use crate::base::value::Key;
 use crate::hosts::cluster::acknowledged::LogChange;
+use crate::hosts::cluster::events::EventLog;
 use crate::hosts::cluster::loss_causes::AcknowledgedWrite;
 use crate::hosts::cluster::requests::WatchedRequest;
 use crate::hosts::tasks::crash::PanicGuard;
@@ -36,6 +36,7 @@ use crate::model::wire::triggers::Moment;
 use crate::replica::disk::{Disk, DiskError};
 use crate::replica::driver::{self, Host};
 use crate::replica::kv::Preconditions;
+use crate::replica::protocol::notes::Note;
 use crate::replica::protocol::{
     DurableState, Input, MemberChange, Message, MessageKind, Node, Output, Reply, RequestId,
     Snapshot, WalOp, WriteOp, find_lost_writes,
@@ -51,12 +52,20 @@ const MAX_DISK_WAIT: u32 = 4;
 /// The most inputs that wait for the task.
 const INBOX_CAPACITY: usize = 4096;
 
-/// Replicated entries are counted and reported as one event in this interval.
-const REPLICATED_EVENT_INTERVAL: Duration = Duration::from_millis(250);
-
 /// Starts the task and the HTTP server of a node whose disk holds `recovered`. The node answers at once, but takes part
 /// in the cluster only after [`RunningNode::start`]. `seed` determines its random choices.
 pub fn start(setup: NodeSetup, recovered: DurableState, seed: u64) -> RunningNode {
+    start_reporting(setup, recovered, seed, None, Vec::new())
+}
+
+/// Like [`start`]. The node reports its facts to `log`, and `first_events` before it takes any input.
+pub(super) fn start_reporting(
+    setup: NodeSetup,
+    recovered: DurableState,
+    seed: u64,
+    log: Option<Arc<EventLog>>,
+    first_events: Vec<Event>,
+) -> RunningNode {
     let (inbox, inputs) = mpsc::channel(INBOX_CAPACITY);
     let stop = CancellationToken::new();
     let tasks = TaskTracker::new();
@@ -98,8 +107,7 @@ pub fn start(setup: NodeSetup, recovered: DurableState, seed: u64) -> RunningNod
         view: view.clone(),
         transport,
         pending: PendingRequests::default(),
-        next_replicated_event: Time::ZERO,
-        replicated: None,
+        log,
         rejected_peers: BTreeSet::new(),
         acknowledged: Vec::new(),
         lost: Vec::new(),
@@ -108,6 +116,10 @@ pub fn start(setup: NodeSetup, recovered: DurableState, seed: u64) -> RunningNod
     };
     // The disk may have been replaced while the node was dead.
     task.report_log_change(task.record_log());
+    for event in first_events {
+        task.emit(event);
+    }
+
     let pause_gate = pause.task.clone();
     let stop_task = stop.clone();
     let task = task::spawn(async move {
@@ -413,10 +425,8 @@ struct NodeTask {
     view: SharedView,
     transport: Transport,
     pending: PendingRequests,
-    /// Replicated entries are reported at this time at the earliest.
-    next_replicated_event: Time,
-    /// The leader and the number of replicated entries that are not reported yet.
-    replicated: Option<(NodeId, u64)>,
+    /// Takes the facts of this node.
+    log: Option<Arc<EventLog>>,
     /// Where the disk of this node is, if it has files.
     directory: Option<PathBuf>,
     rejected_peers: BTreeSet<NodeId>,
@@ -445,6 +455,14 @@ struct Batch {
     responses: Vec<(oneshot::Sender<PeerReply>, PeerReply)>,
     /// The watched writes that this batch adds to the log.
     logged: Vec<Arc<WatchedRequest>>,
+    news: News,
+}
+
+/// What a batch has to report.
+#[derive(Default)]
+struct News {
+    events: Vec<Event>,
+    notes: Vec<Note>,
 }
 
 impl Batch {
@@ -544,13 +562,8 @@ impl NodeTask {
             return Some(self.retry.due());
         }
 
-        let replicated_event = self.replicated.as_ref().map(|_| self.next_replicated_event);
         let record = self.recorder.as_ref().and_then(NodeRecorder::due);
-        let protocol = self.node.next_deadline();
-        [protocol, replicated_event, record]
-            .into_iter()
-            .flatten()
-            .min()
+        sooner(self.node.next_deadline(), record)
     }
 
     /// Steps the node with each input, persists the records of all steps, and then sends what the steps produced. No
@@ -558,7 +571,7 @@ impl NodeTask {
     /// large writes.
     async fn process_batch(&mut self, inputs: &mut Vec<TaskInput>, stop: &CancellationToken) {
         let now = self.context.clock.now();
-        let batch = self.step_batch(now, inputs);
+        let mut batch = self.step_batch(now, inputs);
         let (records, mut effects) = driver::begin(batch.output, self);
 
         // A `raft` leader sends new writes while it persists them. A watched write must wait: a trigger may kill the
@@ -566,6 +579,7 @@ impl NodeTask {
         let has_watched_write = !batch.logged.is_empty();
         if !has_watched_write {
             for (to, append) in effects.take_appends(self.node.config().mode, &records) {
+                self.report_news(&mut batch.news);
                 self.send(to, append);
             }
         }
@@ -575,6 +589,13 @@ impl NodeTask {
         let may_change_log = !records.iter().all(is_commit);
         if let Err(error) = self.persist(records).await {
             return self.handle_disk_failure(&error, batch.responses);
+        }
+
+        // A write must be in the cluster's log before a client can read it. Other events wait for the new state, because
+        // their readers look at it.
+        let is_copy = |event: &Event| matches!(event, Event::Replicated { .. });
+        if batch.news.events.iter().all(is_copy) {
+            self.report_news(&mut batch.news);
         }
 
         // Let the triggers of watched writes fire. The handler of the request deals with an interruption. After a kill,
@@ -597,6 +618,12 @@ impl NodeTask {
             LogChange::default()
         };
 
+        // Other nodes react to what leaves this one, so it reports first.
+        self.report_news(&mut batch.news);
+        if let Some(recorder) = &mut self.recorder {
+            recorder.record_facts(&self.node, now);
+        }
+
         // Respond to the peers, send the messages, and reply to the clients.
         for (peer, response) in batch.responses {
             // Sending fails only if the peer has closed its connection.
@@ -604,7 +631,7 @@ impl NodeTask {
         }
         self.spare_output = effects.release(self);
 
-        self.report_batch(now, log_change);
+        self.report_batch(log_change);
     }
 
     /// Steps the node with each input and with its timers. Nothing leaves the node yet.
@@ -614,6 +641,9 @@ impl NodeTask {
             ..Batch::default()
         };
 
+        if self.log.is_some() {
+            self.node.begin_notes();
+        }
         for input in inputs.drain(..) {
             self.handle_input(now, input, &mut batch);
         }
@@ -623,6 +653,11 @@ impl NodeTask {
             self.step(now, input, None, &mut batch);
         }
 
+        batch.news = News {
+            events: std::mem::take(&mut batch.output.events),
+            notes: self.node.take_notes(),
+        };
+
         if let Some(recorder) = &mut self.recorder {
             let timeout = self.node.timeout();
             let deadline = timeout.map(|time| self.context.clock.instant(time).into_std());
@@ -631,18 +666,43 @@ impl NodeTask {
         batch
     }
 
-    /// Tells the cluster which writes a batch has acknowledged, lost or replicated.
-    fn report_batch(&mut self, now: Time, log_change: LogChange) {
+    /// Reports events and facts in the order in which they happened, and leaves `news` empty.
+    fn report_news(&mut self, news: &mut News) {
+        let mut notes = news.notes.drain(..);
+
+        for event in news.events.drain(..) {
+            let earlier = notes
+                .by_ref()
+                .take_while(|note| !matches!(note, Note::Event));
+            self.report_notes(earlier);
+            self.report(event);
+        }
+
+        // Most batches are heartbeats, which should not take the lock of the log.
+        if notes.len() > 0 {
+            self.report_notes(notes);
+        }
+    }
+
+    fn report_notes(&mut self, notes: impl Iterator<Item = Note>) {
+        let Some(log) = &self.log else {
+            return;
+        };
+
+        let facts = log.add_notes(&self.node.config().id, notes);
+        if let Some(recorder) = &mut self.recorder {
+            recorder.add_facts(facts);
+        }
+    }
+
+    /// Tells the cluster which writes a batch has acknowledged or lost.
+    fn report_batch(&mut self, log_change: LogChange) {
         // The cluster must know what was acknowledged before it hears of a loss.
         self.flush_acknowledged();
         for event in std::mem::take(&mut self.lost) {
             self.emit(event);
         }
         self.report_log_change(log_change);
-
-        if self.next_replicated_event <= now {
-            self.flush_replicated();
-        }
     }
 
     /// Turns an input of the task into an input of the protocol, and adds the output of that step to `batch`.
@@ -707,12 +767,12 @@ impl NodeTask {
             TaskInput::ModeMismatch { peer, mode } => {
                 let own = self.node.config().mode;
                 let why = format!("it runs in mode {mode}; this cluster runs in {own}");
-                self.reject_peer(peer, why, batch);
+                self.reject_peer(peer, why);
             }
             TaskInput::DuplicateId => {
                 let id = self.node.config().id.clone();
                 let why = "duplicate id: another node has the id of this node; start each node with its own NODE_ID";
-                self.reject_peer(id, why.to_owned(), batch);
+                self.reject_peer(id, why.to_owned());
             }
         }
     }
@@ -763,7 +823,7 @@ impl NodeTask {
         if is_from_other_cluster {
             batch.responses.push((reply_to, PeerReply::OtherCluster));
             let why = self.explain_other_cluster(message.header.cluster);
-            return self.reject_peer(from, why, batch);
+            return self.reject_peer(from, why);
         }
 
         // A term far beyond this node's own may be forged, so the peer gets an error. The protocol still sees the
@@ -778,9 +838,9 @@ impl NodeTask {
     }
 
     /// Reports that this node rejects the messages of `peer`, once for each peer.
-    fn reject_peer(&mut self, peer: NodeId, why: String, batch: &mut Batch) {
+    fn reject_peer(&mut self, peer: NodeId, why: String) {
         if self.rejected_peers.len() < MAX_BATCH && self.rejected_peers.insert(peer.clone()) {
-            batch.output.events.push(Event::PeerRejected { peer, why });
+            self.emit(Event::PeerRejected { peer, why });
         }
     }
 
@@ -888,13 +948,6 @@ impl NodeTask {
         }
         if !discarded.is_empty() {
             self.emit(Event::Lost(Loss::unnamed(discarded)));
-        }
-    }
-
-    fn flush_replicated(&mut self) {
-        if let Some((from, entries)) = self.replicated.take() {
-            self.next_replicated_event = self.context.clock.now() + REPLICATED_EVENT_INTERVAL;
-            self.emit(Event::Replicated { entries, from });
         }
     }
 
@@ -1008,24 +1061,10 @@ impl Host for NodeTask {
     }
 
     fn report(&mut self, event: Event) {
-        match (event, &mut self.replicated) {
-            // Entries of one leader are added up, because an event for each append would flood the event log.
-            (Event::Replicated { entries, from }, Some((leader, count))) if *leader == from => {
-                *count += entries;
-            }
-            (Event::Replicated { entries, from }, _) => {
-                self.flush_replicated();
-                self.replicated = Some((from, entries));
-            }
-
+        match event {
             // Losses wait for the end of the batch: see `NodeTask::lost`.
-            (event @ (Event::Lost(_) | Event::TailTruncated { .. }), _) => self.lost.push(event),
-
-            // The counted entries came before this event, so they are reported first.
-            (event, _) => {
-                self.flush_replicated();
-                self.emit(event);
-            }
+            Event::Lost(_) | Event::TailTruncated { .. } => self.lost.push(event),
+            event => self.emit(event),
         }
     }
 }

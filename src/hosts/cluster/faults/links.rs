@@ -192,6 +192,8 @@ impl ClusterCore {
                 healed.extend(self.heal_fault_locked(&registered.active.name, by).await?);
                 continue;
             }
+
+            let _change = self.events.begin_fault_change();
             self.net.change(|faults| {
                 faults.exempt_link(registered.number, &a, &b);
                 faults.exempt_link(registered.number, &b, &a);

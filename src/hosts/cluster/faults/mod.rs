@@ -333,6 +333,8 @@ impl ClusterCore {
             by: request.by,
             seed,
         };
+
+        let _change = self.events.begin_fault_change();
         let injected = if fault.affects_links() {
             if !self.is_urgent() {
                 self.host()?.check_links().await?;
@@ -481,6 +483,8 @@ impl ClusterCore {
         let Some(registered) = self.fault_registry.find(name) else {
             return Ok(None);
         };
+
+        let _change = self.events.begin_fault_change();
         if registered.active.fault.affects_links() {
             self.net.change(|faults| {
                 faults.remove(registered.number);

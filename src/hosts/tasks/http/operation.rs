@@ -5,9 +5,11 @@ use std::time::Instant;
 use axum::response::Response;
 use http::{Method, StatusCode};
 
+use crate::base::event::fact::ConditionKind;
 use crate::base::value::{Key, Value};
 use crate::hosts::tasks::http::Service;
 use crate::model::recording::EndedOperation;
+use crate::model::recording::fields::Origin;
 
 /// A request for a key. It is recorded when it is answered, or dropped because the client has left.
 pub(super) struct Operation<'a> {
@@ -18,6 +20,7 @@ pub(super) struct Operation<'a> {
     pub(super) key: Option<Key>,
     /// The value that was written or read.
     pub(super) value: Option<Value>,
+    pub(super) condition: Option<ConditionKind>,
 }
 
 impl<'a> Operation<'a> {
@@ -28,6 +31,7 @@ impl<'a> Operation<'a> {
             began: Instant::now(),
             key: None,
             value: None,
+            condition: None,
         }
     }
 
@@ -54,7 +58,10 @@ impl<'a> Operation<'a> {
             value: self.value.as_ref(),
             answer: response.map(|response| (response.status(), response.headers())),
         };
-        recorder.add_operation(self.began, &ended);
+        let origin = Origin::BuiltIn {
+            condition: self.condition,
+        };
+        recorder.add_operation_of(origin, self.began, &ended);
     }
 }
 

@@ -33,6 +33,9 @@ pub(super) async fn put(
         Err(response) => return *response,
     };
     operation.key = Some(key.clone());
+    operation.condition = preconditions
+        .as_deref()
+        .and_then(Preconditions::condition_kind);
     let watched = request.extensions().get().cloned();
 
     // As in the course chapter, a follower refuses the request whatever the body contains. The node's task checks this
@@ -84,6 +87,9 @@ pub(super) async fn delete(
         Err(response) => return *response,
     };
     operation.key = Some(key.clone());
+    operation.condition = preconditions
+        .as_deref()
+        .and_then(Preconditions::condition_kind);
     let watched = request.extensions().get().cloned();
     body::discard(request, service.context.max_value, client).await;
     let change = WriteOp::Delete;

@@ -1,75 +1,79 @@
 //! The event log of a cluster. Events are numbered without gaps; the latest ones are kept; each lost write is counted
 //! once.
+//!
+//! Built-in nodes also report facts. `naming.rs` chooses the writes that get facts of their own, `order.rs` places
+//! each event and fact, and `records.rs` keeps them. All readers get that one order.
 
-use std::collections::VecDeque;
+mod naming;
+mod order;
+mod records;
+mod sums;
+
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Instant, SystemTime};
 
 use tokio::sync::watch;
+use tokio::time::sleep_until;
 use tracing::debug;
 
-use crate::base::event::{Event, LostWrite};
-use crate::base::memory::{arc_block, block, list_block};
+use crate::base::event::Event;
+use crate::base::event::fact::Fact;
 use crate::base::sync::Mutex;
-use crate::base::types::{Mode, NodeId};
-use crate::base::value::Key;
+use crate::base::types::{Election, Mode, NodeId};
+use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::acknowledged::{AcknowledgedEntries, LossCounter};
-use crate::hosts::cluster::clock::rfc3339;
 use crate::model::wire::control::{EventRecord, LostTotals};
 use crate::model::wire::faults::ActiveFault;
+use crate::model::wire::log::{LogPage, LogPosition};
 use crate::model::wire::lost::{Cause, LostWrites};
+use crate::replica::protocol::notes::Note;
+use naming::Naming;
+use order::{Item, Order};
 
-const MAX_EVENTS: usize = 100_000;
-
-/// The most memory for the keys and values in all events. With `--course`, each read and write is an event with its
-/// whole value.
-const MAX_DATA_BYTES: usize = 32 << 20;
-
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct EventLog {
     state: Mutex<LogState>,
-    last: watch::Sender<u64>,
+    /// Wakes readers if there are new records, or if a sum will be due.
+    changed: watch::Sender<()>,
     acknowledged: Arc<AcknowledgedEntries>,
 }
 
 #[derive(Debug, Default)]
 struct LogState {
-    records: VecDeque<EventRecord>,
-    /// The sum of [`data_bytes`] of `records`.
-    data_bytes: usize,
-    last: u64,
+    order: Order,
+    naming: Naming,
+    /// `None` if the nodes report no facts.
+    detail: Option<Detail>,
     lost: LossCounter,
 }
 
-impl LogState {
-    /// Counts a new event, and forgets the oldest ones until it fits.
-    fn make_room_for(&mut self, event: &Event) {
-        self.data_bytes += data_bytes(event);
-        while (self.records.len() >= MAX_EVENTS || self.data_bytes > MAX_DATA_BYTES)
-            && let Some(oldest) = self.records.pop_front()
-        {
-            self.data_bytes -= data_bytes(&oldest.event);
+/// What facts tell in place of events.
+#[derive(Debug, Clone, Copy, Default)]
+struct Detail {
+    writes: bool,
+    pre_votes: bool,
+}
+
+impl Detail {
+    fn shows(self, fact: &Fact) -> bool {
+        self.writes || !matches!(fact, Fact::Write(_) | Fact::Writes { .. })
+    }
+
+    fn replaces(self, event: &Event) -> bool {
+        match event {
+            Event::Replicated { .. } => self.writes,
+            Event::ElectionStarted { .. } => self.pre_votes,
+            _ => false,
         }
     }
 }
 
-/// Returns the memory of the keys and values in `event`. All other parts of an event are small.
-fn data_bytes(event: &Event) -> usize {
-    let of_key = |key: &Key| arc_block(key.as_str().len());
-    let of_writes = |writes: &Vec<LostWrite>| {
-        let keys = writes.iter().map(|write| of_key(&write.key));
-        list_block(writes) + keys.sum::<usize>()
-    };
-    match event {
-        Event::Set { key, value }
-        | Event::Get {
-            key,
-            value: Some(value),
-        } => of_key(key) + block(value.capacity()),
-        Event::Get { key, value: None } | Event::Delete { key, .. } => of_key(key),
-        Event::Lost(loss) => of_writes(&loss.writes),
-        Event::Found { writes, .. } => of_writes(writes),
-        _ => 0,
+/// While this value lives, the beginning or end of a fault goes before all else that is reported.
+pub(crate) struct FaultChange<'a>(&'a EventLog);
+
+impl Drop for FaultChange<'_> {
+    fn drop(&mut self) {
+        self.0.change(|state| state.order.end_fault_change());
     }
 }
 
@@ -97,21 +101,130 @@ fn log_event(node: Option<&NodeId>, event: &Event) {
     }
 }
 
-impl Default for EventLog {
-    fn default() -> EventLog {
-        EventLog {
-            state: Mutex::default(),
-            last: watch::Sender::new(0),
-            acknowledged: Arc::default(),
+impl LogState {
+    fn push(&mut self, node: Option<NodeId>, event: Event) {
+        log_event(node.as_ref(), &event);
+        self.order.add(Item::Event(node, event));
+    }
+
+    fn facts_of(&mut self, notes: impl Iterator<Item = Note>) -> Vec<Fact> {
+        let keeps_writes = self.detail.is_some_and(|detail| detail.writes);
+        let now = Instant::now();
+
+        let mut facts = Vec::new();
+        for note in notes {
+            match note {
+                Note::Fact(fact) => facts.push(fact),
+                Note::Write(write) if keeps_writes => self.naming.add(now, write, &mut facts),
+                Note::Write(_) | Note::Event => {}
+            }
         }
+        facts
     }
 }
 
+// Facts.
+impl EventLog {
+    /// Says that the nodes report facts. A cluster without a recording keeps none of its writes.
+    pub(crate) fn expect_facts(&self, options: &ClusterOptions) {
+        self.state.lock().detail = Some(Detail {
+            writes: options.recorder.is_some(),
+            pre_votes: options.mode.election == Election::Raft && options.raft.pre_vote,
+        });
+    }
+
+    /// Adds what a node has just done. Returns the facts that are not only counted.
+    pub(crate) fn add_notes(&self, node: &NodeId, notes: impl Iterator<Item = Note>) -> Vec<Fact> {
+        self.change(|state| {
+            let mut facts = state.facts_of(notes);
+            for fact in &facts {
+                state.order.add(Item::Fact(node.clone(), fact.clone()));
+            }
+
+            facts.retain(|fact| !matches!(fact, Fact::Writes { .. }));
+            facts
+        })
+    }
+
+    /// Call it before a fault begins or ends. It does nothing for other programs, whose reactions take longer.
+    pub(crate) fn begin_fault_change(&self) -> FaultChange<'_> {
+        let mut state = self.state.lock();
+        if state.detail.is_some() {
+            state.order.begin_fault_change();
+        }
+
+        FaultChange(self)
+    }
+
+    /// Makes records of the writes that were counted so far, for a reader that will not wait.
+    pub(crate) fn close_sums(&self) {
+        self.change(|state| state.order.close_sums());
+    }
+
+    pub(crate) fn page(&self, start: LogPosition) -> LogPage {
+        self.change(|state| {
+            state
+                .order
+                .records
+                .page(start, state.detail.unwrap_or_default())
+        })
+    }
+
+    /// Like [`EventLog::page`], but its facts name no key and no value.
+    pub(crate) fn page_without_writes(&self, start: LogPosition) -> LogPage {
+        self.change(|state| {
+            let detail = Detail {
+                writes: false,
+                ..state.detail.unwrap_or_default()
+            };
+            state.order.records.page(start, detail)
+        })
+    }
+
+    /// Waits for an event or a fact after `known`.
+    pub(crate) async fn wait_beyond(&self, known: LogPosition) {
+        let mut changes = self.changed.subscribe();
+
+        loop {
+            let (end, due) = self.change(|state| (state.order.records.end(), state.order.due()));
+            if end.events > known.events || end.facts > known.facts {
+                return;
+            }
+
+            let wake_at = due.unwrap_or_else(Instant::now);
+            tokio::select! {
+                _ = changes.changed() => {}
+                () = sleep_until(wake_at.into()), if due.is_some() => {}
+            }
+        }
+    }
+
+    /// Calls `work` with the present state, and wakes the readers if that concerns them. The log has no task of its
+    /// own, so each use closes the sums that are due.
+    fn change<T>(&self, work: impl FnOnce(&mut LogState) -> T) -> T {
+        let progress = |order: &Order| (order.records.end(), order.due());
+        let mut state = self.state.lock();
+        let before = progress(&state.order);
+
+        state.order.close_due_sums();
+        let result = work(&mut state);
+
+        if progress(&state.order) != before {
+            self.changed.send_replace(());
+        }
+        result
+    }
+}
+
+// Events.
 impl EventLog {
     /// Adds an event. If a node has discarded entries, adds a loss only for acknowledged writes that no node holds any
     /// more.
     pub fn add(&self, node: Option<NodeId>, event: Event) {
-        let mut state = self.state.lock();
+        self.change(|state| self.add_to(state, node, event));
+    }
+
+    fn add_to(&self, state: &mut LogState, node: Option<NodeId>, event: Event) {
         state.lost.causes.record_event(node.as_ref(), &event);
         let loss = match event {
             Event::Lost(loss) => state
@@ -127,7 +240,7 @@ impl EventLog {
                     to,
                     discarded: Box::default(),
                 };
-                self.push(&mut state, node.clone(), event);
+                state.push(node.clone(), event);
                 state
                     .lost
                     .count(node.as_ref(), *discarded, false, &self.acknowledged)
@@ -139,23 +252,23 @@ impl EventLog {
                     writes,
                     entries,
                 };
-                self.push(&mut state, node.clone(), event);
+                state.push(node.clone(), event);
                 None
             }
             event => {
                 self.track(node.as_ref(), &event);
-                self.push(&mut state, node.clone(), event);
+                state.push(node.clone(), event);
                 None
             }
         };
         if let Some(loss) = loss {
-            self.push(&mut state, node, Event::Lost(loss));
+            state.push(node, Event::Lost(loss));
         }
     }
 
     /// Adds lost or found writes that the caller has checked against the store, and counts itself.
     pub(crate) fn add_checked(&self, node: NodeId, event: Event) {
-        self.push(&mut self.state.lock(), Some(node), event);
+        self.change(|state| state.push(Some(node), event));
     }
 
     /// Returns the fault that held back bytes on a link from the time `sent` to `until`.
@@ -183,46 +296,26 @@ impl EventLog {
         }
     }
 
-    fn push(&self, state: &mut LogState, node: Option<NodeId>, event: Event) {
-        log_event(node.as_ref(), &event);
-
-        let time = rfc3339(SystemTime::now());
-        state.last += 1;
-        let seq = state.last;
-        state.make_room_for(&event);
-        state.records.push_back(EventRecord {
-            seq,
-            time,
-            node,
-            event,
-        });
-        // Still under the lock, so that the announced numbers only grow.
-        self.last.send_replace(seq);
-    }
-
     /// Returns up to `limit` events with numbers above `seq`.
     pub fn after(&self, seq: u64, limit: usize) -> Vec<EventRecord> {
-        let state = self.state.lock();
-        let first = state.last - state.records.len() as u64;
-        let skip = seq.saturating_sub(first) as usize;
-        state
-            .records
-            .iter()
-            .skip(skip)
-            .take(limit)
-            .cloned()
-            .collect()
+        self.change(|state| {
+            let later = state.order.records.events_after(seq);
+            later.take(limit).cloned().collect()
+        })
     }
 
     /// Waits for an event with a number above `seq`.
     pub async fn wait_after(&self, seq: u64) {
-        // The sender lives as long as `self`.
-        let _ = self.last.subscribe().wait_for(|last| *last > seq).await;
+        let known = LogPosition {
+            events: seq,
+            facts: u64::MAX,
+        };
+        self.wait_beyond(known).await;
     }
 
     /// Returns the number of the latest event, or 0.
     pub fn last(&self) -> u64 {
-        *self.last.borrow()
+        self.change(|state| state.order.records.end().events)
     }
 
     /// Returns the tracker to which the nodes report acknowledged entries.
@@ -258,9 +351,11 @@ impl EventLog {
 
 #[cfg(test)]
 mod tests {
+    use super::records::MAX_EVENTS;
     use super::*;
-    use crate::base::event::{EntryRange, Loss};
+    use crate::base::event::{EntryRange, Loss, LostWrite};
     use crate::base::types::{EntryId, Index};
+    use crate::base::value::Key;
     use crate::hosts::cluster::loss_causes::AcknowledgedWrite;
 
     fn entry(index: Index) -> EntryId {
@@ -337,6 +432,26 @@ mod tests {
             .flat_map(|w| w.entry)
             .collect();
         assert_eq!(named, [1, 2, 5].map(entry));
+    }
+
+    #[test]
+    fn end_of_a_fault_goes_before_a_quicker_reaction_to_it() {
+        let log = EventLog::default();
+        log.state.lock().detail = Some(Detail::default());
+        let reaction = Event::Leader { term: 2 };
+        let healed = Event::FaultHealed {
+            name: "pause-1".to_owned(),
+            what: String::new(),
+            by: String::new(),
+        };
+
+        let change = log.begin_fault_change();
+        log.add(Some(NodeId::nth(1)), reaction.clone());
+        log.add(None, healed.clone());
+        drop(change);
+
+        let events = log.after(0, 9).into_iter().map(|record| record.event);
+        assert_eq!(Vec::from_iter(events), [healed, reaction]);
     }
 
     #[test]
