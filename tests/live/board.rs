@@ -4,7 +4,6 @@ use std::fmt;
 use std::io::{Read, Write};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
-use std::time::Instant;
 
 use portable_pty::{Child, CommandBuilder, MasterPty, PtySize, native_pty_system};
 use vt100::Parser;
@@ -149,7 +148,7 @@ fn key_starts_and_stops_the_load_that_another_board_shows() {
     first.shows("load started");
     first.shows("● load runs");
     second.shows("● load runs");
-    second.shows("writes acknowledged in");
+    second.shows(" took ");
 
     second.types("l");
     second.shows("load stopped");
@@ -171,19 +170,17 @@ fn many_writes_share_one_line_and_the_kill_stays() {
         assert!((200..300).contains(&status), "{status}");
     };
     put(0);
-    terminal.shows("put k0 = 1");
+    terminal.shows("stores k0 = 1 from node-1");
 
-    let began = Instant::now();
-    (1..40).for_each(put);
-    terminal.shows(" writes acknowledged in ");
-
-    // A pause of a second or more can end a series, and up to five writes beside it then keep their lines.
-    let most_single_lines = 5 * began.elapsed().as_secs() as usize;
+    // The log names a write that follows a pause, so the writes go on until the board has only their count.
+    let mut next = 1..;
     await_that(format_args!("one line on this screen:\n{terminal}"), || {
-        let contents = terminal.contents().replace("put k0", "");
-        contents.matches("put k").count() <= most_single_lines
+        next.by_ref().take(5).for_each(put);
+        let contents = terminal.contents();
+        contents.matches("node-1 took ").count() == 1
+            && !contents.contains("stores")
+            && contents.contains("killed: its port refuses connections")
     });
-    terminal.shows("killed: its port refuses connections");
 }
 
 #[test]

@@ -204,8 +204,8 @@ fn log_shows_a_write_with_the_nodes_that_have_it() {
     let shows = |part: &str| await_that(part, || shell.exits(0, "logs -v").contains(part));
     shell.exits(0, "link node1 node3 --hold");
     shell.exits(0, "put name Alice --to node1");
-    shows(r#"put name = "Alice": only on node-1"#);
-    assert!(!shell.exits(0, "logs").contains("Alice"));
+    shows(r#"[node-2] stores name = "Alice" from node-1"#);
+    assert!(!shell.exits(0, "logs node3").contains("Alice"));
 }
 
 #[test]

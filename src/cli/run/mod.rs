@@ -18,5 +18,6 @@ pub(super) mod stop;
 pub(super) mod turn;
 pub(super) mod up;
 pub(super) mod up_command;
+mod up_log;
 pub(super) mod wait;
 pub(super) mod watch;

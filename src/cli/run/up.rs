@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::base::debug_log::OrLog;
 use crate::base::event::event_text::Lang;
+use crate::cli::run::up_log::UpLog;
 use crate::cli::run::{background_log, stop};
 use crate::cli::shared::boot_errors::CONTROL_SERVER;
 use crate::cli::shared::command_line::CommandLine;
@@ -67,7 +68,7 @@ pub(crate) struct Origin {
 pub(crate) async fn serve(
     global: &GlobalArgs,
     address: SocketAddr,
-    mut lines: EventFormatter,
+    lines: EventFormatter,
     mut shutdown: ShutdownSignal,
     origin: Origin,
     host: LocalBoxFuture<'_, Result<Arc<dyn NodeHost>, CliError>>,
@@ -101,16 +102,17 @@ pub(crate) async fn serve(
     let (cluster, state) = (served.host(), &served.state);
     publish(&name_lock, state, cluster)?;
 
+    let mut printer = UpLog::new(cluster, state, lines, global);
     let shown = tokio::select! {
-        shown = print_events(&mut lines, global, cluster, state, &down, &mut shutdown) => shown,
+        shown = print_events(&mut printer, global, cluster, state, &down, &mut shutdown) => shown,
         never = maintain_files(&name_lock, state) => match never {},
     };
 
     shutdown.exit_on_next_signal();
     cluster.stop().await;
-    let last = shown.and_then(|seq| print_from(seq, &mut lines, global, cluster, state));
+    let last = shown.and_then(|()| printer.print_news());
     served.stop_server().await;
-    last.map(drop)
+    last
 }
 
 /// Keeps the state file in its place, and the log of a background process within its bound.
@@ -128,29 +130,28 @@ async fn maintain_files(name_lock: &StateFileLock, state: &StateFile) -> Infalli
     }
 }
 
-/// Prints the banner, then events until the cluster is to stop. Returns the sequence number of the last printed event.
+/// Prints the banner, and then the log until the cluster is to stop.
 async fn print_events(
-    lines: &mut EventFormatter,
+    printer: &mut UpLog<'_>,
     global: &GlobalArgs,
     cluster: &dyn NodeHost,
     state: &StateFile,
     down: &CancellationToken,
     shutdown: &mut ShutdownSignal,
-) -> Result<u64, CliError> {
+) -> Result<(), CliError> {
     if !global.json {
         out::print(&banner(global, cluster, state))?;
     }
-    let mut seq = 0;
     let mut warnings = std::pin::pin!(print_warnings(global, cluster));
     loop {
-        seq = print_from(seq, lines, global, cluster, state)?;
+        printer.print_news()?;
         tokio::select! {
-            () = cluster.core().events.wait_after(seq) => {}
+            () = printer.wait() => {}
             never = &mut warnings => match never {},
-            () = down.cancelled() => return Ok(seq),
-            () = shutdown.wait() => return Ok(seq),
+            () = down.cancelled() => return Ok(()),
+            () = shutdown.wait() => return Ok(()),
             // With `--json`, a program may read only the addresses, close the pipe, and go on using the cluster.
-            () = out::stdout_closed(), if !global.json => return Ok(seq),
+            () = out::stdout_closed(), if !global.json => return Ok(()),
         }
     }
 }
@@ -188,32 +189,6 @@ async fn print_warnings(global: &GlobalArgs, cluster: &dyn NodeHost) -> Infallib
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
     std::future::pending().await
-}
-
-fn print_from(
-    mut seq: u64,
-    lines: &mut EventFormatter,
-    global: &GlobalArgs,
-    cluster: &dyn NodeHost,
-    state: &StateFile,
-) -> Result<u64, CliError> {
-    const PAGE: usize = 1000;
-    loop {
-        let page = cluster.core().events.after(seq, PAGE);
-        let Some(last) = page.last() else {
-            return Ok(seq);
-        };
-        seq = last.seq;
-        for record in &page {
-            if global.json {
-                out::print_json(&WithControl::new(record, state))?;
-                continue;
-            }
-            if let Some(line) = lines.format(record) {
-                out::print(&line)?;
-            }
-        }
-    }
 }
 
 fn banner(global: &GlobalArgs, cluster: &dyn NodeHost, state: &StateFile) -> String {

@@ -3,6 +3,7 @@
 mod checks;
 mod links;
 mod load;
+mod log;
 mod services;
 mod triggers;
 

@@ -12,6 +12,7 @@ mod faults;
 mod gateway;
 mod lesson;
 mod load;
+mod log;
 mod members;
 mod messages;
 mod metrics;
@@ -239,6 +240,7 @@ fn router<E: Engine>(shared: Arc<ControlState<E>>) -> Router {
         .route("/api/info", get(info::<E>))
         .route("/api/status", get(status::<E>))
         .route("/api/store", get(gateway::store::<E>))
+        .route("/api/log", get(log::pages::<E>))
         .route("/api/output", get(output::lines::<E>))
         .route("/api/nodes/{id}/status", get(gateway::serve::<E>))
         .route("/api/nodes/{id}/key/", key.clone())

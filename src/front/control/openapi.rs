@@ -23,6 +23,7 @@ use crate::model::wire::faults::{
     FaultList, FaultRequest, HealRequest, Healed, HoldList, HoldState, InjectedFaults,
 };
 use crate::model::wire::load::{LoadRequest, LoadState};
+use crate::model::wire::log::LogPage;
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
 use crate::model::wire::services::{Entrance, Replaced, Replacement, ServiceList};
 use crate::model::wire::store::{HttpMessage, OutputLine, StoreInfo};
@@ -714,6 +715,21 @@ fn observation_routes(api: &mut Document) {
         "text/event-stream",
         "The data of each event is an EventRecord",
     );
+    api.schemas.subschema_for::<LogPage>();
+    api.control(
+        "log",
+        "GET /api/log",
+        "The events, with the writes and votes between them",
+    )
+    .rules(
+        "The stream stays open for new pages, unless you give `follow=no`. To continue an \
+         interrupted stream, give the two numbers in `next` of the last page. The cluster \
+         keeps the latest 10,000 facts, and no writes with `--record 0`.",
+    )
+    .number("events", "Leave out so many of the first events")
+    .number("facts", "Leave out so many of the first facts")
+    .query("follow", "no: end after the known items")
+    .text("application/x-ndjson", "A LogPage in each line");
     api.control(
         "recording",
         "GET /api/recording",

@@ -147,7 +147,7 @@ fn labelled(record: &EventRecord, text: String) -> String {
 }
 
 /// Returns `[node-1]` in a colour that depends on the node's number.
-fn label(node: &NodeId) -> String {
+pub(super) fn label(node: &NodeId) -> String {
     const COLOURS: [AnsiColor; 6] = [
         AnsiColor::Cyan,
         AnsiColor::Yellow,

@@ -26,6 +26,7 @@ use crate::model::faults::{Direction, DiskDamage, Fault};
 use crate::model::recording::{Header, NodeEntry, Record};
 use crate::model::wire::control::NodeState;
 use crate::model::wire::faults::{FaultRequest, HealRequest};
+use crate::model::wire::log::{LogItem, LogPosition};
 use crate::model::wire::store::StoreInfo;
 
 /// The interval between two frames, unless a key was pressed.
@@ -40,12 +41,18 @@ const NOTE_TIME: Duration = Duration::from_secs(8);
 /// How many inputs may wait.
 const MAX_WAITING: usize = 1000;
 
+/// How many past events the board reads, and how many past facts.
+const PAST_ITEMS: u64 = 2000;
+
 /// Everything that happens to the board.
 enum Input {
     Connected(Arc<RunningCluster>, Box<Header>, Option<Box<StoreInfo>>),
     Disconnected(String),
     ExerciseEnded,
     Record(Box<Record>),
+    /// The cluster has a log, which follows from its recent past on.
+    LogBegins,
+    Log(Vec<LogItem>),
     /// Whether the load runs.
     Load(bool),
     Key(KeyEvent),
@@ -146,6 +153,8 @@ impl LiveBoard<'_> {
             Input::Disconnected(why) => self.board.disconnect(why),
             Input::ExerciseEnded => return Ok(Next::Break(())),
             Input::Record(record) => self.board.add(&record),
+            Input::LogBegins => self.board.begin_log(),
+            Input::Log(items) => self.board.add_log(&items),
             Input::Load(is_running) => self.board.set_load(is_running),
             Input::Answer(answer) => {
                 self.set_note(Some(answer));
@@ -334,6 +343,25 @@ async fn follow_load(running: &RunningCluster, inputs: &Sender<Input>) {
     }
 }
 
+/// Passes on the log. It returns if that fails, but waits for ever if the cluster is too old to have a log.
+async fn follow_log(running: &RunningCluster, inputs: &Sender<Input>) -> Option<()> {
+    let Some(end) = running.control.log_end().await.ok()? else {
+        return std::future::pending().await;
+    };
+
+    let start = LogPosition {
+        events: end.events.saturating_sub(PAST_ITEMS),
+        facts: end.facts.saturating_sub(PAST_ITEMS),
+    };
+    let mut pages = running.control.log(start, true).await.ok()?;
+    inputs.send(Input::LogBegins).await.ok()?;
+
+    loop {
+        let page = pages.next().await?;
+        inputs.send(Input::Log(page.items)).await.ok()?;
+    }
+}
+
 /// Passes on the recording of a cluster. After the cluster has stopped, waits for its next run.
 async fn follow(mut running: Arc<RunningCluster>, inputs: Sender<Input>) {
     let mut last = None;
@@ -371,6 +399,7 @@ async fn follow(mut running: Arc<RunningCluster>, inputs: Sender<Input>) {
                 };
                 tokio::select! {
                     () = recorded => {}
+                    _ = follow_log(&running, &inputs) => {}
                     () = follow_load(&running, &inputs) => {}
                 }
                 if inputs.is_closed() {

@@ -3,9 +3,9 @@
 mod board;
 mod exercise;
 mod load;
+mod log;
 mod output;
 mod screen;
-mod writes;
 
 use std::cell::RefCell;
 use std::future::Future;
@@ -16,24 +16,22 @@ use clap::Args;
 use clap_complete::engine::ArgValueCandidates;
 
 use crate::base::event::Event;
-use crate::base::event::event_text::Lang;
 use crate::base::types::NodeId;
 use crate::cli::run::status::status_table;
+use crate::cli::run::watch::log::FactPrinter;
 pub(in crate::cli) use crate::cli::run::watch::output::OutputReader;
-use crate::cli::run::watch::writes::WriteReader;
 use crate::cli::shared::args::duration;
 use crate::cli::shared::target::{RunningCluster, resolve_node};
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::client::control::{ControlError, Start};
 use crate::client::registry::{self, StateFile};
 use crate::front::views::lines::{EventFormatter, output_line};
+use crate::front::views::log_lines::LogStyle;
 use crate::model::wire::control::EventRecord;
 use crate::model::wire::store::OutputLine;
 
 /// Pause before reconnecting to a control server that closed the connection.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
-/// How far `logs -v` goes back in the recording.
-const PAST_WRITES: Duration = Duration::from_secs(600);
 const OUTPUT_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Show nodes, faults, writes and events as they happen
@@ -97,18 +95,19 @@ async fn print_later_clusters(
 }
 
 async fn print_from_start(running: &RunningCluster, global: &GlobalArgs) -> Result<(), CliError> {
+    if let Some(facts) = FactPrinter::open(running, &[], global).await? {
+        return facts.rewound().follow().await;
+    }
+
     let printer = LogPrinter::new(running, Vec::new(), global).await?;
-    let source = Source::choose(running, false, true, global).await?;
-    source.follow(running, 0, printer).await
+    printer.print_events(running, 0).await
 }
 
-/// Prints the status, and then the events until the cluster stops.
+/// Prints the status, and then the log until the cluster stops.
 async fn print_from_now(running: &RunningCluster, global: &GlobalArgs) -> Result<(), CliError> {
+    let facts = FactPrinter::open(running, &[], global).await?;
     let printer = LogPrinter::new(running, Vec::new(), global).await?;
-    let mut source = Source::choose(running, false, true, global).await?;
-    running
-        .ask(source.read(running, Duration::ZERO, global))
-        .await?;
+
     let status = running.status().await?;
     match global.json {
         true => out::print_json(&status)?,
@@ -117,53 +116,10 @@ async fn print_from_now(running: &RunningCluster, global: &GlobalArgs) -> Result
             status_table(&status, running.store().await?.as_ref(), global)
         ))?,
     }
-    source.follow(running, status.last_event, printer).await
-}
 
-/// Where the lines between the events come from.
-enum Source {
-    Nowhere,
-    Processes(OutputReader),
-    Writes(Box<WriteReader>),
-}
-
-impl Source {
-    async fn choose(
-        running: &RunningCluster,
-        output: bool,
-        writes: bool,
-        global: &GlobalArgs,
-    ) -> Result<Source, CliError> {
-        Ok(match running.ask(running.control.store()).await? {
-            Some(_) if output => Source::Processes(OutputReader::default()),
-            None if writes && !global.json => Source::Writes(Box::default()),
-            _ => Source::Nowhere,
-        })
-    }
-
-    async fn read(
-        &mut self,
-        running: &RunningCluster,
-        past: Duration,
-        global: &GlobalArgs,
-    ) -> Result<Vec<OutputLine>, ControlError> {
-        match self {
-            Source::Nowhere => Ok(Vec::new()),
-            Source::Processes(reader) => reader.read(&running.control, global).await,
-            Source::Writes(reader) => reader.read(&running.control, past).await,
-        }
-    }
-
-    async fn follow(
-        self,
-        running: &RunningCluster,
-        seq: u64,
-        printer: LogPrinter<'_>,
-    ) -> Result<(), CliError> {
-        match self {
-            Source::Nowhere => printer.print_events(running, seq).await,
-            _ => follow_while_read(follow_with_output(running, seq, self, printer)).await,
-        }
+    match facts {
+        Some(facts) => facts.follow().await,
+        None => printer.print_events(running, status.last_event).await,
     }
 }
 
@@ -241,14 +197,20 @@ async fn follow(
                 }
             }
         }
-        // The state file shows whether the cluster still runs.
-        if !registry::is_running(&running.state) {
-            let StateFile { name, pid, .. } = &running.state;
-            let message = format!("cluster {name} (pid {pid}) crashed, or was killed");
-            return Err(CliError::new("crashed", message));
-        }
-        tokio::time::sleep(RECONNECT_PAUSE).await;
+        pause_unless_gone(running).await?;
     }
+}
+
+/// Waits before the next connection. Fails if the state file shows that the cluster has ended.
+async fn pause_unless_gone(running: &RunningCluster) -> Result<(), CliError> {
+    if !registry::is_running(&running.state) {
+        let StateFile { name, pid, .. } = &running.state;
+        let message = format!("cluster {name} (pid {pid}) crashed, or was killed");
+        return Err(CliError::new("crashed", message));
+    }
+
+    tokio::time::sleep(RECONNECT_PAUSE).await;
+    Ok(())
 }
 
 /// Show the events that `up` printed, also after `up --detach`
@@ -257,7 +219,8 @@ async fn follow(
 /// cluster keeps the latest 262,144 bytes for each node, and 4,096 bytes of a line. With --json, such a line is the
 /// event "output", with time, node, process and text.
 ///
-/// With -v, the built-in store also shows the writes of the last ten minutes, and the nodes that have them.
+/// The built-in store also shows its writes and votes, but not with --json. With -v, it also shows when a follower
+/// applies a committed write.
 #[derive(Args, Clone, Default)]
 #[command(after_help = "Examples:
   cluster logs
@@ -305,6 +268,19 @@ impl Logs {
         &self.nodes
     }
 
+    /// Returns the lines that `--since` and `--tail` ask for.
+    fn select_past<L>(&self, mut lines: Vec<L>, time: impl Fn(&L) -> Option<SystemTime>) -> Vec<L> {
+        let from = self
+            .since
+            .and_then(|age| SystemTime::now().checked_sub(age));
+        if let Some(from) = from {
+            lines.retain(|line| time(line).is_none_or(|at| at >= from));
+        }
+
+        let skipped = self.tail.map_or(0, |tail| lines.len().saturating_sub(tail));
+        lines.split_off(skipped)
+    }
+
     pub(crate) fn of_nodes(&self, nodes: Vec<String>) -> Logs {
         Logs {
             nodes,
@@ -319,51 +295,57 @@ pub(crate) async fn logs(args: &Logs, global: &GlobalArgs) -> Result<(), CliErro
     for name in &args.nodes {
         nodes.push(resolve_node(name, &running).await?);
     }
-    let mut printer = LogPrinter::new(&running, nodes, global).await?;
-    let only_runs = running.store().await?.is_some_and(|it| it.only_runs());
-    printer.hides_kills = only_runs && !args.events && !global.json;
 
-    let mut source = Source::choose(&running, !args.events, global.verbose, global).await?;
-    if let Source::Processes(reader) = &mut source {
-        reader.follows = args.follow;
+    if let Some(facts) = FactPrinter::open(&running, &nodes, global).await? {
+        return facts.print_log(args).await;
     }
 
-    let past = running
-        .ask(running.control.events(0, false))
-        .await?
-        .collect()
-        .await;
-    let output = source.read(&running, args.since.unwrap_or(PAST_WRITES), global);
-    let output = running.ask(output).await?;
-    print_past(args, printer.merge(&past, &output))?;
-    match args.follow {
-        true => {
-            source
-                .follow(&running, past.last().map_or(0, |it| it.seq), printer)
-                .await
-        }
-        false => Ok(()),
-    }
+    let printer = LogPrinter::new(&running, nodes, global).await?;
+    print_events_and_output(args, &running, printer).await
 }
 
-fn print_past(args: &Logs, mut lines: Vec<(&str, Shown)>) -> Result<(), CliError> {
-    if let Some(from) = args
-        .since
-        .and_then(|time| SystemTime::now().checked_sub(time))
-    {
-        lines.retain(|(time, _)| !humantime::parse_rfc3339(time).is_ok_and(|at| at < from));
+async fn print_events_and_output(
+    args: &Logs,
+    running: &RunningCluster,
+    mut printer: LogPrinter<'_>,
+) -> Result<(), CliError> {
+    let global = printer.global;
+    let store = running.store().await?;
+    let shows_output = store.is_some() && !args.events;
+    let only_runs = store.is_some_and(|store| store.only_runs());
+    printer.hides_kills = only_runs && !args.events && !global.json;
+
+    let past = running.ask(running.control.events(0, false)).await?;
+    let past = past.collect().await;
+    let mut reader = OutputReader::default();
+    reader.follows = args.follow;
+    let output = if shows_output {
+        running.ask(reader.read(&running.control, global)).await?
+    } else {
+        Vec::new()
+    };
+
+    let lines = printer.merge(&past, &output);
+    for (_, line) in args.select_past(lines, |(time, _)| humantime::parse_rfc3339(time).ok()) {
+        line.print()?;
     }
-    let skipped = args.tail.map_or(0, |tail| lines.len().saturating_sub(tail));
-    lines[skipped..]
-        .iter()
-        .try_for_each(|(_, line)| line.print())
+    if !args.follow {
+        return Ok(());
+    }
+
+    let seq = past.last().map_or(0, |record| record.seq);
+    if shows_output {
+        follow_while_read(follow_with_output(running, seq, reader, printer)).await
+    } else {
+        printer.print_events(running, seq).await
+    }
 }
 
 /// Holds events back until the next poll, so that the last lines of a process stand before its exit.
 async fn follow_with_output(
     running: &RunningCluster,
     seq: u64,
-    mut source: Source,
+    mut reader: OutputReader,
     mut printer: LogPrinter<'_>,
 ) -> Result<(), CliError> {
     let events = RefCell::new(Vec::new());
@@ -374,7 +356,7 @@ async fn follow_with_output(
     loop {
         let ended = tokio::time::timeout(OUTPUT_POLL_INTERVAL, &mut following).await;
         // The next poll repeats a failed one, and `follow` notices a cluster that is gone.
-        let output = source.read(running, Duration::ZERO, printer.global).await;
+        let output = reader.read(&running.control, printer.global).await;
         printer.print(&events.take(), &output.unwrap_or_default())?;
         if let Ok(result) = ended {
             return result;
@@ -399,11 +381,7 @@ impl LogPrinter<'_> {
         global: &'a GlobalArgs,
     ) -> Result<LogPrinter<'a>, CliError> {
         let info = running.ask(running.control.info()).await?;
-        let lang = if info.lang == "fr" {
-            Lang::Fr
-        } else {
-            Lang::En
-        };
+        let lang = LogStyle::of(&info, global.verbose).lang();
         Ok(LogPrinter {
             nodes,
             formatter: EventFormatter::new(lang, info.course),

@@ -9,10 +9,10 @@ use crate::base::text::{clean, format_count, format_number, join, wrap};
 use crate::base::types::{NodeId, Role};
 use crate::front::views::board::Board;
 use crate::front::views::board::canvas::Canvas;
-use crate::front::views::board::log::{Kind, Line};
+use crate::front::views::board::log::Row;
 use crate::front::views::board::writes::Interval;
 use crate::front::views::faults::LinkState;
-use crate::front::views::lines::time_of_day;
+use crate::front::views::log_lines::Kind;
 use crate::model::faults::Link;
 use crate::model::recording::NodeEntry;
 use crate::model::wire::control::NodeState;
@@ -205,7 +205,7 @@ fn summary(board: &Board, mut canvas: Canvas) {
 }
 
 /// Lists up to three nodes, and counts more. `others` is how many nodes there are besides the one whose row this is.
-pub(super) fn names(nodes: &[NodeId], others: usize) -> String {
+fn names(nodes: &[NodeId], others: usize) -> String {
     match nodes.len() {
         all if all == others && all > 1 => "all others".to_owned(),
         0..=3 => clean(&join(nodes, ", ")),
@@ -366,7 +366,7 @@ fn remarks(board: &Board, node: &NodeEntry) -> Vec<Span<'static>> {
         match view.asked.is_empty() {
             true => add(format!("{votes} of {total} votes"), BOLD),
             false => add(
-                format!("is {} alive?", names(&view.asked, usize::MAX)),
+                format!("no answer yet from {}", names(&view.asked, usize::MAX)),
                 BOLD,
             ),
         }
@@ -495,13 +495,9 @@ fn events(board: &Board, mut canvas: Canvas) {
     let lines = board.log.latest(canvas.height(), timeout);
     let subjects = lines.iter().map(|(line, _)| line.subject().chars().count());
     let width = subjects.max().unwrap_or(0).min(16);
-    let rows = lines.iter().flat_map(|(line, since)| {
-        let spans = event(line, *since, width);
-        match line.kind {
-            Kind::Bad => wrapped(spans, canvas.width()),
-            _ => vec![spans],
-        }
-    });
+    let rows = lines
+        .iter()
+        .flat_map(|(row, since)| wrapped(event(row, *since, width), canvas.width()));
     let rows: Vec<Vec<Span>> = rows.collect();
     let hidden = rows.len().saturating_sub(canvas.height());
     for (row, spans) in rows.into_iter().skip(hidden).enumerate() {
@@ -509,7 +505,7 @@ fn events(board: &Board, mut canvas: Canvas) {
     }
 }
 
-/// Continues the last span on further rows, because the reason of a loss stands at the end of its text.
+/// Continues the last span on further rows, because a reason stands at the end of its sentence.
 fn wrapped(mut spans: Vec<Span<'static>>, width: usize) -> Vec<Vec<Span<'static>>> {
     let text = spans.pop().unwrap_or_default();
     let indent: usize = spans.iter().map(Span::width).sum();
@@ -522,27 +518,24 @@ fn wrapped(mut spans: Vec<Span<'static>>, width: usize) -> Vec<Vec<Span<'static>
     rows.collect()
 }
 
-fn event(line: &Line, since: Option<u64>, width: usize) -> Vec<Span<'static>> {
+fn event(row: &Row, since: Option<u64>, width: usize) -> Vec<Span<'static>> {
+    let line = &row.line;
     let time = match since {
         Some(since) => format!(" {:>8} ms │ ", format!("+{}", format_number(since))),
-        None => {
-            let time = std::time::UNIX_EPOCH + std::time::Duration::from_millis(line.at);
-            let time = humantime::format_rfc3339_millis(time).to_string();
-            // The time of day, as in `cluster logs`.
-            format!(" {} ", time_of_day(&time).unwrap_or_default())
-        }
+        None => format!(" {} ", line.time_of_day()),
     };
     let style = match line.kind {
         Kind::Leader => LEADER,
-        Kind::Bad => BAD,
-        Kind::Fault if line.text.starts_with('✗') => BAD,
+        Kind::Bad | Kind::Death => BAD,
         Kind::Fault => FAULT,
         Kind::Good => GOOD,
-        Kind::Plain | Kind::Write | Kind::Election | Kind::Step | Kind::Follower => PLAIN,
+        Kind::Plain | Kind::Write | Kind::Writes | Kind::Address | Kind::Step | Kind::Follower => {
+            PLAIN
+        }
     };
     vec![
         Span::styled(time, SOFT),
-        Span::styled(format!("{:width$} ", line.subject()), BOLD),
+        Span::styled(format!("{:width$} ", row.subject()), BOLD),
         Span::styled(line.text.clone(), style),
     ]
 }

@@ -1,330 +1,264 @@
-//! The events of a cluster in order, with the steps of each election.
+//! The lines of the log as the board shows them, in little room.
 //!
-//! Writes must not push faults and elections off the screen. So a long series of them has only one line, which counts
-//! them and stays at the end.
+//! Traffic must not push faults and elections off the screen. So the writes between two other lines share one row, and so
+//! do the steps that an isolated node repeats.
 
-use std::collections::{BTreeSet, VecDeque};
-use std::time::{Duration, UNIX_EPOCH};
+use std::collections::VecDeque;
+use std::time::UNIX_EPOCH;
 
-use crate::base::event::Event;
-use crate::base::text::{clean, format_number};
-use crate::base::types::NodeId;
-use crate::model::wire::control::EventRecord;
+use crate::base::text::{clean, format_count};
+use crate::front::views::log_lines::{Kind, Line};
 
-const MAX_LINES: usize = 500;
-
-/// Equal lines of several nodes within this time become one, in milliseconds. All followers follow a new leader at
-/// once.
-const MERGED: u64 = 1000;
+const MAX_ROWS: usize = 500;
 
 /// The longest election whose steps show the time since its cause, in milliseconds.
 const MAX_ELECTION: u64 = 60_000;
 
-/// A pause of this many milliseconds ends a series of writes.
-const SERIES_PAUSE: u64 = 2000;
-
-/// The most writes in a row that have lines of their own.
-const MAX_SINGLE_WRITES: usize = 5;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
-    Plain,
-    /// A write, or a series of them.
-    Write,
-    Good,
-    Bad,
-    /// It may cause an election.
-    Fault,
-    /// A node starts an election.
-    Election,
-    /// A later step of an election.
-    Step,
-    /// The election has a leader.
-    Leader,
-    /// A node learns of the leader.
-    Follower,
-}
-
 #[derive(Debug)]
-pub(super) struct Line {
-    /// In milliseconds since 1970.
-    pub(super) at: u64,
-    pub(super) kind: Kind,
-    /// Empty for an event of the whole cluster.
-    nodes: BTreeSet<NodeId>,
-    /// How many equal events the line stands for.
-    count: u64,
-    /// The event in words, without control characters.
-    pub(super) text: String,
+pub(super) struct Row {
+    pub(super) line: Line,
+    /// How often the nodes have done this.
+    times: u64,
 }
 
-impl Line {
-    /// Returns the node that the line is about. `node-2 +3` stands for three more nodes, and `node-2 ×3` for three
+impl Row {
+    /// Returns the nodes that the row is about. `node-2 +3` stands for three more nodes, and `node-2 ×3` for three
     /// times.
     pub(super) fn subject(&self) -> String {
-        let Some(node) = self.nodes.first() else {
-            return String::new();
+        let nodes = match self.line.nodes.as_slice() {
+            [] => String::new(),
+            [node] => node.to_string(),
+            [first, second] => format!("{first}, {second}"),
+            [first, others @ ..] => format!("{first} +{}", others.len()),
         };
-        let node = clean(node.as_str());
-        match (self.nodes.len(), self.count) {
-            (1, 1) => node,
-            (1, times) => format!("{node} ×{times}"),
-            (several, _) => format!("{node} +{}", several - 1),
+
+        match self.times {
+            1 => clean(&nodes),
+            times => format!("{} ×{times}", clean(&nodes)),
         }
     }
-}
 
-/// Acknowledged writes without a pause between them. The times are in milliseconds since 1970.
-#[derive(Debug, Default)]
-struct Series {
-    first: u64,
-    last: u64,
-    count: u64,
-}
-
-impl Series {
-    fn lasts_until(&self, at: u64) -> bool {
-        self.count > 0 && at < self.last + SERIES_PAUSE
+    /// Returns the time in milliseconds since 1970.
+    fn at(&self) -> u64 {
+        let since = self.line.at.duration_since(UNIX_EPOCH);
+        since.unwrap_or_default().as_millis() as u64
     }
 
-    fn is_folded(&self) -> bool {
-        self.count > MAX_SINGLE_WRITES as u64
+    fn is_traffic(&self) -> bool {
+        self.line.kind == Kind::Writes && self.line.new_writes > 0
     }
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Log {
-    lines: VecDeque<Line>,
-    /// The latest one.
-    series: Series,
+    rows: VecDeque<Row>,
 }
 
 impl Log {
-    /// Adds the line of one write, unless the line of its series stands for it.
-    pub(super) fn add_write(&mut self, at: u64, leader: NodeId, text: &str) {
-        if self.series.is_folded() && self.series.lasts_until(at) {
-            return;
-        }
-        self.add(at, Kind::Write, Some(leader), text);
-
-        // Slow writes are no series, and neither are those that a revived node copies.
-        let latest = self.lines.iter().rev();
-        let in_a_row = latest.take_while(|line| line.kind == Kind::Write).count();
-        if in_a_row > MAX_SINGLE_WRITES {
-            self.lines.remove(self.lines.len() - in_a_row);
-        }
-    }
-
-    /// Counts acknowledged writes. Once their series is long, one line replaces all its lines.
-    pub(super) fn count_writes(&mut self, at: u64, acknowledged: u64) {
-        if acknowledged == 0 {
-            return;
-        }
-
-        if !self.series.lasts_until(at) {
-            self.series = Series {
-                first: at,
-                ..Series::default()
-            };
-        }
-        self.series.last = at;
-        self.series.count += acknowledged;
-        if !self.series.is_folded() {
-            return;
-        }
-
-        // A node reports its count a little after the write.
-        let start = self.series.first.saturating_sub(SERIES_PAUSE / 2);
-        self.lines
-            .retain(|line| line.kind != Kind::Write || line.at < start);
-
-        let count = format_number(self.series.count);
-        let seconds = at.saturating_sub(self.series.first).div_ceil(1000).max(1);
-        let text = format!("{count} writes acknowledged in {seconds} s");
-        self.add(at, Kind::Write, None, &text);
-    }
-
-    pub(super) fn add_event(&mut self, record: &EventRecord, text: &str) {
-        let Ok(time) = humantime::parse_rfc3339(&record.time) else {
-            return;
-        };
-        // The address of a node is of no use on the board.
-        if matches!(record.event, Event::Listening { .. }) {
-            return;
-        }
-        let kind = match &record.event {
-            Event::Killed | Event::Crashed { .. } | Event::FaultInjected { .. } => Kind::Fault,
-            Event::SteppedDown { .. } | Event::NoQuorum { .. } => Kind::Fault,
-            Event::ElectionStarted { .. } => Kind::Election,
-            Event::WaitingForLeader { .. } => Kind::Step,
-            Event::Leader { .. } => Kind::Leader,
-            Event::Following { .. } => Kind::Follower,
-            Event::Lost(_) | Event::Wiped | Event::DiskFailed { .. } => Kind::Bad,
-            Event::Found { .. } | Event::FaultHealed { .. } | Event::Revived => Kind::Good,
-            Event::DiskRecovered | Event::VotingRestored { .. } => Kind::Good,
-            _ => Kind::Plain,
-        };
-        let at = time.duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
+    pub(super) fn add(&mut self, mut line: Line) {
         // Terminals disagree about the width of a crown.
-        let text = text.replace("👑 ", "♛ ");
-        self.add(at.as_millis() as u64, kind, record.node.clone(), &text);
-    }
+        line.text = line.text.replace("👑 ", "♛ ");
 
-    /// Adds a line at its place in time, because events are recorded a little later than what the nodes show.
-    pub(super) fn add(&mut self, at: u64, kind: Kind, node: Option<NodeId>, text: &str) {
-        let text = clean(text);
-        let is_equal = |line: &&mut Line| {
-            // An isolated node starts elections again and again.
-            let is_repeated = line.nodes.iter().eq(&node);
-            let is_shared = !line.nodes.is_empty() && node.is_some() && line.at + MERGED > at;
-            // Two series of writes may have the same numbers.
-            let is_series = kind == Kind::Write && node.is_none();
-            line.text == text && !is_series && (is_repeated || is_shared)
-        };
-        // A second kill after a revival is news, though the text is the same. Steps of elections alternate.
-        let is_step = matches!(kind, Kind::Election | Kind::Step);
-        let is_outdated = |line: &&mut Line| {
-            !is_step && line.text != text && node.iter().any(|node| line.nodes.contains(node))
-        };
-        let recent = self.lines.iter_mut().rev().take(5);
-        if let Some(line) = recent.take_while(|line| !is_outdated(line)).find(is_equal) {
-            line.nodes.extend(node);
-            // A candidate may get the same number of votes in several rounds.
-            line.count += u64::from(kind != Kind::Step);
-            return;
-        }
-        // Some steps of an election take less than a millisecond.
-        let order = |at, kind| {
-            (
-                at,
-                matches!(kind, Kind::Leader),
-                matches!(kind, Kind::Follower),
-            )
-        };
-        let place = order(at, kind);
-        let later = self.lines.iter().rev();
-        let later = later.take_while(|line| order(line.at, line.kind) > place);
-        let position = self.lines.len() - later.count();
-        let line = Line {
-            at,
-            kind,
-            nodes: node.into_iter().collect(),
-            count: 1,
-            text,
-        };
-        self.lines.insert(position, line);
-        if self.lines.len() > MAX_LINES {
-            self.lines.pop_front();
+        match line.kind {
+            // The address of a node is of no use on the board.
+            Kind::Address => {}
+            Kind::Writes if line.new_writes > 0 => self.add_traffic(line),
+            Kind::Writes if self.rows.back().is_some_and(Row::is_traffic) => {}
+            Kind::Step => self.add_step(line),
+            _ => self.push(line),
         }
     }
 
-    /// Returns the latest `count` lines, oldest first. A step of an election has the time since its cause, in
+    fn push(&mut self, line: Line) {
+        self.rows.push_back(Row { line, times: 1 });
+        if self.rows.len() > MAX_ROWS {
+            self.rows.pop_front();
+        }
+    }
+
+    /// Replaces the writes at the end by one row that counts them, with those of `line`.
+    fn add_traffic(&mut self, mut line: Line) {
+        let other = self.rows.iter().rposition(|row| !row.line.kind.is_write());
+        let writes = self.rows.drain(other.map_or(0, |position| position + 1)..);
+
+        for row in writes.filter(|row| row.line.new_writes > 0) {
+            line.new_writes += row.line.new_writes;
+            line.nodes.extend(row.line.nodes);
+        }
+        line.nodes.sort();
+        line.nodes.dedup();
+
+        line.text = format!("took {}", format_count(line.new_writes, "write", "writes"));
+        self.push(line);
+    }
+
+    /// Counts a step in its earlier row, if nothing but other steps and writes came since.
+    fn add_step(&mut self, line: Line) {
+        let is_ordinary = |kind: Kind| kind == Kind::Step || kind.is_write();
+        let mut recent = self
+            .rows
+            .iter_mut()
+            .rev()
+            .take_while(|row| is_ordinary(row.line.kind));
+
+        match recent.find(|row| row.line.nodes == line.nodes && row.line.text == line.text) {
+            Some(earlier) => earlier.times += 1,
+            None => self.push(line),
+        }
+    }
+
+    /// Returns the latest `count` rows, oldest first. A step of an election has the time since its cause, in
     /// milliseconds. `timeout` is the election timeout in the same unit.
-    pub(super) fn latest(&self, count: usize, timeout: u64) -> Vec<(&Line, Option<u64>)> {
+    pub(super) fn latest(&self, count: usize, timeout: u64) -> Vec<(&Row, Option<u64>)> {
         // A raft node waits up to twice the election timeout.
         let max_wait = 3 * timeout;
         let mut causes: Vec<u64> = Vec::new();
         // When the election began, when it is over at the latest, and whether it has a leader.
         let (mut election, mut end, mut has_leader) = (None, 0, false);
-        let lines = self.lines.iter().map(|line| {
-            match line.kind {
-                Kind::Plain | Kind::Write | Kind::Good | Kind::Bad => return (line, None),
-                Kind::Fault => {
-                    causes.push(line.at);
-                    return (line, None);
+        let rows = self.rows.iter().map(|row| {
+            // A node that returns later took no part in the election.
+            if has_leader && row.line.kind == Kind::Good {
+                end = 0;
+            }
+
+            match row.line.kind {
+                Kind::Plain
+                | Kind::Address
+                | Kind::Writes
+                | Kind::Write
+                | Kind::Good
+                | Kind::Bad => return (row, None),
+                Kind::Death | Kind::Fault => {
+                    causes.push(row.at());
+                    return (row, None);
                 }
-                Kind::Follower if line.at > end => return (line, None),
+                Kind::Follower if row.at() > end => return (row, None),
                 Kind::Follower => {}
-                Kind::Election | Kind::Step | Kind::Leader => {
+                Kind::Step | Kind::Leader => {
                     // Nodes notice the death of their leader only after a timeout, but start at once if it steps down.
-                    causes.retain(|cause| cause + max_wait >= line.at);
+                    causes.retain(|cause| cause + max_wait >= row.at());
                     let old = causes
                         .iter()
-                        .rfind(|cause| **cause + timeout / 2 <= line.at);
-                    if line.at > end || has_leader || old.is_some() {
+                        .rfind(|cause| **cause + timeout / 2 <= row.at());
+                    if row.at() > end || (has_leader && !causes.is_empty()) || old.is_some() {
                         let cause = old.or(causes.last());
-                        election = Some(cause.copied().unwrap_or(line.at));
+                        election = Some(cause.copied().unwrap_or(row.at()));
                         causes.clear();
+                        has_leader = false;
                     }
-                    has_leader = line.kind == Kind::Leader;
-                    end = line.at + max_wait;
+                    has_leader |= row.line.kind == Kind::Leader;
+                    end = row.at() + max_wait;
                 }
             }
-            let since = election.map(|start| line.at.saturating_sub(start));
+            let since = election.map(|start| row.at().saturating_sub(start));
             let since = since.filter(|since| (1..MAX_ELECTION).contains(since));
-            (line, since)
+            (row, since)
         });
-        let mut lines: Vec<_> = lines.collect();
-        lines.split_off(lines.len().saturating_sub(count))
+        let mut rows: Vec<_> = rows.collect();
+        rows.split_off(rows.len().saturating_sub(count))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use std::time::Duration;
 
-    fn event(at: u64, node: usize, event: Event) -> EventRecord {
+    use super::*;
+    use crate::base::event::Event;
+    use crate::base::types::NodeId;
+    use crate::model::wire::control::EventRecord;
+
+    fn line(at: u64, node: usize, event: Event, text: &str) -> Line {
         let time = UNIX_EPOCH + Duration::from_millis(at);
-        EventRecord {
+        let record = EventRecord {
             seq: 1,
             time: humantime::format_rfc3339_millis(time).to_string(),
             node: Some(NodeId::nth(node)),
             event,
-        }
+        };
+        Line::of_event(&record, text)
+    }
+
+    fn traffic(at: u64, count: u64) -> Line {
+        let mut line = line(at, 2, Event::Stopping, "");
+        line.kind = Kind::Writes;
+        line.new_writes = count;
+        line
+    }
+
+    fn shown(lines: impl IntoIterator<Item = Line>) -> Vec<String> {
+        let mut log = Log::default();
+        lines.into_iter().for_each(|line| log.add(line));
+
+        let rows = log.latest(10, 300).into_iter().map(|(row, since)| {
+            let since = since.map_or(String::new(), |since| format!("+{since} "));
+            format!("{since}{} {}", row.subject(), row.line.text)
+        });
+        rows.collect()
     }
 
     #[test]
     fn steps_of_an_election_show_the_time_since_its_cause() {
-        let mut log = Log::default();
-        let leader = NodeId::nth(2);
-        log.add(500, Kind::Step, Some(NodeId::nth(5)), "asks");
-        log.add_event(&event(1000, 1, Event::Killed), "killed");
-        log.add_event(&event(1200, 5, Event::Killed), "killed, too");
-        // What the nodes show is recorded before the events.
-        log.add(1310, Kind::Step, Some(NodeId::nth(2)), "has 2 of 5 votes");
-        log.add_event(
-            &event(1309, 2, Event::ElectionStarted { term: 1 }),
-            "election",
-        );
-        log.add_event(&event(1310, 2, Event::Leader { term: 2 }), "👑 LEADS");
-        for follower in 3..=5 {
-            let leader = leader.clone();
-            let following = Event::Following { leader, term: 2 };
-            log.add_event(&event(1311, follower, following), "follows node-2\u{1b}");
-        }
-        // It is revived later.
-        let following = Event::Following { leader, term: 2 };
-        log.add_event(&event(9000, 1, following), "follows node-2 again");
-        let lines = log.latest(10, 300).into_iter();
-        let lines = lines.map(|(line, since)| (since, line.subject(), line.text.as_str()));
-        let expected = [
-            (None, "node-5", "asks"),
-            (None, "node-1", "killed"),
-            (None, "node-5", "killed, too"),
-            (Some(309), "node-2", "election"),
-            (Some(310), "node-2", "has 2 of 5 votes"),
-            (Some(310), "node-2", "♛ LEADS"),
-            (Some(311), "node-3 +2", "follows node-2\\u{1b}"),
-            (None, "node-1", "follows node-2 again"),
+        let election = || Event::ElectionStarted { term: 1 };
+        let following = || Event::Following {
+            leader: NodeId::nth(2),
+            term: 2,
+        };
+        let lines = [
+            line(1000, 1, Event::Killed, "killed"),
+            line(1200, 5, Event::Killed, "killed"),
+            line(1309, 2, election(), "election"),
+            line(1310, 2, election(), "election"),
+            line(1310, 2, Event::Leader { term: 2 }, "👑 leads"),
+            line(1311, 3, following(), "follows\u{1b}"),
+            line(9000, 1, following(), "follows"),
         ];
-        let expected = expected.map(|(since, node, text)| (since, node.to_owned(), text));
-        assert_eq!(lines.collect::<Vec<_>>(), expected);
-        assert_eq!(log.latest(2, 300).len(), 2);
+
+        let expected = [
+            "node-1 killed",
+            "node-5 killed",
+            "+309 node-2 ×2 election",
+            "+310 node-2 ♛ leads",
+            "+311 node-3 follows\\u{1b}",
+            "node-1 follows",
+        ];
+        assert_eq!(shown(lines), expected);
+    }
+
+    #[test]
+    fn two_leaders_of_one_term_both_have_their_names() {
+        let leads = |node| line(1000, node, Event::Leader { term: 7 }, "leads");
+        assert_eq!(
+            shown([leads(2), leads(3)]),
+            ["node-2 leads", "node-3 leads"]
+        );
     }
 
     #[test]
     fn second_kill_after_a_revival_has_a_line_of_its_own() {
-        let mut log = Log::default();
-        let events = [
-            (Event::Killed, "killed"),
-            (Event::Revived, "revived"),
-            (Event::Killed, "killed"),
+        let kill = |at| line(at, 1, Event::Killed, "killed");
+        let lines = [
+            kill(1000),
+            line(2000, 1, Event::Revived, "revived"),
+            kill(3000),
         ];
-        for (at, (event, text)) in events.into_iter().enumerate() {
-            log.add_event(&self::event(1000 * (at as u64 + 1), 1, event), text);
-        }
-        let lines = log.latest(10, 300).into_iter();
-        let texts: Vec<&str> = lines.map(|(line, _)| line.text.as_str()).collect();
-        assert_eq!(texts, ["killed", "revived", "killed"]);
+        assert_eq!(
+            shown(lines),
+            ["node-1 killed", "node-1 revived", "node-1 killed"]
+        );
+    }
+
+    #[test]
+    fn traffic_shares_a_row_but_not_across_a_kill() {
+        let kill = line(2500, 3, Event::Killed, "killed");
+        let lines = [traffic(1000, 10), traffic(2000, 15), kill, traffic(3000, 5)];
+        assert_eq!(
+            shown(lines),
+            [
+                "node-2 took 25 writes",
+                "node-3 killed",
+                "node-2 took 5 writes"
+            ]
+        );
     }
 }

@@ -11,13 +11,14 @@ use ratatui_core::buffer::Buffer;
 
 use crate::base::text::clean;
 use crate::base::types::{NodeId, Role};
-use crate::front::views::board::log::{Kind, Log};
+use crate::front::views::board::log::Log;
 use crate::front::views::board::writes::Writes;
 use crate::front::views::faults::{LinkState, affected_links};
-use crate::front::views::write_lines::WriteLines;
+use crate::front::views::log_lines::{Line, LogStyle};
 use crate::model::faults::Link;
 use crate::model::recording::{Content, Header, NodeEntry, Record, State};
 use crate::model::wire::control::NodeState;
+use crate::model::wire::log::LogItem;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
 use crate::model::wire::visible::Visible;
@@ -34,12 +35,11 @@ pub struct Board {
     /// The links that faults affect.
     links: BTreeMap<Link, LinkState>,
     log: Log,
+    /// Whether the lines come from the log of the cluster. Otherwise they are the events of the recording.
+    follows_log: bool,
     writes: Writes,
-    write_lines: WriteLines,
     /// The time of the last record, in microseconds since the start of the recording.
     last: u64,
-    /// What `last` was at the previous frame.
-    last_seen: u64,
     /// The present time in the same unit.
     now: u64,
     selected: Option<NodeId>,
@@ -102,47 +102,36 @@ impl Board {
     pub fn add(&mut self, record: &Record) {
         self.last = self.last.max(record.t);
         match &record.content {
-            Content::View { node, .. } => {
-                let view = self.state.views.get(node);
-                let before = view.map_or((0, 0), |view| (view.votes.len(), view.asked.len()));
-                self.state.apply(&record.content);
-                self.add_step(record.t, node, before);
-                self.add_writes(record.t);
-            }
+            Content::View { .. } => self.state.apply(&record.content),
             Content::State { .. } | Content::Cluster(_) => {
                 self.state.apply(&record.content);
                 self.links = affected_links(&self.state.cluster.faults);
-                self.add_writes(record.t);
             }
-            Content::Writes { node, counts } => {
-                self.writes.add(record.t, node, *counts);
-                self.log
-                    .count_writes(self.wall_time(record.t), counts.acknowledged);
+            Content::Writes { node, counts } => self.writes.add(record.t, node, *counts),
+            Content::Event { record, text } if !self.follows_log => {
+                self.log.add(Line::of_event(record, text))
             }
-            Content::Event { record, text } => self.log.add_event(record, text),
-            Content::LeftOut(_) | Content::Message(_) | Content::Operation(_) => {}
+            Content::Event { .. }
+            | Content::LeftOut(_)
+            | Content::Message(_)
+            | Content::Operation(_) => {}
         }
     }
 
-    /// Adds a line if a candidate got a vote, or asks whether other nodes are alive. `before` is how many votes it had,
-    /// and how many nodes it had asked.
-    fn add_step(&mut self, t: u64, node: &NodeId, before: (usize, usize)) {
-        let (Some(header), Some(view)) = (&self.header, self.state.views.get(node)) else {
+    /// Replaces the lines by those that [`Board::add_log`] will bring.
+    pub(crate) fn begin_log(&mut self) {
+        self.log = Log::default();
+        self.follows_log = true;
+    }
+
+    pub(crate) fn add_log(&mut self, items: &[LogItem]) {
+        let Some(header) = &self.header else {
             return;
         };
-        if view.role != Role::Candidate {
-            return;
-        }
-        let at = header.started_at + t / 1000;
-        let mut add = |text: String| self.log.add(at, Kind::Step, Some(node.clone()), &text);
-        // Its own vote says nothing.
-        if view.votes.len() > before.0.max(1) {
-            let total = self.state.cluster.nodes.len();
-            add(format!("has {} of {total} votes", view.votes.len()));
-        }
-        if view.asked.len() > before.1 {
-            let asked = draw::names(&view.asked, usize::MAX);
-            add(format!("asks: is {asked} alive?"));
+
+        let is_verbose = false;
+        for line in LogStyle::of(&header.cluster, is_verbose).lines(items) {
+            self.log.add(line);
         }
     }
 
@@ -150,24 +139,6 @@ impl Board {
     pub fn advance(&mut self, now: u64) {
         self.now = now;
         self.writes.advance(now);
-        // Past records may still be arriving.
-        if self.last == self.last_seen {
-            self.add_writes(now);
-        }
-        self.last_seen = self.last;
-    }
-
-    fn add_writes(&mut self, now: u64) {
-        for line in self.write_lines.advance(now, &self.state) {
-            self.log
-                .add_write(self.wall_time(line.at), line.leader, &line.text);
-        }
-    }
-
-    /// Converts a time of the recording to milliseconds since 1970.
-    fn wall_time(&self, t: u64) -> u64 {
-        let started_at = self.header.as_ref().map_or(0, |header| header.started_at);
-        started_at + t / 1000
     }
 
     fn selected_index(&self) -> usize {

@@ -1,0 +1,112 @@
+//! Prints the log of a cluster that runs in this process.
+//!
+//! JSON and the lines of `--course` have only events. Otherwise the lines are those of `cluster logs`, but the file of a
+//! cluster in the background gets no keys and no values from them.
+
+use std::time::Duration;
+
+use crate::cli::run::up::WithControl;
+use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::client::registry::StateFile;
+use crate::front::views::lines::EventFormatter;
+use crate::front::views::log_lines::{LogStyle, gathering_time};
+use crate::hosts::cluster::events::EventLog;
+use crate::hosts::cluster::host::NodeHost;
+use crate::model::wire::log::LogPosition;
+
+/// The most events that are read at once.
+const PAGE: usize = 1000;
+
+enum Format {
+    Json,
+    Chapter(EventFormatter),
+    Lines(LogStyle),
+}
+
+pub(super) struct UpLog<'a> {
+    log: &'a EventLog,
+    state: &'a StateFile,
+    format: Format,
+    gathering_time: Duration,
+    printed: LogPosition,
+}
+
+impl<'a> UpLog<'a> {
+    pub(super) fn new(
+        cluster: &'a dyn NodeHost,
+        state: &'a StateFile,
+        events: EventFormatter,
+        global: &GlobalArgs,
+    ) -> UpLog<'a> {
+        let info = cluster.info();
+        let format = if global.json {
+            Format::Json
+        } else if events.is_chapter {
+            Format::Chapter(events)
+        } else {
+            Format::Lines(LogStyle::of(&info, global.verbose))
+        };
+
+        UpLog {
+            log: &cluster.core().events,
+            state,
+            format,
+            gathering_time: gathering_time(info.nodes.len()),
+            printed: LogPosition::default(),
+        }
+    }
+
+    /// Waits until there is more to print.
+    pub(super) async fn wait(&self) {
+        if let Format::Lines(_) = self.format {
+            self.log.wait_beyond(self.printed).await;
+            tokio::time::sleep(self.gathering_time).await;
+        } else {
+            self.log.wait_after(self.printed.events).await;
+        }
+    }
+
+    pub(super) fn print_news(&mut self) -> Result<(), CliError> {
+        match self.format {
+            Format::Lines(style) => self.print_lines(style),
+            Format::Json | Format::Chapter(_) => self.print_events(),
+        }
+    }
+
+    fn print_lines(&mut self, style: LogStyle) -> Result<(), CliError> {
+        loop {
+            let page = match self.state.log {
+                Some(_) => self.log.page_without_writes(self.printed),
+                None => self.log.page(self.printed),
+            };
+            self.printed = page.next;
+
+            for line in style.lines(&page.items) {
+                out::print(&style.format(&line))?;
+            }
+            if !page.is_full() {
+                return Ok(());
+            }
+        }
+    }
+
+    fn print_events(&mut self) -> Result<(), CliError> {
+        loop {
+            let page = self.log.after(self.printed.events, PAGE);
+            let Some(last) = page.last() else {
+                return Ok(());
+            };
+            self.printed.events = last.seq;
+
+            for record in &page {
+                let Format::Chapter(formatter) = &mut self.format else {
+                    out::print_json(&WithControl::new(record, self.state))?;
+                    continue;
+                };
+                if let Some(line) = formatter.format(record) {
+                    out::print(&line)?;
+                }
+            }
+        }
+    }
+}

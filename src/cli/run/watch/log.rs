@@ -1,0 +1,111 @@
+//! Prints the log of built-in nodes, with its writes and votes, for `logs` and `watch --plain`.
+//!
+//! JSON, the lines of `--course` and the nodes of other programs have only events, which `mod.rs` prints.
+
+use crate::base::types::NodeId;
+use crate::cli::run::watch::{Logs, exercise, follow_while_read, pause_unless_gone};
+use crate::cli::shared::target::RunningCluster;
+use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::front::views::log_lines::{Line, LogStyle};
+use crate::model::wire::log::{LogItem, LogPosition};
+
+pub(super) struct FactPrinter<'a> {
+    running: &'a RunningCluster,
+    style: LogStyle,
+    /// Empty for all nodes.
+    nodes: &'a [NodeId],
+    position: LogPosition,
+}
+
+impl<'a> FactPrinter<'a> {
+    /// Returns a printer that stands at the end of the log; `None` if there are only events to print.
+    pub(super) async fn open(
+        running: &'a RunningCluster,
+        nodes: &'a [NodeId],
+        global: &GlobalArgs,
+    ) -> Result<Option<FactPrinter<'a>>, CliError> {
+        let info = running.ask(running.control.info()).await?;
+        let store = running.store().await?;
+        let is_built_in = store.is_none_or(|store| store.subject().has_sites());
+        if global.json || info.course || !is_built_in {
+            return Ok(None);
+        }
+
+        let style = LogStyle::of(&info, global.verbose);
+        let end = running.ask(running.control.log_end()).await?;
+        Ok(end.map(|position| FactPrinter {
+            running,
+            style,
+            nodes,
+            position,
+        }))
+    }
+
+    /// Prints the past lines that `args` selects, and follows the log if it says so.
+    pub(super) async fn print_log(mut self, args: &Logs) -> Result<(), CliError> {
+        let pages = self.running.control.log(LogPosition::default(), false);
+        let mut pages = self.running.ask(pages).await?;
+
+        let mut items = Vec::new();
+        while let Some(page) = pages.next().await {
+            self.position = page.next;
+            items.extend(page.items);
+        }
+        self.print(&args.select_past(self.lines(items), |line| Some(line.at)))?;
+
+        if args.follow {
+            self.follow().await?;
+        }
+        Ok(())
+    }
+
+    /// Prints new lines until the cluster stops, and reconnects if the connection breaks.
+    pub(super) async fn follow(mut self) -> Result<(), CliError> {
+        follow_while_read(async {
+            while !self.print_stream().await? {
+                pause_unless_gone(self.running).await?;
+            }
+            Ok(())
+        })
+        .await
+    }
+
+    /// Prints what one connection brings. Returns whether the cluster has stopped.
+    async fn print_stream(&mut self) -> Result<bool, CliError> {
+        let Ok(mut pages) = self.running.control.log(self.position, true).await else {
+            return Ok(false);
+        };
+        if exercise::is_replaced(self.running).await {
+            return Ok(true);
+        }
+
+        while let Some(page) = pages.next().await {
+            let is_last = page.is_last();
+            self.position = page.next;
+            self.print(&self.lines(page.items))?;
+
+            if is_last {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn lines(&self, mut items: Vec<LogItem>) -> Vec<Line> {
+        if !self.nodes.is_empty() {
+            items.retain(|item| item.node().is_some_and(|node| self.nodes.contains(node)));
+        }
+        self.style.lines(&items)
+    }
+
+    fn print(&self, lines: &[Line]) -> Result<(), CliError> {
+        lines
+            .iter()
+            .try_for_each(|line| out::print(&self.style.format(line)))
+    }
+
+    pub(super) fn rewound(mut self) -> FactPrinter<'a> {
+        self.position = LogPosition::default();
+        self
+    }
+}
