@@ -28,6 +28,7 @@ mod hunt;
 mod import;
 mod interop;
 mod load;
+mod log;
 mod macos_ports;
 mod members;
 mod modes;
