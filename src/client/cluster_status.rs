@@ -226,7 +226,13 @@ pub fn is_any_catching_up(status: &ClusterStatus) -> bool {
 }
 
 /// Returns a warning if too few nodes answer for the mode.
-fn majority_warning(mode: Mode, up: usize, total: usize) -> Option<String> {
+fn majority_warning(mode: Mode, status: &ClusterStatus) -> Option<String> {
+    let count = |state| status.voters().filter(|row| row.state == state).count();
+    let up = count(NodeState::Up);
+    let total = status.voters().count();
+
+    // Of `--peers`, we cannot tell a dead node from one that we do not reach.
+    let may_others_run = runs_separately(status) || count(NodeState::Silent) > 0;
     let has_majority = 2 * up > total;
     let consequence = match (mode.election, mode.replication) {
         (_, Replication::Sync) if up < total => {
@@ -239,11 +245,20 @@ fn majority_warning(mode: Mode, up: usize, total: usize) -> Option<String> {
         (_, Replication::Quorum | Replication::Sync) => {
             "no write is acknowledged until there is one"
         }
+        (Election::Bully, Replication::Async) if status.leader.is_none() => {
+            "no node can be elected until there is one"
+        }
         (Election::Bully, Replication::Async) => {
             "the present leader continues, but no other node can be elected"
         }
-        (Election::LowestId, Replication::Async) => {
+        (Election::LowestId, Replication::Async) if may_others_run => {
             "this mode needs no majority, so nodes that cannot be reached may have a leader of their own"
+        }
+        (Election::LowestId, Replication::Async) if up == 1 => {
+            "this mode needs none, so the last node goes on, with the only copy of new writes"
+        }
+        (Election::LowestId, Replication::Async) => {
+            "this mode needs none, so these nodes go on, with the only copies of new writes"
         }
     };
     Some(format!(
@@ -299,22 +314,10 @@ fn engine_warnings(
         );
         return warnings;
     }
-    let leaders = leaders(&status.nodes).into_iter();
-    let leaders: Vec<String> = leaders
-        .map(|one| visible.leader(&one.leader, one.term))
-        .collect();
-    if leaders.len() > 1 {
-        let risk = if store.promise.no_lost_acks {
-            ""
-        } else {
-            "; writes to all but one of them may be lost"
-        };
-        let (count, list) = (leaders.len(), leaders.join(", "));
-        warnings.push(format!("{count} nodes claim to lead: {list}{risk}"));
-    }
+    warnings.extend(rival_leaders(status, Some(store)));
     let (up, total) = (status.up, status.total);
     if visible.roles && up > 0 {
-        if leaders.is_empty() {
+        if status.leader.is_none() {
             warnings.push("none of the nodes that answer leads at present".to_owned());
         }
         if 2 * up <= total {
@@ -326,6 +329,45 @@ fn engine_warnings(
     warnings
         .extend(bypasses.map(|bypass| format!("faults cannot reach the whole cluster: {bypass}")));
     warnings
+}
+
+/// Returns a warning if several nodes lead where only one should, and says what that means for writes.
+pub(crate) fn rival_leaders(status: &ClusterStatus, store: Option<&StoreInfo>) -> Option<String> {
+    let visible = Visible::of(store);
+    let leaders = leaders(&status.nodes);
+    if let Some(store) = store.filter(|_| visible.sites) {
+        let count_leaders = |site: &[NodeId]| {
+            leaders
+                .iter()
+                .filter(|one| site.contains(&one.leader))
+                .count()
+        };
+        let split = store.sites.iter().find(|site| count_leaders(site) > 1)?;
+        return site_warning(status, split);
+    }
+    if leaders.len() < 2 {
+        return None;
+    }
+
+    let replication = mode(&status.info).map(|mode| mode.replication);
+    let consequence = match (store, replication) {
+        (Some(store), _) if store.promise.no_lost_acks => "",
+        (Some(_), _) | (None, None) => "; writes to all but one of them may be lost",
+        (None, Some(Replication::Async)) => "; writes to all but one of them will be lost",
+        (None, Some(Replication::Quorum)) => {
+            "; only one that reaches a majority acknowledges writes"
+        }
+        (None, Some(Replication::Sync)) => "; none of them acknowledges writes",
+    };
+
+    let names = leaders
+        .iter()
+        .map(|one| visible.leader(&one.leader, one.term));
+    Some(format!(
+        "{} nodes claim to lead: {}{consequence}",
+        leaders.len(),
+        join(names, ", ")
+    ))
 }
 
 /// Returns a warning unless the site has one leader, or no running node.
@@ -352,15 +394,9 @@ fn site_warning(status: &ClusterStatus, site: &[NodeId]) -> Option<String> {
 fn warnings(status: &ClusterStatus, cluster: Option<&str>) -> Vec<String> {
     let (rows, leader, mode) = (&status.nodes, &status.leader, mode(&status.info));
     let mut warnings = broken_nodes(rows, "crashed, which is a bug of this program", cluster);
-    let leader_terms = leaders(rows);
     let mixed_clusters = mixed_clusters(rows);
-    if leader_terms.len() > 1 && mixed_clusters.is_none() {
-        let describe = |one: &LeaderTerm| format!("{} (term {})", one.leader, one.term);
-        warnings.push(format!(
-            "{} nodes claim to lead: {}; writes to all but one of them will be lost",
-            leader_terms.len(),
-            join(leader_terms.iter().map(describe), ", ")
-        ));
+    if mixed_clusters.is_none() {
+        warnings.extend(rival_leaders(status, None));
     }
     let voters: Vec<&NodeRow> = status.voters().collect();
     let is_up = |row: &&&NodeRow| row.state == NodeState::Up;
@@ -368,7 +404,7 @@ fn warnings(status: &ClusterStatus, cluster: Option<&str>) -> Vec<String> {
     warnings.extend(leader_warning(status));
     match mode {
         Some(mode) if up > 0 => warnings.extend(
-            majority_warning(mode, up, total).or_else(|| blocked_leader(mode, status, cluster)),
+            majority_warning(mode, status).or_else(|| blocked_leader(mode, status, cluster)),
         ),
         None if up > 0 && 2 * up <= total => {
             warnings.push(format!("{up} of {total} nodes answer, no majority"));

@@ -13,8 +13,9 @@ use crate::cli::data::kv;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
+use crate::client::cluster_status::rival_leaders;
 use crate::front::views::{lost, table};
-use crate::model::wire::control::ClusterStatus;
+use crate::model::wire::control::{ClusterStatus, GoneEntries, MissingWrites};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
 use crate::model::wire::store::StoreInfo;
@@ -53,6 +54,12 @@ struct Report {
     /// Only an engine has it.
     #[serde(skip_serializing_if = "Option::is_none")]
     unchecked: Option<UncheckedWrites>,
+    /// As in `status`, for all keys.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    missing: Option<MissingWrites>,
+    /// As in `status`, for all keys.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    gone: Option<GoneEntries>,
 }
 
 pub(crate) async fn run(args: &Lost, global: &GlobalArgs) -> Result<(), CliError> {
@@ -77,14 +84,24 @@ pub(crate) async fn run(args: &Lost, global: &GlobalArgs) -> Result<(), CliError
         lost,
         unexplained,
         unchecked,
+        missing: status.lost.missing.clone(),
+        gone: status.lost.gone.clone(),
     };
     if global.json {
         return out::print_json(&report);
     }
-    out::print(&match key {
-        Some(key) => describe_key(&report, &key, &status, &running, global).await?,
-        None => describe_all(&report, &status, global),
-    })?;
+
+    let risks = risks(&status, store.as_ref(), global);
+    let mut lines = vec![match &key {
+        Some(key) => describe_key(&report, key, &status, &running, global).await?,
+        None => describe_all(&report, !risks.is_empty(), global),
+    }];
+    if key.is_some() && !risks.is_empty() {
+        lines.push("this may also affect that key:".to_owned());
+    }
+    lines.extend(risks);
+    out::print(lines.join("\n").trim_start())?;
+
     let sees_all_writes = Subject::of(store.as_ref()).is_in_process();
     let notes = report
         .unchecked
@@ -121,22 +138,33 @@ async fn await_check(
     }
 }
 
-fn describe_all(report: &Report, status: &ClusterStatus, global: &GlobalArgs) -> String {
-    let name_cluster = |command| global.format(command);
+/// Returns the lines of `status` about writes that do not count as lost, but may be lost now or later.
+fn risks(status: &ClusterStatus, store: Option<&StoreInfo>, global: &GlobalArgs) -> Vec<String> {
+    let rivals = rival_leaders(status, store);
+
+    let mut lines = Vec::from_iter(rivals.map(|warning| format!("! {}", clean(&warning))));
+    lines.extend(table::writes_on_absent_disks(status, &|command| {
+        global.format(command)
+    }));
+    lines
+}
+
+fn describe_all(report: &Report, has_risks: bool, global: &GlobalArgs) -> String {
     if report.lost.count > 0 {
         let causes = lost::causes_with(&report.lost, &report.unexplained);
         let command = CommandLine::for_cluster(global, "lost");
-        let mut lines = vec![causes, format!("what happened to one write: {command} KEY")];
-        lines.extend(table::writes_on_absent_disks(status, &name_cluster));
-        return lines.join("\n");
+        return format!("{causes}\nwhat happened to one write: {command} KEY");
     }
 
-    let lines = table::lost_writes_with(status, &name_cluster);
-    match report.unchecked {
-        _ if !lines.is_empty() => lines.join("\n"),
-        Some(_) => "no acknowledged write is known to be lost".to_owned(),
-        None => "✓ no acknowledged write was lost since this cluster started".to_owned(),
+    // The line about lost disks says all that is known.
+    if report.gone.is_some() {
+        return String::new();
     }
+
+    if has_risks || report.unchecked.is_some() {
+        return "no acknowledged write is known to be lost".to_owned();
+    }
+    "✓ no acknowledged write was lost since this cluster started".to_owned()
 }
 
 async fn describe_key(
@@ -160,15 +188,30 @@ async fn describe_key(
         ));
     }
 
-    let nodes = running.data_nodes().await?;
-    let now = match nodes
-        .iter()
-        .find(|node| Some(&node.id) == status.leader.as_ref())
-    {
-        Some(leader) => value_at(&leader.url, leader.id.as_str(), key).await?,
-        None => "no node leads".to_owned(),
-    };
+    let now = values_at_leaders(key, status, running).await?;
     Ok(lost::stories_with(&report.lost, &report.unexplained, &now))
+}
+
+/// In a split brain, and with sites, each leader can have another value.
+async fn values_at_leaders(
+    key: &Key,
+    status: &ClusterStatus,
+    running: &RunningCluster,
+) -> Result<String, CliError> {
+    let leaders = status.nodes.iter().filter(|row| table::claims_to_lead(row));
+    let leaders = Vec::from_iter(leaders.map(|row| &row.id));
+
+    let mut values = Vec::new();
+    for node in running.data_nodes().await? {
+        if leaders.contains(&&node.id) {
+            values.push(value_at(&node.url, node.id.as_str(), key).await?);
+        }
+    }
+
+    if values.is_empty() {
+        return Ok("no node leads".to_owned());
+    }
+    Ok(values.join("; "))
 }
 
 /// Says which value the node has now.

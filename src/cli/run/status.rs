@@ -1,15 +1,19 @@
 //! `status`: shows the state of all nodes.
 
+use std::time::Duration;
+
 use clap::Args;
 
+use crate::base::text::format_duration;
+use crate::base::types::{Election, Role};
 use crate::cli::shared::command_line::add_cluster_name;
 use crate::cli::shared::target::Peers;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::client::cluster_status;
 use crate::front::views::{faults, table};
-use crate::model::wire::control::ClusterStatus;
+use crate::model::wire::control::{ClusterStatus, NodeRow};
 use crate::model::wire::store::StoreInfo;
-use crate::model::wire::visible::WithStore;
+use crate::model::wire::visible::{Visible, WithStore};
 
 /// Show the leader, the state of each node, faults and lost writes
 ///
@@ -32,18 +36,90 @@ pub(crate) async fn run(args: &Status, global: &GlobalArgs) -> Result<(), CliErr
     let store = store(global, &args.peers).await?;
     let status = target::status(global, &args.peers).await?;
     let store = store.as_ref();
-    match global.json {
-        true => out::print_json(&WithStore {
+    if global.json {
+        return out::print_json(&WithStore {
             object: &status,
             store,
-        }),
-        false if args.links => out::print_fitted(&format!(
-            "{}\n\n{}",
-            status_table(&status, store, global),
-            faults::links(&status, out::width())
-        )),
-        false => out::print_fitted(&status_table(&status, store, global)),
+        });
     }
+
+    let mut text = status_table(&status, store, global);
+    if let Some(election) = coming_election(&status, store, global).await {
+        text = format!("{text}\n{election}");
+    }
+    if args.links {
+        text = format!("{text}\n\n{}", faults::links(&status, out::width()));
+    }
+    out::print_fitted(&text)
+}
+
+/// Says when the nodes will try to elect a leader, if they have none and are enough for that.
+async fn coming_election(
+    status: &ClusterStatus,
+    store: Option<&StoreInfo>,
+    global: &GlobalArgs,
+) -> Option<String> {
+    let is_leaderless = status.leader.is_none() && Visible::of(store).roles;
+    if !is_leaderless || cluster_status::runs_separately(status) || !has_enough_voters(status) {
+        return None;
+    }
+
+    if let Some(store) = store {
+        let time = about(store.timers.failover_ms);
+        return Some(format!(
+            "if this store elects a new leader, that usually takes {time}"
+        ));
+    }
+
+    let mut answers = status.nodes.iter().filter_map(|row| row.answer.as_ref());
+    if answers.any(|node| node.role == Role::Candidate) {
+        return Some("an election is under way".to_owned());
+    }
+
+    let quiet = GlobalArgs {
+        quiet: true,
+        ..global.clone()
+    };
+    let info = target::find_running(&quiet)
+        .ok()?
+        .control
+        .info()
+        .await
+        .ok()?;
+    let silences = status.voters().filter_map(|row| row.detail()?.heard_ago_ms);
+    let silence = silences.max().unwrap_or(0);
+
+    // With raft, each node waits between one and two timeouts.
+    let timeouts = if info.mode.election == Election::Raft {
+        2
+    } else {
+        1
+    };
+    let left = (timeouts * info.election_timeout_ms).saturating_sub(silence);
+    Some(format!("an election is due within {}", about(left)))
+}
+
+fn has_enough_voters(status: &ClusterStatus) -> bool {
+    let election = status.info.mode.as_ref().map(|mode| mode.election);
+    let can_vote = |row: &&NodeRow| {
+        let is_recovering = row.detail().is_some_and(|detail| detail.recovering);
+        let must_wait = is_recovering && election == Some(Election::Raft);
+        row.answer.is_some() && !row.has_failed_disk() && !must_wait
+    };
+
+    let voters = status.voters().filter(can_vote).count();
+    match election {
+        Some(Election::LowestId) => voters > 0,
+        Some(Election::Bully | Election::Raft) | None => 2 * voters > status.voters().count(),
+    }
+}
+
+/// Rounds a time up: `about 300ms`, `about 3s`.
+fn about(millis: u64) -> String {
+    let step = if millis < 1000 { 100 } else { 1000 };
+    let rounded = millis.max(1).next_multiple_of(step);
+
+    format!("about {}", format_duration(Duration::from_millis(rounded)))
 }
 
 /// Describes the store of the selected cluster, unless it is the built-in one.

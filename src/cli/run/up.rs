@@ -230,12 +230,14 @@ fn banner(global: &GlobalArgs, cluster: &dyn NodeHost, state: &StateFile) -> Str
         );
     }
     head.push_str(&format!(
-        "\n  {}\n\nwhat to expect: {}\nnext, in another terminal:\n  {} name Alice\n  {}\n  {} leader\n",
+        "\n  {}\n\nwhat to expect: {}\nnext, in another terminal:\n  {} name Alice\n  {}\n  {} leader\nto see it live: {}; or in a browser: {}\n",
         control_address(state),
         info.mode.promise,
         command("put"),
         command("status"),
-        command("kill")
+        command("kill"),
+command("watch"),
+command("open")
     ));
     head
 }

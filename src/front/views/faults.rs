@@ -39,7 +39,7 @@ pub fn line(fault: &ActiveFault) -> String {
         None => ", overdue: it cannot be undone yet".to_owned(),
     });
     format!(
-        "⚡ {}: {}  (since {}{}; {})",
+        "⚡ {}: {}  (began {}{}; {})",
         clean(&fault.name),
         clean(&fault.description),
         ago(&fault.since),

@@ -208,10 +208,15 @@ fn headline(status: &ClusterStatus, store: Option<&StoreInfo>) -> String {
     let (storage, promise) = (clean(storage), clean(&mode.promise));
     let recorded = status.recording.as_ref().map(recorded);
     let recorded = recorded.unwrap_or_default();
-    format!("{head}, {mode_name}, in {storage}\nwhat to expect: {promise}{recorded}")
+    let reads = if mode_name.is_linearizable() {
+        "\nreads: a plain read can be stale; a read with `--consistency linearizable` cannot"
+    } else {
+        ""
+    };
+    format!("{head}, {mode_name}, in {storage}\nwhat to expect: {promise}{reads}{recorded}")
 }
 
-fn claims_to_lead(row: &NodeRow) -> bool {
+pub(crate) fn claims_to_lead(row: &NodeRow) -> bool {
     row.answer
         .as_ref()
         .is_some_and(|answer| answer.leader_term().is_some())
@@ -457,16 +462,23 @@ pub(crate) fn writes_on_absent_disks(
         };
         let mode = status.info.mode.as_ref();
         let keeps = mode.is_some_and(|mode| mode.mode().is_linearizable());
-        let are_all_down = nodes.len() == status.total;
-        let consequence = match keeps || are_all_down {
-            true => {
-                let revive = name_cluster(CommandLine::new("revive").operands(&missing.nodes));
-                format!("to get {them} back: {revive}")
-            }
-            false => format!(
+        let are_all_dead = status
+            .nodes
+            .iter()
+            .all(|row| row.state == NodeState::Killed);
+        let revive = name_cluster(CommandLine::new("revive").operands(&missing.nodes));
+
+        let consequence = if keeps || (are_all_dead && nodes.len() == 1) {
+            format!("to get {them} back: {revive}")
+        } else if are_all_dead {
+            format!(
+                "the next leader keeps only the writes that it has; to start these nodes: {revive}"
+            )
+        } else {
+            format!(
                 "{they} may be lost if another node leads when {} {returns}",
                 nodes.join(", ")
-            ),
+            )
         };
         lines.push(format!(
             "! missing: {} {is} only on {}, which {down} down; {consequence}",
