@@ -382,7 +382,7 @@ fn hints_after_up_name_the_started_cluster() {
     let started = cluster_in(home.path(), &up).assert().success();
     let printed = String::from_utf8_lossy(&started.get_output().stdout).into_owned();
     assert!(
-        printed.contains("to stop it: cluster --cluster two stop"),
+        printed.contains("to end and remove it: cluster --cluster two down"),
         "{printed}"
     );
     let (_, address) = printed.split_once("http://").expect(&printed);

@@ -20,7 +20,7 @@ use crate::support::{self, BINARY, Home, await_that, cluster_in};
 pub const CALM: &str = "--election-timeout=60s";
 
 /// For a cluster that must elect another leader.
-const FAILOVER: &str = "--election-timeout=300ms";
+pub const FAILOVER: &str = "--election-timeout=300ms";
 
 /// Gives a command a signal at an exact moment: just before it writes a text to a file or a socket.
 pub struct Interrupter {
@@ -47,7 +47,7 @@ impl Interrupter {
 pub struct User(pub Home);
 
 impl User {
-    fn with_cluster(flags: &str) -> User {
+    pub fn with_cluster(flags: &str) -> User {
         let user = User(Home::new());
         user.up(flags);
         user
@@ -97,7 +97,7 @@ impl User {
         let mut shell = Command::new("sh");
         support::clean(&mut shell, self.0.path());
 
-        let script = format!("cluster() {{ \"$BINARY\" \"$@\"; }}; {line}");
+        let script = format!("PATH=\"${{BINARY%/*}}:$PATH\"; {line}");
         shell.args(["-c", &script]).env("BINARY", BINARY);
         shell.current_dir(self.0.path());
 
@@ -112,7 +112,7 @@ impl User {
         process.stderr(Stdio::null()).spawn().unwrap()
     }
 
-    fn status(&self) -> Value {
+    pub fn status(&self) -> Value {
         serde_json::from_str(&self.says("status --json")).unwrap()
     }
 
@@ -148,7 +148,7 @@ pub fn printed(assert: &Assert) -> String {
 }
 
 /// Returns the line that follows `purpose` in the output.
-fn hint(assert: &Assert, purpose: &str) -> String {
+pub fn hint(assert: &Assert, purpose: &str) -> String {
     let text = printed(assert);
     let (_, rest) = text.split_once(purpose).expect(&text);
 
@@ -236,12 +236,20 @@ fn start_works_from_another_folder_and_down_leaves_the_directory_of_the_user() {
 }
 
 #[test]
-fn hints_of_up_and_start_keep_the_data() {
+fn hint_of_up_leaves_nothing_behind() {
     let user = User(Home::new());
-    let up = user.up("");
-    user.says("put a 1");
 
-    user.paste(&hint(&up, "to stop it:")).success();
+    user.paste(&hint(&user.up(""), "to end and remove it:"))
+        .success();
+
+    user.run("start").code(3);
+    assert!(user.kept_directories().is_empty());
+}
+
+#[test]
+fn hints_after_start_keep_the_data() {
+    let (user, _) = stopped_with_key("");
+
     let start = user.run("start").success();
     let taken = user.run("up").code(1);
     assert_eq!(hint(&taken, "stop that one:"), "cluster stop default");
@@ -324,14 +332,14 @@ fn line_of_stop_works_after_a_logout() {
 #[test]
 fn start_refuses_a_directory_that_has_less_than_stop_kept() {
     let cases = [
-        ("", "rm -r node-2", "the data of node-2 is gone"),
+        ("--raft", "rm -r node-2 node-3", "node-2, node-3 is gone"),
         (
             "",
             "rm node-*/log-*",
             "node-1, node-2, node-3 has lost files",
         ),
         ("", "rm -r ./*", "and is gone"),
-        ("-n 4 --leaders 2", "rm node-1.log", "node-1 is gone"),
+        ("-n 4 --leaders 2", "rm node-*.log", "node-4 is gone"),
     ];
 
     for (flags, damage, finding) in cases {
@@ -388,40 +396,53 @@ fn start_refuses_an_older_copy_and_accepts_an_equal_one() {
 }
 
 #[test]
-fn stop_warns_of_a_write_that_the_restart_loses() {
-    // The node with the write is dead, or leads its side of a partition.
-    for fault in ["kill node-1 --wait", "status"] {
-        let user = User::with_cluster(FAILOVER);
-        user.says("isolate node-1");
-        user.says("put x 1 --to node-1");
-        user.says(fault);
-        await_that("a second leader", || user.status()["leader"] == "node-2");
-        user.says("put y 1 --to node-2");
-
-        let stop = user.run("stop -q").success();
-        let stop = stop.stderr(contains("1 acknowledged write is only on node-1"));
-
-        user.paste(&hint(&stop, "first:")).success();
-        assert_eq!(user.says("get x"), "1");
-        user.says("down");
-
-        user.says("start default");
+fn start_runs_without_a_disk_whose_data_the_others_have() {
+    for (flags, disk) in [
+        ("", "node-1"),
+        ("--raft", "node-3"),
+        ("--election bully", "node-3"),
+        ("-n 4 --leaders 2", "node-1.log"),
+    ] {
+        let user = User::with_cluster(&format!("{flags} {FAILOVER} --data-dir data"));
+        user.put_a("1", flags);
         user.says("wait equal");
-        assert_eq!(user.says("keys"), "y");
+        user.paste(&format!("cluster stop && rm -r data/{disk}"))
+            .success();
+
+        user.run("start")
+            .success()
+            .stderr(contains("is gone; the other nodes"));
+
+        user.says("wait leader equal");
+        assert_eq!(user.says("get a"), "1", "{flags}");
     }
 }
 
 #[test]
-fn stop_does_not_warn_if_the_dead_nodes_have_the_newest_log() {
-    let user = User::with_cluster("");
+fn start_refuses_if_the_only_disk_with_a_write_is_gone() {
+    let user = User::with_cluster("--data-dir data");
     user.says("kill node-2 node-3");
     user.says("put a 1");
-    user.says("kill node-1");
+    user.paste("cluster stop && rm -r data/node-1").success();
 
-    user.run("stop -q").success().stderr("");
+    user.run("start").code(1).stderr(contains("node-1 is gone"));
+}
 
+#[test]
+fn down_leaves_the_files_of_the_user_in_a_kept_directory() {
+    let (user, directory) = stopped_with_key("");
     user.says("start");
-    assert_eq!(user.says("get a"), "1");
+    let files = ["./backup.jsonl", "./node-1.jsonl", "./node-2/log-keys"];
+    for file in files {
+        user.says(&format!("export {}", directory.join(file).display()));
+    }
+
+    user.run("down")
+        .success()
+        .stderr(contains("it holds other files"));
+
+    let list = format!("cd {} && find . -type f | sort", directory.display());
+    user.paste(&list).stdout(files.join("\n") + "\n");
 }
 
 /// Starts a `stop` whose copy takes a while, and returns once that copy has begun.

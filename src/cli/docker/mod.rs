@@ -30,7 +30,7 @@ use clap_complete::engine::ArgValueCandidates;
 use crate::cli::faults::inject;
 use crate::cli::faults::kill::{self, NodeChange};
 use crate::cli::run::down::Down;
-use crate::cli::run::{start, stop};
+use crate::cli::run::{restart, start, stop};
 use crate::cli::shared::runtime::block_on;
 use crate::cli::shared::{CliError, GlobalArgs, target};
 use crate::client::registry;
@@ -174,8 +174,13 @@ impl Nodes {
     async fn restart(&self, grace: Grace, global: &GlobalArgs) -> Result<(), CliError> {
         // A stopped node has no role, so the nodes are chosen once.
         let names = target::named_nodes(global, &self.names).await?;
+        let risk = restart::Risk::find(&names, global).await;
+
         let mut nodes = Nodes { names, wait: false };
         nodes.change(grace.change(), global).await?;
+        if let Some(risk) = risk {
+            risk.save_and_warn().await;
+        }
 
         nodes.wait = self.wait;
         nodes.change(REVIVE, global).await

@@ -11,7 +11,7 @@ use tracing::debug;
 
 use crate::base::debug_log::{self, OrLog};
 use crate::base::shell;
-use crate::cli::run::started::Started;
+use crate::cli::run::started::{Started, way_to_end};
 use crate::cli::run::up::CLIENTS_REACH;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::notices::announce_servers;
@@ -20,7 +20,7 @@ use crate::cli::shared::shutdown_signal::{DETACHED, ShutdownSignal};
 use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::up_args::Up;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
-use crate::client::registry::NewLog;
+use crate::client::registry::{self, NewLog};
 use crate::hosts::cluster::warnings::ELECTION_HINT;
 use crate::hosts::launch::Launch;
 use crate::hosts::processes::EngineSpec;
@@ -353,9 +353,15 @@ fn leader_timeout(status: &ClusterStatus) -> Duration {
 
 /// The cluster keeps running, because the user may be able to repair it.
 fn no_leader_error(running: &RunningCluster, status: &ClusterStatus) -> CliError {
+    let (purpose, end) = way_to_end(may_have_directory(running));
+
     no_leader(running, status)
         .see_status()
-        .suggest("to stop it", CommandLine::new("stop"))
+        .suggest(purpose, CommandLine::new(end))
+}
+
+fn may_have_directory(running: &RunningCluster) -> bool {
+    registry::start_options(&running.state).is_none_or(|options| options.data_dir.is_some())
 }
 
 fn no_leader(running: &RunningCluster, status: &ClusterStatus) -> CliError {
@@ -379,10 +385,12 @@ fn no_election_error(
     status.warnings.insert(0, beliefs);
     let command =
         |name| CommandLine::new(name).in_cluster(shell::unless_default(&running.state.name));
+
+    let (purpose, end) = way_to_end(may_have_directory(running));
     no_leader(running, &status).hint(format!(
-        "{ELECTION_HINT}; to see the output: {}; to stop the cluster: {}",
+        "{ELECTION_HINT}; to see the output: {}; {purpose}: {}",
         command("logs"),
-        command("stop")
+        command(end)
     ))
 }
 

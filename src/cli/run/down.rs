@@ -95,7 +95,7 @@ pub(super) struct Ended {
     /// The directory that stays.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) data_dir: Option<PathBuf>,
-    /// The directory that `down` has removed.
+    /// The directory from which `down` has removed the data.
     #[serde(skip_serializing_if = "Option::is_none")]
     removed: Option<PathBuf>,
 }
@@ -177,13 +177,21 @@ fn finish(
     };
 
     ended.removed = record.remove()?.map(Path::to_owned);
-    if !record.is_replaced() {
+    if !record.is_replaced() && ended.removed.is_none() {
         ended.data_dir = record.data().filter(|it| it.exists()).map(Path::to_owned);
     }
     ended.print("down", global)?;
 
     if let Some(removed) = ended.removed.as_ref().filter(|_| !global.json) {
-        out::warn(&format!("removed its data in {}", quote_path(removed)));
+        let rest = if removed.exists() {
+            "; the directory stays, because it holds other files"
+        } else {
+            ""
+        };
+        out::warn(&format!(
+            "removed its data in {}{rest}",
+            quote_path(removed)
+        ));
     }
     if let Some(data) = &ended.data_dir {
         out::note(global, &format!("its data stays in {}", quote_path(data)));

@@ -2,6 +2,7 @@
 
 pub(super) mod attach;
 mod background_log;
+mod copies;
 pub(super) mod detach;
 pub(super) mod down;
 pub(super) mod engines;
@@ -9,6 +10,7 @@ pub(super) mod ls;
 pub(super) mod members;
 pub(super) mod node;
 pub(super) mod open;
+pub(super) mod restart;
 mod running_process;
 pub(super) mod save;
 pub(super) mod start;

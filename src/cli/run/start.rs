@@ -5,15 +5,17 @@ use std::path::Path;
 
 use crate::base::shell::{quote_path, unless_default};
 use crate::base::text::join;
-use crate::base::types::NodeId;
+use crate::base::types::{Election, NodeId, Replication};
 use crate::cli::run::detach::{self, Awaited};
 use crate::cli::run::turn;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::{CliError, GlobalArgs, kept_data, out, target, up_option};
 use crate::client::registry;
-use crate::client::registry::checksums::{self, Checksums};
+use crate::client::registry::checksums::{self, Differences};
 use crate::client::registry::stopped::{self, State, StoppedCluster};
+use crate::hosts::cluster::acknowledged::SavedTracker;
 use crate::hosts::tasks::layout::ClusterLayout;
+use crate::replica::disk::meta;
 
 const WHOLE_DATA: &str = "nothing is lost; the cluster needs the ports, the directory and the programs that it had, so repair that, and repeat this command; to see which other clusters run: cluster ls";
 
@@ -140,35 +142,88 @@ fn check_data(record: &StoppedCluster) -> Result<(), CliError> {
         return Err(missing_folder(record, &what));
     }
 
-    let findings = match &record.state {
-        State::Stopped {
-            checksums: Some(checksums),
-        } => changed_disks(checksums, data),
-        _ => missing_disks(record, data),
-    };
+    let differences = find_differences(record, data)
+        .map_err(|error| damaged_data(record, data, &format!("a file cannot be read: {error}")))?;
+    let Differences {
+        gone,
+        incomplete,
+        changed,
+    } = differences;
+
+    let findings = [
+        finding(&gone, "is gone"),
+        finding(&incomplete, "has lost files"),
+        finding(&changed, "has changed since `stop`"),
+    ];
+    let findings = join(findings.into_iter().flatten(), "; ");
     if findings.is_empty() {
         return Ok(());
     }
 
-    let what = format!("in {}, {}", quote_path(data), findings.join("; "));
-    Err(cannot_start(record, &what).hint(format!(
-        "nothing was changed; put those files back; or, to run the cluster with what is there: {}",
-        kept_data::open_again(record)
-    )))
+    if incomplete.is_empty() && changed.is_empty() && can_do_without(&gone, record, data) {
+        out::warn(&format!(
+            "! {findings}; the other nodes still have a copy, so the cluster starts"
+        ));
+        return Ok(());
+    }
+    Err(damaged_data(record, data, &findings))
 }
 
-fn changed_disks(checksums: &Checksums, data: &Path) -> Vec<String> {
-    let differences = match checksums.compare_with(data) {
-        Ok(differences) => differences,
-        Err(error) => return vec![format!("a file cannot be read: {error}")],
-    };
+fn damaged_data(record: &StoppedCluster, data: &Path, findings: &str) -> CliError {
+    let what = format!("in {}, {findings}", quote_path(data));
 
-    let findings = [
-        finding(&differences.gone, "is gone"),
-        finding(&differences.incomplete, "has lost files"),
-        finding(&differences.changed, "has changed since `stop`"),
-    ];
-    findings.into_iter().flatten().collect()
+    cannot_start(record, &what).hint(format!(
+        "nothing was changed; put those files back; or, to run the cluster with what is there: {}",
+        kept_data::open_again(record)
+    ))
+}
+
+fn find_differences(record: &StoppedCluster, data: &Path) -> std::io::Result<Differences> {
+    match &record.state {
+        State::Stopped {
+            checksums: Some(checksums),
+        } => checksums.compare_with(data),
+        _ => Ok(Differences {
+            gone: missing_disks(record, data),
+            ..Differences::default()
+        }),
+    }
+}
+
+/// Whether the other nodes are known to have the data of the disks that are `gone`, and can elect a leader.
+fn can_do_without(gone: &[String], record: &StoppedCluster, data: &Path) -> bool {
+    if let Ok(Some(layout)) = ClusterLayout::from_disk(data)
+        && !record.options.runs_programs()
+    {
+        return other_logs_suffice(gone, &layout, data);
+    }
+
+    // The comparison of `stop` holds only until the nodes run again.
+    let is_untouched = matches!(record.state, State::Stopped { checksums: Some(_) });
+    let is_minority = 2 * gone.len() < record.nodes.len();
+    is_untouched && is_minority && gone.iter().all(|node| record.spare_nodes.contains(node))
+}
+
+fn other_logs_suffice(gone: &[String], layout: &ClusterLayout, data: &Path) -> bool {
+    let Some(mode) = layout.mode else {
+        return false;
+    };
+    let nodes = layout.nodes.iter().cloned();
+    let (gone, others): (Vec<_>, Vec<_>) = nodes.partition(|node| gone.contains(&node.to_string()));
+
+    // With raft, a node without its disk does not vote.
+    let lacks_voters = mode.election == Election::Raft && others.len() <= gone.len();
+    if others.is_empty() || lacks_voters {
+        return false;
+    }
+
+    // These modes put each acknowledged write on one of the other disks.
+    if mode.is_linearizable() || mode.replication == Replication::Sync {
+        return true;
+    }
+
+    let logs = meta::read_acknowledged::<SavedTracker>(data);
+    logs.is_some_and(|logs| gone.iter().all(|node| logs.has_copy_of(node, &others)))
 }
 
 /// Without checksums, this finds only disks that are gone as a whole. The boot reports those that it cannot read.
@@ -183,8 +238,7 @@ fn missing_disks(record: &StoppedCluster, data: &Path) -> Vec<String> {
         _ => record.nodes.clone(),
     };
     nodes.retain(|node| !checksums::has_files(data, node));
-
-    Vec::from_iter(finding(&nodes, "is gone"))
+    nodes
 }
 
 fn finding(nodes: &[String], what: &str) -> Option<String> {

@@ -178,15 +178,29 @@ impl Started {
 
 fn next_steps(up: &Up, subject: Subject, global: &GlobalArgs) -> String {
     let data = match &up.data_dir {
+        Some(directory) if subject.is_users_program() => {
+            format!("its nodes can keep files in {}", directory.display())
+        }
         Some(directory) => format!("its data is in {}", directory.display()),
         None if subject.faults_only_connections() => USE_PROXY.to_owned(),
         None if subject.is_behind_gateway() => "its data is in a temporary directory".to_owned(),
         None => "its data is in memory".to_owned(),
     };
 
+    let (purpose, command) = way_to_end(up.data_dir.is_some());
     format!(
-        "{data}; to see its events: {}; to stop it: {}",
+        "{data}; to see its events: {}; {purpose}: {}",
         CommandLine::for_cluster(global, "logs").arg("-f"),
-        CommandLine::for_cluster(global, "stop")
+        CommandLine::for_cluster(global, command)
     )
+}
+
+/// Returns the purpose and the name of the command that ends a cluster. Without a data directory, `stop` would make
+/// one, which the next `up` leaves behind.
+pub(super) fn way_to_end(has_directory: bool) -> (&'static str, &'static str) {
+    if has_directory {
+        ("to stop it", "stop")
+    } else {
+        ("to end and remove it", "down")
+    }
 }

@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::base::shell::{quote_path, unless_default};
-use crate::base::text::{format_count, join};
+use crate::base::types::NodeId;
+use crate::cli::run::copies::{self, Doubt};
 use crate::cli::run::down::{self, Down};
 use crate::cli::run::turn;
 use crate::cli::shared::command_line::CommandLine;
@@ -20,7 +21,8 @@ use crate::client::registry::{self, checksums};
 use crate::hosts::launch::Launch;
 use crate::hosts::processes::stored_engine;
 use crate::hosts::tasks::layout::ClusterLayout;
-use crate::model::wire::control::MissingWrites;
+use crate::model::wire::control::{ClusterStatus, MissingWrites};
+use crate::model::wire::store::StoreInfo;
 
 /// Returns the options with which `start` can bring a cluster back. There are none if a flag holds a password, because
 /// they go into a file.
@@ -73,7 +75,8 @@ pub(crate) async fn run(
         return Ok(());
     };
 
-    let risk_in_store = risk_in_other_store(&running).await;
+    // If the cluster does not answer, `keep` reports that.
+    let other_store = OtherStore::observe(&running).await.unwrap_or_default();
     let earlier = earlier_record(&running, &options)?;
     let (mut record, at_risk) = keep(&running, options, earlier.as_ref()).await?;
 
@@ -84,14 +87,20 @@ pub(crate) async fn run(
     }
 
     let mut ended = down::end_process(&running, grace, global).await?;
+    record.spare_nodes = other_store.spare_nodes;
     record.mark_stopped()?;
 
     ended.data_dir = record.data().map(Path::to_owned);
     ended.print("stopped", global)?;
 
-    let risk = at_risk.map(|writes| describe_risk(&writes, &record));
-    if let Some(warning) = risk.or(risk_in_store) {
-        out::warn(&warning);
+    if let Some(data) = record.data() {
+        let doubt = at_risk.map(Doubt::Writes).or(other_store.doubt);
+        let files = if other_store.is_users_program {
+            Files::find(&running, data)
+        } else {
+            Files::OfStore
+        };
+        describe_data(data, &files, doubt.as_ref(), global);
     }
     out::note(global, &next_steps(&record));
     if let Some(older) = earlier.as_ref().and_then(kept_data::older_data) {
@@ -149,6 +158,7 @@ async fn keep(
     let record = StoppedCluster {
         name: name.clone(),
         nodes: nodes_with_files(running, &options)?,
+        spare_nodes: Vec::new(),
         nonce: Some(running.state.nonce.clone()),
         options,
         owns_data: kept.directory.is_some() || runs_on_kept_data,
@@ -223,61 +233,78 @@ fn unsaved(error: &registry::RegistryError, name: &str, data: Option<PathBuf>) -
     ))
 }
 
-/// Warns of the writes that the next leader lacks, and says how to read them first.
-fn describe_risk(writes: &MissingWrites, record: &StoppedCluster) -> String {
-    let count = format_count(
-        writes.count,
-        "acknowledged write is",
-        "acknowledged writes are",
-    );
-    let them = if writes.count == 1 { "it" } else { "them" };
-    let warning = format!(
-        "! missing: {count} only on {}; `start` can lose {them}, because a node with a newer log then leads",
-        join(&writes.nodes, ", ")
-    );
-
-    let Some((data, node)) = record.data().zip(writes.nodes.first()) else {
-        return warning;
-    };
-
-    // A node without its peers' disks keeps its log, and they copy it.
-    let alone = format!("only-{node}");
-    let options = StartOptions {
-        data_dir: Some(PathBuf::from(&alone)),
-        ..record.options.clone()
-    };
-    format!(
-        "{warning}; to read the data of {node} first: mkdir {alone} && cp -R {} {alone} && {}",
-        quote_path(&data.join(node.as_str())),
-        kept_data::open_beside(&options)
-    )
+/// What we can see of a store other than the built-in one, while its nodes still run.
+#[derive(Default)]
+struct OtherStore {
+    doubt: Option<Doubt>,
+    spare_nodes: Vec<String>,
+    is_users_program: bool,
 }
 
-/// Warns if a restart can lose writes of a store whose logs we cannot compare.
-async fn risk_in_other_store(running: &RunningCluster) -> Option<String> {
-    // If the cluster does not answer, the next step reports that.
-    let store = running.store().await.ok()??;
-    if store.promise.no_lost_acks || store.promise.siblings || store.client().is_none() {
-        return None;
-    }
-    let status = running.status().await.ok()?;
+impl OtherStore {
+    async fn observe(running: &RunningCluster) -> Option<OtherStore> {
+        let store = running.store().await.ok()??;
+        let status = running.status().await.ok()?;
+        let doubt = copies::compare(running, &status, Some(&store)).await;
 
-    if let Some(missing) = &status.lost.missing {
-        return Some(format!(
-            "! missing: {} only on {}, and may be lost if another node leads after `start`",
-            format_count(
-                missing.count,
-                "acknowledged write is",
-                "acknowledged writes are"
-            ),
-            join(&missing.nodes, ", ")
-        ));
+        Some(OtherStore {
+            spare_nodes: match doubt {
+                None => spare_nodes(&status, &store),
+                Some(_) => Vec::new(),
+            },
+            doubt: doubt.filter(|_| copies::can_replace_writes(&status, Some(&store))),
+            is_users_program: store.subject().is_users_program(),
+        })
+    }
+}
+
+/// Returns the nodes that can return empty if all copies are equal. An empty leader may empty its followers.
+fn spare_nodes(status: &ClusterStatus, store: &StoreInfo) -> Vec<String> {
+    if store.capabilities.wipe_refusal.is_some() {
+        return Vec::new();
     }
 
-    let mut faults = status.faults.iter();
-    let are_links_broken = faults.any(|active| active.fault.affects_links());
-    let warning = "! `start` heals the network; if the nodes have acknowledged different writes, some may be lost then";
-    are_links_broken.then(|| warning.to_owned())
+    let answers = status.nodes.iter().filter_map(|row| row.answer.as_ref());
+    let spare = answers.filter(|node| store.subject().has_sites() || node.leader_term().is_none());
+    spare.map(|node| node.node_id.to_string()).collect()
+}
+
+/// What the nodes have left in the data directory.
+enum Files {
+    OfStore,
+    /// We cannot know what a program of the user writes into its files.
+    OfProgram,
+    Absent,
+}
+
+impl Files {
+    /// Call this after the end of the programs, which may write their files only then.
+    fn find(running: &RunningCluster, data: &Path) -> Files {
+        let mut nodes = (1..=running.state.nodes.len()).map(NodeId::nth);
+
+        if nodes.any(|node| checksums::has_files(data, node.as_str())) {
+            Files::OfProgram
+        } else {
+            Files::Absent
+        }
+    }
+}
+
+/// Says what stays in `data`, and warns of what `start` may not bring back.
+fn describe_data(data: &Path, files: &Files, doubt: Option<&Doubt>, global: &GlobalArgs) {
+    const MEMORY: &str = "data that the nodes had only in memory is gone";
+    let path = quote_path(data);
+
+    let note = match files {
+        Files::OfStore => format!("its data stays in {path}"),
+        Files::OfProgram => format!("the files of its nodes stay in {path}; {MEMORY}"),
+        Files::Absent => return out::warn(&format!("! no node has a file in {path}; {MEMORY}")),
+    };
+
+    if let Some(doubt) = doubt {
+        out::warn(&copies::advice_before_start(doubt, data));
+    }
+    out::note(global, &note);
 }
 
 fn next_steps(record: &StoppedCluster) -> String {
@@ -287,15 +314,10 @@ fn next_steps(record: &StoppedCluster) -> String {
     let needs_name = !is_alone || unless_default(&record.name).is_some();
     let start = CommandLine::new("start").operands(needs_name.then_some(&record.name));
 
-    let mut lines = Vec::new();
-    if let Some(data) = record.data() {
-        lines.push(format!("its data stays in {}", quote_path(data)));
-    }
-    lines.push(format!("to bring it back: {start}"));
-    lines.push(format!(
-        "or, also after a logout: {}",
-        kept_data::open_again(record)
-    ));
+    let mut lines = vec![
+        format!("  to bring it back: {start}"),
+        format!("or, also after a logout: {}", kept_data::open_again(record)),
+    ];
 
     // This line has the name, because another cluster may run by the time that the user types it.
     if record.owns_data {

@@ -59,7 +59,7 @@ const BUILT_IN_ONLY: [&str; 14] = [
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster up --nodes 3
-  cluster up -d --raft          in the background; stop it with: cluster stop
+  cluster up -d --raft          in the background; end it with: cluster down
 
 For all options: cluster up --help")]
 #[command(after_long_help = "Examples:
@@ -74,7 +74,7 @@ For all options: cluster up --help")]
   cluster up --compose compose.yml     the services of a Compose file, without Docker
   cluster up --env DATABASE_URL        a proxy for your own server, to inject faults by hand
   cluster up --raft -- pytest tests/   runs only as long as pytest does, on free ports
-  cluster up -d                        in the background; stop it with: cluster stop")]
+  cluster up -d                        in the background; end it with: cluster down")]
 #[command(mut_args(with_needs))]
 #[command(mut_arg("engine", |arg| arg.conflicts_with_all(BUILT_IN_ONLY)))]
 #[command(mut_arg("exec", |arg| arg.conflicts_with_all(BUILT_IN_ONLY)))]

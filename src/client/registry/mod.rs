@@ -6,6 +6,7 @@
 //! read and written only in a directory that no other user can enter (`private`).
 
 pub(crate) mod checksums;
+mod own_files;
 mod private;
 pub(crate) mod stopped;
 

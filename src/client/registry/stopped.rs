@@ -12,9 +12,9 @@
 //! | state | record | `start` | `up` | `down` |
 //! |---|---|---|---|---|
 //! | running | none, `Started`, `Stopping` or `Replaced` | revives dead nodes | refuses | ends it |
-//! | stopped | `Stopped` | runs it, unless its files have changed | replaces it | ends it |
+//! | stopped | `Stopped` | runs it, unless files have changed, or a needed disk is gone | replaces it | ends it |
 //! | ended after an interrupted `stop` | `Stopping` | refuses | replaces it | ends it |
-//! | crashed after `start` | `Started` | runs it, unless a disk is gone | replaces it | ends it |
+//! | crashed after `start` | `Started` | runs it, unless a needed disk is gone | replaces it | ends it |
 //! | replaced, and the later cluster has ended without `stop` | `Replaced` | refuses | runs | removes the record |
 //!
 //! If a cluster runs on after an interrupted `stop`, its record stays `Stopping`. Its next `stop` replaces that copy of
@@ -22,14 +22,13 @@
 //!
 //! A logout may remove the records. The directories stay, and `up --data-dir` opens them.
 
-use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
 use super::checksums::Checksums;
-use super::{RegistryError, StateFile, directories, own_directory, read};
+use super::{RegistryError, StateFile, directories, own_directory, own_files, read};
 
 const EXTENSION: &str = ".stopped";
 
@@ -69,6 +68,9 @@ pub(crate) struct StoppedCluster {
     /// The nodes that had files at the last `stop`.
     #[serde(default)]
     pub(crate) nodes: Vec<String>,
+    /// The nodes of another store whose data their peers also had at the last `stop`, and which can return empty.
+    #[serde(default)]
+    pub(crate) spare_nodes: Vec<String>,
     /// Identifies the process of the cluster at the last `stop`.
     #[serde(default)]
     pub(crate) nonce: Option<String>,
@@ -169,11 +171,12 @@ impl StoppedCluster {
         Ok(kept)
     }
 
-    /// Returns the directory, if it existed.
+    /// Returns the directory, if it existed. It stays if it holds files that are no part of the store.
     pub(crate) fn remove_kept_directory(&self) -> Result<Option<&Path>, RegistryError> {
         let kept = self.kept_directory().filter(|path| path.exists());
         if let Some(path) = kept {
-            fs::remove_dir_all(path).map_err(|source| RegistryError::Write {
+            let removed = own_files::remove(path, self.options.runs_programs());
+            removed.map_err(|source| RegistryError::Write {
                 path: path.to_owned(),
                 source,
             })?;

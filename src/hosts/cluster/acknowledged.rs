@@ -193,6 +193,18 @@ pub struct SavedTracker {
     logs: BTreeMap<NodeId, HeldLog>,
 }
 
+impl SavedTracker {
+    /// Whether one of the `others` had the whole log of `node`.
+    pub(crate) fn has_copy_of(&self, node: &NodeId, others: &[NodeId]) -> bool {
+        let Some(log) = self.logs.get(node) else {
+            return false;
+        };
+
+        let mut copies = others.iter().filter_map(|other| self.logs.get(other));
+        copies.any(|copy| log.is_continued_by(&copy.history, copy.last))
+    }
+}
+
 impl AcknowledgedEntries {
     pub fn save(&self) -> SavedTracker {
         let state = self.0.lock();
@@ -332,16 +344,24 @@ impl AcknowledgedEntries {
 
     /// Returns the acknowledged writes that only dead nodes hold.
     pub fn missing(&self) -> Option<MissingWrites> {
-        self.0.lock().missing_from(|log| log.is_running)
+        let state = self.0.lock();
+        state.held_beyond(|first| state.held_upto(first, |log| log.is_running))
     }
 
-    /// Returns the acknowledged writes that a restart of all nodes can lose. The node with the newest log then leads.
-    pub(crate) fn outside_newest_log(&self) -> Option<MissingWrites> {
+    /// Returns the acknowledged writes that some disks lack, unless each leader of this mode must have them.
+    pub(crate) fn not_on_all_disks(&self) -> Option<MissingWrites> {
         let state = self.0.lock();
-        let ends = state.logs.values().filter_map(HeldLog::last_entry);
-        let newest = ends.max_by_key(|entry| (entry.term, entry.index));
+        if state.mode.is_linearizable() {
+            return None;
+        }
 
-        state.missing_from(|log| log.last_entry() == newest)
+        state.held_beyond(|first| {
+            let ends = state
+                .logs
+                .values()
+                .map(|log| held_upto(&log.history, log.last, first));
+            ends.min().flatten()
+        })
     }
 }
 
@@ -462,8 +482,9 @@ impl Tracker {
         })
     }
 
-    /// Returns the acknowledged writes that no selected log holds, but another one does.
-    fn missing_from(&self, is_selected: impl Fn(&HeldLog) -> bool) -> Option<MissingWrites> {
+    /// Returns the acknowledged writes that a log holds after a limit, and the nodes with such a log. `limit` gets the
+    /// first acknowledged entry of each leader, and returns the last index of that leader that does not count.
+    fn held_beyond(&self, limit: impl Fn(&EntryId) -> Option<Index>) -> Option<MissingWrites> {
         let mut missing = MissingWrites::default();
         for ((term, leader, incarnation), ranges) in &self.acknowledged.ranges {
             let Some((first, _)) = ranges.first_key_value() else {
@@ -476,17 +497,19 @@ impl Tracker {
                 incarnation: *incarnation,
             };
             // As above, the held entries of each leader come first.
-            let selected = self.held_upto(&first, &is_selected).unwrap_or(0);
-            let others = self.held_upto(&first, |log| !is_selected(log)).unwrap_or(0);
-            if others <= selected {
+            let limit = limit(&first).unwrap_or(0);
+            let end = self.held_upto(&first, |_| true).unwrap_or(0);
+            if end <= limit {
                 continue;
             }
-            let mut least = others;
-            let behind = ranges.range(..=others).rev();
-            for (first, last) in behind.take_while(|(_, last)| **last > selected) {
-                least = *first.max(&(selected + 1));
-                missing.count += last.min(&others) + 1 - least;
+
+            let mut least = Index::MAX;
+            let behind = ranges.range(..=end).rev();
+            for (first, last) in behind.take_while(|(_, last)| **last > limit) {
+                least = *first.max(&(limit + 1));
+                missing.count += last.min(&end) + 1 - least;
             }
+
             let holds = |log: &HeldLog| {
                 held_upto(&log.history, log.last, &first).is_some_and(|upto| upto >= least)
             };

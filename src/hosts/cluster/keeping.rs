@@ -69,11 +69,16 @@ where
 }
 
 fn write_new_directory(write: impl FnOnce(&Path) -> Result<(), DiskError>) -> io::Result<TempDir> {
-    let directory = tempfile::Builder::new()
-        .prefix("cluster-data-")
-        .permissions(Permissions::from_mode(0o700))
-        .tempdir_in(std::path::absolute(std::env::temp_dir())?)?;
+    let directory = new_directory()?;
 
     write(directory.path()).map_err(io::Error::other)?;
     Ok(directory)
+}
+
+/// Creates a directory for data, which only this user can enter.
+pub(crate) fn new_directory() -> io::Result<TempDir> {
+    tempfile::Builder::new()
+        .prefix("cluster-data-")
+        .permissions(Permissions::from_mode(0o700))
+        .tempdir_in(std::path::absolute(std::env::temp_dir())?)
 }

@@ -17,7 +17,7 @@ pub mod events;
 pub(super) mod faults;
 pub(crate) mod holds;
 pub(crate) mod host;
-pub(super) mod keeping;
+pub(crate) mod keeping;
 pub mod loss_causes;
 pub mod net;
 pub mod observer;

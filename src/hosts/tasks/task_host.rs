@@ -219,7 +219,7 @@ impl NodeHost for Cluster {
 
     async fn keep_data(&self, caller: &Caller) -> Result<KeptData, EngineError> {
         let directory = self.write_data_directory(caller).await?;
-        let at_risk = self.context.acknowledged.outside_newest_log();
+        let at_risk = self.context.acknowledged.not_on_all_disks();
 
         Ok(KeptData { directory, at_risk })
     }

@@ -403,7 +403,7 @@ pub struct ErrorDetail {
 pub(crate) struct KeptData {
     /// The directory for `--data-dir`; null if the data outlives the cluster anyway.
     pub(crate) directory: Option<std::path::PathBuf>,
-    /// Acknowledged writes that the newest log lacks, so that a restart can lose them.
+    /// Acknowledged writes that some disks lack, if the mode allows that a restart loses them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) at_risk: Option<MissingWrites>,
 }

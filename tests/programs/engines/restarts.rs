@@ -1,8 +1,10 @@
-//! What the judges say about a store that does not recover from a restart.
+//! What `stop` and the judges say about a store that may not recover from a restart.
 
 use std::fs;
 
-use crate::support::{Home, cluster_in};
+use predicates::str::contains;
+
+use crate::support::{Home, Up, cluster_in};
 
 /// The argument says what the node does at its second start: it `fails`, or it `follows` and never leads again.
 const NODE: &str = r#"
@@ -82,4 +84,19 @@ fn report_shows_each_role_if_no_node_leads_at_the_end() {
     let text = output(CHAOS, "follows", "2s", 1);
     let roles = "no node leads: node-1 is a follower without a leader";
     assert!(text.contains(roles), "{text}");
+}
+
+#[test]
+fn stop_warns_if_it_cannot_read_a_node_of_redis_and_down_removes_all_files() {
+    let mut up = Up::start(&["--engine", "redis"]);
+    let status = up.json(&["status", "--json"]);
+    up.says(&["kill", "node-1", "--wipe"]);
+
+    let stop = up.run(&["stop"]).assert().success();
+    stop.stderr(contains("node-1 did not answer"))
+        .stderr(contains("to save each copy"));
+    assert_eq!(up.ended(), Some(0));
+
+    up.says(&["down"]);
+    assert!(!fs::exists(status["storage"].as_str().unwrap()).unwrap());
 }

@@ -1,0 +1,154 @@
+//! Warns if `restart` can lose writes.
+//!
+//! The user has no moment between the stop and the start to save anything. So a restart of all nodes copies their disks
+//! itself, while they are stopped. That directory belongs to the user. A restart of single nodes only warns.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use crate::base::debug_log::OrLog;
+use crate::base::shell::quote_path;
+use crate::base::types::NodeId;
+use crate::cli::run::copies::{self, Doubt};
+use crate::cli::shared::target::RunningCluster;
+use crate::cli::shared::{CliError, GlobalArgs, out, target};
+use crate::client::registry;
+use crate::hosts::cluster::keeping::new_directory;
+use crate::model::wire::control::{ClusterStatus, KeptData};
+use crate::model::wire::subject::Subject;
+
+/// A restart that can lose writes.
+pub(crate) struct Risk {
+    running: RunningCluster,
+    status: ClusterStatus,
+    subject: Subject,
+    doubt: Doubt,
+    stops_all: bool,
+}
+
+impl Risk {
+    /// Call this before the nodes stop. No `names` stand for all nodes.
+    pub(crate) async fn find(names: &[String], global: &GlobalArgs) -> Option<Risk> {
+        // If the cluster does not answer, the restart itself reports that.
+        let quiet = GlobalArgs {
+            quiet: true,
+            ..global.clone()
+        };
+        let running = target::find_running(&quiet).ok()?;
+        let store = running.store().await.ok()?;
+        let subject = Subject::of(store.as_ref());
+        if subject.has_operator() || store.as_ref().is_some_and(|store| store.only_runs()) {
+            return None;
+        }
+
+        let status = running.status().await.ok()?;
+        let is_named =
+            |id: &NodeId| names.is_empty() || names.iter().any(|name| name == id.as_str());
+        let stops_all = status.nodes.iter().all(|row| is_named(&row.id));
+        if stops_all && subject.is_users_program() {
+            out::warn("! your nodes lose all data that they keep only in memory");
+        }
+        if !copies::can_replace_writes(&status, store.as_ref()) {
+            return None;
+        }
+
+        let mut answers = status.nodes.iter().filter_map(|row| row.answer.as_ref());
+        let stops_leader =
+            answers.any(|node| node.leader_term().is_some() && is_named(&node.node_id));
+        let doubt = match &status.lost.missing {
+            Some(writes) if !stops_all && writes.nodes.iter().any(is_named) => {
+                Doubt::Writes(writes.clone())
+            }
+            _ if stops_all || stops_leader => {
+                copies::compare(&running, &status, store.as_ref()).await?
+            }
+            _ => return None,
+        };
+
+        Some(Risk {
+            running,
+            status,
+            subject,
+            doubt,
+            stops_all,
+        })
+    }
+
+    /// Call this while the nodes are stopped. It cannot fail, because they must start again.
+    pub(crate) async fn save_and_warn(mut self) {
+        if !self.stops_all {
+            return out::warn(&self.doubt.warning("restart"));
+        }
+
+        let saved = self.save().await;
+        let mut lines = vec![self.doubt.warning("restart")];
+        match saved {
+            Ok(None) => return,
+            Ok(Some(saved)) => {
+                let path = quote_path(&saved);
+                lines.push(format!(
+                    "each copy is saved in {path}; to remove them: rm -r {path}"
+                ));
+                lines.extend(self.doubt.lines_to_read(&saved));
+            }
+            Err(error) => lines.push(format!(
+                "the copies were not saved: {}",
+                error.into_message()
+            )),
+        }
+        out::warn(&lines.join("\n  "));
+    }
+
+    /// Returns a new directory with all disks, or `None` if they turn out to hold the same acknowledged writes.
+    async fn save(&mut self) -> Result<Option<PathBuf>, CliError> {
+        let mut kept = KeptData::default();
+        if self.subject.is_in_process() {
+            kept = self.running.ask(self.running.control.keep_data()).await?;
+        }
+
+        if let Some(writes) = kept.at_risk {
+            self.doubt = Doubt::Writes(writes);
+        } else if self.subject.shows_logs() {
+            if let Some(directory) = kept.directory {
+                fs::remove_dir_all(directory).or_log("remove a needless copy");
+            }
+            return Ok(None);
+        }
+
+        match kept.directory {
+            Some(directory) => Ok(Some(directory)),
+            None => copy_directory(&self.data_directory()?).map(Some),
+        }
+    }
+
+    fn data_directory(&self) -> Result<PathBuf, CliError> {
+        let options = registry::start_options(&self.running.state);
+        let typed = options.and_then(|options| options.data_dir);
+
+        // A relative path starts at the folder of `up`, which need not be ours.
+        let shown = self.status.info.storage.as_ref().map(PathBuf::from);
+        let found = typed.or(shown.filter(|path| path.is_absolute()));
+        found.ok_or_else(|| CliError::new("disk", "the full path of the data directory is unknown"))
+    }
+}
+
+fn copy_directory(data: &Path) -> Result<PathBuf, CliError> {
+    let failed = |error: std::io::Error| CliError::system("cannot copy the data", &error);
+    let copy = new_directory().map_err(failed)?;
+    let private = fs::metadata(copy.path()).map_err(failed)?.permissions();
+
+    let mut command = Command::new("cp");
+    command.arg("-R").arg(data.join(".")).arg(copy.path());
+    let output = command.output().map_err(failed)?;
+    if !output.status.success() {
+        return Err(CliError::new(
+            "disk",
+            String::from_utf8_lossy(&output.stderr).trim(),
+        ));
+    }
+
+    // Some versions of `cp` give the directory the permissions of its source.
+    fs::set_permissions(copy.path(), private).map_err(failed)?;
+    Ok(copy.keep())
+}
