@@ -147,3 +147,12 @@ fn nodes_that_need_each_other_return_together_and_one_by_one() {
     up.says(&["revive", "node-2"]);
     await_that("the front of node-1", || accepts(&up.url(1)));
 }
+
+#[test]
+fn redis_starts_although_the_locale_is_not_installed() {
+    let home = Home::new();
+    let line = "up -q --engine redis --nodes 1 --port 0 --control-port 0 -- true";
+    let mut up = cluster_in(home.path(), &Vec::from_iter(line.split(' ')));
+
+    up.env("LC_ALL", "xx_XX.UTF-8").assert().success();
+}
