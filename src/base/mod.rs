@@ -17,12 +17,14 @@
 //! | `text` | escapes text for terminals; formats numbers and lists |
 //! | `types` | node ids, terms, log positions, modes, configuration |
 //! | `value` | keys and values |
+//! | `encoding` | recognizes JSON that is not plain UTF-8 |
 //! | `memory` | how much memory an allocation takes |
 //! | `rng` | a seeded random generator |
 //! | `sync` | a mutex that ignores poison |
 //! | `mutants` | deliberate bugs for testing the tests |
 
 pub(crate) mod debug_log;
+pub(crate) mod encoding;
 pub mod event;
 pub(crate) mod glob;
 pub(crate) mod memory;

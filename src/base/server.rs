@@ -17,7 +17,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, MutexGuard};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use axum::response::Response;
@@ -39,6 +39,9 @@ use crate::base::task;
 
 /// The time in which a client must send the head of a request, and then each [`BODY_PIECE`] of its body.
 pub const READ_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long a connection stays open without the first byte of a request.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The number of body bytes that a client must send within [`READ_TIMEOUT`]. A large value may take long on a slow
 /// link, but a client that sends a byte now and then is disconnected.
@@ -262,7 +265,9 @@ impl ClientConnection {
         A: Fn(Request<Incoming>, ClientConnection) -> F,
         F: Future<Output = Response>,
     {
+        let head_timer = HeadTimer::new();
         let socket = Socket {
+            head_timer: head_timer.clone(),
             client: self.clone(),
             write_timeout,
             stalled: None,
@@ -277,7 +282,7 @@ impl ClientConnection {
             client.clone().await_response(answer)
         });
         let connection = http1::Builder::new()
-            .timer(HeadTimer::new())
+            .timer(head_timer)
             .header_read_timeout(READ_TIMEOUT)
             .max_buf_size(MAX_HEAD)
             .writev(false)
@@ -384,15 +389,41 @@ fn is_client_error(error: &io::Error) -> bool {
 
 /// Gives hyper the same timer for the head of each request of a connection. Tokio moves a timer to a later time without
 /// a lock, but a new one takes the lock of all timers twice.
+///
+/// hyper starts the timer as soon as the connection is idle. So the timer wakes after each [`READ_TIMEOUT`], and
+/// completes only at the deadline of its [`HeadWait`].
 #[derive(Clone)]
-struct HeadTimer(Arc<Mutex<Pin<Box<Sleep>>>>);
+struct HeadTimer(Arc<Mutex<HeadWait>>);
+
+struct HeadWait {
+    next_check: Pin<Box<Sleep>>,
+    idle_since: Instant,
+    first_byte_at: Option<Instant>,
+}
+
+impl HeadWait {
+    fn deadline(&self) -> Instant {
+        match self.first_byte_at {
+            Some(began) => began + READ_TIMEOUT,
+            None => self.idle_since + IDLE_TIMEOUT,
+        }
+    }
+}
 
 impl HeadTimer {
     fn new() -> HeadTimer {
-        HeadTimer(Arc::new(Mutex::new(Box::pin(sleep(READ_TIMEOUT)))))
+        HeadTimer(Arc::new(Mutex::new(HeadWait {
+            next_check: Box::pin(sleep(READ_TIMEOUT)),
+            idle_since: Instant::now(),
+            first_byte_at: None,
+        })))
     }
 
-    fn lock(&self) -> MutexGuard<'_, Pin<Box<Sleep>>> {
+    fn note_bytes(&self) {
+        self.lock().first_byte_at.get_or_insert_with(Instant::now);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HeadWait> {
         self.0.lock()
     }
 }
@@ -403,7 +434,11 @@ impl hyper::rt::Timer for HeadTimer {
     }
 
     fn sleep_until(&self, deadline: std::time::Instant) -> Pin<Box<dyn hyper::rt::Sleep>> {
-        self.lock().as_mut().reset(deadline.into());
+        let mut wait = self.lock();
+        wait.next_check.as_mut().reset(deadline.into());
+        wait.idle_since = Instant::now();
+        wait.first_byte_at = None;
+
         Box::pin(self.clone())
     }
 
@@ -418,12 +453,24 @@ impl Future for HeadTimer {
     type Output = ();
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
-        self.lock().as_mut().poll(context)
+        let mut wait = self.lock();
+        loop {
+            ready!(wait.next_check.as_mut().poll(context));
+
+            let now = Instant::now();
+            if now >= wait.deadline() {
+                return Poll::Ready(());
+            }
+
+            let next_check = wait.deadline().min(now + READ_TIMEOUT);
+            wait.next_check.as_mut().reset(next_check);
+        }
     }
 }
 
 /// Reads and writes a client's connection, with a timeout for writes.
 pub struct Socket {
+    head_timer: HeadTimer,
     client: ClientConnection,
     write_timeout: Option<Duration>,
     /// Runs while a write waits for the client to read.
@@ -458,7 +505,11 @@ impl AsyncRead for Socket {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut *self.client.stream()).poll_read(context, buffer)
+        let read = Pin::new(&mut *self.client.stream()).poll_read(context, buffer);
+        if read.is_ready() {
+            self.head_timer.note_bytes();
+        }
+        read
     }
 }
 

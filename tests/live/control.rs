@@ -173,9 +173,6 @@ fn foreign_host_header_is_refused() {
         answer.contains(" 403 ") && answer.contains("foreign-host"),
         "{answer}"
     );
-    // The right name without the port is not accepted either.
-    let request = b"GET /api/info HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
-    assert!(raw(&control(&up).0, request).contains(" 403 "));
 }
 
 #[test]

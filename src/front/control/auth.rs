@@ -11,6 +11,7 @@ use axum::response::Response;
 use http::{HeaderValue, Method, StatusCode, header};
 use http_body_util::{BodyExt, Limited};
 
+use crate::base::encoding::without_byte_order_mark;
 use crate::base::server::{ClientConnection, READ_TIMEOUT};
 use crate::base::sync::Mutex;
 use crate::front::control::{Shared, error_response, json};
@@ -97,16 +98,21 @@ impl AllowedHosts {
 
     /// Whether a request to `host` is allowed. A web page can make its own domain name resolve to this server (DNS
     /// rebinding), but the browser then sends this name. So only `localhost` and IP addresses are accepted.
+    ///
+    /// A forwarded port (`ssh -L 8000:localhost:4000`) has another number, so a loopback name may have any port.
     fn contains(&self, host: &str) -> bool {
-        let Some((name, port)) = host.rsplit_once(':') else {
+        let (name, port) = match host.rsplit_once(':') {
+            Some((name, port)) if !host.ends_with(']') => (name, port),
+            _ => (host, "80"),
+        };
+        let Ok(port) = port.parse::<u16>() else {
             return false;
         };
-        if port.parse() != Ok(self.0.port()) {
-            return false;
-        }
+
         let name = name.trim_start_matches('[').trim_end_matches(']');
         match name.parse::<IpAddr>() {
-            Ok(ip) => ip.is_loopback() || ip == self.0.ip() || self.0.ip().is_unspecified(),
+            Ok(ip) if ip.is_loopback() => true,
+            Ok(ip) => port == self.0.port() && (ip == self.0.ip() || self.0.ip().is_unspecified()),
             Err(_) => name.eq_ignore_ascii_case("localhost"),
         }
     }
@@ -123,7 +129,10 @@ pub(super) async fn authorize<E: Engine>(
         .and_then(|host| host.to_str().ok());
     if !host.is_some_and(|host| shared.hosts.contains(host)) {
         let message = "this server does not accept this Host header".to_owned();
-        let hint = Some(format!("use http://127.0.0.1:{}", shared.hosts.0.port()));
+        let hint = Some(format!(
+            "use http://127.0.0.1:{}, or localhost with the port that you forward to it",
+            shared.hosts.0.port()
+        ));
         return error_response(StatusCode::FORBIDDEN, "foreign-host", message, hint);
     }
     // A ticket is a credential of its own.
@@ -151,8 +160,10 @@ pub(super) async fn authorize<E: Engine>(
         let message = "the client closed its connection before the request was executed".to_owned();
         return error_response(StatusCode::REQUEST_TIMEOUT, "client-left", message, None);
     }
-    next.run(Request::from_parts(head, Body::from(body.to_bytes())))
-        .await
+
+    let body = body.to_bytes();
+    let text = body.slice_ref(without_byte_order_mark(&body));
+    next.run(Request::from_parts(head, Body::from(text))).await
 }
 
 pub(super) fn missing_token(request: &str) -> Response {
@@ -201,8 +212,8 @@ mod tests {
             "evil.example:4000",
             "127.0.0.1.evil.example:4000",
             "localhost.evil.example:4000",
-            "localhost",
-            "127.0.0.1:4001",
+            "localhost:evil.example",
+            "192.168.1.5:4001",
             "",
         ] {
             assert!(!own.contains(host) && !open.contains(host), "{host}");

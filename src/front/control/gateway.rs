@@ -11,16 +11,18 @@ use futures_util::future::join_all;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use serde_json::json as object;
 
+use crate::base::encoding::without_byte_order_mark;
 use crate::base::server::{ClientConnection, READ_TIMEOUT};
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::client::cluster_status;
 use crate::client::data::{RequestError, WriteOptions, WriteOutcome};
+use crate::front::control::if_match::AllowedVersions;
 use crate::front::control::{
     ControlState, NODE_TIMEOUT, Shared, auth, json, query_text, unknown_node,
 };
 use crate::hosts::cluster::host::NodeHost;
-use crate::hosts::tasks::http::key;
+use crate::hosts::tasks::http::{key, response};
 use crate::model::engine::{DesiredState, Engine};
 use crate::model::wire::control::{NodeRow, NodeState};
 use crate::model::wire::data::{Consistency, OBSERVER_HEADER};
@@ -39,6 +41,8 @@ impl<E: Engine> ControlState<E> {
 
 /// The largest value, in bytes. An engine may have a lower limit.
 const MAX_VALUE: usize = 32 << 20;
+/// How often a write with [`AllowedVersions`] may lose against other writes.
+const MAX_ATTEMPTS: usize = 20;
 /// Clients have shorter timeouts of their own. This one frees the connection of a client that has none.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -214,26 +218,85 @@ impl Call {
             Ok(options) => options,
             Err(why) => return Ok(not_offered(&self.key, why)),
         };
+        let allowed = AllowedVersions::of(request.headers());
         if request.method() == Method::DELETE {
-            let outcome = self.client.delete(&self.node, &self.key, &options).await?;
-            return Ok(self.written(outcome, None));
+            return self.write_value(None, options, allowed).await;
         }
+
         let body = tokio::time::timeout(READ_TIMEOUT, to_bytes(request.into_body(), MAX_VALUE));
         let Ok(Ok(body)) = body.await else {
             let body = object!({"error": "Value too large, or too slow", "limit": MAX_VALUE});
             return Ok(json(StatusCode::PAYLOAD_TOO_LARGE, &body));
         };
-        let Ok(value) = Value::parse(&body) else {
+        let Ok(value) = Value::parse(without_byte_order_mark(&body)) else {
             return Ok(json(
                 StatusCode::BAD_REQUEST,
-                &object!({"error": "Invalid JSON"}),
+                &response::Error::invalid_json(&body),
             ));
         };
-        let outcome = self
-            .client
-            .put(&self.node, &self.key, &value, &options)
-            .await?;
-        Ok(self.written(outcome, Some(&value)))
+        self.write_value(Some(&value), options, allowed).await
+    }
+
+    /// Deletes the key if there is no `value`.
+    async fn write_value(
+        &self,
+        value: Option<&Value>,
+        mut options: WriteOptions,
+        allowed: Option<AllowedVersions>,
+    ) -> Result<Response, RequestError> {
+        // Together with `If-None-Match: *`, no version is right.
+        let allowed = match allowed {
+            Some(allowed) if !options.if_absent => allowed,
+            _ => return Ok(self.written(self.send(value, &options).await?, value)),
+        };
+        if options.idempotency_key.is_some() {
+            let why = "with an idempotency key, this store takes only one version in If-Match";
+            return Ok(not_offered(&self.key, why));
+        }
+
+        for _ in 0..MAX_ATTEMPTS {
+            let current = self.current_version().await?;
+            let is_allowed = current
+                .as_ref()
+                .is_some_and(|version| allowed.contains(version));
+            if is_allowed {
+                options.if_version = current;
+            }
+
+            // A false condition goes to the node too, because a follower must answer that it does not lead.
+            match self.send(value, &options).await? {
+                WriteOutcome::PreconditionFailed(_) if is_allowed => {}
+                outcome => return Ok(self.written(outcome, value)),
+            }
+        }
+
+        let why = "other writes changed the key during each attempt; try again";
+        Err(RequestError::Unavailable(why.to_owned()))
+    }
+
+    async fn current_version(&self) -> Result<Option<String>, RequestError> {
+        let offered = self.client.capabilities().reads;
+        let strongest = offered.last().copied().unwrap_or_default();
+
+        match self.client.get(&self.node, &self.key, strongest).await {
+            Ok(found) => Ok(found.and_then(|(_, version)| version)),
+            // The write has not been sent, so its outcome is known.
+            Err(RequestError::OutcomeUnknown(why) | RequestError::UnexpectedResponse(why)) => {
+                Err(RequestError::Unavailable(why))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn send(
+        &self,
+        value: Option<&Value>,
+        options: &WriteOptions,
+    ) -> Result<WriteOutcome, RequestError> {
+        match value {
+            Some(value) => self.client.put(&self.node, &self.key, value, options).await,
+            None => self.client.delete(&self.node, &self.key, options).await,
+        }
     }
 
     /// Refuses a header that the store would ignore, because the client relies on it.

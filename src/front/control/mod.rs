@@ -10,6 +10,7 @@ mod checks;
 mod dump;
 mod faults;
 mod gateway;
+mod if_match;
 mod lesson;
 mod load;
 mod log;
@@ -29,6 +30,7 @@ mod wait;
 use std::future::Future;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -91,6 +93,7 @@ pub(crate) struct ControlState<E> {
     access: Access,
     hosts: AllowedHosts,
     tickets: Tickets,
+    highest_sent_event: AtomicU64,
     feed: Feed,
     desk: Arc<Desk>,
     listing: messages::Listing,
@@ -174,6 +177,7 @@ async fn serve_with<E: Engine>(
         access,
         hosts,
         tickets: Tickets::default(),
+        highest_sent_event: AtomicU64::new(0),
         feed: Feed::default(),
         desk,
         listing: messages::Listing::default(),

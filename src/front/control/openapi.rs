@@ -72,7 +72,8 @@ const NODE_API: &str = "\
     leadership.\n\n\
     A client has 10 seconds for the request line and the headers, and then 10 seconds for each 16 KiB of the \
     body. After an early refusal, the node discards the rest of the body for up to 10 seconds. About 1,000 \
-    clients can be connected; for one more, the node closes the connection that has been idle longest.\n\n\
+    clients can be connected; for one more, the node closes the connection that has been idle longest. \
+    Otherwise an idle connection stays open for 10 minutes.\n\n\
     The routes under `/internal` are for other nodes, such as `POST /internal/heartbeat` and `POST \
     /internal/replicate` of the course chapter. They answer 200 with `{\"success\":true}`, 400 to an invalid \
     request, 403 to a request with the header `Origin`, and 409 to a node of another cluster or mode. With the \
@@ -707,7 +708,8 @@ fn observation_routes(api: &mut Document) {
     .rules(
         "The stream stays open for new events, unless you give `follow=no`. The id of \
          each event is its number. To continue an interrupted stream, send the last id in \
-         the header `Last-Event-ID`, which then replaces `from`.",
+         the header `Last-Event-ID`, which then replaces `from`. An id that this \
+         process has not sent, as after a restart, gives all events.",
     )
     .number("from", "Only events with a higher number")
     .query("follow", "no: end after the known events")

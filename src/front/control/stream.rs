@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use axum::extract::State;
@@ -42,11 +43,17 @@ pub(super) async fn events<E: Engine>(
             .find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
     };
     // A browser that reconnects sends the number of the last event it has received.
-    let resumed = headers
+    let resumed: Option<u64> = headers
         .get("last-event-id")
         .and_then(|id| id.to_str().ok()?.parse().ok());
     let from = value("from").and_then(|from| from.parse().ok());
-    let seq = resumed.or(from).unwrap_or(0);
+    let seq = match resumed {
+        // Each process counts from 1. An id that this one has never sent comes from an earlier one.
+        Some(id) if id > shared.highest_sent_event.load(Ordering::Relaxed) => 0,
+        Some(id) => id,
+        None => from.unwrap_or(0),
+    };
+
     let follow = value("follow") != Some("no");
     let reader = EventReader {
         shared,
@@ -95,6 +102,9 @@ impl<E: Engine> EventReader<E> {
         }
         let record = self.page.pop_front()?;
         self.seq = record.seq;
+        let highest_sent = &self.shared.highest_sent_event;
+        highest_sent.fetch_max(record.seq, Ordering::Relaxed);
+
         // `Stopping` is always the last event.
         self.has_ended = record.event == Event::Stopping;
         Some(record)

@@ -12,6 +12,7 @@ use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
+use crate::base::encoding::without_byte_order_mark;
 use crate::base::event::Event;
 use crate::base::server::{ClientConnection, WRITE_TIMEOUT};
 use crate::base::value::{Key, Value};
@@ -310,8 +311,8 @@ impl<'a> Operation<'a> {
         let body = body::read(request, options.max_value, client).await?;
         let context = context?;
         if self.method == Method::PUT {
-            let invalid = |_| response::error(StatusCode::BAD_REQUEST, "Invalid JSON");
-            self.value = Some(Value::parse(&body).map_err(invalid)?);
+            let invalid = |_| response::invalid_json(&body);
+            self.value = Some(Value::parse(without_byte_order_mark(&body)).map_err(invalid)?);
         }
         // The client may have given up while the node was paused.
         if client.has_left() {

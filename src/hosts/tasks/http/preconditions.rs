@@ -93,6 +93,16 @@ enum ETags {
     These(Vec<EntryId>),
 }
 
+/// Splits a list of tags. A comma between quotes belongs to its tag.
+pub(crate) fn split_etags(list: &str) -> impl Iterator<Item = &str> {
+    let mut is_quoted = false;
+    let separates = move |character| {
+        is_quoted ^= character == '"';
+        character == ',' && !is_quoted
+    };
+    list.split(separates).map(str::trim)
+}
+
 fn parse_etags(
     headers: &HeaderMap,
     name: HeaderName,
@@ -122,13 +132,7 @@ fn parse_etags(
         if text.trim() == "*" {
             return Ok(Some(ETags::Any));
         }
-        // A comma between quotes belongs to its tag.
-        let mut is_quoted = false;
-        let separates = |c| {
-            is_quoted ^= c == '"';
-            c == ',' && !is_quoted
-        };
-        let tags = text.split(separates).map(str::trim);
+        let tags = split_etags(text);
         let tags = tags.map(|tag| tag.strip_prefix(ignored).unwrap_or(tag).trim_matches('"'));
         versions.extend(tags.filter_map(|tag| parse_version(tag, entry_at)));
     }

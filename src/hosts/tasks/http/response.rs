@@ -8,6 +8,7 @@ use http::header::{self, HeaderValue};
 use http::{HeaderMap, HeaderName, StatusCode};
 use serde::Serialize;
 
+use crate::base::encoding::foreign_encoding;
 use crate::base::types::EntryId;
 use crate::base::value::{Key, MAX_KEY};
 use crate::model::wire::data::{ENTRY_HEADER, FailedResponse};
@@ -36,6 +37,20 @@ static HEADERS: [(HeaderName, HeaderValue); 4] = [
 pub(crate) struct Error<'a> {
     /// What is wrong, such as `Invalid JSON`.
     error: &'a str,
+    /// Names the encoding of a body that is not UTF-8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    hint: Option<String>,
+}
+
+impl Error<'_> {
+    pub(crate) fn invalid_json(body: &[u8]) -> Error<'static> {
+        let advice = |encoding| format!("the body seems to be in {encoding}; send it in UTF-8");
+
+        Error {
+            error: "Invalid JSON",
+            hint: foreign_encoding(body).map(advice),
+        }
+    }
 }
 
 #[derive(Serialize)]
@@ -103,12 +118,23 @@ pub(crate) fn json(status: StatusCode, body: &impl Serialize) -> Response {
 }
 
 pub(crate) fn error(status: StatusCode, error: &str) -> Response {
-    json(status, &Error { error })
+    json(status, &Error { error, hint: None })
+}
+
+pub(crate) fn invalid_json(body: &[u8]) -> Response {
+    json(StatusCode::BAD_REQUEST, &Error::invalid_json(body))
 }
 
 pub(crate) fn preflight() -> Response {
     let mut response = Response::new(Body::empty());
-    response.headers_mut().extend(HEADERS.clone());
+    let headers = response.headers_mut();
+    headers.extend(HEADERS.clone());
+
+    // A page may send any header, such as `Cache-Control`. For a browser, the star does not include `Authorization`.
+    let allowed = HeaderValue::from_static(
+        "Content-Type, If-Match, If-None-Match, Idempotency-Key, Cache-Control, Authorization, *",
+    );
+    headers.insert(header::ACCESS_CONTROL_ALLOW_HEADERS, allowed);
     response
 }
 

@@ -6,6 +6,7 @@ use axum::extract::Request;
 use axum::response::Response;
 use http::StatusCode;
 
+use crate::base::encoding::without_byte_order_mark;
 use crate::base::event::Event;
 use crate::base::server::ClientConnection;
 use crate::base::types::{NodeId, Role};
@@ -50,7 +51,7 @@ pub(super) async fn put(
         Ok(body) => body,
         Err(response) => return response,
     };
-    let value = Value::parse(&body).ok();
+    let value = Value::parse(without_byte_order_mark(&body)).ok();
     operation.value.clone_from(&value);
 
     // Invalid JSON goes to the task, too, because only a node that still leads may answer 400.
@@ -73,7 +74,7 @@ pub(super) async fn put(
         });
     }
 
-    write_response(service, &key, value.as_ref(), reply)
+    write_response(service, &key, value.as_ref(), &body, reply)
 }
 
 pub(super) async fn delete(
@@ -103,7 +104,7 @@ pub(super) async fn delete(
             existed,
         });
     }
-    write_response(service, &key, None, reply)
+    write_response(service, &key, None, &[], reply)
 }
 
 impl Service {
@@ -141,8 +142,14 @@ impl Service {
     }
 }
 
-/// Turns the task's reply into HTTP. `value` is absent after a DELETE.
-fn write_response(service: &Service, key: &Key, value: Option<&Value>, reply: Reply) -> Response {
+/// Turns the task's reply into HTTP. `value` is absent after a DELETE. `sent` is the body of the request.
+fn write_response(
+    service: &Service,
+    key: &Key,
+    value: Option<&Value>,
+    sent: &[u8],
+    reply: Reply,
+) -> Response {
     match reply {
         Reply::Applied { leader, version } => {
             let body = WriteResponse {
@@ -161,7 +168,7 @@ fn write_response(service: &Service, key: &Key, value: Option<&Value>, reply: Re
 
         // The write had no effect.
         Reply::NotLeader { role, leader } => not_the_leader(service, role, leader.as_ref()),
-        Reply::InvalidValue => response::error(StatusCode::BAD_REQUEST, "Invalid JSON"),
+        Reply::InvalidValue => response::invalid_json(sent),
         Reply::NoSuchKey => response::no_such_key(key),
         Reply::PreconditionFailed { version } => {
             response::precondition_failed(key, version.as_ref())
