@@ -19,14 +19,18 @@ use crate::trials::harness::condition::Condition;
 
 type Aliases = BTreeMap<String, NodeId>;
 
-/// Parses the command line, and parses it again if it names nodes of a cluster that has aliases.
+/// Parses the command line, and parses it again if it names nodes of a cluster that has aliases. `before_lookup` runs
+/// before the cluster is asked for them.
 pub(super) fn parse(
     command: impl Fn() -> Command,
     words: Vec<OsString>,
+    before_lookup: fn(&ArgMatches),
 ) -> Result<ArgMatches, clap::Error> {
     let mut plain = command();
     let words = up_flags::gather(&plain, words)?;
     let matches = plain.try_get_matches_from_mut(&words)?;
+    before_lookup(&matches);
+
     let is_used = |name: &String| words.iter().any(|it| it.to_string_lossy().contains(name));
     let Some(aliases) = needed(&plain, &matches).filter(|it| it.keys().any(is_used)) else {
         return Ok(matches);

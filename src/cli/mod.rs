@@ -33,7 +33,7 @@ use std::process::ExitCode;
 
 use clap::builder::Resettable;
 use clap::error::{ContextKind, ErrorKind};
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::CompleteEnv;
 
 use crate::base::debug_log;
@@ -46,9 +46,10 @@ use crate::cli::run::{
     attach, detach, down, engines, ls, members, node, open, save, status, up, up_command, wait,
     watch,
 };
+use crate::cli::shared::args::Colour;
 use crate::cli::shared::runtime::{block_on, serve};
 use crate::cli::shared::{
-    CliError, GlobalArgs, ending, error, notices, out, typed_command, up_args, up_option,
+    CliError, GlobalArgs, ending, error, notices, out, starting, typed_command, up_args, up_option,
 };
 use crate::os::{namespaces, process};
 
@@ -160,7 +161,7 @@ pub fn main() -> ExitCode {
         Ok(cli) => cli,
         Err(error) => return refuse(&error),
     };
-    cli.global.choose_colour();
+    cli.global.color.apply();
     if let Some(warning) = debug_log::warning_of_unknown_value() {
         out::warn(&warning);
     }
@@ -196,6 +197,9 @@ fn only_parse() -> ExitCode {
 
 /// Prints the help, or why the command line is wrong. A judge also says the latter in its JUnit file.
 fn refuse(error: &clap::Error) -> ExitCode {
+    let words = Vec::from_iter(std::env::args_os().skip(1));
+    Colour::among(&words).apply();
+
     if !error.use_stderr() {
         // Help and version are results.
         let _ = error.print();
@@ -203,7 +207,6 @@ fn refuse(error: &clap::Error) -> ExitCode {
     }
 
     let root = command();
-    let words = Vec::from_iter(std::env::args_os().skip(1));
     let message = error::clap_message(error);
     let of_docker = docker::explain_command(error);
 
@@ -273,6 +276,23 @@ impl Command {
         }
     }
 
+    /// Returns whether the command works on a running cluster. For `chaos`, that depends on its flags.
+    fn needs_cluster(&self) -> bool {
+        use Command::*;
+
+        match self {
+            Status(_) | Wait(_) | Lost(_) | Open(_) | Save(_) | Watch(_) | Logs(_) => true,
+            Put(_) | Get(_) | Delete(_) | Keys(_) | Load(_) | Export(_) | Import(_) => true,
+            Kill(_) | Revive(_) | Pause(_) | Resume(_) | Skew(_) | Disk(_) | Trigger(_) => true,
+            Partition(_) | Isolate(_) | Cut(_) | Link(_) | Client(_) | Faults(_) | Heal(_) => true,
+            Add(_) | Remove(_) | Transfer(_) => true,
+            Docker(word) => !matches!(word, docker::Word::Start(_)),
+            Up(_) | Attach(_) | Node(_) | Down(_) | Compose(_) | Ls(_) | Engines(_) => false,
+            Chaos(_) | Crashtest(_) | Sweep(_) | Run(_) | Compare(_) | Check(_) | Sim(_) => false,
+            Exercise(_) | Init(_) | Grade(_) | Manual(_) | Completions(_) => false,
+        }
+    }
+
     /// Returns the values of `--peers`, which hints must repeat.
     fn peers(&self) -> &[String] {
         match self {
@@ -304,7 +324,7 @@ fn parse(words: Vec<OsString>) -> Result<Cli, clap::Error> {
         }
     };
 
-    let matches = aliases::parse(parser, words)?;
+    let matches = aliases::parse(parser, words, await_needed_cluster)?;
     typed_command::remember(command, &matches);
     let mut cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command()))?;
 
@@ -312,6 +332,27 @@ fn parse(words: Vec<OsString>) -> Result<Cli, clap::Error> {
         up.lasting_flags = up_option::lasting_flags(given);
     }
     Ok(cli)
+}
+
+/// Gives a starting cluster a moment, if the command needs one.
+fn await_needed_cluster(matches: &ArgMatches) {
+    let Ok(cli) = Cli::from_arg_matches(matches) else {
+        return;
+    };
+    let Some((_, given)) = matches.subcommand() else {
+        return;
+    };
+
+    let has_peers = given.try_contains_id("peers").unwrap_or(false);
+    if has_peers || !cli.command.needs_cluster() || std::env::var_os(PARSE_ONLY).is_some() {
+        return;
+    }
+
+    // If no runtime starts, the command itself reports that.
+    let _ = block_on(Box::pin(async {
+        starting::await_cluster(&cli.global).await;
+        Ok(())
+    }));
 }
 
 fn command() -> clap::Command {

@@ -313,7 +313,7 @@ fn not_leader(body: &str) -> Result<WriteOutcome, RequestError> {
 
 fn unknown(status: StatusCode, body: &str) -> RequestError {
     RequestError::OutcomeUnknown(match serde_json::from_str::<FailedResponse>(body) {
-        Ok(answer) => format!("it answered that the outcome is unknown: {}", answer.reason),
+        Ok(answer) => answer.reason,
         Err(_) => format!("it answered {status}: {}", shorten(body)),
     })
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::Args;
 use clap_complete::engine::ArgValueCandidates;
 use serde::Serialize;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use crate::base::server::{BODY_PIECE, READ_TIMEOUT};
 use crate::base::text::{clean, clean_lines, format_number, join, safe_json};
@@ -18,11 +18,12 @@ use crate::cli::data::leader_finder::{self, LeaderFinder, NodeAnswers};
 use crate::cli::shared::args::duration;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::{NODE_TIMEOUT, Peers};
-use crate::cli::shared::{CliError, GlobalArgs, out, target};
+use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
+use crate::client::cluster_status::needs_majority_to_lead;
 use crate::client::data::{
     DataClient, RequestError, WriteOptions, WriteOutcome, outcome_of, split_token,
 };
-use crate::model::wire::control::NodeAddress;
+use crate::model::wire::control::{ClusterStatus, NodeAddress};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::outcome::Outcome;
 
@@ -72,7 +73,7 @@ pub(crate) struct Delete {
 #[derive(Args)]
 pub(crate) struct Write {
     /// Send the write only to this node: its name, leader, follower or random; fail if the node refuses
-    #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(target::candidates))]
+    #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(candidates::one_node))]
     to: Option<String>,
     /// How long to look for a leader and to wait for its answer
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration)]
@@ -143,9 +144,18 @@ pub(crate) async fn put(args: &Put, global: &GlobalArgs) -> Result<(), CliError>
     if global.json {
         return out::print_exactly(answer.trim(), safe_json);
     }
-    let key = clean(key.as_str());
+    let key = shown_key(key.as_str());
     let value = shortened(value.as_str());
     out::print(&format!("{key} = {value}  ({node})"))
+}
+
+/// Formats a key for a person. Quotes show that it is empty, or has a space at one end.
+fn shown_key(key: &str) -> String {
+    let shown = clean(key);
+    if shown.is_empty() || shown.trim() != shown {
+        return format!("\"{shown}\"");
+    }
+    shown
 }
 
 /// Formats a value for the output of `put`. A long value is shortened.
@@ -165,7 +175,7 @@ pub(crate) async fn delete(args: &Delete, global: &GlobalArgs) -> Result<(), Cli
     let (node, answer) = write(&args.write, global, WriteRequest::Delete { key: &key }).await?;
     match global.json {
         true => out::print_exactly(answer.trim(), safe_json),
-        false => out::print(&format!("{} deleted  ({node})", clean(key.as_str()))),
+        false => out::print(&format!("{} deleted  ({node})", shown_key(key.as_str()))),
     }
 }
 
@@ -302,6 +312,7 @@ impl Writer<'_> {
         };
         let mut finder = LeaderFinder::new(self.nodes, named_node.as_ref());
         let mut last_refusal = "no node answers".to_owned();
+        let mut is_first_failure = true;
 
         while let Some(node) = finder.next_node(args.timeout.min(NODE_TIMEOUT)).await? {
             let failed = match self.attempt(&client, &node).await? {
@@ -325,6 +336,11 @@ impl Writer<'_> {
                 return Err(self.no_leader(&last_refusal).await);
             }
 
+            if is_first_failure {
+                self.note_dead_nodes(deadline).await;
+                is_first_failure = false;
+            }
+
             // Go on with the leader that the node named, or with the next node. An election takes time, so the finder
             // sleeps once it has tried them all.
             finder.rejected(failed.leader.as_deref());
@@ -333,6 +349,33 @@ impl Writer<'_> {
 
         let error = target::no_answer_error(self.global, &args.peers).await;
         Err(self.not_written(error))
+    }
+
+    /// Says what the write waits for, if no election can succeed until the user acts.
+    async fn note_dead_nodes(&self, deadline: Instant) {
+        // With --json, standard error is for errors in JSON.
+        if self.global.json {
+            return;
+        }
+        let status = target::status(self.global, &self.args.peers);
+        let Ok(Ok(status)) = timeout_at(deadline, status).await else {
+            return;
+        };
+
+        let ClusterStatus { up, total, .. } = status;
+        let lacks_majority = needs_majority_to_lead(&status) && 2 * up <= total;
+        let why = match up {
+            0 => "no node is up".to_owned(),
+            _ if lacks_majority => format!("only {up} of {total} nodes are up"),
+            _ => return,
+        };
+
+        let limit = humantime::format_duration(self.args.timeout);
+        let remedy = target::remedy(self.global, &self.args.peers).await;
+        out::note(
+            self.global,
+            &format!("waiting for a leader (up to {limit}), but {why}; {remedy}"),
+        );
     }
 
     /// Sends the write once. Breaks with the acknowledgement, and fails if another attempt would not help.
@@ -377,7 +420,7 @@ impl Writer<'_> {
 
             // This attempt may have taken effect, or may still do so.
             Err(RequestError::OutcomeUnknown(why) | RequestError::UnexpectedResponse(why)) => {
-                self.why_unknown = format!("{id} took the request and {why}");
+                self.why_unknown = format!("{id} took the request ({})", clean(&why));
                 failed("outcome-unknown", why, None)
             }
         }
@@ -543,7 +586,7 @@ pub(crate) struct Get {
     #[arg(allow_hyphen_values = true)]
     key: String,
     /// Read the copy of this node: its name, leader, follower or random; or of all
-    #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(target::candidates))]
+    #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(candidates::one_node_or_all))]
     from: Option<String>,
     /// How up to date the value must be
     #[arg(long, value_enum, value_name = "HOW", default_value_t)]
@@ -816,7 +859,7 @@ pub(crate) struct Keys {
     #[arg(allow_hyphen_values = true, default_value = "")]
     prefix: String,
     /// List the keys of this node: its name, leader, follower or random
-    #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(target::candidates))]
+    #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(candidates::one_node))]
     from: Option<String>,
     #[command(flatten)]
     pub(crate) peers: Peers,
@@ -846,7 +889,7 @@ pub(crate) async fn keys(args: &Keys, global: &GlobalArgs) -> Result<(), CliErro
         true => out::print_json(&matching),
         false => matching
             .iter()
-            .try_for_each(|key| out::print_exactly(key.as_str(), clean)),
+            .try_for_each(|key| out::print_exactly(key.as_str(), shown_key)),
     }
 }
 

@@ -32,7 +32,7 @@ use crate::cli::faults::kill::{self, NodeChange};
 use crate::cli::run::down::Down;
 use crate::cli::run::{restart, start, stop};
 use crate::cli::shared::runtime::block_on;
-use crate::cli::shared::{CliError, GlobalArgs, target};
+use crate::cli::shared::{CliError, GlobalArgs, candidates, target};
 use crate::client::registry;
 use crate::client::registry::stopped::StoppedCluster;
 use crate::model::faults::DiskDamage;
@@ -78,7 +78,7 @@ pub(super) enum Word {
 #[derive(Args, Clone)]
 pub(super) struct Nodes {
     /// Nodes by name [default: all]
-    #[arg(value_name = "NODE", add = ArgValueCandidates::new(target::candidates))]
+    #[arg(value_name = "NODE", add = ArgValueCandidates::new(candidates::one_node_or_all))]
     names: Vec<String>,
     /// Return once the running nodes have settled on a leader
     #[arg(long)]

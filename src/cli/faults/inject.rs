@@ -16,7 +16,7 @@ use crate::cli::run::wait::Deadline;
 use crate::cli::shared::args::{duration, percent};
 use crate::cli::shared::command_line::{CommandLine, add_cluster_name};
 use crate::cli::shared::target::RunningCluster;
-use crate::cli::shared::{CliError, GlobalArgs, out, target};
+use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
 use crate::client::control::ControlError;
 use crate::front::views;
 use crate::model::faults::fault_text::parse_bandwidth;
@@ -46,7 +46,7 @@ use crate::trials::harness::condition::{NO_ROLES, POLL_INTERVAL};
   cluster partition leader / follower --one-way")]
 pub(crate) struct Partition {
     /// The groups, written as A,B / C,D
-    #[arg(value_name = "GROUP", add = ArgValueCandidates::new(target::candidates))]
+    #[arg(value_name = "GROUP", add = ArgValueCandidates::new(candidates::any_nodes))]
     #[arg(required_unless_present_any = ["random", "isolate_leader", "bridge", "ring"])]
     groups: Vec<String>,
     /// Lose only the messages from each group to the groups after it
@@ -173,10 +173,10 @@ pub(crate) async fn isolate(args: &Isolate, global: &GlobalArgs) -> Result<(), C
   cluster cut node-1 node-2,node-3 --for 5s")]
 pub(crate) struct Cut {
     /// A node, several nodes with commas, or a role
-    #[arg(value_name = "A", add = ArgValueCandidates::new(target::candidates))]
+    #[arg(value_name = "A", add = ArgValueCandidates::new(candidates::any_nodes))]
     from: String,
     /// The other end of the link, written like A
-    #[arg(value_name = "B", add = ArgValueCandidates::new(target::candidates))]
+    #[arg(value_name = "B", add = ArgValueCandidates::new(candidates::any_nodes))]
     to: String,
     /// Lose only the messages from A to B
     #[arg(long)]
@@ -206,7 +206,7 @@ pub(crate) async fn cut(args: &Cut, global: &GlobalArgs) -> Result<(), CliError>
   cluster link to leader --hold answers                       they arrive when you heal it")]
 pub(crate) struct Link {
     /// Two nodes, or all, from NODE, to NODE
-    #[arg(required = true, num_args = 1..=2, value_name = "LINK", add = ArgValueCandidates::new(target::candidates))]
+    #[arg(required = true, num_args = 1..=2, value_name = "LINK", add = ArgValueCandidates::new(candidates::any_nodes))]
     link: Vec<String>,
     #[command(flatten)]
     link_fault: LinkFaultArgs,
@@ -391,7 +391,7 @@ pub(crate) async fn resume_nodes(
   cluster resume all --wait                 returns once all nodes have the same leader and data")]
 pub(crate) struct Resume {
     /// Nodes by name, or all, or a role that was used to pause them, such as leader
-    #[arg(required = true, value_name = "NODE", add = ArgValueCandidates::new(target::candidates))]
+    #[arg(required = true, value_name = "NODE", add = ArgValueCandidates::new(candidates::any_nodes))]
     nodes: Vec<String>,
     #[command(flatten)]
     waiting: WaitArgs,
@@ -599,7 +599,7 @@ fn print_hold(hold: &HoldState) -> Result<(), CliError> {
   cluster heal hold-1 --keep-held           new messages pass; the held ones wait for the next heal")]
 pub(crate) struct Heal {
     /// Names of faults, or two nodes [default: all active faults]
-    #[arg(value_name = "NAME", add = ArgValueCandidates::new(target::candidates))]
+    #[arg(value_name = "NAME", add = ArgValueCandidates::new(candidates::any_nodes))]
     names: Vec<String>,
     /// Stop holding new messages, but keep the messages that are already held
     ///
@@ -696,7 +696,7 @@ fn print_healed(healed: &Healed, args: &Heal) -> Result<(), CliError> {
 #[derive(Args)]
 struct NodeArgs {
     /// Nodes by name, or leader, follower, minority, majority, random, all
-    #[arg(required = true, value_name = "NODE", add = ArgValueCandidates::new(target::candidates))]
+    #[arg(required = true, value_name = "NODE", add = ArgValueCandidates::new(candidates::any_nodes))]
     nodes: Vec<String>,
 }
 

@@ -14,11 +14,12 @@ use tokio::time::timeout_at;
 
 use crate::base::text::join;
 use crate::base::types::{NodeId, Term};
+use crate::cli::faults::catch_up;
 use crate::cli::run::wait::{self, Deadline};
 use crate::cli::shared::args::duration;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::{Peers, RunningCluster};
-use crate::cli::shared::{CliError, GlobalArgs, out, target};
+use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
 use crate::client::{cluster_status, takeover};
 use crate::front::views::table;
 use crate::model::faults::target::{Resolver, Target, parse_targets};
@@ -61,8 +62,10 @@ pub(crate) struct Kill {
 }
 
 /// Start killed nodes again, with the disks they had
+///
+/// The command gives a built-in node up to 500ms to catch up, unless there is a fault or no leader.
 #[derive(Args)]
-#[command(mut_arg("names", |names| names.help("Nodes by name, or random, all")))]
+#[command(mut_arg("names", |names| names.help("Nodes by name, or random, all").add(ArgValueCandidates::new(candidates::nodes_to_revive))))]
 #[command(after_help = "Examples:
   cluster revive node-1
   cluster revive all --wait            returns once all nodes have the same leader and data")]
@@ -77,7 +80,7 @@ pub(crate) struct Revive {
 #[derive(Args)]
 struct Nodes {
     /// Nodes by name, or leader, follower, minority, majority, random, all
-    #[arg(required = true, value_name = "NODE", add = ArgValueCandidates::new(target::candidates))]
+    #[arg(required = true, value_name = "NODE", add = ArgValueCandidates::new(candidates::any_nodes))]
     names: Vec<String>,
     /// Return once the running nodes have settled on a leader
     #[arg(long)]
@@ -174,6 +177,7 @@ async fn run(args: &Nodes, global: &GlobalArgs, change: NodeChange) -> Result<()
         let needs_equal_data = !change.kills();
         wait_until_settled(&running, global, limit, needs_equal_data).await
     } else {
+        changer.await_revived(&done).await;
         Ok(None)
     };
 
@@ -299,6 +303,16 @@ impl<'a> NodeChanger<'a> {
         match timeout_at(limit.deadline, answer).await {
             Ok(answer) => answer,
             Err(_) => Err(self.timeout_error(node, limit)),
+        }
+    }
+
+    /// Gives the built-in nodes that were revived a moment to catch up.
+    async fn await_revived(&self, done: &[NodeChanged]) {
+        let changed = done.iter().filter(|answer| answer.changed);
+        let nodes = Vec::from_iter(changed.map(|answer| answer.node.clone()));
+
+        if !self.change.kills() && !self.is_engine && !nodes.is_empty() {
+            catch_up::await_nodes(&nodes, self.running, self.global).await;
         }
     }
 

@@ -1,5 +1,6 @@
 //! The commands that inject and heal faults.
 
+mod catch_up;
 pub(super) mod inject;
 pub(super) mod kill;
 pub(super) mod trigger;

@@ -10,7 +10,7 @@ use crate::cli::faults::inject::{class_candidates, parse_names, request_error};
 use crate::cli::shared::args::duration;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::RunningCluster;
-use crate::cli::shared::{CliError, GlobalArgs, out, target};
+use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
 use crate::model::faults::MessageSelector;
 use crate::model::wire::triggers::{self, Moment, RequestFault, TriggerList, TriggerState};
 
@@ -59,10 +59,10 @@ pub(crate) struct Trigger {
     #[arg(long, requires = "fault")]
     key: Option<String>,
     /// Count only what happens at these nodes
-    #[arg(long, value_name = "NODES", requires = "fault", add = ArgValueCandidates::new(target::candidates))]
+    #[arg(long, value_name = "NODES", requires = "fault", add = ArgValueCandidates::new(candidates::any_nodes))]
     node: Option<String>,
     /// With --at delivered: count only messages from these nodes
-    #[arg(long, value_name = "NODES", requires = "fault", add = ArgValueCandidates::new(target::candidates))]
+    #[arg(long, value_name = "NODES", requires = "fault", add = ArgValueCandidates::new(candidates::any_nodes))]
     from: Option<String>,
     /// With --at delivered: count only these kinds of messages, or paths of your own node
     #[arg(long, value_name = "KIND", value_delimiter = ',', requires = "fault", add = ArgValueCandidates::new(class_candidates))]

@@ -1,10 +1,11 @@
 //! `engines`: lists the built-in recipes, or prints one.
 
 use clap::Args;
+use clap_complete::engine::ArgValueCompleter;
 use serde::Serialize;
 
 use crate::base::text::clean_lines;
-use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::cli::shared::{CliError, GlobalArgs, candidates, out};
 use crate::hosts::processes::EngineSpec;
 use crate::stores::known::BUILT_IN;
 
@@ -18,7 +19,7 @@ use crate::stores::known::BUILT_IN;
   cluster engines etcd > mine.toml     a recipe to start from; then: cluster up --engine mine.toml")]
 pub(crate) struct Engines {
     /// Check and print this recipe
-    #[arg(value_name = "NAME|FILE")]
+    #[arg(value_name = "NAME|FILE", add = ArgValueCompleter::new(candidates::engines))]
     name: Option<String>,
 }
 

@@ -4,7 +4,7 @@ use clap::Args;
 use clap_complete::engine::ArgValueCandidates;
 
 use crate::cli::shared::target::resolve_node;
-use crate::cli::shared::{CliError, GlobalArgs, out, target};
+use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
 
 /// Add a node (raft)
 ///
@@ -24,7 +24,7 @@ pub(crate) struct Add {}
   cluster remove leader && cluster wait leader")]
 pub(crate) struct Remove {
     /// The node to remove: its name, leader, follower or random
-    #[arg(value_name = "NODE", add = ArgValueCandidates::new(target::candidates))]
+    #[arg(value_name = "NODE", add = ArgValueCandidates::new(candidates::one_node))]
     node: String,
 }
 
@@ -39,7 +39,7 @@ pub(crate) struct Transfer {
     /// The new leader: its name, follower or random
     ///
     /// The default is the follower with the most complete log. With etcd, the default is the first follower.
-    #[arg(value_name = "NODE", add = ArgValueCandidates::new(target::candidates))]
+    #[arg(value_name = "NODE", add = ArgValueCandidates::new(candidates::one_node))]
     node: Option<String>,
 }
 

@@ -4,12 +4,13 @@ use std::fmt;
 use std::time::Duration;
 
 use clap::Args;
+use clap_complete::engine::ArgValueCandidates;
 use tokio::time::Instant;
 
 use crate::cli::run::status::{self, status_table};
 use crate::cli::shared::args::duration;
 use crate::cli::shared::target::{Peers, unknown_node};
-use crate::cli::shared::{CliError, GlobalArgs, out, target};
+use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
 use crate::client::cluster_status::{Remedy, runs_separately};
 use crate::client::control::ControlError;
 use crate::model::faults::target::Target;
@@ -38,7 +39,7 @@ use crate::trials::harness::condition::{
   cluster kill leader && cluster wait leader && cluster put k v")]
 pub(crate) struct Wait {
     /// leader, equal, or NODE=STATE such as node-1=follower [default: leader]
-    #[arg(value_name = "CONDITION")]
+    #[arg(value_name = "CONDITION", add = ArgValueCandidates::new(candidates::conditions))]
     conditions: Vec<Condition>,
     /// How long to wait before the command fails [default: 10s]
     ///

@@ -1,5 +1,6 @@
 //! Options that several commands share, and parsers for option values.
 
+use std::ffi::OsString;
 use std::num::IntErrorKind;
 use std::time::Duration;
 
@@ -51,15 +52,35 @@ impl GlobalArgs {
     pub(crate) fn new_cluster_name(&self) -> String {
         self.cluster.clone().unwrap_or_default().as_str().to_owned()
     }
+}
 
-    pub(crate) fn choose_colour(&self) {
-        match self.color {
+impl Colour {
+    /// Reads `--color` from a line for which the parser returns only help or an error.
+    pub(crate) fn among(words: &[OsString]) -> Colour {
+        let name = flag_value(words, "--color").unwrap_or_default();
+        Colour::from_str(name, false).unwrap_or_default()
+    }
+
+    pub(crate) fn apply(self) {
+        match self {
             // The `anstream` crate then respects NO_COLOR, and prints colours only to a terminal.
             Colour::Auto => ColorChoice::Auto,
             Colour::Always => ColorChoice::Always,
             Colour::Never => ColorChoice::Never,
         }
         .write_global();
+    }
+}
+
+/// Finds `FLAG VALUE` or `FLAG=VALUE` in a line that is wrong or incomplete.
+pub(super) fn flag_value<'a>(words: &'a [OsString], flag: &str) -> Option<&'a str> {
+    let texts = words.iter().filter_map(|word| word.to_str());
+    let mut own_words = texts.take_while(|word| *word != "--");
+
+    let found = own_words.find(|word| word.split('=').next() == Some(flag))?;
+    match found.split_once('=') {
+        Some((_, value)) => Some(value),
+        None => own_words.next(),
     }
 }
 

@@ -2,6 +2,7 @@
 
 pub(super) mod args;
 pub(super) mod boot_errors;
+pub(super) mod candidates;
 pub(super) mod client_command;
 pub(super) mod command_line;
 pub(super) mod ending;
@@ -19,6 +20,7 @@ pub(super) mod serving;
 pub(super) mod shutdown_signal;
 mod site_args;
 pub(super) mod slow_build;
+pub(super) mod starting;
 pub(super) mod subject_args;
 pub(super) mod subject_list;
 pub(super) mod target;

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Arg, Args, ValueEnum, ValueHint};
+use clap_complete::engine::ArgValueCompleter;
 
 use crate::base::secrets::mask_passwords;
 use crate::base::shell::NO_VALUE;
@@ -18,7 +19,7 @@ use crate::cli::shared::args::duration;
 use crate::cli::shared::command_line::{CommandLine, format_duration, name_of};
 use crate::cli::shared::files::Files;
 use crate::cli::shared::notices::notify;
-use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::cli::shared::{CliError, GlobalArgs, candidates, out};
 use crate::client::registry::ClusterName;
 use crate::compose;
 use crate::compose::{Building, Mounts, PlainRun};
@@ -94,6 +95,7 @@ pub(crate) struct StoreArgs {
     ///
     /// For the format of the file: cluster manual recipes.
     #[arg(long, value_name = "NAME|FILE", conflicts_with_all = ["exec", "compose", "routes", "contract", "failover"])]
+    #[arg(add = ArgValueCompleter::new(candidates::engines))]
     pub(crate) engine: Option<String>,
     /// Pass a setting to the database of --engine
     ///

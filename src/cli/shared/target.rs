@@ -5,7 +5,6 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use clap::Args;
-use clap_complete::engine::CompletionCandidate;
 
 use crate::base::shell;
 use crate::base::text::join;
@@ -532,15 +531,4 @@ pub(crate) async fn status(global: &GlobalArgs, peers: &Peers) -> Result<Cluster
 
 pub(crate) fn data_client(timeout: Duration) -> Result<DataClient, CliError> {
     DataClient::new(timeout).map_err(|error| CliError::system("cannot start a client", &error))
-}
-
-/// Returns the names of running nodes, for tab completion.
-pub(crate) fn candidates() -> Vec<CompletionCandidate> {
-    let nodes = registry::find(None)
-        .map(|state| state.nodes)
-        .unwrap_or_default();
-    nodes
-        .iter()
-        .map(|node| CompletionCandidate::new(node.id.as_str()))
-        .collect()
 }

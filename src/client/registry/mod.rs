@@ -147,11 +147,16 @@ impl Claim {
         let lock_name = format!("{name}.lock");
 
         match lock(&directory, &lock_name) {
-            Ok(Some(lock)) => Ok(Claim {
-                directory,
-                lock,
-                published: None,
-            }),
+            Ok(Some(lock)) => {
+                // Beside our lock, the state file of a killed process would count as ours. Usually there is none.
+                let _ = directory.remove(&format!("{name}.json"));
+
+                Ok(Claim {
+                    directory,
+                    lock,
+                    published: None,
+                })
+            }
             Ok(None) => {
                 let state = read::<StateFile>(&directory, &format!("{name}.json"));
                 Err(RegistryError::Running {

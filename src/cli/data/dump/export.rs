@@ -13,7 +13,7 @@ use super::{Cluster, is_standard_stream, progress_of};
 use crate::base::text::{format_count, safe_json};
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::target::Peers;
-use crate::cli::shared::{CliError, GlobalArgs, out, target};
+use crate::cli::shared::{CliError, GlobalArgs, candidates, out};
 use crate::model::wire::dump::{Entry, MAX_ENTRY_BYTES, too_large};
 
 /// A file with one of these extensions promises something other than JSON lines.
@@ -69,7 +69,7 @@ pub(crate) struct Export {
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     prefix: Option<String>,
     /// Export the copy of this node, even if it lacks writes: its name, follower or random
-    #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(target::candidates))]
+    #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(candidates::one_node))]
     from: Option<String>,
     // These flags exist only for their error: the usual hint would just drop them.
     #[arg(long, hide = true, value_name = "FORMAT", num_args = 0..=1, default_missing_value = "")]

@@ -28,6 +28,7 @@ use crate::cli::shared::files::{Files, Output};
 use crate::cli::shared::notices::announce_servers;
 use crate::cli::shared::runtime::serve;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
+use crate::cli::shared::starting::await_cluster;
 use crate::cli::shared::subject_args::SubjectArgs;
 use crate::cli::shared::{
     CliError, GlobalArgs, out, slow_build, target, temporary_cluster, up_option,
@@ -252,6 +253,7 @@ async fn run_chaos(args: &Chaos, global: &GlobalArgs, ending: &Ending<'_>) -> Re
         // Any other store tells what it offers only once it runs.
         Some(_) => None,
         None => {
+            await_cluster(global).await;
             let running = target::find_running(global)?;
             let config = ClusterConfig::fetch(&running.control).await;
             Some(config.map_err(|error| running.to_error(error))?)

@@ -22,7 +22,7 @@ use crate::cli::run::watch::log::FactPrinter;
 pub(in crate::cli) use crate::cli::run::watch::output::OutputReader;
 use crate::cli::shared::args::duration;
 use crate::cli::shared::target::{RunningCluster, resolve_node};
-use crate::cli::shared::{CliError, GlobalArgs, out, target};
+use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
 use crate::client::control::{ControlError, Start};
 use crate::client::registry::{self, StateFile};
 use crate::front::views::lines::{EventFormatter, output_line};
@@ -229,7 +229,7 @@ async fn pause_unless_gone(running: &RunningCluster) -> Result<(), CliError> {
   cluster logs -f node-2")]
 pub(crate) struct Logs {
     /// Show only the lines of these nodes: their names, leader, follower or random
-    #[arg(value_name = "NODE", add = ArgValueCandidates::new(target::candidates))]
+    #[arg(value_name = "NODE", add = ArgValueCandidates::new(candidates::one_node))]
     nodes: Vec<String>,
     /// Keep running, and show new lines as they come
     #[arg(short, long)]
