@@ -14,4 +14,5 @@ mod engines;
 mod readme;
 mod schemas;
 mod services;
+mod shells;
 mod students;

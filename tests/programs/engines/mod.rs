@@ -4,6 +4,7 @@ mod attach;
 mod client_programs;
 mod descendants;
 mod dump;
+mod gateway;
 mod links;
 mod postgres;
 mod postgres_engines;

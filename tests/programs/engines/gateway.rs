@@ -1,0 +1,37 @@
+//! Conditional writes to an engine, through the control server.
+
+use crate::support::{Up, ask_with};
+
+#[test]
+fn if_match_takes_a_star_and_a_list() {
+    for engine in ["etcd", "redis"] {
+        let mut up = Up::start(&["--engine", engine, "--nodes", "1"]);
+        let state = up.state();
+        let url = state["control"].as_str().unwrap();
+        let token = state["token"].as_str().unwrap();
+        let write = |method, tags: &str| {
+            let headers = format!("Authorization: Bearer {token}\r\nIf-Match: {tags}\r\n");
+            ask_with(url, method, "/api/nodes/node-1/key/k", &headers, b"2").0
+        };
+
+        assert_eq!(write("PUT", "*"), 412, "{engine}");
+        up.says(&["put", "k", "1"]);
+        assert_eq!(write("PUT", "*"), 200, "{engine}");
+
+        let version = up.says(&["get", "k", "--only-version"]);
+        assert_eq!(
+            write("PUT", &format!(r#""*", W/"{version}""#)),
+            412,
+            "{engine}"
+        );
+        assert_eq!(
+            write("PUT", &format!(r#""old", "{version}""#)),
+            200,
+            "{engine}"
+        );
+        assert_eq!(write("DELETE", "*"), 200, "{engine}");
+
+        up.says(&["down"]);
+        up.ended();
+    }
+}
