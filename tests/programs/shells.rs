@@ -21,7 +21,7 @@ const LINES: [(&str, &str); 15] = [
     ("cluster import 'my f", "my file.json"),
     ("cluster import \"my f", "my file.json"),
     ("cluster import ~/my", "~/my file.json"),
-    ("cluster import ~/ol\tit", "~/old data/it's $1:2.json"),
+    ("cluster import ol\tit", "old data/it's $1:2.json"),
 ];
 
 fn completes_all_lines(shell: &str) {

@@ -151,7 +151,7 @@ fn nodes_that_need_each_other_return_together_and_one_by_one() {
 #[test]
 fn redis_starts_although_the_locale_is_not_installed() {
     let home = Home::new();
-    let line = "up -q --engine redis --nodes 1 --port 0 --control-port 0 -- true";
+    let line = "up -q --engine redis --nodes 1 -- true";
     let mut up = cluster_in(home.path(), &Vec::from_iter(line.split(' ')));
 
     up.env("LC_ALL", "xx_XX.UTF-8").assert().success();
