@@ -93,3 +93,26 @@ fn stop_promises_no_data_of_programs_without_files() {
     let record: serde_json::Value = serde_json::from_str(&record).unwrap();
     assert!(!std::fs::exists(record["removed"].as_str().unwrap()).unwrap());
 }
+
+#[test]
+fn wiped_disk_is_no_copy_and_a_saved_log_is_not_ours() {
+    let up = crate::support::Up::start(&[
+        "--nodes=2",
+        "--replication=sync",
+        crate::stop_and_start::CALM,
+    ]);
+    up.says(&["put", "a", "1"]);
+    up.says(&["kill", "node-2", "--wipe"]);
+    let stopped = up.json(&["stop", "--json"]);
+    let data = std::path::Path::new(stopped["dataDir"].as_str().expect("a directory"));
+
+    std::fs::remove_dir_all(data.join("node-1")).expect("a disk");
+    up.run(&["start"])
+        .assert()
+        .failure()
+        .stderr(predicates::str::contains("node-1 is gone"));
+
+    std::fs::write(data.join("node-1.log"), "mine").expect("a file");
+    up.says(&["down"]);
+    assert!(data.join("node-1.log").exists());
+}

@@ -60,6 +60,8 @@ impl Risk {
             Some(writes) if !stops_all && writes.nodes.iter().any(is_named) => {
                 Doubt::Writes(writes.clone())
             }
+            // Clients may write until the nodes stop, so `save` compares the disks after that.
+            _ if stops_all && subject.shows_logs() => Doubt::NotCompared,
             _ if stops_all || stops_leader => {
                 copies::compare(&running, &status, store.as_ref()).await?
             }

@@ -209,10 +209,19 @@ fn other_logs_suffice(gone: &[String], layout: &ClusterLayout, data: &Path) -> b
         return false;
     };
     let nodes = layout.nodes.iter().cloned();
-    let (gone, others): (Vec<_>, Vec<_>) = nodes.partition(|node| gone.contains(&node.to_string()));
+    let (gone, mut others): (Vec<_>, Vec<_>) =
+        nodes.partition(|node| gone.contains(&node.to_string()));
+
+    // A disk that was wiped before the stop is no copy.
+    let logs = meta::read_acknowledged::<SavedTracker>(data);
+    if let Some(logs) = &logs
+        && gone.iter().any(|node| logs.has_entries(node))
+    {
+        others.retain(|node| logs.has_entries(node));
+    }
 
     // With raft, a node without its disk does not vote.
-    let lacks_voters = mode.election == Election::Raft && others.len() <= gone.len();
+    let lacks_voters = mode.election == Election::Raft && 2 * others.len() <= layout.nodes.len();
     if others.is_empty() || lacks_voters {
         return false;
     }
@@ -222,7 +231,6 @@ fn other_logs_suffice(gone: &[String], layout: &ClusterLayout, data: &Path) -> b
         return true;
     }
 
-    let logs = meta::read_acknowledged::<SavedTracker>(data);
     logs.is_some_and(|logs| gone.iter().all(|node| logs.has_copy_of(node, &others)))
 }
 

@@ -18,9 +18,6 @@ const OF_CLUSTER: [&str; 8] = [
     ".is-set-up",
 ];
 
-/// The extensions of the files `node-N.EXTENSION`.
-const BESIDE_DISK: [&str; 7] = ["synced", "log", "new", "conf", "plan", "running", "binds"];
-
 pub(super) fn remove(directory: &Path, runs_programs: bool) -> io::Result<()> {
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
@@ -35,11 +32,19 @@ pub(super) fn remove(directory: &Path, runs_programs: bool) -> io::Result<()> {
         }
     }
 
-    remove_files(directory, belongs_to_cluster)
+    // Each kind of cluster has its own files `node-N.EXTENSION`.
+    let extensions: &[&str] = if runs_programs {
+        &["conf", "plan", "running", "binds", "synced"]
+    } else if directory.join("sites.json").exists() {
+        &["log", "new", "synced"]
+    } else {
+        &["synced"]
+    };
+    remove_files(directory, |name| belongs_to_cluster(name, extensions))
 }
 
 /// Also removes `directory`, if nothing else is in it.
-fn remove_files(directory: &Path, is_ours: fn(&str) -> bool) -> io::Result<()> {
+fn remove_files(directory: &Path, is_ours: impl Fn(&str) -> bool) -> io::Result<()> {
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
         if !entry.file_type()?.is_dir() && is_ours(&entry.file_name().to_string_lossy()) {
@@ -60,9 +65,9 @@ fn is_disk(name: &str) -> bool {
     is_numbered(node, "node-") && is_known
 }
 
-fn belongs_to_cluster(name: &str) -> bool {
+fn belongs_to_cluster(name: &str, extensions: &[&str]) -> bool {
     let (node, extension) = name.split_once('.').unwrap_or_default();
-    let is_known = BESIDE_DISK.contains(&extension) || is_numbered(extension, "binds-");
+    let is_known = extensions.contains(&extension) || is_numbered(extension, "binds-");
 
     OF_CLUSTER.contains(&name) || (is_numbered(node, "node-") && is_known)
 }

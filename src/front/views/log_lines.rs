@@ -94,6 +94,8 @@ pub(crate) struct Line {
     pub(crate) text: String,
     /// A sentence that also fits other nodes, whose details differ.
     general: Option<String>,
+    /// Whether its cause concerns this node alone. In a shared line, it could stand before that cause.
+    stands_alone: bool,
     /// How many writes of clients the node takes in this line.
     pub(crate) new_writes: u64,
 }
@@ -106,6 +108,7 @@ impl Line {
             nodes: Vec::from_iter(node.cloned()),
             text: clean(text),
             general: None,
+            stands_alone: false,
             new_writes: 0,
         }
     }
@@ -128,8 +131,13 @@ impl Line {
             _ => (Kind::Step, 0),
         };
 
+        let follows_votes = matches!(
+            record.fact,
+            Fact::Request { pre: false, .. } | Fact::Majority { .. }
+        );
         let text = record.fact.sentence(lang);
         Line {
+            stands_alone: follows_votes || new_writes > 0,
             new_writes,
             ..Line::new(&record.time, kind, Some(&record.node), &text)
         }
@@ -151,8 +159,7 @@ impl Line {
     fn says_the_same(&self, other: &Line) -> bool {
         let has_same_sense = self.general.is_some() && self.general == other.general;
 
-        // Two leaders may take equal writes, which are still two writes.
-        other.new_writes == 0 && (self.text == other.text || has_same_sense)
+        !other.stands_alone && (self.text == other.text || has_same_sense)
     }
 }
 

@@ -194,6 +194,10 @@ pub struct SavedTracker {
 }
 
 impl SavedTracker {
+    pub(crate) fn has_entries(&self, node: &NodeId) -> bool {
+        self.logs.get(node).is_some_and(|log| log.last > 0)
+    }
+
     /// Whether one of the `others` had the whole log of `node`.
     pub(crate) fn has_copy_of(&self, node: &NodeId, others: &[NodeId]) -> bool {
         let Some(log) = self.logs.get(node) else {

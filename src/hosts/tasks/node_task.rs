@@ -114,11 +114,13 @@ pub(super) fn start_reporting(
         spare_output: Output::default(),
         recorder,
     };
+
     // The disk may have been replaced while the node was dead.
-    task.report_log_change(task.record_log());
+    let log_change = task.record_log();
     for event in first_events {
         task.emit(event);
     }
+    task.report_log_change(log_change);
 
     let pause_gate = pause.task.clone();
     let stop_task = stop.clone();
@@ -463,6 +465,8 @@ struct Batch {
 struct News {
     events: Vec<Event>,
     notes: Vec<Note>,
+    /// Whether the batch acknowledges a write. A report of discarded entries must then wait for that.
+    acknowledges: bool,
 }
 
 impl Batch {
@@ -653,7 +657,9 @@ impl NodeTask {
             self.step(now, input, None, &mut batch);
         }
 
+        let mut replies = batch.output.replies.iter();
         batch.news = News {
+            acknowledges: replies.any(|(_, reply)| matches!(reply, Reply::Applied { .. })),
             events: std::mem::take(&mut batch.output.events),
             notes: self.node.take_notes(),
         };
@@ -675,7 +681,11 @@ impl NodeTask {
                 .by_ref()
                 .take_while(|note| !matches!(note, Note::Event));
             self.report_notes(earlier);
-            self.report(event);
+
+            match event {
+                Event::TailTruncated { .. } if !news.acknowledges => self.emit(event),
+                event => self.report(event),
+            }
         }
 
         // Most batches are heartbeats, which should not take the lock of the log.
