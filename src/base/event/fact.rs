@@ -102,6 +102,10 @@ pub(crate) enum WriteStage {
     Committed,
     /// A follower learns of the commit, and applies the write.
     Applied,
+    /// With `sync`, all nodes have the write, so the leader acknowledges it.
+    Acknowledged,
+    /// The leader stops waiting for copies, and tells the client that the outcome is unknown.
+    Unknown,
 }
 
 /// What a conditional write demands of its key.

@@ -55,6 +55,12 @@ impl WriteStage {
             }
             (WriteStage::Committed, _) => say!(lang, "commits {what}", "valide {what}"),
             (WriteStage::Applied, _) => say!(lang, "applies {what}", "applique {what}"),
+            (WriteStage::Acknowledged, _) => say!(lang, "acknowledges {what}", "confirme {what}"),
+            (WriteStage::Unknown, _) => say!(
+                lang,
+                "cannot acknowledge {what}: the outcome is unknown",
+                "ne peut pas confirmer {what} : le résultat est inconnu"
+            ),
         }
     }
 }

@@ -28,6 +28,16 @@ pub(super) async fn await_nodes(revived: &[NodeId], running: &RunningCluster, gl
         return;
     };
 
+    // A fault may keep the node behind for ever.
+    let heal = if status.faults.is_empty() {
+        String::new()
+    } else {
+        format!(
+            "\n  if a fault is in the way, first type: {}",
+            CommandLine::for_cluster(global, "heal")
+        )
+    };
+
     let finding = if subject.shows_logs() {
         await_logs(revived, running, status, deadline).await
     } else {
@@ -41,7 +51,7 @@ pub(super) async fn await_nodes(revived: &[NodeId], running: &RunningCluster, gl
         let revive = CommandLine::for_cluster(global, "revive").operands(revived);
         out::note(
             global,
-            &format!("note: {finding}; to wait for that: {revive} --wait"),
+            &format!("note: {finding}; to wait for that: {revive} --wait{heal}"),
         );
     }
 }

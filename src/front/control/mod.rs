@@ -640,6 +640,7 @@ mod tests {
             .await
             .expect("a cluster");
         let shared = Arc::new(ControlState {
+            highest_sent_event: AtomicU64::new(0),
             engine: engine.clone(),
             host: None,
             nodes: DataClient::observer(NODE_TIMEOUT).expect("a client"),

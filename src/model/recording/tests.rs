@@ -17,7 +17,14 @@ pub(crate) fn read(view: &NodeView) -> NodeView<EntryView> {
     let id = NodeId::nth(1);
     let fields = ViewFields::BuiltIn(view.changes(None));
     let changes = NewView { fields, data: None };
-    let line = line(1, &NewContent::View { node: &id, changes });
+    let line = line(
+        1,
+        &NewContent::View {
+            node: &id,
+            changes,
+            facts: &[],
+        },
+    );
     let mut state = State::default();
     let record: Record = serde_json::from_slice(&line).expect("a record");
     state.apply(&record.content);

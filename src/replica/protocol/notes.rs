@@ -4,7 +4,7 @@
 //! protocol reads them, so a node does the same with notes and without.
 
 use crate::base::event::fact::{ConditionKind, Fact, NoEffect, WriteStage};
-use crate::base::types::{EntryId, NodeId};
+use crate::base::types::{EntryId, Index, NodeId};
 use crate::base::value::{Key, Value};
 use crate::replica::kv::{Applied, Command, Outcome};
 use crate::replica::protocol::log::Entry;
@@ -81,6 +81,16 @@ impl Node {
         };
         if let Some(entry) = self.log.entry(self.applied)
             && let Some(write) = self.write_note(stage, entry, no_effect(entry, result))
+        {
+            self.add_note(Note::Write(write));
+        }
+    }
+
+    /// Notes the leader's answer to the write at `index`.
+    pub(super) fn note_answer(&mut self, index: Index, stage: WriteStage) {
+        if self.notes.is_some()
+            && let Some(entry) = self.log.entry(index)
+            && let Some(write) = self.write_note(stage, entry, None)
         {
             self.add_note(Note::Write(write));
         }

@@ -30,6 +30,7 @@ use std::cmp::Reverse;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use crate::base::event::fact::WriteStage;
 use crate::base::types::{Election, EntryId, Index, NodeId, Replication, Time, index_of};
 use crate::base::value::Key;
 use crate::replica::kv::{Applied, Command, Outcome, Preconditions};
@@ -357,6 +358,12 @@ impl Node {
                     reason: "the result of the write was not recorded".to_owned(),
                 },
             };
+
+            // In the other modes, the leader answers as soon as it has applied the write.
+            let is_sync = self.config.mode.replication == Replication::Sync;
+            if is_sync && matches!(reply, Reply::Applied { .. }) {
+                self.note_answer(write.index, WriteStage::Acknowledged);
+            }
             self.reply(write.request, reply);
         }
     }
@@ -383,6 +390,8 @@ impl Node {
             && let Some(write) = leader.take_oldest_write_if(|write| write.deadline <= now)
         {
             let missing = names(&leader.missing(&self.members, write.index));
+            self.note_answer(write.index, WriteStage::Unknown);
+
             let reason = format!("not acknowledged within {within:?}; missing: {missing}");
             self.reply(write.request, Reply::Unknown { reason });
         }
@@ -391,7 +400,9 @@ impl Node {
     /// Tells clients that their outcome is unknown, because this leader steps down: the next leader may keep their
     /// writes or discard them.
     pub(super) fn fail_pending_writes(&mut self, writes: VecDeque<PendingWrite>) {
-        for PendingWrite { request, .. } in writes {
+        for PendingWrite { request, index, .. } in writes {
+            self.note_answer(index, WriteStage::Unknown);
+
             let reason = "the leadership was lost before it was acknowledged".to_owned();
             self.reply(request, Reply::Unknown { reason });
         }

@@ -118,6 +118,11 @@ impl Client {
 
             let expected = (*status != 503).then_some(*changes_before);
             assert_eq!(place(takes), expected, "{write} got {status}");
+            if *status == 504 {
+                let unknown =
+                    format!("[{node}] cannot acknowledge {write}: the outcome is unknown");
+                assert!(lines.contains(&unknown.as_str()), "{write}");
+            }
             if *status == 200 {
                 assert_eq!(place(ends), expected, "{write}");
             }
@@ -156,6 +161,7 @@ impl<'a> Past<'a> {
                 holders.insert(node);
                 holders.contains(sender)
             }
+            ["acknowledges", _, "=", value] => self.holders[value].len() == NODES,
             ["commits", _, "=", value] => self.holders[value].len() > NODES / 2,
             ["installs", "a", "snapshot", "from", sender, ..] => {
                 for holders in self

@@ -163,3 +163,24 @@ fn write_reaches_the_other_site_in_french() {
         &[r#"[node-1] stocke ville = "Lyon""#, copy],
     );
 }
+
+#[test]
+fn old_leader_discards_its_entry_before_it_stores_the_next() {
+    // Without this check, the leader takes the write however late it comes.
+    let up = Up::start(&["--raft", "--no-check-quorum", "--election-timeout=2s"]);
+    let old = up.json(&["status", "--json"])["leader"]
+        .as_str()
+        .expect("a leader")
+        .to_owned();
+    play(&up, &format!("isolate {old} --wait"));
+    up.run(&["put", "old", "1", "--to", &old])
+        .assert()
+        .failure();
+    play(&up, "put new 1; heal");
+
+    let copy = format!("[{old}] stores new = 1");
+    assert_in_order(
+        &log_with(&up, &copy),
+        &["cannot acknowledge old = 1", "replaces 1 entry", &copy],
+    );
+}
