@@ -16,8 +16,8 @@ delete timeline.pen.fillText;
 return covering;
 ";
 
-/// Waits for the count of 60 writes. A stall of the machine would part their series, and would make the followers look
-/// for their leader again. So this takes the pauses and those events out of the recording.
+/// Waits for the count of 60 writes. A stall of the machine would part their series, so this takes the pauses out of
+/// the recording.
 const SERIES_WITHOUT_STALLS: &str = "
 const { operations } = recording.run;
 if (operations.length < 60) return false;
@@ -25,12 +25,14 @@ if (operations.length < 60) return false;
 recording.order();
 for (const [at, one] of operations.entries()) one.invoked = operations[0].invoked + at;
 
-const isFirst = (one) => one === recording.events.find(({ node, text }) => node === one.node && text === one.text);
-const isOfStall = (one) => (one.event === 'election' && one.term === 2) || (one.event === 'following' && !isFirst(one));
-const kept = recording.events.filter((one) => !isOfStall(one));
-if (kept.length < recording.events.length) [recording.events, listed] = [kept, ''];
+return byId('folded').innerText.startsWith('60 operations since ');
+";
 
-return listed !== '' && byId('folded').innerText.startsWith('60 operations since ');
+/// Adds the events of followers that time out one after the other, which need more rows than the list can show.
+const LONG_ELECTION: &str = "
+for (let term = 2; term < 12; term++) {
+  recording.events.push({ t: recording.last, event: 'election', node: 'node-3', text: `hears no leader in term ${term}` });
+}
 ";
 
 fn put_many(url: &str, count: usize) {
@@ -87,6 +89,11 @@ fn kill_and_all_logs_stay_in_sight_under_load_on_a_small_laptop() {
             const isInLogs = (name) => isInside(box(name), box(byId('logs')));
             return box(kill).top + 16 <= box(byId('events')).bottom && all('#logs tbody th').every(isInLogs);";
         measure(&page, "the kill and each log", in_sight);
+
+        page.script(LONG_ELECTION);
+        page.await_text("hears no leader in term 11");
+        measure(&page, "the kill after a long election", in_sight);
+
         assert_eq!(off_screen(&page, "main > section"), json!([]), "{nodes}");
         assert_eq!(page.script(TEXTS_ON_BARS), json!([]), "{nodes}");
         accessibility::check(&page);

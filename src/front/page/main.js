@@ -13,6 +13,8 @@ const MAX_LISTED = 60;
 /** The events to which the user can jump, by their kind. */
 const LANDMARKS = { election: ["leader"], fault: ["killed", "crashed"], loss: ["lost"] };
 
+const FAULT_BEGINNINGS = [...LANDMARKS.fault, "fault-set"];
+
 /** The text of the recording or the lesson in a saved page; null in the live page. */
 const saved = byId("recording") ?? byId("saved-lesson");
 
@@ -230,6 +232,11 @@ function drawEvents(t) {
     else if (isLoaded && isShared(known, event)) known.others.push(event.node);
     else events.push({ ...event, count: 1, others: [] });
   }
+
+  // An election has no fixed number of events, so no height of the list would always reach its cause.
+  const latestFault = events.find(({ event }) => FAULT_BEGINNINGS.includes(event));
+  if (isLoaded && latestFault) latestFault.isPinned = true;
+
   listRows(byId("events"), events);
 }
 
@@ -253,13 +260,13 @@ function listRows(list, events) {
   }
 }
 
-function eventRow({ t, event, node, text, count, others }) {
+function eventRow({ t, event, node, text, count, others, isPinned }) {
   const time = recording.clock(t, recording.verdict ? 3 : 0);
   const repeated = count > 1 ? ` (${say("{count} times", { count })})` : "";
   const subject = others.length > 0 ? html("b", { title: [node, ...others].join(", ") }, `${node} +${others.length}`) : html("b", {}, node ?? "");
   const sentence = html("span", {}, ...(node ? [subject, " "] : []), text + repeated);
   const button = html("button", { type: "button", title: say("Show this moment"), click: () => show(t) }, html("time", {}, time), sentence);
-  return html("li", { class: event }, button);
+  return html("li", { class: isPinned ? `${event} pinned` : event }, button);
 }
 
 let isPlaced = false;
