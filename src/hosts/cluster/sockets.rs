@@ -170,24 +170,53 @@ pub(crate) fn port_taken(port: u16, error: io::Error) -> io::Error {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
+    use std::net::UdpSocket;
 
     use super::*;
+
+    /// Returns an address for a test that closes a port and needs it again. Neither the system nor `cluster` chooses so
+    /// low a port, and a UDP socket with the same number keeps other tests away.
+    ///
+    /// A child that another test is just starting holds a copy of each socket. [`ReservedPort::rebind`] waits for that.
+    pub(crate) fn own_address() -> SocketAddr {
+        let claim = |port: u16| {
+            let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+            let claim = UdpSocket::bind(address).ok()?;
+
+            (!has_listener(address)).then_some((address, claim))
+        };
+
+        let (address, claim) = (19_000..20_000).find_map(claim).expect("a free port");
+        std::mem::forget(claim);
+        address
+    }
+
+    pub(crate) async fn listen_on(address: SocketAddr) -> TcpListener {
+        let reserved = ReservedPort::rebind(address)
+            .await
+            .expect("the port is free");
+        reserved.listen().expect("to listen")
+    }
 
     fn any() -> SocketAddr {
         (Ipv4Addr::LOCALHOST, 0).into()
     }
 
-    #[test]
-    fn port_of_a_dead_node_refuses_until_it_listens() {
-        let reserved = ReservedPort::new(any()).expect("a free port");
-        let address = reserved.address().expect("an address");
+    #[tokio::test]
+    async fn port_of_a_dead_node_refuses_until_it_listens() {
+        let address = own_address();
+        let reserved = ReservedPort::new(address).expect("a free port");
         let kept = reserved.keep_if_refusing();
+
         let refused = TcpStream::connect(address).map_err(|error| error.kind());
         assert_eq!(refused.err(), Some(io::ErrorKind::ConnectionRefused));
-        let reserved = kept.map_or_else(|| ReservedPort::new(address), Ok);
-        let _listener = reserved.and_then(ReservedPort::listen).expect("to listen");
-        assert!(TcpStream::connect(address).is_ok());
+
+        let _listener = match kept {
+            Some(reserved) => reserved.listen().expect("to listen"),
+            None => listen_on(address).await,
+        };
+        TcpStream::connect(address).expect("a connection");
     }
 
     #[test]
@@ -209,36 +238,33 @@ mod tests {
         }
     }
 
-    #[test]
-    fn lingering_connection_does_not_block_the_port() {
-        let reserved = ReservedPort::new(any()).expect("a free port");
-        let listener = reserved.listen().expect("to listen");
+    #[tokio::test]
+    async fn lingering_connection_does_not_block_the_port() {
+        let address = own_address();
+        let listener = listen_on(address).await;
         listener.set_nonblocking(false).expect("a blocking socket");
-        let address = listener.local_addr().expect("an address");
         let client = TcpStream::connect(address).expect("a connection");
         let (server, _) = listener.accept().expect("a connection");
-        // The side that closes first keeps a socket in state TIME_WAIT.
+
+        // The side that closes first keeps a socket in state TIME_WAIT, for much longer than `rebind` waits.
         drop(server);
         drop(client);
         drop(listener);
-        assert!(
-            ReservedPort::new(address)
-                .and_then(ReservedPort::listen)
-                .is_ok()
-        );
+
+        listen_on(address).await;
     }
 
     #[tokio::test]
     async fn port_can_be_reserved_again_at_once() {
-        let listener = ReservedPort::new(any())
-            .expect("a free port")
-            .listen()
-            .expect("to listen");
-        let address = listener.local_addr().expect("an address");
-        let client = TcpStream::connect(address).expect("a connection");
+        let address = own_address();
+        let listener = listen_on(address).await;
+        let _client = TcpStream::connect(address).expect("a connection");
+
         drop(listener);
-        assert!(ReservedPort::rebind(address).await.is_ok());
-        drop(client);
+
+        ReservedPort::rebind(address)
+            .await
+            .expect("the port is free");
     }
 
     #[cfg_attr(not(target_os = "linux"), ignore = "only Linux reveals it")]

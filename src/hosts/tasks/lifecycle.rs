@@ -402,6 +402,7 @@ mod tests {
     use crate::base::types::{Election, Mode, Replication};
     use crate::hosts::cluster::boot::ClusterOptions;
     use crate::hosts::cluster::observer::StepObserver;
+    use crate::hosts::cluster::sockets::tests::{listen_on, own_address};
     use crate::model::faults::Fault;
     use crate::model::faults::target::Target;
     use crate::model::wire::control::EventRecord;
@@ -420,9 +421,13 @@ mod tests {
 
     #[tokio::test]
     async fn killed_node_whose_port_was_taken_can_be_revived_once_the_port_is_free() {
-        let cluster = Cluster::boot(ClusterOptions::default())
-            .await
-            .expect("a cluster");
+        let address = own_address();
+        let options = ClusterOptions {
+            nodes: Some(1),
+            port: address.port(),
+            ..ClusterOptions::default()
+        };
+        let cluster = Cluster::boot(options).await.expect("a cluster");
         let id = NodeId::nth(1);
         assert_eq!(
             cluster
@@ -436,7 +441,7 @@ mod tests {
             SlotState::Killed(_, port) => *port = None,
             SlotState::Running(_) | SlotState::Gone => unreachable!("it was killed"),
         }
-        let other_process = std::net::TcpListener::bind(slot.address).expect("its port");
+        let other_process = listen_on(address).await;
         for _ in 0..2 {
             let error = cluster
                 .revive(&waiting_caller(), &id, false)
@@ -447,7 +452,8 @@ mod tests {
             assert!(said.contains("holds port"), "{said}");
         }
         drop(other_process);
-        assert_eq!(revive(&cluster, &id).await, Some(true));
+        let revived = cluster.revive(&waiting_caller(), &id, false).await;
+        assert!(revived.expect("the port is free").changed);
         cluster.stop().await;
     }
 
@@ -633,7 +639,7 @@ mod tests {
         assert!(std::net::TcpStream::connect(address).is_err());
         assert_eq!(revive(&cluster, &id).await, Some(true));
         assert_eq!(cluster.desired_states().remove(0).crash, None);
-        assert!(std::net::TcpStream::connect(address).is_ok());
+        std::net::TcpStream::connect(address).expect("the node listens again");
         cluster.stop().await;
     }
 }
