@@ -93,7 +93,7 @@ pub fn off_screen(page: &Page, selector: &str) -> serde_json::Value {
 fn page_fits_a_small_laptop_and_the_actions_of_a_node_fit_a_phone() {
     let stores: [&[&str]; 2] = [&["--nodes", "5", "--raft"], &["--leaders", "2"]];
     for options in stores {
-        let up = Up::start(options);
+        let up = Up::steady(options);
         let page = Page::open(&up.says(&["open", "--print"]));
         page.reduce_motion();
         page.resize(1280, 720);

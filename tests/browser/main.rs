@@ -20,12 +20,12 @@ mod webdriver;
 #[path = "../support/mod.rs"]
 mod support;
 
-use support::Up;
+use support::{STEADY, Up};
 use webdriver::{ENTER, HOME, Page, SHIFT_ENTER};
 
 /// Starts three nodes, and opens their live page with the right to change them.
 fn live() -> (Up, Page) {
-    let up = Up::start(&["--nodes", "3"]);
+    let up = Up::steady(&["--nodes", "3"]);
     let page = Page::open(&up.says(&["open", "--print"]));
     page.await_one("heading", "node-1 leads term 1");
     (up, page)
@@ -33,7 +33,15 @@ fn live() -> (Up, Page) {
 
 /// Starts a cluster with these options, and opens its live page without animations.
 fn still(options: &[&str]) -> (Up, Page) {
-    let up = Up::start(options);
+    let has_timers = options
+        .iter()
+        .any(|option| option.starts_with("--election-timeout"));
+    let up = if has_timers {
+        Up::start(options)
+    } else {
+        Up::steady(options)
+    };
+
     let page = Page::open(&up.says(&["open", "--print"]));
     page.reduce_motion();
     page.await_text(" leads term ");
@@ -81,7 +89,7 @@ fn nodes_chosen_by_keyboard_are_partitioned_until_the_fault_is_healed() {
 
 #[test]
 fn write_that_may_have_happened_is_not_called_refused() {
-    let up = Up::start(&["--replication", "sync", "--write-timeout", "100ms"]);
+    let up = Up::steady(&["--replication", "sync", "--write-timeout", "100ms"]);
     let page = Page::open(&up.says(&["open", "--print"]));
     up.says(&["kill", "node-3"]);
     page.await_one("button", "node-3, term 1, KILLED");
@@ -181,7 +189,7 @@ fn eight_tabs_work() {
 
 #[test]
 fn page_without_the_token_says_how_to_get_it() {
-    let up = Up::start(&["--nodes", "3"]);
+    let up = Up::steady(&["--nodes", "3"]);
     let control = up.state()["control"].as_str().expect("a URL").to_owned();
     let page = Page::open(&control);
     page.await_one("heading", "node-1 leads term 1");
@@ -192,23 +200,18 @@ fn page_without_the_token_says_how_to_get_it() {
 
 #[test]
 fn page_connects_again_when_the_cluster_is_back() {
-    let (up, page) = live();
+    let up = Up::start_on_own_ports(&STEADY);
+    let page = Page::open(&up.says(&["open", "--print"]));
+    page.await_one("heading", "node-1 leads term 1");
+
     let control = up.state()["control"].as_str().expect("a URL").to_owned();
     let port = control.rsplit(':').next().expect("a port");
     page.click("button", "Kill the leader");
     page.await_one("heading", "node-2 leads term 2");
     up.says(&["down"]);
     page.await_text("the cluster does not answer");
-    up.says(&[
-        "up",
-        "--detach",
-        "--nodes",
-        "3",
-        "--port",
-        "0",
-        "--control-port",
-        port,
-    ]);
+    let again = ["up", "--detach", "--port", "0", "--control-port", port];
+    up.says(&[&again[..], &STEADY].concat());
     page.await_one("heading", "node-1 leads term 1");
     page.click("button", "Kill the leader");
     page.await_one(

@@ -114,7 +114,7 @@ fn responses_have_the_fields_of_the_chapter_in_its_order() {
 
 #[test]
 fn connection_can_be_used_again_after_a_refusal() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let mut stream = connect(&up.url(2));
     let mut answer = [0; 4096];
     for request in ["PUT /key/a", "DELETE /key/a", "POST /nowhere", "PUT /key/a"] {
@@ -131,7 +131,7 @@ fn connection_can_be_used_again_after_a_refusal() {
 
 #[test]
 fn head_is_get_without_a_body() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let url = up.url(1);
     let (_, _, body) = ask(&url, "GET", "/status?keys=no", b"");
     let (code, head, nothing) = ask(&url, "HEAD", "/key/none", b"");
@@ -142,7 +142,7 @@ fn head_is_get_without_a_body() {
 
 #[test]
 fn key_is_everything_after_the_prefix() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let url = up.url(1);
     for (path, key) in [
         ("/key/", ""),
@@ -177,7 +177,7 @@ fn key_is_everything_after_the_prefix() {
 
 #[test]
 fn value_is_returned_exactly_as_it_was_written() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let (url, follower) = (up.url(1), up.url(3));
     let (long, mebibyte) = (
         "7".repeat(100),
@@ -214,7 +214,7 @@ fn value_is_returned_exactly_as_it_was_written() {
 
 #[test]
 fn invalid_and_too_large_values_are_refused() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let url = up.url(1);
     let too_large = format!("\"{}\"", "x".repeat(1 << 20));
     let deep = "[".repeat(100_000) + &"]".repeat(100_000);
@@ -237,7 +237,7 @@ fn invalid_and_too_large_values_are_refused() {
 
 #[test]
 fn half_open_clients_do_not_block_others() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let url = up.url(1);
     let mut open: Vec<_> = (0..800).map(|_| connect(&url)).collect();
     for (index, stream) in open.iter_mut().enumerate() {
@@ -339,7 +339,7 @@ fn put(key: &str, value: &str) -> String {
 
 #[test]
 fn request_is_answered_before_the_next_one_is_complete() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let url = up.url(1);
     let get = "GET /key/a HTTP/1.1\r\nHost: x\r\n\r\n";
     // The first response arrives before `rest` is sent.
@@ -375,7 +375,7 @@ fn request_is_answered_before_the_next_one_is_complete() {
 
 #[test]
 fn request_is_understood_in_any_pieces_and_encodings() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let url = up.url(1);
     let whole = put("pieces", "[1, 2]") + "\r\n";
     let mut connection = Connection::with(&url);
@@ -402,7 +402,7 @@ fn request_is_understood_in_any_pieces_and_encodings() {
 
 #[test]
 fn client_that_closes_its_sending_side_still_gets_the_response() {
-    let up = Up::start(&["--raft"]);
+    let up = Up::steady(&["--raft"]);
     let state = up.json(&["status", "--json"]);
     let mut rows = state["nodes"].as_array().expect("rows").iter();
     let leader = rows.find(|row| row["id"] == state["leader"]);
@@ -459,7 +459,7 @@ fn request_is_not_executed_if_its_client_has_left() {
 
 #[test]
 fn long_headers_of_a_write_are_refused() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let url = up.url(1);
     let tags = |bytes: usize| "\"1.1.1.n\",".repeat(bytes / 10);
     for (header, limit) in [

@@ -1,17 +1,18 @@
 //! `cluster chaos`, live and simulated: faults, verdicts, pages and exit codes.
 
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Write};
 use std::os::unix::net::UnixListener;
-use std::process::{Command as Process, Stdio};
+use std::process::{Child, Command as Process, Stdio};
+use std::time::Instant;
 
 use predicates::prelude::*;
 use serde_json::Value as Json;
 use tempfile::TempDir;
 
-use crate::support::{BINARY, Up, await_that, clean, cluster_in, signal, unread};
-
-/// A rate that even a busy machine can serve. A run with too few answers is inconclusive.
-const GENTLE: [&str; 2] = ["--rate", "40"];
+use crate::support::{
+    BINARY, GENTLE, PATIENT, STEADY, TIMEOUT, Up, await_that, clean, cluster_in, connect, signal,
+    unread,
+};
 
 fn chaos(home: &TempDir, arguments: &[&str]) -> crate::support::Command {
     let mut all = vec!["chaos", "-q"];
@@ -46,25 +47,90 @@ fn planned(report: &Json) -> Vec<String> {
     planned.collect()
 }
 
+/// A run of crashes that lasts until the test has seen enough.
+struct OpenRun(Child);
+
+impl OpenRun {
+    /// Returns once the run has killed a node.
+    fn start(up: &Up, arguments: &[&str]) -> OpenRun {
+        let mut process = Process::new(BINARY);
+        clean(&mut process, up.home.path());
+        process.args(words("chaos -q --json --for 10m --seed 7 --faults crash"));
+        process.args(GENTLE).args(arguments);
+        let run = OpenRun(process.stdout(Stdio::piped()).spawn().expect("the binary"));
+
+        await_event(up, "killed");
+        run
+    }
+
+    /// Presses Ctrl-C, and returns the report.
+    fn interrupt(self) -> Json {
+        signal(self.0.id(), "INT");
+        let output = self.0.wait_with_output().expect("our child");
+
+        let report: Json = serde_json::from_slice(&output.stdout).expect("JSON");
+        assert_eq!(output.status.code(), Some(130), "{report:#}");
+        report
+    }
+}
+
+/// Waits for a word in the log. The number of nodes that are up would not prove a kill, because it also leaves out a
+/// node that answers late.
+fn await_event(up: &Up, word: &str) {
+    await_that(word, || up.says(&["logs"]).contains(word));
+}
+
+fn await_three_nodes(up: &Up) {
+    up.says(&["wait", "node-1=up", "node-2=up", "node-3=up", PATIENT]);
+}
+
+/// Follows the recording until the cluster has acknowledged `count` writes since its start.
+fn await_writes(up: &Up, count: u64) {
+    let state = up.state();
+    let mut stream = connect(state["control"].as_str().expect("a URL"));
+    let host = stream.peer_addr().expect("an address");
+
+    // HTTP/1.0 has no chunks, so each record stays on its line.
+    write!(
+        stream,
+        "GET /api/recording HTTP/1.0\r\nHost: {host}\r\n\r\n"
+    )
+    .expect("to send");
+    let mut lines = BufReader::new(stream).lines();
+
+    let deadline = Instant::now() + 2 * TIMEOUT;
+    let mut acknowledged = 0;
+    while acknowledged < count {
+        assert!(
+            Instant::now() < deadline,
+            "{acknowledged} of {count} writes"
+        );
+
+        let line = lines
+            .next()
+            .expect("the recording goes on")
+            .expect("a line");
+        let record: Json = serde_json::from_str(&line).unwrap_or_default();
+        acknowledged += record["writes"]["acknowledged"].as_u64().unwrap_or(0);
+    }
+}
+
 #[test]
 fn raft_keeps_its_promise_while_leaders_are_killed() {
-    let home = TempDir::new().expect("a directory");
-    let history = home.path().join("seen.jsonl");
-    // On busy cores, a client leaves out many operations of a high rate, and only a long period without a leader shows.
-    let flags = words(
-        "--up '--raft --nodes 3 --election-timeout 1s' --for 8s --seed 7 \
-         --faults crash --target leader --history",
-    );
-    let rate = ["--rate", "50"];
-    let report = report(
-        &home,
-        &[&flags[..], &[history.to_str().expect("text")], &rate].concat(),
-    );
+    let up = Up::steady(&["--raft"]);
+    let history = up.home.path().join("seen.jsonl");
+    let history = history.to_str().expect("text");
+
+    let run = OpenRun::start(&up, &["--target", "leader", "--history", history]);
+    await_event(&up, "revived");
+    // Some answers do not reach their clients, because of a kill or the Ctrl-C.
+    await_writes(&up, 30);
+    let report = run.interrupt();
+
     assert_eq!(report["verdict"], "kept", "{report:#}");
     assert_eq!(report["lost"], 0, "{report:#}");
     assert!(report["acknowledged"].as_u64() > Some(20), "{report:#}");
     assert!(report["leader_changes"].as_u64() >= Some(1), "{report:#}");
-    assert!(report["unavailable_ms"].as_f64() > Some(0.0), "{report:#}");
     let first = &report["faults"][0];
     assert_eq!(
         first["planned"].as_str().map(|p| p.starts_with("leader: ")),
@@ -72,10 +138,22 @@ fn raft_keeps_its_promise_while_leaders_are_killed() {
     );
     assert_eq!(first["whom"].as_array().map(Vec::len), Some(1), "{first}");
     // The written history is the one that was judged.
-    cluster_in(home.path(), &["check", history.to_str().expect("text")])
+    up.run(&["check", history])
         .assert()
         .success()
         .stdout(predicate::str::contains(": linearizable ("));
+}
+
+#[test]
+fn time_without_a_leader_counts_as_unavailable() {
+    let home = TempDir::new().expect("a directory");
+    let flags = words(
+        "--sim --up '--raft --election-timeout 1s' --for 8s --seed 7 --faults crash --target leader",
+    );
+
+    let report = report(&home, &flags);
+
+    assert!(report["unavailable_ms"].as_f64() > Some(0.0), "{report:#}");
 }
 
 #[test]
@@ -220,24 +298,23 @@ fn cluster_that_needs_all_nodes_does_not_count_as_available() {
 
 #[test]
 fn running_cluster_is_healthy_after_chaos() {
-    let up = Up::start(&["--raft", "--nodes", "3"]);
+    let up = Up::steady(&["--raft", "--nodes", "3"]);
     up.run(&["put", "mine", "1"]).assert().success();
-    let flags = words("chaos -q --for 3s --seed 7 --faults crash,partition");
+    let flags = words("chaos -q --for 12s --seed 7 --faults crash,partition --target follower");
     up.run(&[&flags[..], &GENTLE].concat())
         .assert()
         .success()
         .stdout(predicate::str::contains(
             "KEPT: what raft + quorum promises",
         ));
-    let status = up.json(&["status", "--json"]);
-    assert_eq!(status["up"], 3, "{status:#}");
+    await_three_nodes(&up);
     assert_eq!(up.says(&["keys"]), "mine");
 }
 
 #[test]
 fn chaos_and_status_count_the_same_lost_writes() {
     let up = Up::start(&["--nodes", "3"]);
-    let run = "chaos -q --json --for 4s --seed 2 --faults partition --rate 40";
+    let run = "chaos -q --json --for 12s --seed 2 --faults partition --rate 14";
     let report = up.json(&words(run));
     let status = up.json(&["status", "--json"]);
     assert!(report["lost"].as_u64() > Some(0), "{report:#}");
@@ -247,31 +324,16 @@ fn chaos_and_status_count_the_same_lost_writes() {
 
 #[test]
 fn interrupted_run_heals_the_cluster_and_is_judged() {
-    let up = Up::start(&["--raft", "--nodes", "3"]);
-    let mut process = Process::new(BINARY);
-    clean(&mut process, up.home.path());
-    let child = process
-        .args([
-            "chaos", "--json", "--for", "10m", "--seed", "7", "--faults", "crash",
-        ])
-        // On busy cores, an election can take half of so short a run, and its verdict is then unknown.
-        .args(["--target", "follower"])
-        .args(GENTLE)
-        .stdout(Stdio::piped())
-        .stderr(Stdio::null())
-        .spawn()
-        .expect("the binary");
-    await_that("a node dies", || {
-        up.json(&["status", "--json"])["up"].as_u64() < Some(3)
-    });
-    signal(child.id(), "INT");
-    let output = child.wait_with_output().expect("our child");
-    let report: Json = serde_json::from_slice(&output.stdout).expect("JSON");
-    assert_eq!(output.status.code(), Some(130), "{report:#}");
+    // With this timeout, the node stays dead for at least eight seconds.
+    let up = Up::start(&["--raft", "--heartbeat=250ms", "--election-timeout=4s"]);
+
+    let run = OpenRun::start(&up, &["--target", "follower"]);
+    await_writes(&up, 6);
+    let report = run.interrupt();
+
     assert_eq!(report["interrupted"], true);
     assert_eq!(report["verdict"], "kept", "{report:#}");
-    let status = up.json(&["status", "--json"]);
-    assert_eq!(status["up"], 3, "{status:#}");
+    await_three_nodes(&up);
 }
 
 #[test]
@@ -281,13 +343,12 @@ fn second_ctrl_c_ends_the_run_at_once_and_lists_what_remains() {
     clean(&mut process, up.home.path());
     let mut child = process
         .args(["chaos", "--for", "10m", "--seed", "7", "--faults", "crash"])
+        .args(GENTLE)
         .stdout(Stdio::null())
         .stderr(Stdio::piped())
         .spawn()
         .expect("the binary");
-    await_that("a node dies", || {
-        up.json(&["status", "--json"])["up"].as_u64() < Some(3)
-    });
+    await_event(&up, "killed");
     // A paused cluster cannot be healed, so the run would keep trying.
     up.signal("STOP");
     signal(child.id(), "INT");
@@ -633,11 +694,12 @@ fn faults_target_existing_nodes_if_names_have_gaps() {
 fn second_run_on_the_same_data_uses_its_nodes_and_new_keys() {
     let home = TempDir::new().expect("a directory");
     let data = home.path().join("data");
-    let first = format!("--raft --nodes 5 --data-dir {}", data.display());
-    let again = format!("--data-dir {}", data.display());
+    let again = format!("{} --data-dir {}", STEADY.join(" "), data.display());
+    let first = format!("--raft --nodes 5 {again}");
+
     for up in [&first, &again] {
         // On busy cores, an election can take half of so short a run, and its verdict is then unknown.
-        let flags = words("--for 3s --seed 7 --faults crash --target follower --up");
+        let flags = words("--for 6s --seed 7 --faults crash --target follower --up");
         let report = report(&home, &[&flags[..], &[up], &GENTLE].concat());
         assert_eq!(report["verdict"], "kept", "{up}: {report:#}");
         assert_eq!(report["nodes"], 5, "{up}: {report:#}");
@@ -667,15 +729,13 @@ fn taking_the_cluster_down_ends_the_run() {
     let mut process = Process::new(BINARY);
     clean(&mut process, up.home.path());
     let mut child = process
-        .args(["chaos", "--for", "20s", "--seed", "7", "--faults", "crash"])
+        .args(["chaos", "--for", "10m", "--seed", "7", "--faults", "crash"])
         .args(GENTLE)
         .stdout(Stdio::null())
         .stderr(Stdio::piped())
         .spawn()
         .expect("the binary");
-    await_that("a node dies", || {
-        up.json(&["status", "--json"])["up"].as_u64() < Some(3)
-    });
+    await_event(&up, "killed");
     up.says(&["down"]);
     let stderr = child.stderr.take().expect("it is piped");
     let stderr_lines: Vec<String> = BufReader::new(stderr)

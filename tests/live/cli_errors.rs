@@ -211,7 +211,7 @@ fn cluster_name_is_unique_and_required_if_several_run() {
 
 #[test]
 fn sigterm_stops_the_cluster_and_leaves_nothing() {
-    let mut up = Up::start(&[]);
+    let mut up = Up::start_on_own_ports(&[]);
     let url = up.url(1);
     up.signal("TERM");
     let signalled = Instant::now();

@@ -71,7 +71,7 @@ fn help_of_every_command_has_an_example() {
 
 #[test]
 fn values_are_json_if_they_parse_and_strings_if_not() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let hundred = "9".repeat(100);
     for (value, shown) in [
         ("Alice", "Alice"),
@@ -103,7 +103,7 @@ fn values_are_json_if_they_parse_and_strings_if_not() {
 
 #[test]
 fn keys_of_any_kind_are_put_listed_and_deleted() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     for key in ["a/b", "x/", "a b", "100%", "é☃", "...", "?q=1#f"] {
         up.run(&["put", key, "1"]).assert().success();
         assert_eq!(up.says(&["get", key]), "1", "{key}");
@@ -293,7 +293,7 @@ fn in_terminal(up: &Up, arguments: &[&str]) -> String {
 
 #[test]
 fn control_characters_are_escaped_on_a_terminal_but_not_in_a_pipe() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let control_characters = "a\u{1b}]0;owned\u{7}\u{9b}2J\tb\nc\u{1b}[31m";
     up.run(&["put", control_characters, control_characters, "--string"])
         .assert()
@@ -377,7 +377,8 @@ fn empty_cluster_name_is_ignored() {
 #[test]
 fn hints_after_up_name_the_started_cluster() {
     let home = Home::new();
-    let up = "up --nodes 1 --detach --port 0 --control-port 0 --cluster two";
+    let port = support::free_ports(1);
+    let up = format!("up --nodes 1 --detach --port {port} --control-port 0 --cluster two");
     let up: Vec<&str> = up.split(' ').collect();
     let started = cluster_in(home.path(), &up).assert().success();
     let printed = String::from_utf8_lossy(&started.get_output().stdout).into_owned();
@@ -390,9 +391,7 @@ fn hints_after_up_name_the_started_cluster() {
     std::net::TcpStream::connect(&address).expect("its node");
     // This also happens when a test fails, so no background cluster outlives its test.
     drop(home);
-    await_that("its port refuses", || {
-        std::net::TcpStream::connect(&address).is_err()
-    });
+    support::await_closed(&address);
 }
 
 #[test]
@@ -583,7 +582,7 @@ fn down_returns_once_the_process_has_ended() {
 
 #[test]
 fn logs_and_wait_take_roles() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     assert_eq!(
         up.json(&["logs", "leader", "--tail", "1", "--json"])["node"],
         "node-1"

@@ -139,7 +139,7 @@ fn write_with_idempotency_key_takes_effect_once_despite_a_new_leader() {
 
 #[test]
 fn cors_allows_the_headers_of_conditional_writes() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let preflight = send(
         &up.url(1),
         "OPTIONS",
@@ -175,7 +175,7 @@ fn cors_allows_the_headers_of_conditional_writes() {
 
 #[test]
 fn version_in_the_spelling_of_the_page_is_a_condition() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let put_if = |version: &str| up.run(&["put", "a", "2", "--if-version", version]).assert();
     up.says(&["put", "a", "1"]);
     up.says(&["put", "b", "1"]);

@@ -19,7 +19,7 @@ fn values_keep_their_text() {
 {"key":"big","value":123456789012345678901234567890.10}
 {"key":"indented","valueText":"{\n  \"a\": 1\n}"}
 {"key":"twice","value":{"a":1, "a":"\u00e9"}}"#;
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let from_windows = format!("\u{feff}{}", lines.replace('\n', "\r\n\r\n"));
     import(&up, from_windows)
         .success()
@@ -150,6 +150,18 @@ fn interrupted_save_leaves_the_old_page_or_the_whole_new_one() {
         assert!(page().trim_end().ends_with("</html>"));
         assert_eq!(folder.path().read_dir().unwrap().count(), 1);
     }
+}
+
+#[test]
+#[cfg_attr(not(target_env = "gnu"), ignore = "it preloads a library")]
+fn tests_can_interrupt_a_command_even_in_a_background_job() {
+    let tests = std::env::current_exe().unwrap();
+    let script = r#""$0" dump::interrupted_save & wait $!"#;
+
+    let mut shell = assert_cmd::Command::new("sh");
+    shell.args(["-c", script]).arg(tests);
+
+    shell.assert().success().stdout(contains(" 1 passed"));
 }
 
 #[test]

@@ -318,7 +318,7 @@ fn no_hint_leads_to_base64_as_a_value() {
 
 #[test]
 fn refused_key_is_named_with_the_true_count() {
-    let up = Up::start(&["--nodes", "2", "--leaders", "2", "--max-value", "1KiB"]);
+    let up = Up::steady(&["--nodes", "2", "--leaders", "2", "--max-value", "1KiB"]);
     let large = "x".repeat(2000);
 
     for (prefix, rows, line) in [

@@ -112,7 +112,7 @@ fn stale_and_invalid_messages_change_nothing() {
 
 #[test]
 fn node_of_another_mode_is_refused_and_reported() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let body =
         r#"{"protocol":2,"from":"node-7","mode":"raft + quorum","message":{"probe":{"term":1}}}"#;
     let (code, _, response) = ask(&up.url(1), "POST", "/internal/probe", body.as_bytes());

@@ -125,8 +125,6 @@ fn node_returns_beside_its_old_connections_but_not_beside_another_program() {
         .stderr(contains(format!("port {port}")));
 
     drop(other);
-    support::await_that("the port is free", || {
-        TcpStream::connect(loopback(port)).is_err()
-    });
+    support::await_closed(&url);
     mac.run("revive node-1 --wait").success();
 }

@@ -2,12 +2,12 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use crate::support::{Up, await_that};
+use crate::support::{PATIENT, STEADY, Up, await_that, get};
 
 /// Returns the id of each member that the leader knows, and whether it votes.
 fn members(up: &Up) -> Vec<(String, bool)> {
     // The leader may just have been removed.
-    up.run(&["wait", "leader"]).assert().success();
+    up.run(&["wait", "leader", PATIENT]).assert().success();
     let status = up.json(&["status", "--json"]);
     let leader = status["leader"].as_str().expect("a leader");
     let rows = status["nodes"].as_array().expect("rows");
@@ -24,20 +24,12 @@ fn members(up: &Up) -> Vec<(String, bool)> {
         .collect()
 }
 
-/// Returns the number of messages that a node has received.
-fn received(up: &Up, id: &str) -> u64 {
-    let status = up.json(&["status", "--json"]);
-    let rows = status["nodes"].as_array().expect("rows");
-    let row = rows.iter().find(|row| row["id"] == id).expect("a row");
-    row["answer"]["received"].as_u64().expect("a number")
-}
+/// Returns a number from the status of a node. `cluster status` would leave out a node that answers late.
+fn number_of(up: &Up, node: usize, field: &str) -> u64 {
+    let status = get(&format!("{}/status", up.url(node)));
+    let status: serde_json::Value = serde_json::from_str(&status).expect("a status");
 
-/// Returns the index of the last entry of a node.
-fn last_index(up: &Up, id: &str) -> u64 {
-    let status = up.json(&["status", "--json"]);
-    let rows = status["nodes"].as_array().expect("rows");
-    let row = rows.iter().find(|row| row["id"] == id).expect("a row");
-    row["answer"]["lastIndex"].as_u64().expect("a number")
+    status[field].as_u64().expect("a number")
 }
 
 /// Runs a command that must fail, and returns its error.
@@ -56,7 +48,7 @@ fn voters(up: &Up) -> Vec<String> {
 
 #[test]
 fn added_node_catches_up_votes_and_counts_for_the_majority() {
-    let up = Up::start(&["--raft", "--snapshot-every", "10"]);
+    let up = Up::steady(&["--raft", "--snapshot-every", "10"]);
     for n in 0..50 {
         up.says(&["put", &format!("k{n}"), "v"]);
     }
@@ -68,19 +60,19 @@ fn added_node_catches_up_votes_and_counts_for_the_majority() {
             .is_some_and(|url| url.starts_with("http://127.0.0.1:"))
     );
     assert_eq!(voters(&up), ["node-1", "node-2", "node-3", "node-4"]);
-    up.run(&["wait", "equal"]).assert().success();
+    up.run(&["wait", "equal", PATIENT]).assert().success();
     assert_eq!(up.says(&["get", "k49", "--from", "node-4"]), "v");
     // Three of five nodes are a majority, so the added nodes count.
     assert_eq!(up.says(&["add"]).split(' ').next(), Some("node-5"));
     up.says(&["kill", "node-1"]);
     up.says(&["kill", "node-2"]);
-    up.run(&["wait", "leader"]).assert().success();
+    up.run(&["wait", "leader", PATIENT]).assert().success();
     up.says(&["put", "of-five", "three"]);
 }
 
 #[test]
 fn removed_leader_frees_its_port() {
-    let up = Up::start(&["--raft"]);
+    let up = Up::start_on_own_ports(&[&["--raft"][..], &STEADY].concat());
     up.says(&["put", "k", "v"]);
     let leader = up.json(&["status", "--json"])["leader"]
         .as_str()
@@ -90,7 +82,7 @@ fn removed_leader_frees_its_port() {
     let url = up.url(n);
     assert_eq!(up.says(&["remove", &leader]), format!("{leader} removed"));
     std::net::TcpListener::bind(url.trim_start_matches("http://")).expect("its port is free");
-    up.run(&["wait", "leader"]).assert().success();
+    up.run(&["wait", "leader", PATIENT]).assert().success();
     assert!(!voters(&up).contains(&leader));
     assert_eq!(voters(&up).len(), 2);
     assert_eq!(up.says(&["get", "k"]), "v");
@@ -104,7 +96,7 @@ fn removed_leader_frees_its_port() {
 
 #[test]
 fn last_node_cannot_be_removed() {
-    let up = Up::start(&["--raft", "--nodes", "2"]);
+    let up = Up::steady(&["--raft", "--nodes", "2"]);
     up.says(&["remove", "node-2"]);
     let last = up.run(&["remove", "node-1"]).assert();
     let message = String::from_utf8_lossy(&last.code(1).get_output().stderr).into_owned();
@@ -114,7 +106,7 @@ fn last_node_cannot_be_removed() {
 
 #[test]
 fn leadership_is_transferred_while_clients_write() {
-    let up = Up::start(&["--raft"]);
+    let up = Up::steady(&["--raft"]);
     let (stop, written) = (AtomicBool::new(false), AtomicU64::new(0));
     std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -132,7 +124,7 @@ fn leadership_is_transferred_while_clients_write() {
         up.says(&["transfer"]);
         stop.store(true, Ordering::Relaxed);
     });
-    up.run(&["wait", "equal"]).assert().success();
+    up.run(&["wait", "equal", PATIENT]).assert().success();
     let keys = up.says(&["keys"]).lines().count() as u64;
     assert_eq!(keys, written.load(Ordering::Relaxed));
     assert_eq!(up.json(&["status", "--json"])["lost"]["count"], 0);
@@ -140,7 +132,7 @@ fn leadership_is_transferred_while_clients_write() {
 
 #[test]
 fn transfer_to_a_dead_node_fails_and_the_leader_continues() {
-    let up = Up::start(&["--raft"]);
+    let up = Up::steady(&["--raft"]);
     let status = up.json(&["status", "--json"]);
     let dead = if status["leader"] == "node-3" {
         "node-2"
@@ -155,14 +147,14 @@ fn transfer_to_a_dead_node_fails_and_the_leader_continues() {
 
 #[test]
 fn removal_is_refused_if_it_would_leave_no_majority() {
-    let up = Up::start(&["--raft"]);
+    let up = Up::steady(&["--raft"]);
     up.says(&["transfer", "node-1"]);
     up.says(&["kill", "node-3"]);
     // Waits until the leader has not heard node-3 for an election timeout, which is six heartbeats. The heartbeats that
     // node-2 receives measure this time.
-    let before = received(&up, "node-2");
+    let before = number_of(&up, 2, "received");
     await_that("an election timeout", || {
-        received(&up, "node-2") >= before + 10
+        number_of(&up, 2, "received") >= before + 10
     });
     let refused = up.run(&["remove", "node-2"]).assert();
     let message = String::from_utf8_lossy(&refused.code(1).get_output().stderr).into_owned();
@@ -212,10 +204,12 @@ fn with_unknown_outcome(up: &Up, change: &[&str]) -> String {
         "--loss",
         "100%",
     ]);
-    let before = last_index(up, "node-1");
+    let before = number_of(up, 1, "lastIndex");
     std::thread::scope(|scope| {
         let changing = scope.spawn(|| fails(up, change));
-        await_that("it is in the log", || last_index(up, "node-1") > before);
+        await_that("it is in the log", || {
+            number_of(up, 1, "lastIndex") > before
+        });
         up.says(&["kill", "node-2"]);
         up.says(&["kill", "node-1"]);
         changing.join().expect("what it says")
@@ -226,7 +220,7 @@ fn with_unknown_outcome(up: &Up, change: &[&str]) -> String {
 fn node_stays_up_and_can_be_removed_if_the_outcome_of_its_addition_is_unknown() {
     // The first node to return decides: node-2 does not have the change in its log, node-1 does.
     for (first, role) in [("node-2", "not a member"), ("node-1", "learner")] {
-        let up = Up::start(&["--raft"]);
+        let up = Up::steady(&["--raft"]);
         let message = with_unknown_outcome(&up, &["add"]);
         for part in [
             "outcome unknown",
@@ -238,13 +232,17 @@ fn node_stays_up_and_can_be_removed_if_the_outcome_of_its_addition_is_unknown() 
         up.says(&["heal"]);
         up.says(&["revive", first]);
         // A node that is no member follows no leader, and `wait` does not wait for it.
-        up.run(&["wait", "leader", "equal"]).assert().success();
-        let table = up.says(&["status"]);
-        let row = table
-            .lines()
-            .find(|line| line.contains("node-4"))
-            .expect("a row");
-        assert!(row.contains(" up ") && row.contains(role), "{table}");
+        up.run(&["wait", "leader", "equal", PATIENT])
+            .assert()
+            .success();
+        let has_role = |row: &str| {
+            ["node-4", " up ", role]
+                .iter()
+                .all(|part| row.contains(part))
+        };
+        await_that(format!("node-4 is up and {role}"), || {
+            up.says(&["status"]).lines().any(has_role)
+        });
         assert_eq!(up.says(&["remove", "node-4"]), "node-4 removed");
         up.run(&["revive", "all", "--wait"]).assert().success();
         assert_eq!(voters(&up), ["node-1", "node-2", "node-3"]);
@@ -256,7 +254,7 @@ fn node_stays_up_and_can_be_removed_if_the_outcome_of_its_addition_is_unknown() 
 #[test]
 fn removal_with_unknown_outcome_can_be_repeated() {
     for first in ["node-2", "node-1"] {
-        let up = Up::start(&["--raft"]);
+        let up = Up::steady(&["--raft"]);
         let message = with_unknown_outcome(&up, &["remove", "node-3"]);
         for part in ["outcome unknown", "cluster remove node-3 to try again"] {
             assert!(message.contains(part), "{message}");
@@ -266,7 +264,7 @@ fn removal_with_unknown_outcome_can_be_repeated() {
         up.run(&["revive", "all", "--wait"]).assert().success();
         assert_eq!(up.says(&["remove", "node-3"]), "node-3 removed");
         // Node-3 may have been the leader.
-        up.run(&["wait", "leader"]).assert().success();
+        up.run(&["wait", "leader", PATIENT]).assert().success();
         assert_eq!(voters(&up), ["node-1", "node-2"]);
         up.says(&["put", "k", "v"]);
     }
@@ -274,27 +272,27 @@ fn removal_with_unknown_outcome_can_be_repeated() {
 
 #[test]
 fn transfer_times_out_if_the_leader_does_not_answer() {
-    let up = Up::start(&["--raft", "--nodes", "2"]);
+    let up = Up::steady(&["--raft", "--nodes", "2"]);
     up.says(&["transfer", "node-1"]);
     // On this disk the leader cannot persist anything, so it neither accepts nor refuses the transfer.
     up.says(&["disk", "node-1", "--slow", "10m"]);
     let message = fails(&up, &["transfer", "node-2"]);
     for part in [
         "outcome unknown: the leader node-1",
-        "within 3s",
+        "within 15s",
         "cluster faults",
         "cluster kill node-1",
     ] {
         assert!(message.contains(part), "{message}");
     }
     up.says(&["heal"]);
-    up.run(&["wait", "leader"]).assert().success();
+    up.run(&["wait", "leader", PATIENT]).assert().success();
 }
 
 #[test]
 fn deposed_leader_cannot_remove_a_member() {
     let flags = ["--raft", "--nodes", "5"];
-    let up = Up::start(&[&flags[..], &["--no-check-quorum", "--no-pre-vote"]].concat());
+    let up = Up::steady(&[&flags[..], &["--no-check-quorum", "--no-pre-vote"]].concat());
     up.says(&["transfer", "node-1"]);
     up.says(&["isolate", "node-1"]);
     let leader = || {
@@ -314,7 +312,9 @@ fn deposed_leader_cannot_remove_a_member() {
         "{message}"
     );
     up.says(&["heal"]);
-    up.run(&["wait", "leader", "equal"]).assert().success();
+    up.run(&["wait", "leader", "equal", PATIENT])
+        .assert()
+        .success();
     assert_eq!(voters(&up).len(), 6);
     assert_eq!(up.says(&["remove", "node-6"]), "node-6 removed");
     assert_eq!(voters(&up).len(), 5);
@@ -322,8 +322,8 @@ fn deposed_leader_cannot_remove_a_member() {
 
 #[test]
 fn members_do_not_change_if_a_dead_node_would_be_needed_for_the_majority() {
-    let up = Up::start(&["--raft"]);
-    up.says(&["wait", "equal"]);
+    let up = Up::steady(&["--raft"]);
+    up.says(&["wait", "equal", PATIENT]);
     up.says(&["kill", "node-3"]);
     // The leader has heard node-3 a moment ago, so it may still count it.
     for change in [&["remove", "node-2"][..], &["add"]] {

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::support::{self, Up, ask, await_that};
+use crate::support::{self, PATIENT, Up, ask, await_that};
 
 /// How one mode behaves.
 struct Expected {
@@ -41,6 +41,13 @@ fn follower(up: &Up) -> usize {
 
 fn run_eight_steps(expected: &Expected) {
     let (election, replication) = (expected.election, expected.replication);
+    // Only a write that must fail needs a short timeout. The other writes of that mode get several attempts.
+    let write_timeout = if expected.writes_with_a_dead_node {
+        "30s"
+    } else {
+        "400ms"
+    };
+
     // 1. A leader is elected.
     let flags = [
         "--election",
@@ -48,9 +55,9 @@ fn run_eight_steps(expected: &Expected) {
         "--replication",
         replication,
         "--write-timeout",
-        "400ms",
+        write_timeout,
     ];
-    let up = Up::start(&flags);
+    let up = Up::steady(&flags);
     let first = leader(&up);
     if let Some((expected_first, _)) = expected.leaders {
         assert_eq!(first, expected_first);
@@ -76,7 +83,9 @@ fn run_eight_steps(expected: &Expected) {
     }
     // 3. Write to the leader, 4. read from the followers.
     for (key, value) in [("name", "Alice"), ("age", "30"), ("city", "NYC")] {
-        up.run(&["put", key, value]).assert().success();
+        up.run(&["put", key, value, "--retry", PATIENT])
+            .assert()
+            .success();
     }
     up.run(&["wait", "equal"]).assert().success();
     for n in 1..=3 {
@@ -126,7 +135,9 @@ fn run_eight_steps(expected: &Expected) {
     } else {
         assert_eq!(leader(&up), second);
     }
-    up.run(&["put", "again", "8"]).assert().success();
+    up.run(&["put", "again", "8", "--retry", PATIENT])
+        .assert()
+        .success();
     up.run(&["wait", "equal"]).assert().success();
     for n in 1..=3 {
         let (_, status) = get(&up.url(n), "/status");
@@ -223,7 +234,7 @@ fn leader_without_majority_steps_down_and_reports_why() {
 
 #[test]
 fn follower_answers_linearizable_reads() {
-    let up = Up::start(&["--raft"]);
+    let up = Up::steady(&["--raft"]);
     for n in 0..20 {
         let value = n.to_string();
         up.run(&["put", "k", &value]).assert().success();

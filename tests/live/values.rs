@@ -90,7 +90,7 @@ fn escaped(value: &str) -> String {
 
 #[test]
 fn reads_and_copies_show_each_value_as_it_was_written() {
-    let up = Up::start(&["--nodes", "2", "--replication", "sync"]);
+    let up = Up::steady(&["--nodes", "2", "--replication", "sync"]);
     let mut lines = Vec::new();
     let mut fields = Vec::new();
     let mut items = Vec::new();
@@ -169,7 +169,7 @@ fn events_and_losses_show_each_value_as_it_was_written() {
 
 #[test]
 fn siblings_show_each_value_as_it_was_written() {
-    let up = Up::start(&["--nodes", "2", "--leaders", "2", "--conflicts", "siblings"]);
+    let up = Up::steady(&["--nodes", "2", "--leaders", "2", "--conflicts", "siblings"]);
     let mut values: Vec<String> = values().into_iter().map(|(_, value)| value).collect();
     // An export wraps siblings in an object, which leaves no room for the deepest value.
     values.retain(|value| value.len() <= SHORT);

@@ -6,7 +6,9 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use crate::support::{BINARY, Home, await_that, clean, cluster_in, curl, free_urls, signal};
+use crate::support::{
+    BINARY, Home, STEADY, await_that, clean, cluster_in, curl, free_urls, signal,
+};
 
 /// A terminal in the folder `Shop`.
 struct Shell(Home);
@@ -114,7 +116,7 @@ const UP: &str = "up -d --build --port 0 --control-port 0";
 #[test]
 fn chapter_runs_on_the_built_in_store() {
     let shell = Shell::new();
-    shell.exits(0, UP);
+    shell.exits(0, &format!("{UP} {}", STEADY.join(" ")));
     play_chapter(&shell, "");
     shell.says("stop", "cluster default is stopped");
 }
@@ -135,7 +137,9 @@ fn built_project_comes_back_after_stop_and_start() {
 #[test]
 fn chapter_runs_on_a_project_and_ctrl_c_stops_it() {
     let (shell, mut command) = (Shell::new(), Command::new(BINARY));
-    shell.project(3, "echo my own line; exec cluster node", "");
+    // Node-1 leads only if its process starts within an election timeout of the others.
+    let script = "echo my own line; exec cluster node --heartbeat 250ms --election-timeout 4s";
+    shell.project(3, script, "");
     clean(&mut command, shell.0.path());
     let command = command
         .args(["compose", "up", "--build"])

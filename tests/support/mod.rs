@@ -12,9 +12,13 @@ use std::net::{TcpStream, UdpSocket};
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command as Process, Stdio};
+use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::sync::{Arc, Once};
 use std::time::{Duration, Instant};
 
+use signal_hook::consts::SIGINT;
+use signal_hook::flag::register_conditional_default;
 use tempfile::TempDir;
 
 pub use command::Command;
@@ -23,6 +27,17 @@ pub const BINARY: &str = env!("CARGO_BIN_EXE_cluster");
 
 /// Long enough for slow machines. Only a broken test waits this long.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// For a command that waits for something that must happen. It ends before [`TIMEOUT`], and says what is missing.
+pub const PATIENT: &str = "--timeout=50s";
+
+/// Timers for a test in which only a fault may change the leader. With the default timers, busy cores cause elections,
+/// and the heartbeats of a debug build use up its share of those cores.
+pub const STEADY: [&str; 2] = ["--heartbeat=250ms", "--election-timeout=1500ms"];
+
+/// A load for `chaos` that busy cores can serve. A client skips operations once eight are waiting, and too many skipped
+/// ones make the verdict unknown. With these flags, that takes a stall of about eight seconds.
+pub const GENTLE: [&str; 2] = ["--rate=4", "--clients=4"];
 
 /// Polls until a condition holds. For conditions outside of this process, such as files, which cause no event here.
 pub fn await_that(what: impl Display, mut holds: impl FnMut() -> bool) {
@@ -33,8 +48,21 @@ pub fn await_that(what: impl Display, mut holds: impl FnMut() -> bool) {
     }
 }
 
-/// Removes environment variables of the developer that would change the behaviour of `cluster`.
+/// A background job of a script ignores SIGINT, and its children inherit that. No child inherits a handler, so this
+/// installs one that ends the tests as usual.
+fn let_children_obey_ctrl_c() {
+    static INSTALLED: Once = Once::new();
+
+    INSTALLED.call_once(|| {
+        let always = Arc::new(AtomicBool::new(true));
+        register_conditional_default(SIGINT, always).expect("a handler of SIGINT");
+    });
+}
+
+/// Removes what `cluster` would inherit from the developer's shell: environment variables, and an ignored SIGINT.
 pub fn clean(process: &mut Process, home: &Path) {
+    let_children_obey_ctrl_c();
+
     for name in [
         "BROWSER",
         "CLUSTER_NAME",
@@ -137,19 +165,39 @@ pub struct Up {
 impl Up {
     /// Starts a cluster and waits until all nodes follow one leader.
     pub fn start(arguments: &[&str]) -> Up {
-        let up = Up::spawn(Home::new(), arguments);
-        up.await_state();
-        up.run(&["wait", "leader"]).assert().success();
-        up
+        Up::spawn(Home::new(), arguments).with_leader()
+    }
+
+    /// Starts a cluster like [`Up::start`], with the timers [`STEADY`].
+    pub fn steady(arguments: &[&str]) -> Up {
+        Up::start(&[arguments, &STEADY].concat())
+    }
+
+    /// Starts up to nine nodes like [`Up::start`], for a test that needs a port after the cluster has closed it. With
+    /// port 0, the system could give that port to another program.
+    pub fn start_on_own_ports(arguments: &[&str]) -> Up {
+        let control_port = free_ports(10);
+
+        Up::spawn_on(Home::new(), control_port + 1, control_port, arguments).with_leader()
+    }
+
+    fn with_leader(self) -> Up {
+        self.await_state();
+        self.run(&["wait", "leader", PATIENT]).assert().success();
+        self
     }
 
     /// Starts a cluster without waiting for it.
     pub fn spawn(home: impl Into<Home>, arguments: &[&str]) -> Up {
-        let home = home.into();
+        Up::spawn_on(home.into(), 0, 0, arguments)
+    }
+
+    fn spawn_on(home: Home, port: u16, control_port: u16, arguments: &[&str]) -> Up {
         let mut process = Process::new(BINARY);
         clean(&mut process, home.path());
         process
-            .args(["up", "--port", "0", "--control-port", "0"])
+            .args(["up", "--port", &port.to_string()])
+            .args(["--control-port", &control_port.to_string()])
             .args(arguments);
 
         Up::of_process(home, process)
@@ -303,6 +351,16 @@ pub fn free_ports(count: u16) -> u16 {
         }
     }
     panic!("too few free ports");
+}
+
+/// Waits until the port of `url` refuses connections. A child that another thread is just starting holds a copy of each
+/// socket, so a listener of this process can outlive its `drop`.
+pub fn await_closed(url: &str) {
+    let address = url.trim_start_matches("http://");
+
+    await_that(format!("{address} refuses connections"), || {
+        TcpStream::connect(address).is_err()
+    });
 }
 
 pub fn free_urls(count: usize) -> Vec<String> {

@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::thread;
 
-use crate::support::{Home, Up, ask, cluster_in};
+use crate::support::{Home, PATIENT, Up, ask, await_that, cluster_in, free_ports};
 
 /// Runs a command that ends with `exit`, and returns its standard error.
 fn stderr(command: &mut crate::support::Command, exit: i32) -> String {
@@ -13,7 +13,7 @@ fn stderr(command: &mut crate::support::Command, exit: i32) -> String {
 
 #[test]
 fn retried_write_stays_unknown_and_its_idempotency_key_resolves_it() {
-    let up = Up::start(&[
+    let up = Up::steady(&[
         "--election",
         "raft",
         "--replication",
@@ -23,23 +23,29 @@ fn retried_write_stays_unknown_and_its_idempotency_key_resolves_it() {
     ]);
     up.says(&["kill", "follower"]);
     let put = ["put", "pay", "100", "--if-absent"];
-    let error = stderr(up.run(&put).args(["--retry", "--timeout", "1s"]), 1);
+    let error = stderr(up.run(&put).args(["--retry", "--timeout", "3s"]), 1);
     assert!(error.starts_with("cluster: outcome unknown"), "{error}");
     let (_, key) = error
         .trim()
         .split_once("--idempotency-key ")
         .expect("a key");
     up.says(&["revive", "all", "--wait"]);
+
+    // Even with all nodes up, an attempt can take longer than the write timeout.
     up.run(&put)
-        .args(["--idempotency-key", key])
+        .args(["--idempotency-key", key, "--retry", PATIENT])
         .assert()
         .success();
-    assert!(stderr(&mut up.run(&put), 1).contains("not written"));
+
+    // Without the key, it is another write, which must never succeed.
+    await_that("a refusal", || {
+        stderr(&mut up.run(&put), 1).contains("not written")
+    });
 }
 
 /// Starts a node that answers DELETEs with these statuses, and then closes its port. Returns its URL.
 fn scripted_node(statuses: Vec<u16>) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let listener = TcpListener::bind(("127.0.0.1", free_ports(1))).expect("a port");
     let url = format!("http://{}", listener.local_addr().expect("an address"));
     let serve = move |status| {
         let (mut stream, _) = listener.accept().expect("a client");
@@ -65,7 +71,7 @@ fn no_refusal_resolves_an_unknown_outcome() {
     let home = Home::new();
     for refusal in [404, 412, 422, 503] {
         let url = scripted_node(vec![504, refusal]);
-        let mut delete = cluster_in(home.path(), &["delete", "--retry", "--timeout", "1s"]);
+        let mut delete = cluster_in(home.path(), &["delete", "--retry", "--timeout", "3s"]);
         let error = stderr(delete.args(["--peers", &url, "--", "-a b$(echo hi)"]), 1);
         assert!(error.starts_with("cluster: outcome unknown"), "{error}");
         let get = format!("cluster get --peers {url} -- '-a b$(echo hi)'\n");
@@ -75,7 +81,7 @@ fn no_refusal_resolves_an_unknown_outcome() {
 
 #[test]
 fn refused_or_unsent_write_is_not_unknown() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let large = vec![b'1'; 10_000_000];
     // This client reads only after it has sent everything.
     for (n, path, status) in [(1, "/key/a", 413), (2, "/key/a", 503), (1, "/key/%ff", 400)] {

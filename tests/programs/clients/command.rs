@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
 use super::{assert_has, files_below, json, run};
-use crate::support::{BINARY, Home, clean, signal};
+use crate::support::{BINARY, GENTLE, Home, STEADY, clean, signal};
 
 #[test]
 fn command_gets_the_cluster_and_owns_the_output_and_the_exit_code() {
@@ -152,8 +152,10 @@ fn chaos_without_clients_is_decided_by_the_command() {
 fn chaos_heals_and_waits_for_a_command_that_outlasts_it() {
     let home = Home::new();
     let script = "until grep -q 'until the command ends' notes; do sleep 0.1; done; cluster put --retry k0 foreign";
+    let timers = STEADY.join(" ");
+    let load = GENTLE.join(" ");
     let line = format!(
-        "{BINARY} chaos --up --raft --for 4s --seed 1 --faults crash -- sh -c \"$0\" 2> notes"
+        "{BINARY} chaos --up '--raft {timers}' {load} --for 6s --seed 1 --faults crash --target follower -- sh -c \"$0\" 2> notes"
     );
     let mut shell = Command::new("sh");
     clean(&mut shell, home.path());
@@ -163,8 +165,7 @@ fn chaos_heals_and_waits_for_a_command_that_outlasts_it() {
         .output()
         .unwrap();
     let report = String::from_utf8(output.stdout).unwrap();
-    // A busy machine can leave the store without a verdict, but never with a wrong one.
-    assert!(matches!(output.status.code(), Some(0 | 4)), "{report}");
+    assert_eq!(output.status.code(), Some(0), "{report}");
     assert_has(&report, "the command exited with code 0");
     assert!(!report.contains("another client"), "{report}");
 }

@@ -1,10 +1,8 @@
 //! `TestCluster`. Its doctests show the ordinary use.
 
-use std::net::TcpStream;
-
 use cluster::TestCluster;
 
-use crate::support::ask;
+use crate::support::{ask, await_closed};
 
 #[tokio::test]
 async fn test_may_block_and_a_drop_closes_all_ports_and_frees_the_data() {
@@ -17,10 +15,10 @@ async fn test_may_block_and_a_drop_closes_all_ports_and_frees_the_data() {
     let urls = [cluster.urls()[0].clone(), cluster.control_url().to_owned()];
     assert_eq!(ask(&urls[0], "PUT", "/key/a", b"1").0, 200);
     drop(cluster);
-    assert!(
-        urls.iter()
-            .all(|url| TcpStream::connect(url.trim_start_matches("http://")).is_err())
-    );
+    for url in &urls {
+        await_closed(url);
+    }
+
     let cluster = builder.start().await.unwrap();
     assert_eq!(
         ask(

@@ -10,8 +10,6 @@ use crate::support::{BINARY, Home, await_that, clean, free_ports};
 const TOKEN: &str = "secret-of-the-user";
 /// A script of the service prints its results, and then this line.
 const END: &str = "end-of-report";
-/// Tests that a shell has started in the background ignore SIGINT, and so would their children.
-const OBEY_CTRL_C: &str = "--default-signal=INT";
 
 /// A project with the service `a`. Its user has a home and a temporary directory of their own.
 struct Project {
@@ -105,13 +103,13 @@ impl Project {
     }
 
     fn with_namespaces(&self, line: &str) -> Command {
-        self.shell(&["env", OBEY_CTRL_C, "sh"], &format!("exec \"$0\" {line}"))
+        self.shell(&["sh"], &format!("exec \"$0\" {line}"))
     }
 
     /// The limit belongs to the new user namespace, and not to the machine.
     fn without_namespaces(&self, line: &str) -> Command {
         let script = format!("echo 0 >/proc/sys/user/max_user_namespaces && exec \"$0\" {line}");
-        self.shell(&["unshare", "-Ur", "env", OBEY_CTRL_C, "sh"], &script)
+        self.shell(&["unshare", "-Ur", "sh"], &script)
     }
 
     fn run(&self, line: &str) -> String {
