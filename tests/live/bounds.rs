@@ -95,6 +95,8 @@ fn broken_connection_does_not_mean_that_the_cluster_has_stopped() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let mut state = up.state();
     state["control"] = format!("http://{}", listener.local_addr().expect("an address")).into();
+    // A command sends further requests to a cluster that has just started.
+    state["startedAt"] = "2020-01-01T00:00:00Z".into();
     let file = up.home.path().join("cluster/default.json");
     std::fs::write(file, state.to_string()).expect("a state file");
 

@@ -9,10 +9,10 @@ use crate::cli::run::up::WithControl;
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::client::registry::StateFile;
 use crate::front::views::lines::EventFormatter;
-use crate::front::views::log_lines::{LogStyle, gathering_time};
+use crate::front::views::log_lines::LogStyle;
 use crate::hosts::cluster::events::EventLog;
 use crate::hosts::cluster::host::NodeHost;
-use crate::model::wire::log::LogPosition;
+use crate::model::wire::log::{LogPosition, gathering_time};
 
 /// The most events that are read at once.
 const PAGE: usize = 1000;

@@ -13,11 +13,10 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::front::control::{Shared, query_number, query_text, unknown_route};
-use crate::front::views::log_lines::gathering_time;
 use crate::hosts::cluster::events::EventLog;
 use crate::model::engine::Engine;
 use crate::model::wire::control::VERSION_HEADER;
-use crate::model::wire::log::{LogPage, LogPosition};
+use crate::model::wire::log::{LogPage, LogPosition, gathering_time};
 
 /// While nothing happens, an empty page in each interval keeps the connection open.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);

@@ -3,7 +3,7 @@
 //! Each event and each fact becomes a line, in the order of the log. In a large cluster, nodes that do the same at the
 //! same time share a line. Such a line never moves across a kill, a fault or a new leader.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::base::event::Event;
 use crate::base::event::event_text::{Lang, say};
@@ -13,22 +13,7 @@ use crate::base::types::{Election, NodeId};
 use crate::front::views::lines::{event_line, label, time_of_day};
 use crate::hosts::cluster::clock::rfc3339;
 use crate::model::wire::control::{ClusterInfo, EventRecord};
-use crate::model::wire::log::{FactRecord, LogItem};
-
-/// In a cluster with more nodes, they share lines.
-const FEW_NODES: usize = 5;
-
-/// A node that is later by more than this keeps its own line, so that a delay is seen.
-const SAME_TIME: Duration = Duration::from_millis(50);
-
-/// Returns how long a reader waits after the first news, until the other nodes have done the same.
-pub(crate) fn gathering_time(nodes: usize) -> Duration {
-    if nodes > FEW_NODES {
-        SAME_TIME
-    } else {
-        Duration::ZERO
-    }
-}
+use crate::model::wire::log::{FEW_NODES, FactRecord, LogItem, SAME_TIME};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -319,6 +304,8 @@ fn share_or_add(lines: &mut Vec<Line>, line: Line) {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use serde_json::{Value, json};
 
     use super::*;

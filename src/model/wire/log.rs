@@ -1,11 +1,28 @@
 //! `GET /api/log`: the events and the facts of a cluster in one order, as `up`, `logs` and `watch` show them.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use crate::base::event::Event;
 use crate::base::event::fact::Fact;
 use crate::base::types::NodeId;
 use crate::model::wire::control::EventRecord;
+
+/// In a cluster with more nodes, they share lines.
+pub(crate) const FEW_NODES: usize = 5;
+
+/// A node that is later by more than this keeps its own line, so that a delay is seen.
+pub(crate) const SAME_TIME: Duration = Duration::from_millis(50);
+
+/// Returns how long a reader waits after the first news, until the other nodes have done the same.
+pub(crate) fn gathering_time(nodes: usize) -> Duration {
+    if nodes > FEW_NODES {
+        SAME_TIME
+    } else {
+        Duration::ZERO
+    }
+}
 
 /// A part of the log, oldest first.
 #[derive(Debug, Serialize, Deserialize)]

@@ -146,7 +146,11 @@ fn loss_can_be_limited_to_votes() {
     up.says(&["put", "k", "1"]);
     up.says(&["kill", "leader"]);
     // Heartbeats and entries have arrived, but no election can succeed.
-    await_that("an election without a winner", || logged(&up, "election"));
+    await_that("an election without a winner", || {
+        let log = up.says(&["logs"]);
+        log.split_once("was killed")
+            .is_some_and(|(_, later)| later.contains("asks for pre-votes"))
+    });
     up.run(&["wait", "leader", "--timeout", "1s"])
         .assert()
         .code(1);
