@@ -18,6 +18,7 @@ mod running;
 mod settings;
 mod stages;
 mod stand_ins;
+mod toolchains;
 mod unisolated;
 mod variables;
 
@@ -97,7 +98,7 @@ fn invalid_context(why: &anyhow::Error) -> StartError {
 }
 
 fn failed_build(why: String) -> StartError {
-    let hint = "correct that line or your code, and install the programs that the base image has";
+    let hint = "install what is missing, or correct that line or your code; then build again";
     StartError::failed("build-failed", why, hint)
 }
 

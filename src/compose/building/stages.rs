@@ -348,8 +348,13 @@ impl<'a> Stages<'a> {
         let has_system_packages = left_out
             .iter()
             .any(|command| command.starts_with("apt") || command.starts_with("apk"));
+
+        let mut why = self.describe_failure(step, &end.text, &causes);
+        if let Some(missing) = super::toolchains::missing(base) {
+            why += &format!("; {missing}");
+        }
         Err(Failure::Step {
-            why: self.describe_failure(step, &end.text, &causes),
+            why,
             may_be_done: installs_packages || end.lacks_program && has_system_packages,
         })
     }

@@ -164,12 +164,23 @@ pub(super) fn build(build: &mut Build, project: &Project, cause: &str) -> Result
         StartError::system(&format!("cannot build in {}", quote_path(&folder)), &error)
     })?;
     if !status.success() {
-        return Err(failed_build(format!(
-            "the build of {} failed at the last line above ({status})",
-            build.file_name
-        )));
+        return Err(failed_build(describe_failure(build, status)));
     }
     Ok(())
+}
+
+fn describe_failure(build: &Build, status: ExitStatus) -> String {
+    let why = format!(
+        "the build of {} failed at the last line above ({status})",
+        build.file_name
+    );
+
+    let dockerfile = dockerfile::read(build);
+    let mut stages = dockerfile.iter().flat_map(|file| &file.stages);
+    match stages.find_map(|stage| super::toolchains::missing(&stage.base)) {
+        Some(missing) => format!("{why}; {missing}"),
+        None => why,
+    }
 }
 
 fn rebuild(build: &Build, context: &Files, folder: &Path, sources: &str) -> io::Result<ExitStatus> {

@@ -21,6 +21,14 @@ pub(in crate::compose) struct Server {
     volumes: &'static [&'static str],
     /// The machine's configuration, which the image does not have.
     hidden: &'static [&'static str],
+    pub(super) database: Option<Database>,
+}
+
+/// How a server learns where to store its data.
+pub(super) struct Database {
+    pub(super) folder_option: &'static str,
+    /// The server itself reads the variables that begin with this.
+    pub(super) variable_prefix: Option<&'static str>,
 }
 
 const REDIS: Server = Server {
@@ -31,6 +39,10 @@ const REDIS: Server = Server {
     directories: &["/data"],
     volumes: &["/data"],
     hidden: &[],
+    database: Some(Database {
+        folder_option: "--dir",
+        variable_prefix: None,
+    }),
 };
 const SERVERS: [Server; 4] = [
     REDIS,
@@ -47,6 +59,10 @@ const SERVERS: [Server; 4] = [
         directories: &["/"],
         volumes: &[],
         hidden: &[],
+        database: Some(Database {
+            folder_option: "--data-dir",
+            variable_prefix: Some("ETCD_"),
+        }),
     },
     Server {
         image: "nginx",
@@ -56,6 +72,7 @@ const SERVERS: [Server; 4] = [
         directories: &["/", "/var/cache/nginx", "/var/lib/nginx", "/var/log/nginx"],
         volumes: &[],
         hidden: &["/etc/nginx/sites-enabled"],
+        database: None,
     },
 ];
 
@@ -65,7 +82,7 @@ const PLAIN: [&str; 7] = [
 ];
 
 /// Reads a name such as `docker.io/library/redis:7-alpine`.
-fn short_name(image: &str) -> Option<&str> {
+pub(in crate::compose) fn short_name(image: &str) -> Option<&str> {
     image.rsplit('/').next()?.split([':', '@']).next()
 }
 

@@ -9,6 +9,7 @@ mod base_image;
 pub(super) mod images;
 mod lending;
 mod roles;
+mod unused_volumes;
 mod variables;
 
 use anyhow::Result;
@@ -69,6 +70,8 @@ impl Project {
 
         let hosts_file = plan.hosts_file(position, services);
         base_image::stand_in(&mut own, &service.hostname, hosts_file, self);
+        unused_volumes::warn(&own, self);
+        self.warn_of_missing_scripts(service, &own);
 
         let addresses = plan.addresses_of(position).to_vec();
         let mut hosts = own.hosts.clone();
@@ -131,6 +134,16 @@ impl Project {
                 "warning: {} asks Docker's DNS server ({DNS_SERVER}), which does not exist here; write the names of the services without a variable and a `resolver`, or use Docker or Podman",
                 container.name
             ));
+        }
+    }
+
+    /// The scripts of such an image turn variables such as `REDIS_REPLICATION_MODE` into settings.
+    fn warn_of_missing_scripts(&mut self, service: &DeclaredService, container: &Container) {
+        if let Some(server) = container.server
+            && let Some(image) = &service.image
+            && image.contains("bitnami")
+        {
+            self.note(format!("warning: your installed {} runs without the scripts of {image}, so their variables have no effect; put the settings into `command`", server.program()));
         }
     }
 
