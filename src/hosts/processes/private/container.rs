@@ -13,7 +13,7 @@ use crate::model::engine::EngineError;
 use crate::model::wire::services::Entrance;
 use crate::os::namespaces::{Bind, Plan, resolve_in};
 use crate::programs::removal::remove_volumes;
-use crate::programs::{BorrowedVolume, files, home, machine};
+use crate::programs::{BorrowedVolume, Files, files, home, machine};
 
 /// A container does not have these variables of the user's shell.
 const SHELL_VARIABLES: [&str; 8] = [
@@ -26,6 +26,17 @@ const SHELL_VARIABLES: [&str; 8] = [
     "TMPDIR",
     "XDG_RUNTIME_DIR",
 ];
+
+/// The user may have removed a mounted folder while the service was stopped. Docker makes it again at each start.
+fn make_missing_origins(files: &Files, root: &Path) -> io::Result<()> {
+    for mount in &files.real_mounts {
+        // A folder in place of a mounted file would only be in the user's way.
+        if !mount.origin.exists() && !resolve_in(root, &mount.target)?.is_file() {
+            std::fs::create_dir_all(&mount.origin)?;
+        }
+    }
+    Ok(())
+}
 
 impl Environment {
     fn origin_of(&self, volume: &BorrowedVolume) -> PathBuf {
@@ -169,6 +180,7 @@ impl Environment {
                 files.copy(&root, &data)?;
                 files.fill_volumes()?;
             }
+            make_missing_origins(&files, &root)?;
             machine::show(&files, &root, &first_word)
         };
         tokio::task::spawn_blocking(prepare).await?
