@@ -24,8 +24,16 @@ from storage_files import VARIABLES, Generator
 
 LOGGED_MOUNT = re.compile(r"the file asks for a mount .*?mount=(\{.*\})")
 # Each of these notes names a difference that cannot change a file of the user.
-HARMLESS = ["the empty `", "warning: unused volume", "is no map, so it declares nothing", "accepts only in quotes"]
+HARMLESS = [
+    "Docker refuses",
+    "the empty `",
+    "warning: unused volume",
+    "is no map, so it declares nothing",
+    "accepts only in quotes",
+]
 DRIVE = "a drive of Windows"
+# `config` accepts these mounts, and we warn that we read them in another way.
+OF_ENGINE = re.compile(r"Docker refuses this: (its target|its `type`|two mounts|a tmpfs has no|it has no `source`|it names no)")
 DISAGREEMENT = "disagree"
 
 Settings = dict[str, Any]
@@ -97,10 +105,10 @@ def judge(theirs: subprocess.CompletedProcess[str], ours: subprocess.CompletedPr
     config = json.loads(theirs.stdout)
     mounts = sorted(Mount(**json.loads(text)) for text in LOGGED_MOUNT.findall(ours.stderr))
     if mounts != mounts_of(config):
-        return "noted" if DRIVE in said else DISAGREEMENT
+        return "noted" if DRIVE in said or OF_ENGINE.search(said) else DISAGREEMENT
 
     others = other_settings(config)
-    ignored = "".join(line for line in lines if line.startswith("note: ignored"))
+    ignored = "".join(line for line in lines if line.startswith(("note: ignored", "warning: service")))
     if not all(key in ignored or f"mode {value}" in ignored for key, value in others):
         return DISAGREEMENT
     return "noted" if others else "same"

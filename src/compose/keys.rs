@@ -110,6 +110,20 @@ impl Level {
         Some(*treatment)
     }
 
+    fn warning_of_lost_volumes(self, key: &str) -> String {
+        let effect = match self {
+            Level::File => "it declares nothing; write `volumes`",
+            _ => {
+                "it mounts nothing, so `down` removes the data; write `volumes` directly below the service"
+            }
+        };
+
+        format!(
+            "warning: Docker refuses the key `{}`, and here {effect}",
+            self.spell(key)
+        )
+    }
+
     fn spell(self, key: &str) -> String {
         match self {
             Level::File | Level::Service => key.to_owned(),
@@ -119,6 +133,12 @@ impl Level {
             Level::Port => format!("ports.{key}"),
         }
     }
+}
+
+/// Whether `key` differs from `known`, but only by its case or by a few letters.
+pub(super) fn is_misspelling(key: &str, known: &str) -> bool {
+    let distance = strsim::damerau_levenshtein(&key.to_lowercase(), known);
+    key != known && !key.starts_with("x-") && distance <= known.len() / 3
 }
 
 impl Project {
@@ -134,6 +154,10 @@ impl Project {
                 Some(Read) => true,
                 Some(ReadIfPrivate) => self.is_private,
                 Some(ReadUnlessSharedAndJudged) => self.is_private || self.only_runs,
+                None if key == "volumes" || key == "mounts" || is_misspelling(key, "volumes") => {
+                    self.note(level.warning_of_lost_volumes(key));
+                    continue;
+                }
                 Some(Refused(_)) | None => false,
             };
 

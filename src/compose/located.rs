@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, anyhow, bail};
 use serde_json::Value;
 
+use super::keys::is_misspelling;
 use super::volumes::{Removal, Volumes};
 use super::{FILE_NAMES, PROJECT_NAME, Project, file_in, read, refusal, shell_variables, yaml};
 use crate::base::shell::quote_path;
@@ -21,10 +22,6 @@ const OVERRIDES: [&str; 4] = [
     "compose.override.yaml",
     "docker-compose.override.yml",
     "docker-compose.override.yaml",
-];
-/// The keys that the Compose specification allows at the top level, apart from those that begin with `x-`.
-const TOP_KEYS: [&str; 9] = [
-    "configs", "include", "models", "name", "networks", "secrets", "services", "version", "volumes",
 ];
 const ONE_FILE: &str = "put all settings into one file";
 
@@ -108,14 +105,29 @@ impl Located {
             let hint = "nothing was removed; correct that, and repeat this command";
             refusal(&why, hint)
         };
-        if let Some(merged) = &self.merged {
-            // The other file may protect a volume, so the hint does not offer to leave it out.
+
+        let (mut project, mut settings) = open(&self.file).map_err(refused)?;
+        project.run_as(&self.name);
+
+        // Any other file may be a fragment that mounts the volumes of the main one.
+        let has_started =
+            started_from(&self.file, self.folder(), Some(self.name.clone()), &[]).is_some();
+        let is_main = file_in(self.folder()).is_some_and(|main| is_same_file(&main, &self.file));
+        if has_started || is_main {
+            project.add_undeclared_volumes(&mut settings);
+        }
+
+        if let Some(merged) = &self.merged
+            && may_protect_volumes(merged, &settings)
+        {
+            // The hint does not offer to leave that file out.
             return Err(StartError::invalid(unmerged(merged), ONE_FILE));
         }
 
-        let (mut project, settings) = open(&self.file).map_err(refused)?;
-        project.run_as(&self.name);
-        let volumes = check_top_keys(&settings).and_then(|()| project.removable_volumes(&settings));
+        let volumes = match check_top_keys(&settings) {
+            Err(why) if !has_started => Err(why),
+            _ => project.removable_volumes(&settings),
+        };
         let volumes =
             volumes.map_err(|why| refused(why.context(self.file.display().to_string())))?;
 
@@ -186,10 +198,31 @@ fn open(file: &Path) -> Result<(Project, Value)> {
     Ok((project, settings))
 }
 
-/// Compose refuses such a file. The unknown key may be a `name` with a typo.
+/// Whether Compose might keep a volume of `settings` because of the override file `merged`.
+fn may_protect_volumes(merged: &Path, settings: &Value) -> bool {
+    let Ok(other) = read(merged).and_then(|text| yaml::parse(&text)) else {
+        return true;
+    };
+
+    let renames = !other["name"].is_null() && other["name"] != settings["name"];
+    let has_profiles = |service: &String| !other["services"][service]["profiles"].is_null();
+    let is_redefined = |volume: &String| {
+        let keys = keys_of(&other["volumes"][volume]);
+        keys.iter().any(|key| key != "labels")
+    };
+
+    renames
+        || keys_of(&settings["services"]).iter().any(has_profiles)
+        || keys_of(&settings["volumes"]).iter().any(is_redefined)
+}
+
+/// Fails if the file seems to name its project in a way that has no effect. Compose refuses such a file.
 fn check_top_keys(settings: &Value) -> Result<()> {
-    let is_unknown = |key: &&String| !key.starts_with("x-") && !TOP_KEYS.contains(&key.as_str());
-    if let Some(key) = keys_of(settings).iter().find(is_unknown) {
+    let may_be_name = |key: &&String| {
+        let is_similar = is_misspelling(key, "name") || key.to_lowercase().starts_with("project");
+        is_similar && settings[key.as_str()].is_string()
+    };
+    if let Some(key) = keys_of(settings).iter().find(may_be_name) {
         bail!("Compose knows no top-level key `{key}`");
     }
 

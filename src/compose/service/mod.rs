@@ -82,6 +82,8 @@ pub(super) struct Volume {
     pub(super) is_tmpfs: bool,
     /// An empty volume does not get the files of the image.
     pub(super) is_nocopy: bool,
+    /// The part of the volume that Docker would mount. We mount all of it.
+    pub(super) subpath: Option<PathBuf>,
 }
 
 impl Volume {

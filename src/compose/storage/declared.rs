@@ -4,6 +4,8 @@ use anyhow::{Result, bail};
 use serde_json::Value;
 
 use super::findings::{Findings, Keys, own_keys};
+use super::mounts::is_path;
+use crate::compose::keys::is_misspelling;
 use crate::compose::service::has_active_profile;
 use crate::compose::{PROJECT_NAME, Project, scalars};
 use crate::programs::Source;
@@ -19,7 +21,7 @@ const OF_EXTERNAL: Keys = Keys {
     harmless: &[],
 };
 const USE_A_FOLDER: &str =
-    "remove that, and mount a folder such as ./data:/data if the files must lie there";
+    "so the data lies in .cluster-build; to choose its place, mount a folder such as ./data:/data";
 
 pub(in crate::compose) struct DeclaredVolume {
     /// `Named` or `External`.
@@ -53,7 +55,7 @@ impl Project {
         Ok(())
     }
 
-    /// Returns the names of the volumes that `down -v` removes. A setting that we do not honour may be meant to protect one.
+    /// Returns the names of the volumes that `down -v` removes.
     pub(in crate::compose) fn removable_volumes(&mut self, file: &Value) -> Result<Vec<String>> {
         self.declare_volumes(file)?;
 
@@ -73,7 +75,31 @@ impl Project {
             let source = Source::Named(name.clone());
             of_active.contains(&source) || !of_any.contains(&source)
         });
+
+        for declared in self.declared_volumes.values() {
+            if declared.findings.keeps_volume {
+                names.retain(|name| declared.source != Source::Named(name.clone()));
+            }
+        }
         Ok(names)
+    }
+
+    /// Adds each volume that `file` mounts to its top-level `volumes`. A path stays out, because it means a bind mount.
+    pub(in crate::compose) fn add_undeclared_volumes(&mut self, file: &mut Value) {
+        // The misspelled key may declare them as external.
+        if own_keys(file).any(|key| is_misspelling(key, "volumes")) {
+            return;
+        }
+
+        let mut declared = file["volumes"].as_object().cloned().unwrap_or_default();
+        for (_, entry) in self.service_entries(file) {
+            for volume in super::read(&entry, self).volumes {
+                if volume.is_named() && !is_path(&volume.name) {
+                    declared.entry(volume.name).or_insert(Value::Null);
+                }
+            }
+        }
+        file["volumes"] = Value::Object(declared);
     }
 
     /// Returns the services whose profiles are on.
@@ -135,7 +161,7 @@ impl Project {
             match self.interpolate(value) {
                 // Without these two, we cannot tell which volume the user means.
                 Err(why) if key == "name" || key == "external" => return Err(why),
-                Err(why) => findings.object(format!("{why:#}")),
+                Err(why) => findings.tolerate(format!("{why:#}")),
                 Ok(()) => {}
             }
         }
@@ -193,10 +219,11 @@ impl Project {
 
 fn read(key: &str, entry: &Value, mut findings: Findings) -> DeclaredVolume {
     if !entry.is_object() && !entry.is_null() {
-        findings.object("it needs a map of settings, or nothing, after its colon");
+        findings.tolerate("it needs a map of settings, or nothing, after its colon");
     }
     findings.check_keys(entry, &OF_VOLUME);
     check_driver(entry, &mut findings);
+    check_protection(entry, &mut findings);
 
     let name = findings.text(entry, "name").filter(|name| !name.is_empty());
     let own_name = name.unwrap_or(key).to_owned();
@@ -235,7 +262,7 @@ fn external_name<'a>(
     findings: &mut Findings,
 ) -> Option<&'a str> {
     if let Some(other) = own_keys(entry).find(|key| !["external", "name"].contains(key)) {
-        findings.object(format!(
+        findings.tolerate(format!(
             "an external volume cannot have `{other}`; remove one of the two"
         ));
     }
@@ -244,7 +271,7 @@ fn external_name<'a>(
     findings.check_keys(external, &OF_EXTERNAL);
     let inner = findings.text(external, "name")?;
     if name.is_some_and(|name| name != inner) {
-        findings.object("`name` and `external.name` differ; keep only `name`");
+        findings.tolerate("`name` and `external.name` differ; keep only `name`");
     }
     Some(inner).filter(|inner| !inner.is_empty())
 }
@@ -253,9 +280,8 @@ fn external_name<'a>(
 fn check_driver(entry: &Value, findings: &mut Findings) {
     let driver = findings.text(entry, "driver").unwrap_or_default();
     if !["", "local"].contains(&driver) {
-        findings.object(format!(
-            "`driver: {driver}` is not supported; {USE_A_FOLDER}"
-        ));
+        findings.keeps_volume = true;
+        findings.warn(format!("`driver: {driver}` has no effect, {USE_A_FOLDER}"));
     }
 
     let options = findings.map(entry, "driver_opts");
@@ -263,6 +289,23 @@ fn check_driver(entry: &Value, findings: &mut Findings) {
         // Our folder only lasts longer than such a volume.
         findings.ignore("volume.driver_opts");
     } else if options.as_object().is_some_and(|all| !all.is_empty()) {
-        findings.object(format!("`driver_opts` is not supported; {USE_A_FOLDER}"));
+        findings.keeps_volume = true;
+        findings.warn(format!("`driver_opts` has no effect, {USE_A_FOLDER}"));
+    }
+}
+
+/// `db: external` and `extern: true` show that the user wants to keep the data.
+fn check_protection(entry: &Value, findings: &mut Findings) {
+    let is_misspelled = |key: &str| {
+        OF_VOLUME
+            .read
+            .iter()
+            .any(|known| is_misspelling(key, known))
+    };
+    findings.keeps_volume |=
+        entry.is_string() || entry.is_array() || own_keys(entry).any(is_misspelled);
+
+    if findings.keeps_volume {
+        findings.warn("`down -v` keeps this volume, because that setting may protect its data");
     }
 }

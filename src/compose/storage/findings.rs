@@ -10,8 +10,12 @@ use crate::compose::scalars;
 pub(in crate::compose) struct Findings {
     /// Each one says why we must not go on, and what the user can write instead.
     pub(super) objections: Vec<String>,
+    /// Each one says what differs from Docker. The services still run.
+    pub(super) warnings: Vec<String>,
     /// The settings that cannot change the user's data.
     pub(super) ignored: Vec<String>,
+    /// A setting that we do not honour may be meant to protect the volume, so `down -v` keeps it.
+    pub(super) keeps_volume: bool,
 }
 
 /// The keys that a map may have.
@@ -27,6 +31,15 @@ impl Findings {
         self.objections.push(why.into());
     }
 
+    pub(super) fn warn(&mut self, why: impl Into<String>) {
+        self.warnings.push(why.into());
+    }
+
+    /// Warns of a mistake that cannot damage data.
+    pub(super) fn tolerate(&mut self, why: impl AsRef<str>) {
+        self.warn(format!("Docker refuses this: {}", why.as_ref()));
+    }
+
     pub(super) fn ignore(&mut self, setting: impl Into<String>) {
         self.ignored.push(setting.into());
     }
@@ -34,19 +47,21 @@ impl Findings {
     /// Adds the findings of a part of the file, which `place` names.
     pub(super) fn add(&mut self, place: &str, part: Findings) {
         self.ignored.extend(part.ignored);
+        for why in part.warnings {
+            self.warn(format!("{place}: {why}"));
+        }
         for why in part.objections {
             self.object(format!("{place}: {why}"));
         }
     }
 
-    /// An unknown key may be a misspelled one that protects data, as `readonly` is.
     pub(super) fn check_keys(&mut self, map: &Value, keys: &Keys) {
         for key in own_keys(map) {
             if keys.harmless.contains(&key) {
                 self.ignore(format!("{}{key}", keys.prefix));
             } else if !keys.read.contains(&key) {
                 let known = [keys.read, keys.harmless].concat().join(", ");
-                self.object(format!(
+                self.tolerate(format!(
                     "the setting `{key}` is unknown; remove it, or write one of {known}"
                 ));
             }
@@ -81,7 +96,7 @@ impl Findings {
         let converted = convert(value);
         if converted.is_none() {
             let found = value.to_string();
-            self.object(format!("`{key}` is {found:.60}; write {expected}"));
+            self.tolerate(format!("`{key}` is {found:.60}; write {expected}"));
         }
         converted
     }

@@ -7,7 +7,8 @@
 //! | the setting | under `cluster compose` | for judges and `--compose` |
 //! |---|---|---|
 //! | cannot change the user's data, as `consistency` | a note | a note |
-//! | could change it, or Docker refuses it | a refusal | a warning, because these use only copies |
+//! | Docker refuses it, or keeps the data at another place | a warning | a warning |
+//! | could damage data, or cannot be read | a refusal | a warning, because these use only copies |
 
 mod declared;
 mod findings;
@@ -41,8 +42,13 @@ impl Project {
             self.log_mounts(service);
             self.warn_of_differences(service);
 
-            let findings = self.findings_of(service);
+            let mut findings = self.findings_of(service);
+            self.check_subpaths(service, services, &mut findings);
+
             self.ignored.extend(findings.ignored);
+            for why in findings.warnings {
+                self.note(format!("warning: service {}: {why}", service.name));
+            }
             for why in findings.objections {
                 objections.push(format!("service {}: {why}", service.name));
             }
@@ -55,7 +61,7 @@ impl Project {
         }
 
         // No service that runs depends on the other mistakes.
-        objections.extend(self.objections_to_unused_volumes(services));
+        objections.extend(self.mistakes_of_unused_volumes(services));
         for why in objections {
             self.note(format!("warning: {why}"));
         }
@@ -82,7 +88,9 @@ impl Project {
         for key in keys_of_volumes(service) {
             match self.declared_volumes.get(key) {
                 Some(declared) => all.add(&format!("volume {key}"), declared.findings.clone()),
-                None => all.object(format!(
+                None if mounts::is_path(key) => all.tolerate(format!(
+"{key} counts as the name of a volume, so your folder gets no data; write `type: bind`")),
+None => all.tolerate(format!(
                     "the file does not declare the volume {key}; add `{key}:` to the top-level `volumes`, or write ./{key} for a folder"
                 )),
             }
@@ -90,7 +98,35 @@ impl Project {
         all
     }
 
-    fn objections_to_unused_volumes(&self, services: &[DeclaredService]) -> Vec<String> {
+    /// A mount with a `subpath` gets the whole volume, so it could overwrite the files of another mount.
+    fn check_subpaths(
+        &self,
+        service: &DeclaredService,
+        services: &[DeclaredService],
+        findings: &mut Findings,
+    ) {
+        // In a shared network, each service has its own copy of a volume.
+        let sharing = services
+            .iter()
+            .filter(|other| self.is_private || other.name == service.name);
+        let mounts = Vec::from_iter(sharing.flat_map(|other| &other.volumes));
+
+        for volume in &service.volumes {
+            if volume.subpath.is_none() || volume.is_read_only || !volume.is_named() {
+                continue;
+            }
+
+            let source = self.source_of(volume);
+            let mut of_same_volume = mounts
+                .iter()
+                .filter(|other| self.source_of(other) == source);
+            if of_same_volume.any(|other| other.subpath != volume.subpath) {
+                findings.object(format!("`subpath` is not supported, so the service could overwrite the other parts of the volume {}; declare one volume for each part", volume.name));
+            }
+        }
+    }
+
+    fn mistakes_of_unused_volumes(&self, services: &[DeclaredService]) -> Vec<String> {
         let used = Vec::from_iter(services.iter().flat_map(keys_of_volumes));
 
         let mut all = Findings::default();
@@ -99,7 +135,7 @@ impl Project {
                 all.add(&format!("unused volume {key}"), declared.findings.clone());
             }
         }
-        all.objections
+        [all.objections, all.warnings].concat()
     }
 
     fn warn_of_differences(&mut self, service: &DeclaredService) {

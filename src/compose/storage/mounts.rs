@@ -2,15 +2,19 @@
 //!
 //! An item of `volumes` is `[SOURCE:]TARGET[:MODES]`, or a map of settings. An item of `tmpfs` is `TARGET[:OPTIONS]`.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
 use super::findings::{Findings, Keys, own_keys};
+use crate::compose::keys::is_misspelling;
 use crate::compose::runs::RESULTS;
 use crate::compose::service::{Volume, items};
-use crate::compose::{Project, paths};
+use crate::compose::{Project, paths, scalars};
 use crate::programs::mounts::leads_into_own_folder;
+
+const IS_ANONYMOUS: &str = "so it is an anonymous volume, and `down` removes its data";
 
 const OF_ITEM: Keys = Keys {
     prefix: "volumes.",
@@ -73,12 +77,12 @@ pub(in crate::compose) fn read(entry: &Value, project: &mut Project) -> Storage 
         findings.ignore("read_only");
     }
     if !entry["volumes"].is_array() && !entry["volumes"].is_null() {
-        findings.object("`volumes` is no list; begin each mount with a dash");
+        findings.tolerate("`volumes` is no list; begin each mount with a dash");
     }
 
-    let volumes = read_list(entry, "volumes", Reader::mount, project, &mut findings);
-    let tmpfs = read_list(entry, "tmpfs", Reader::tmpfs, project, &mut findings);
-    check_distinct(volumes.iter().chain(&tmpfs), &mut findings);
+    let mut volumes = read_list(entry, "volumes", Reader::mount, project, &mut findings);
+    let mut tmpfs = read_list(entry, "tmpfs", Reader::tmpfs, project, &mut findings);
+    keep_one_for_each_target(&mut volumes, &mut tmpfs, &mut findings);
 
     Storage {
         volumes,
@@ -121,15 +125,58 @@ fn read_list<'a>(
     all.into_iter().map(|item| item.volume).collect()
 }
 
-fn check_distinct<'a>(volumes: impl Iterator<Item = &'a Volume>, findings: &mut Findings) {
-    let mut targets = Vec::new();
-    for volume in volumes {
-        if targets.contains(&&volume.target) {
+/// Keeps the first mount that is no tmpfs, because stored data lies there.
+fn keep_one_for_each_target(
+    volumes: &mut Vec<Volume>,
+    tmpfs: &mut Vec<Volume>,
+    findings: &mut Findings,
+) {
+    let mut targets = BTreeSet::new();
+    let mut is_first = |volume: &Volume| {
+        let is_new = targets.insert(volume.target.clone());
+        if !is_new {
             let target = volume.target.display();
-            findings.object(format!("two mounts have the target {target}; remove one"));
+            findings.tolerate(format!("two mounts have the target {target}; remove one"));
         }
-        targets.push(&volume.target);
+        is_new
+    };
+
+    volumes.retain(|volume| volume.is_tmpfs || is_first(volume));
+    volumes.retain(|volume| !volume.is_tmpfs || is_first(volume));
+    tmpfs.retain(is_first);
+}
+
+/// Any other source in the short spelling is the name of a volume.
+pub(super) fn is_path(source: &str) -> bool {
+    source.starts_with(['.', '/', '~'])
+}
+
+fn as_line(written: &Value) -> Option<&str> {
+    written.as_str().filter(|line| !line.contains('\0'))
+}
+
+fn may_mean_read_only(key: &str, value: &Value) -> bool {
+    let is_off =
+        value.is_null() || value == "" || value == "0" || scalars::boolean(value) == Some(false);
+
+    match key {
+        "mode" => value == "ro",
+        "read_only" | "ro" => !is_off,
+        _ => !is_off && is_misspelling(key, "read_only"),
     }
+}
+
+/// Whether the machine has mounted another file system inside `folder`.
+fn has_mount_below(folder: &Path) -> bool {
+    let Ok(folder) = folder.canonicalize() else {
+        return false;
+    };
+
+    let table = std::fs::read("/proc/self/mounts").unwrap_or_default();
+    let table = String::from_utf8_lossy(&table);
+    let written = table.lines().filter_map(|line| line.split(' ').nth(1));
+    let mut points = written.map(|point| PathBuf::from(point.replace(r"\040", " ")));
+    points.any(|point| point != folder && point.starts_with(&folder))
 }
 
 impl Reader<'_> {
@@ -138,13 +185,22 @@ impl Reader<'_> {
             return self.long(written);
         }
 
-        let line = self.line(written, "./data:/data")?;
+        let Some(line) = as_line(written) else {
+            self.findings
+                .object("it is no text; write it as ./data:/data");
+            return None;
+        };
         Some(self.short(line))
     }
 
     fn tmpfs(&mut self, written: &Value) -> Option<Item> {
-        let line = self.line(written, "/tmp")?;
+        let line = as_line(written).unwrap_or_default();
         let (target, options) = line.split_once(':').unwrap_or((line, ""));
+        if paths::join("/", target) == Path::new("/") {
+            self.findings
+                .tolerate("it names no folder, so it has no effect; write it as /tmp");
+            return None;
+        }
 
         let mut volume = self.empty_volume_at(target);
         volume.is_tmpfs = true;
@@ -160,19 +216,14 @@ impl Reader<'_> {
         Some(Item { key, volume })
     }
 
-    fn line<'v>(&mut self, written: &'v Value, example: &str) -> Option<&'v str> {
-        let line = written.as_str().filter(|line| !line.contains('\0'));
-        if line.is_none() {
-            let why = format!("it is no text; write it as {example}");
-            self.findings.object(why);
-        }
-        line
-    }
-
     fn short(&mut self, line: &str) -> Item {
         let fields = Vec::from_iter(line.split(':'));
-        if fields.len() > 3 || fields.contains(&"") {
-            self.findings.object(format!(
+        if line.starts_with(':') {
+            self.findings.tolerate(format!(
+                "{line:?} has no source, {IS_ANONYMOUS}; set its variables"
+            ));
+        } else if fields.len() > 3 || fields.contains(&"") {
+            self.findings.tolerate(format!(
                 "{line:?} has an empty part or too many colons; write it as ./data:/data:ro, and set its variables"
             ));
         }
@@ -182,8 +233,7 @@ impl Reader<'_> {
         let mut volume = self.empty_volume_at(target);
         source.clone_into(&mut volume.name);
 
-        // Any other source is the name of a volume.
-        if source.starts_with(['.', '/', '~']) {
+        if is_path(source) {
             volume.source = Some(self.on_machine(source));
         } else if source.len() == 1 && source.chars().all(char::is_alphabetic) {
             self.project.note(format!(
@@ -191,7 +241,7 @@ impl Reader<'_> {
             ));
         }
 
-        for mode in modes.split(',') {
+        for mode in modes.split([',', ':']) {
             match mode {
                 "" => {}
                 "ro" | "rw" => volume.is_read_only = mode == "ro",
@@ -212,24 +262,46 @@ impl Reader<'_> {
             return None;
         };
 
+        if !item["source"].is_null() && as_line(&item["source"]).is_none() {
+            self.findings
+                .object("its `source` is no text; write a path or the name of a volume");
+        }
+
         let mut volume = self.empty_volume_at(target);
         let source = self.findings.text(item, "source").unwrap_or_default();
         source.clone_into(&mut volume.name);
-        volume.is_read_only = self.findings.boolean(item, "read_only") == Some(true);
+        volume.is_read_only = self.is_read_only(item);
 
         let kind = self.findings.text(item, "type").unwrap_or_default();
         self.check_sections(item, kind);
         match kind {
+            "bind" if item["source"].is_null() => self
+                .findings
+                .tolerate(format!("it has no `source`, {IS_ANONYMOUS}; add one")),
             "bind" => self.complete_bind(&item["bind"], &mut volume),
             "volume" => self.complete_volume(&item["volume"], &mut volume),
             "tmpfs" => self.complete_tmpfs(&mut volume),
-            _ => self.findings.object(format!(
-                "its `type` is {kind:?}; write bind, volume or tmpfs"
+            _ => self.findings.tolerate(format!(
+                "its `type` is {kind:?}, so it counts as a volume; write bind, volume or tmpfs"
             )),
         }
 
         let key = target.to_owned();
         Some(Item { key, volume })
+    }
+
+    /// A mistake in this setting must not let a service change the files that it should protect.
+    fn is_read_only(&mut self, item: &Value) -> bool {
+        if let Some(is_read_only) = self.findings.boolean(item, "read_only") {
+            return is_read_only;
+        }
+
+        let may_be_meant = own_keys(item).any(|key| may_mean_read_only(key, &item[key]));
+        if may_be_meant {
+            self.findings
+                .warn("it counts as read-only; to let the service write, set `read_only: false`");
+        }
+        may_be_meant
     }
 
     /// Docker uses only the section that has the name of the `type`.
@@ -254,34 +326,39 @@ impl Reader<'_> {
 
     fn complete_bind(&mut self, options: &Value, volume: &mut Volume) {
         if volume.name.is_empty() {
-            let why = "a bind mount needs a `source`; add one, and set its variables";
+            let why = "its `source` is empty, which would mount your whole project; write a path, and set its variables";
             return self.findings.object(why);
         }
 
         let path = self.on_machine(&volume.name);
         let may_create = self.findings.boolean(options, "create_host_path");
         if may_create == Some(false) && !path.exists() {
-            self.findings.object(format!(
+            self.findings.tolerate(format!(
                 "{} does not exist, and `create_host_path` is false; make it first",
                 path.display()
             ));
         }
+        self.check_recursive(options, &path, volume);
         volume.source = Some(path);
 
         let label = self.findings.text(options, "selinux");
         if label.is_some_and(|label| !label.eq_ignore_ascii_case("z")) {
             self.findings
-                .object("`selinux` has an unknown value; write z or Z");
+                .tolerate("`selinux` has an unknown value; write z or Z");
         }
+    }
+
+    /// A real mount always shows the file systems that are mounted below its source.
+    fn check_recursive(&mut self, options: &Value, source: &Path, volume: &Volume) {
+        let can_write = self.project.is_private && !volume.is_read_only;
 
         match self.findings.text(options, "recursive") {
-            None => {}
-            Some("enabled" | "readonly" | "writable") => self.findings.ignore("bind.recursive"),
-            // We cannot hide the file systems that are mounted below the source.
-            Some(other) => self.findings.object(format!(
-                "`recursive: {other}` is not supported; remove it, or mount a smaller folder"
-            )),
-        }
+None => {}
+Some("disabled") if can_write && has_mount_below(source) => self.findings.object(format!(
+"`recursive: disabled` is not supported, so the service could change what is mounted below {}; mount a smaller folder", source.display())),
+Some("disabled" | "enabled" | "readonly" | "writable") => { self.findings.ignore("bind.recursive"); }
+Some(_) => self.findings.tolerate("`recursive` has an unknown value; remove it"),
+}
     }
 
     fn complete_volume(&mut self, options: &Value, volume: &mut Volume) {
@@ -289,8 +366,9 @@ impl Reader<'_> {
 
         let subpath = self.findings.text(options, "subpath").unwrap_or_default();
         if !["", "."].contains(&subpath) {
-            let why = "`subpath` is not supported, so the service would get the whole volume; declare one volume for each part";
-            self.findings.object(why);
+            volume.subpath = Some(paths::join("/", subpath));
+            let why = "`subpath` has no effect, so the service gets the whole volume; declare one volume for each part";
+            self.findings.warn(why);
         }
     }
 
@@ -298,15 +376,20 @@ impl Reader<'_> {
         volume.is_tmpfs = true;
 
         if !std::mem::take(&mut volume.name).is_empty() {
-            self.findings.object("a tmpfs has no `source`; remove it");
+            self.findings.tolerate("a tmpfs has no `source`; remove it");
         }
     }
 
     fn empty_volume_at(&mut self, written: &str) -> Volume {
         let target = paths::join("/", written);
-        if !written.starts_with('/') || target == Path::new("/") {
+        if target == Path::new("/") {
             self.findings.object(format!(
                 "its target is {written:?}; write a whole path below /, such as /data"
+            ));
+        } else if !written.starts_with('/') {
+            self.findings.tolerate(format!(
+                "its target {written:?} counts as {}; write a whole path",
+                target.display()
             ));
         }
 

@@ -1,9 +1,10 @@
-//! The settings for storage in a Compose file are honoured, or refused before anything changes.
+//! The settings for storage in a Compose file are honoured, or get a warning. Only a danger to data is refused.
 
 use std::fs;
 use std::os::unix::fs::symlink;
 
 use super::volume_project::{Network, Project, assert_has};
+use crate::support::cluster_in;
 
 const OURS: &str = ".cluster-build/projects/shop";
 
@@ -27,60 +28,97 @@ fn unsafe_or_invalid_storage_is_refused_before_anything_changes() {
     };
 
     for (mount, reason) in [
-        ("'other:/data'", "does not declare the volume other"),
-        ("'${UNSET}:/data'", "has an empty part"),
-        ("'./a:/a:ro:z'", "too many colons"),
-        ("'/data:ro'", "its target is \"ro\""),
         ("'./a:/'", "its target is \"/\""),
         ("'./.cluster-build/projects:/a'", "no service may reach"),
         ("'./link/shop:/a'", "no service may reach"),
-        ("{source: ./a, target: /a}", "write bind, volume or tmpfs"),
-        ("{type: image, source: x, target: /a}", "\"image\""),
-        ("{type: bind, target: /a}", "needs a `source`"),
-        ("{type: tmpfs, source: db, target: /a}", "has no `source`"),
-        ("{type: tmpfs, target: /a, readonly: true}", "`readonly`"),
-        ("{type: tmpfs, target: /a, read_only: 1}", "true or false"),
         (
-            "{type: volume, source: db, target: /a, volume: {subpath: x}}",
+            "{type: bind, source: '${UNSET}', target: /a}",
+            "whole project",
+        ),
+        ("{type: bind, source: ./a}", "no `target`"),
+        (
+            "'db:/all', {type: volume, source: db, target: /a, volume: {subpath: x}}",
             "`subpath` is not supported",
-        ),
-        (
-            "{type: bind, source: ./a, target: /a, bind: {create_host_path: 'no'}}",
-            "make it first",
-        ),
-        (
-            "{type: bind, source: ./a, target: /a, bind: {selinux: x}}",
-            "write z or Z",
         ),
     ] {
         refuses(&format!("volumes: [{mount}]"), "db: ", reason);
     }
+}
 
-    for (volumes, reason) in [
-        ("db: {driver: nfs}", "`driver: nfs`"),
-        ("db: {driver_opts: {o: bind, device: a}}", "`driver_opts`"),
-        ("db: {extern: true}", "`extern` is unknown"),
-        ("db: {external: maybe}", "true or false"),
-        (
-            "db: {external: true, driver: local}",
-            "cannot have `driver`",
-        ),
-        ("db: {external: {name: x}, name: y}", "differ"),
-        ("db: {name: logs}, logs: ", "would confuse"),
-        ("db: ./data", "needs a map"),
+fn check_harmless_mistakes_keep_data(network: Network) {
+    let project = Project::new(network);
+    let mounts = [
+        "'undeclared:/a'",
+        "{source: ./typeless, target: /b}",
+        "{type: volume, source: db, target: c, volume: {subpath: x}, colour: red}",
+        "'remote:/d'",
+        "'guarded:/e'",
+        "'${UNSET}:/f'",
+        "{type: bind, source: ./g, target: /g, bind: {recursive: disabled, create_host_path: false}}",
+    ];
+    let settings = format!("volumes: [{}], tmpfs: /a, volume: [/h]", mounts.join(", "));
+    define(
+        &project,
+        &settings,
+        "db: , remote: {driver: nfs}, guarded: {extern: true}",
+    );
+    let files = ["/a/value", "/b/value", "/c/value", "/d/value", "/e/value"];
+    let stored = || files.map(|file| project.get("a", file));
+
+    let text = project.up("");
+    for warning in [
+        "Docker refuses this: the file does not declare the volume undeclared",
+        "./typeless counts as the name of a volume",
+        "counts as /c",
+        "`subpath` has no effect",
+        "`driver: nfs` has no effect",
+        "`extern` is unknown",
+        "`down` removes its data",
+        "`create_host_path` is false",
+        "two mounts have the target /a",
+        "Docker refuses the key `volume`",
     ] {
-        refuses("volumes: ['db:/data']", volumes, reason);
+        assert_has(&text, warning);
     }
 
-    refuses("volumes: './a:/a'", "", "is no list");
-    refuses("volumes: [/a], tmpfs: /a", "", "two mounts have the target");
+    for file in files {
+        project.put("a", file, "x");
+    }
+    project.run("compose down");
+    project.up("");
+    assert_eq!(stored(), ["x"; 5]);
+
+    project.run("compose down -v");
+    project.up("");
+    assert_eq!(stored(), ["absent", "x", "absent", "x", "x"]);
+}
+
+#[test]
+fn harmless_mistakes_keep_data() {
+    check_harmless_mistakes_keep_data(Network::Shared);
+}
+
+#[test]
+fn down_removes_volumes_unless_an_override_may_protect_them() {
+    let project = Project::new(Network::Shared);
+    fill_volumes(&project, &[("/data/value", "x")]);
+    let file = project.read("compose.yaml");
+    project.write("compose.yaml", &format!("common: &common {{}}\n{file}"));
+
+    for protecting in ["volumes: {db: {external: true}}", "name: other", "["] {
+        project.write("compose.override.yaml", protecting);
+        project.exits(2, "compose down -v");
+    }
+
+    project.write("compose.override.yaml", "services: {a: {tty: true}}");
+    assert_has(&project.run("compose down -v"), "removed: volume");
 }
 
 #[test]
 fn refusal_says_where_the_data_is() {
     let project = Project::new(Network::Shared);
     project.write(&format!("{OURS}/volumes/db/value"), "x");
-    define(&project, "volumes: ['db:/data']", "");
+    define(&project, "volumes: ['db:/']", "db: ");
 
     let text = project.exits(2, "compose --network shared up -d");
 
@@ -237,6 +275,87 @@ fn own_folder_is_out_of_reach() {
 
 mod private_networks {
     use super::*;
+
+    #[test]
+    #[ignore = "needs user namespaces"]
+    fn harmless_mistakes_keep_data() {
+        check_harmless_mistakes_keep_data(Network::Private);
+    }
+
+    #[test]
+    #[ignore = "needs user namespaces"]
+    fn misspelled_read_only_protects_the_files() {
+        let project = Project::new(Network::Private);
+        project.write("site/value", "mine");
+        let bind = "type: bind, source: site";
+        let mounts = format!(
+            "'./site:/a:ro:z', {{{bind}, target: /b, readonly: true}}, {{{bind}, target: /c, read_only: 1}}"
+        );
+        define(&project, &format!("volumes: [{mounts}]"), "");
+
+        project.up("");
+
+        for file in ["/a/value", "/b/value", "/c/value"] {
+            assert_eq!(project.request("a", "PUT", file, "x"), "EROFS");
+        }
+    }
+
+    #[test]
+    #[ignore = "needs user namespaces"]
+    fn start_makes_a_removed_folder_again() {
+        let project = Project::new(Network::Private);
+        define(&project, "volumes: ['./data/a:/data']", "");
+        project.up("");
+        project.run("compose stop a");
+        fs::remove_dir_all(project.path("data")).unwrap();
+
+        project.run("compose start a");
+
+        assert!(project.path("data/a").is_dir());
+    }
+
+    /// Runs `cluster` with only a shell and an empty `redis-server` in its PATH, and returns its standard error.
+    fn with_few_programs(project: &Project, words: &[&str]) -> String {
+        let home = tempfile::tempdir().unwrap();
+        symlink("/bin/sh", home.path().join("sh")).unwrap();
+        symlink("/bin/true", home.path().join("redis-server")).unwrap();
+
+        let mut command = cluster_in(home.path(), words);
+        command.env("PATH", home.path()).env("HOME", home.path());
+        let output = command.current_dir(project.path("")).output().unwrap();
+        String::from_utf8(output.stderr).unwrap()
+    }
+
+    #[test]
+    #[ignore = "needs user namespaces"]
+    fn volume_that_a_server_does_not_use_gets_a_warning() {
+        let project = Project::new(Network::Private);
+
+        for (settings, is_unused) in [
+            ("volumes: ['db:/bitnami']", true),
+            ("volumes: ['db:/bitnami'], command: --dir /bitnami", false),
+            ("volumes: ['db:/data']", false),
+        ] {
+            let services = format!("a: {{build: .}}, cache: {{image: bitnami/redis, {settings}}}");
+            project.write("compose.yaml", &format!("services: {{{services}}}"));
+
+            let text = with_few_programs(&project, &["compose", "up", "-d", "nobody"]);
+
+            assert_eq!(text.contains("gets no data"), is_unused, "{text}");
+        }
+    }
+
+    #[test]
+    #[ignore = "needs user namespaces"]
+    fn failed_build_names_the_missing_language() {
+        let project = Project::new(Network::Private);
+        define(&project, "", "");
+        project.write("Dockerfile", "FROM elixir:1\nRUN exit 127\nCMD mix\n");
+
+        let text = with_few_programs(&project, &["compose", "build"]);
+
+        assert_has(&text, "Elixir is not installed");
+    }
 
     #[test]
     #[ignore = "needs user namespaces"]
