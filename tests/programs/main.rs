@@ -3,6 +3,10 @@
 //! `cargo test` leaves them out. `scripts/test` installs those programs, and runs these tests. After that, one file runs
 //! with: `cargo test --test programs engines::redis::`.
 
+#[path = "../support/docker_differences.rs"]
+mod docker_differences;
+#[path = "../support/docker_model/mod.rs"]
+mod docker_model;
 #[path = "../support/mod.rs"]
 mod support;
 

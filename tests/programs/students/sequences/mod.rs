@@ -1,0 +1,178 @@
+//! Plays the sequences of the model of Docker with real services.
+//!
+//! After each command, the services of the model must run, with its code and its variable. No marked file that the model
+//! keeps may be gone. Then each running service writes a new mark into its container and into each of its mounts.
+
+mod marks;
+mod shell;
+
+use std::ops::Range;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Mutex;
+
+use super::volume_project::Network;
+use crate::docker_differences::Expected;
+use crate::docker_model::folder::Folder;
+use crate::docker_model::generate::sequence;
+use crate::docker_model::step::{Command, Step, describe};
+use crate::docker_model::{Name, SERVICES};
+use crate::support::{await_that, exit_code, signal};
+use marks::Marks;
+use shell::{GREETING, Shell};
+
+const STEPS: usize = 24;
+const AT_ONCE: usize = 4;
+const ONE_SEED: Range<u64> = 0..1;
+const MANY_SEEDS: Range<u64> = 0..30;
+
+struct Game {
+    shell: Shell,
+    folder: Folder,
+    expected: Expected,
+    marks: Marks,
+}
+
+impl Game {
+    fn new(network: Network) -> Game {
+        Game {
+            shell: Shell::new(network),
+            folder: Folder::default(),
+            expected: Expected::default(),
+            marks: Marks::default(),
+        }
+    }
+
+    fn play(&mut self, step: &Step) {
+        assert!(self.folder.take(step));
+        self.shell.save(&self.folder);
+
+        if let Step::Run(command) = step {
+            self.run(command);
+            self.compare_and_mark();
+        }
+    }
+
+    fn run(&mut self, command: &Command) {
+        let is_accepted = self.expected.run(&self.folder, command);
+        if is_accepted && command.ends_with_ctrl_c() {
+            return self.run_until_ctrl_c(command);
+        }
+
+        let has_succeeded = self.shell.succeeds(&self.folder, &command.words());
+        assert_eq!(has_succeeded, is_accepted, "the success of the command");
+    }
+
+    fn run_until_ctrl_c(&mut self, up: &Command) {
+        let mut child = self.shell.spawn(&self.folder, &up.words());
+        await_that("`up` shows the output of a service", || {
+            assert_eq!(child.try_wait().unwrap(), None, "`up` has ended");
+            self.shell.output().contains(GREETING)
+        });
+        self.compare_and_mark();
+
+        signal(child.id(), "INT");
+        exit_code(&mut child);
+        self.expected.ctrl_c(&self.folder, up);
+    }
+
+    fn compare_and_mark(&mut self) {
+        self.marks.forget_removed(&self.expected.engine);
+        for service in SERVICES {
+            self.compare_and_mark_service(service);
+        }
+
+        self.marks.check_disk(&self.shell.project);
+        assert_eq!(self.shell.project.read("papers/of-the-user/note"), "mine");
+    }
+
+    fn compare_and_mark_service(&mut self, service: Name) {
+        let container = self.expected.engine.containers.get(service);
+        let Some(container) = container.filter(|container| container.running) else {
+            assert!(!self.shell.answers(service), "{service} must not run");
+            return;
+        };
+        await_that(format!("{service} runs"), || self.shell.answers(service));
+
+        let project = &self.shell.project;
+        let number_in = |path| project.get(service, path).trim().parse();
+        let variable = container.configuration.variable;
+        assert_eq!(
+            number_in("/app/version"),
+            Ok(container.image),
+            "the code of {service}"
+        );
+        assert_eq!(
+            number_in("/app/variable"),
+            Ok(variable),
+            "the variable of {service}"
+        );
+
+        self.marks.check_service(project, service, container);
+        self.marks.write(project, service, container);
+    }
+}
+
+/// Returns the number of marks. After a failure, it prints the steps up to there, and returns nothing.
+fn play_sequence(network: Network, seed: u64) -> Option<usize> {
+    let steps = sequence(seed, STEPS);
+    let mut game = Game::new(network);
+
+    for (index, step) in steps.iter().enumerate() {
+        if catch_unwind(AssertUnwindSafe(|| game.play(step))).is_err() {
+            let played = describe(&steps[..=index]);
+            println!("seed {seed}: {played}\n{}", game.shell.output());
+            return None;
+        }
+    }
+
+    Some(game.marks.written)
+}
+
+fn check(network: Network, seeds: Range<u64>) {
+    let seeds = Mutex::new(seeds);
+    let next_seed = || seeds.lock().unwrap().next();
+    let play_some = || {
+        let seeds = std::iter::from_fn(next_seed);
+        Vec::from_iter(seeds.map(|seed| play_sequence(network, seed)))
+    };
+
+    let results = std::thread::scope(|scope| {
+        let threads = [(); AT_ONCE].map(|()| scope.spawn(play_some));
+        threads.map(|thread| thread.join().unwrap()).concat()
+    });
+
+    let passed = results.iter().flatten().count();
+    let marks: usize = results.iter().flatten().sum();
+    println!(
+        "{passed} of {} sequences agree, with {marks} marked files",
+        results.len()
+    );
+    assert!(passed == results.len() && marks > 0);
+}
+
+#[test]
+fn services_keep_what_docker_keeps() {
+    check(Network::Shared, ONE_SEED);
+}
+
+#[test]
+#[ignore = "takes minutes"]
+fn services_keep_what_docker_keeps_at_length() {
+    check(Network::Shared, MANY_SEEDS);
+}
+
+mod private_networks {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs user namespaces"]
+    fn services_keep_what_docker_keeps() {
+        check(Network::Private, ONE_SEED);
+    }
+
+    #[test]
+    #[ignore = "needs user namespaces, and takes minutes"]
+    fn services_keep_what_docker_keeps_at_length() {
+        check(Network::Private, MANY_SEEDS);
+    }
+}

@@ -1,0 +1,233 @@
+//! Where `cluster` may differ from the model of Docker. Each difference is in the table of `src/manual/compose.md`.
+//!
+//! [`Expected`] runs the model, and changes its state before or after a command, with one function for each difference.
+#![allow(dead_code, reason = "each test crate uses a part")]
+
+use std::collections::BTreeSet;
+
+use crate::docker_model::Name;
+use crate::docker_model::engine::{Container, Engine, Storage};
+use crate::docker_model::folder::{File, Folder, Mount};
+use crate::docker_model::step::{Command, Flag, Verb};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Difference {
+    StartCreatesNamedService,
+    StartRefusesChangedService,
+    StartFailsWithOnlyOtherContainers,
+    DownStopsAllServices,
+    ExternalVolumeBeginsEmpty,
+    VolumeBeginsWithItsContainer,
+    AnonymousVolumeEndsWithItsMount,
+    OnlyAnonymousVolumeIsInherited,
+    MovedVolumeReplacesContainer,
+}
+
+impl Difference {
+    pub const ALL: [Difference; 9] = [
+        Self::StartCreatesNamedService,
+        Self::StartRefusesChangedService,
+        Self::StartFailsWithOnlyOtherContainers,
+        Self::DownStopsAllServices,
+        Self::ExternalVolumeBeginsEmpty,
+        Self::VolumeBeginsWithItsContainer,
+        Self::AnonymousVolumeEndsWithItsMount,
+        Self::OnlyAnonymousVolumeIsInherited,
+        Self::MovedVolumeReplacesContainer,
+    ];
+}
+
+#[derive(Default)]
+pub struct Expected {
+    pub engine: Engine,
+    /// The differences that have changed a result.
+    pub used: BTreeSet<Difference>,
+}
+
+impl Expected {
+    /// Returns whether the command succeeds.
+    pub fn run(&mut self, folder: &Folder, command: &Command) -> bool {
+        let succeeds = match command.verb {
+            Verb::Up => self.up(folder, command),
+            Verb::Start => self.start(folder, command),
+            _ => self.engine.run(folder, command).is_ok(),
+        };
+
+        if command.verb == Verb::Down {
+            self.stop_all();
+        }
+        self.remove_unused_anonymous_volumes();
+        succeeds
+    }
+
+    pub fn ctrl_c(&mut self, folder: &Folder, up: &Command) {
+        self.engine.ctrl_c(folder, up);
+    }
+
+    fn up(&mut self, folder: &Folder, command: &Command) -> bool {
+        let old_volumes = self.engine.volumes.clone();
+        self.create_external_volumes(folder, command);
+        self.outdate_for_moved_volumes(folder, command);
+
+        let succeeds = self.engine.run(folder, command).is_ok();
+
+        self.inherit_only_anonymous_volumes();
+        self.remove_unused_new_volumes(&old_volumes);
+        succeeds
+    }
+
+    fn start(&mut self, folder: &Folder, command: &Command) -> bool {
+        if let Some(difference) = self.refusal_of_start(folder, command) {
+            self.used.insert(difference);
+            self.engine.commands += 1;
+            return false;
+        }
+
+        self.create_named_services(folder, command);
+        self.engine.run(folder, command).is_ok()
+    }
+
+    fn refusal_of_start(&self, folder: &Folder, command: &Command) -> Option<Difference> {
+        let containers = &self.engine.containers;
+        let mut services = with_dependencies(folder, command);
+        services.retain(|name| containers.contains_key(name));
+
+        if services.is_empty() && command.services.is_empty() && !containers.is_empty() {
+            return Some(Difference::StartFailsWithOnlyOtherContainers);
+        }
+
+        services.retain(|name| !containers[name].running);
+        let is_refused = services
+            .iter()
+            .any(|name| self.has_changed(&folder.file, name));
+        is_refused.then_some(Difference::StartRefusesChangedService)
+    }
+
+    fn has_changed(&self, file: &File, name: Name) -> bool {
+        let container = &self.engine.containers[name];
+        container.configuration != file.services[name].configuration
+            || has_other_volume(file, container)
+    }
+
+    fn create_named_services(&mut self, folder: &Folder, start: &Command) {
+        let mut services = start.services.clone();
+        services.retain(|name| !self.engine.containers.contains_key(name));
+        if services.is_empty() {
+            return;
+        }
+
+        let up = Command {
+            verb: Verb::Up,
+            flags: vec![Flag::Detach, Flag::NoDeps],
+            services,
+        };
+        self.up(folder, &up);
+        self.used.insert(Difference::StartCreatesNamedService);
+
+        // The user has typed only one command.
+        self.engine.commands -= 1;
+    }
+
+    fn stop_all(&mut self) {
+        for container in self.engine.containers.values_mut() {
+            if container.running {
+                container.running = false;
+                self.used.insert(Difference::DownStopsAllServices);
+            }
+        }
+    }
+
+    fn create_external_volumes(&mut self, folder: &Folder, up: &Command) {
+        let file = &folder.file;
+
+        for key in file.keys_used_by(&with_dependencies(folder, up)) {
+            let volume = Storage::Named(file.full_name(key));
+            if file.is_external(key) && self.engine.volumes.insert(volume) {
+                self.used.insert(Difference::ExternalVolumeBeginsEmpty);
+            }
+        }
+    }
+
+    /// Docker overlooks the new name of a volume if the container has that volume at another path.
+    fn outdate_for_moved_volumes(&mut self, folder: &Folder, up: &Command) {
+        let file = &folder.file;
+
+        for name in started_by(folder, up) {
+            let Some(container) = self.engine.containers.get_mut(name) else {
+                continue;
+            };
+
+            let wanted = &file.services[name].configuration;
+            let has_volume = |key| container.uses(&Storage::Named(file.full_name(key)));
+            let looks_current =
+                container.configuration == *wanted && wanted.volume_keys().all(has_volume);
+
+            if looks_current && has_other_volume(file, container) {
+                container.configuration.mounts.clear();
+                self.used.insert(Difference::MovedVolumeReplacesContainer);
+            }
+        }
+    }
+
+    fn inherit_only_anonymous_volumes(&mut self) {
+        for (&service, container) in &mut self.engine.containers {
+            for (&target, storage) in &mut container.storage {
+                let has_source = container.configuration.mounts[target] != Mount::Anonymous;
+                if has_source || matches!(storage, Storage::Anonymous { .. }) {
+                    continue;
+                }
+
+                *storage = Storage::Anonymous {
+                    service,
+                    target,
+                    created: container.created,
+                };
+                self.engine.volumes.insert(storage.clone());
+                self.used.insert(Difference::OnlyAnonymousVolumeIsInherited);
+            }
+        }
+    }
+
+    fn remove_unused_new_volumes(&mut self, old: &BTreeSet<Storage>) {
+        let is_new = |volume: &Storage| !old.contains(volume);
+        self.remove_unused(is_new, Difference::VolumeBeginsWithItsContainer);
+    }
+
+    /// Docker keeps them, but no command of Compose can mount them again.
+    fn remove_unused_anonymous_volumes(&mut self) {
+        let is_anonymous = |volume: &Storage| matches!(volume, Storage::Anonymous { .. });
+        self.remove_unused(is_anonymous, Difference::AnonymousVolumeEndsWithItsMount);
+    }
+
+    fn remove_unused(&mut self, is_chosen: impl Fn(&Storage) -> bool, difference: Difference) {
+        let volumes = self.engine.volumes.iter();
+        let unused = volumes.filter(|volume| is_chosen(volume) && !self.engine.is_used(volume));
+
+        for volume in Vec::from_iter(unused.cloned()) {
+            self.engine.volumes.remove(&volume);
+            self.used.insert(difference);
+        }
+    }
+}
+
+fn with_dependencies(folder: &Folder, command: &Command) -> Vec<Name> {
+    let selected = folder.selected(&command.services);
+    folder.file.with_dependencies(&selected)
+}
+
+fn started_by(folder: &Folder, command: &Command) -> Vec<Name> {
+    if command.has(Flag::NoDeps) {
+        return folder.selected(&command.services);
+    }
+    with_dependencies(folder, command)
+}
+
+/// Whether a key that the container mounts now stands for another full name.
+fn has_other_volume(file: &File, container: &Container) -> bool {
+    let mut mounts = container.configuration.mounts.iter();
+
+    mounts.any(|(target, mount)| match mount {
+        Mount::Named(key) => container.storage[target] != Storage::Named(file.full_name(key)),
+        _ => false,
+    })
+}
