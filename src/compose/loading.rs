@@ -1,10 +1,13 @@
 //! Takes a project from its Compose file to the programs that run: it reads the services, gives them their images, and
 //! makes a program of each. `cluster compose build` stops after the images.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::building::{self, Building, MountPoints};
+use super::container::Container;
 use super::network::{Mounts, Request};
+use super::plan::{Digest, File, Names, Service};
 use super::service::DeclaredService;
 use super::volumes::Volumes;
 use super::{
@@ -37,7 +40,13 @@ pub(super) fn load_for(
     let services = project.read_services(file).map_err(invalid)?;
     project.check_storage(file, &services).map_err(invalid)?;
     let services = with_images(services, building, &mut project)?;
+    let folder = project.directory.clone();
     let mut compose = project.finish(file, &services).map_err(invalid)?;
+
+    if let Some(run) = &request.plain_run {
+        let programs = compose.nodes.iter_mut().chain(&mut compose.beside);
+        Volumes::new(&folder, run.name.as_str()).protect_containers(programs)?;
+    }
 
     // A user who names a file with several nodes needs no other one.
     let may_want_other = found_in_folder.is_some() || compose.nodes.len() == 1;
@@ -118,12 +127,46 @@ fn with_images(
     Ok(ready)
 }
 
-/// Builds the images of `names`, or of all services, and starts nothing. Returns notes for the user.
-pub(crate) fn build(
-    located: &Located,
-    names: &[String],
-    uses_cache: bool,
-) -> Result<Vec<String>, StartError> {
+/// What to build.
+pub(crate) struct BuildOrder<'a> {
+    /// Without any, this builds all.
+    pub(crate) services: &'a [String],
+    pub(crate) no_deps: bool,
+    pub(crate) uses_cache: bool,
+    /// Otherwise [`Built::images`] stays empty, which saves a reading of all files.
+    pub(crate) hashes_images: bool,
+}
+
+pub(crate) struct Built {
+    pub(crate) notes: Vec<String>,
+    /// By the names of the services.
+    pub(crate) images: BTreeMap<String, Digest>,
+}
+
+impl BuildOrder<'_> {
+    fn select(&self, services: &[DeclaredService]) -> Result<Names, StartError> {
+        let all = Vec::from_iter(services.iter().map(|service| service.name.clone()));
+        check_names(self.services, &all)?;
+
+        let mut file = File::default();
+        for declared in services {
+            let dependencies = declared.settings.dependencies.keys().cloned().collect();
+            let service = Service {
+                dependencies,
+                ..Service::default()
+            };
+            file.services.insert(declared.name.clone(), service);
+        }
+
+        let named = self.services.iter().cloned().collect();
+        Ok(file
+            .select(&named, self.no_deps)
+            .expect("the names are checked"))
+    }
+}
+
+/// Builds images, and starts nothing.
+pub(crate) fn build(located: &Located, order: &BuildOrder) -> Result<Built, StartError> {
     let invalid = |why: anyhow::Error| refusal(&why, "correct that, and build again");
 
     let mut project = Project::open(&located.file, shell_variables()).map_err(invalid)?;
@@ -132,12 +175,11 @@ pub(crate) fn build(
     project.is_private = true;
 
     let mut services = project.read_services(&located.file).map_err(invalid)?;
-    let all = Vec::from_iter(services.iter().map(|service| service.name.clone()));
-    check_names(names, &all)?;
+    let names = order.select(&services)?;
     let mount_points = MountPoints::of(&services);
-    services.retain(|service| names.is_empty() || names.contains(&service.name));
+    services.retain(|service| names.contains(&service.name));
 
-    if !uses_cache {
+    if !order.uses_cache {
         building::forget_steps(&project.directory)
             .map_err(|error| StartError::system("cannot leave out the cache", &error))?;
     }
@@ -150,5 +192,14 @@ pub(crate) fn build(
             building::apply(Building::Now, build, &mount_points, &mut project)?;
         }
     }
-    Ok(project.notes)
+    let notes = std::mem::take(&mut project.notes);
+
+    let mut images = BTreeMap::new();
+    for service in services.iter().filter(|_| order.hashes_images) {
+        // The next `up` reports why a service cannot run.
+        if let Ok(image) = Container::image_of(service, &mut project) {
+            images.insert(service.name.clone(), image);
+        }
+    }
+    Ok(Built { notes, images })
 }

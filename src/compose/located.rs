@@ -5,6 +5,7 @@
 //! A file that cannot be read does not tell the name of its project. It then stands only for the project that was
 //! started from it, so that the user can still end that one.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, anyhow, bail};
@@ -15,6 +16,7 @@ use super::volumes::{Removal, Volumes};
 use super::{FILE_NAMES, PROJECT_NAME, Project, file_in, read, refusal, shell_variables, yaml};
 use crate::base::shell::quote_path;
 use crate::client::registry::ClusterName;
+use crate::compose::plan::{File, Service};
 use crate::hosts::processes::StartError;
 
 const OVERRIDES: [&str; 4] = [
@@ -135,6 +137,74 @@ impl Located {
             volumes,
             ..self.removal_of_services()
         })
+    }
+
+    /// Returns the services whose profiles are on. If the file cannot be read, those of the last start count.
+    pub(crate) fn active_services(&self) -> Vec<String> {
+        let active = self.removal_of_services().services;
+        active.unwrap_or_else(|| self.volumes.last_services())
+    }
+
+    /// Returns the file for a plan, in which all but these `services` are inactive.
+    pub(crate) fn file_with(&self, services: BTreeMap<String, Service>) -> File {
+        let declared = self.service_names().into_iter();
+        let inactive = declared
+            .filter(|name| !services.contains_key(name))
+            .collect();
+        File {
+            services,
+            inactive,
+            ..File::default()
+        }
+    }
+
+    /// Returns the file for a plan that only removes. Such a plan needs nothing but names.
+    pub(crate) fn file_to_remove(&self, removal: &Removal) -> Result<File, StartError> {
+        self.name_former_volumes()?;
+
+        let project = self.with_volumes(&self.file);
+        let declared = project.volume_names();
+        let volumes = Vec::from_iter(removal.volumes.iter().map(|written| {
+            let found = declared.iter().find(|name| name.written == *written);
+            found
+                .cloned()
+                .unwrap_or_else(|| project.volume_name(written))
+        }));
+        let assigned = self.volumes.assign_folders(&volumes);
+        assigned.map_err(|error| self.volumes.failed(&error))?;
+
+        let services = self.active_services().into_iter();
+        let mut file = self.file_with(services.map(|name| (name, Service::default())).collect());
+        file.volumes
+            .extend(volumes.into_iter().map(|name| name.full));
+        Ok(file)
+    }
+
+    /// Earlier versions did not note the full names of the volumes. The file of the last start tells them best, and
+    /// then the main file of the project.
+    pub(crate) fn name_former_volumes(&self) -> Result<(), StartError> {
+        if !self.volumes.lacks_names() {
+            return Ok(());
+        }
+
+        let has_our_name = |file: &PathBuf| {
+            let name = open(file).and_then(|(mut project, settings)| project.name(&settings));
+            name.is_ok_and(|name| name == self.name.as_str())
+        };
+        let main = file_in(self.folder()).filter(has_our_name);
+        let files = self.volumes.last_file().into_iter().chain(main);
+
+        let names = Vec::from_iter(files.flat_map(|file| self.with_volumes(&file).volume_names()));
+        let assigned = self.volumes.assign_folders(&names);
+        assigned.map_err(|error| self.volumes.failed(&error))
+    }
+
+    /// Reads the volumes that `file` declares, up to its first mistake.
+    fn with_volumes(&self, file: &Path) -> Project {
+        let (mut project, settings) = open(file).unwrap_or_default();
+        project.run_as(&self.name);
+        project.declare_volumes(&settings).unwrap_or_default();
+        project
     }
 
     /// Returns the folder of the Compose file, without any links in its path.

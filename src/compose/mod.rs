@@ -9,6 +9,8 @@
 //! 4. For private networks, `private` adds addresses and host names. For a shared network, `shared` lets `rewrite`
 //!    replace the addresses and paths.
 //!
+//! For `cluster compose`, `plan` decides which containers a command keeps, and `volumes` has their records and files.
+//!
 //! A mistake in the user's files is an `anyhow::Error`, which gets the names of its service and its file on the way up.
 //! [`refusal`] turns it into the text that the user reads.
 
@@ -25,6 +27,7 @@ mod located;
 mod network;
 mod paths;
 mod patterns;
+pub(crate) mod plan;
 mod ports;
 mod private;
 mod project;
@@ -50,11 +53,11 @@ pub(crate) use crate::programs::env_file::shell_variables;
 use crate::programs::env_file::{self, Env};
 use crate::programs::{Program, variables};
 pub(crate) use building::{Building, forget_images};
-pub(crate) use loading::build;
+pub(crate) use loading::{BuildOrder, build};
 pub(crate) use located::{Located, is_same_file};
 pub(crate) use network::{Mounts, PlainRun, Request};
 use project::Project;
-pub(crate) use volumes::{Remains, Removal, Renewal};
+pub(crate) use volumes::{Remains, State};
 
 const FILE_NAMES: [&str; 4] = [
     "compose.yaml",
@@ -129,14 +132,18 @@ pub(crate) fn file_in(folder: &Path) -> Option<PathBuf> {
     files.find(|file| file.is_file())
 }
 
-pub(crate) fn check_names(names: &[String], all: &[String]) -> Result<(), StartError> {
+fn check_names(names: &[String], all: &[String]) -> Result<(), StartError> {
     match names.iter().find(|name| !all.contains(name)) {
-        Some(name) => Err(StartError::invalid(
-            format!("no such service: {name}"),
-            format!("the services are {}", all.join(", ")),
-        )),
+        Some(name) => Err(no_such_service(name, all)),
         None => Ok(()),
     }
+}
+
+pub(crate) fn no_such_service(name: &str, all: &[String]) -> StartError {
+    StartError::invalid(
+        format!("no such service: {name}"),
+        format!("the services are {}", all.join(", ")),
+    )
 }
 
 /// Reads a text file of the project.

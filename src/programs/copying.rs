@@ -36,6 +36,10 @@ impl Files {
             }
 
             let target = within(root, path);
+            if self.stays_as_it_is(path, entry, &target) {
+                continue;
+            }
+
             if mount == Some(path) || *entry == Entry::Data {
                 // It may lie in a volume that lacks the folders above it.
                 fs::create_dir_all(target.parent().unwrap_or(root))?;
@@ -45,6 +49,13 @@ impl Files {
 
         fs::create_dir_all(data)?;
         self.make_outputs(root, data, predates_copies)
+    }
+
+    /// Whether `target` belongs to a container of an earlier image. Texts such as `/etc/hosts` are ours.
+    fn stays_as_it_is(&self, path: &Path, entry: &Entry, target: &Path) -> bool {
+        let is_of_image =
+            matches!(entry, Entry::File(_) | Entry::Directory) && !self.is_in_bind_mount(path);
+        self.has_older_container && is_of_image && target.exists()
     }
 
     /// Makes the folder of each real volume, and gives an empty one the files of the image.
@@ -137,7 +148,8 @@ impl Files {
         data: &Path,
     ) -> io::Result<()> {
         let write = || {
-            if !make_room(entry, target)? {
+            let is_mount = self.mount_of(path) == Some(path);
+            if !make_room(entry, target, is_mount)? {
                 // The Dockerfile may ask for another mode, although the file is the same.
                 let is_file = target.symlink_metadata().is_ok_and(|found| found.is_file());
                 return if is_file {
@@ -218,7 +230,7 @@ impl Files {
 }
 
 /// Removes an outdated file at `target`. Returns whether the entry must be written.
-fn make_room(entry: &Entry, target: &Path) -> io::Result<bool> {
+fn make_room(entry: &Entry, target: &Path, is_mount: bool) -> io::Result<bool> {
     let Ok(present) = target.symlink_metadata() else {
         return Ok(true);
     };
@@ -229,10 +241,15 @@ fn make_room(entry: &Entry, target: &Path) -> io::Result<bool> {
     }
 
     let changed = |file: &Metadata| (file.ctime(), file.ctime_nsec());
+    // A mounted file moves between its containers, and each move counts as a change.
+    let written = if is_mount {
+        (present.mtime(), present.mtime_nsec())
+    } else {
+        changed(&present)
+    };
+
     let is_outdated = match entry {
-        Entry::File(origin) => {
-            fs::metadata(origin).is_ok_and(|file| changed(&file) > changed(&present))
-        }
+        Entry::File(origin) => fs::metadata(origin).is_ok_and(|file| changed(&file) > written),
         _ => true,
     };
     if present.is_dir() || !is_outdated {

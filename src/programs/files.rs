@@ -84,6 +84,8 @@ pub(crate) struct Files {
     /// A directory of the machine, with the packages and programs that `--build` has installed.
     pub(crate) tools: Option<PathBuf>,
     pub(crate) origin: Origin,
+    /// The container was made from an earlier image, so this one must overwrite none of its files.
+    pub(crate) has_older_container: bool,
     /// The node has the copy as its root directory.
     is_root: bool,
     /// The directories of the machine that such a node sees at their own paths.

@@ -31,7 +31,7 @@ pub(crate) use build_lines::BuildLines;
 pub(crate) use files::{Entry, Files, OutputPath};
 pub(crate) use isolation::{BorrowedVolume, Isolation};
 pub(crate) use mounts::{Mount, Owner, RealMount, Source, Tmpfs};
-pub(crate) use origin::Origin;
+pub(crate) use origin::{Origin, PYTHON_CACHE};
 pub(crate) use program::{Placement, Program};
 pub(crate) use removal::AnonymousVolumes;
 pub(crate) use rewritten::{FixedPath, Part, PortUse, Rewritten, Text};

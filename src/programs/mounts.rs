@@ -17,6 +17,8 @@ const MOST_SEARCHED: usize = 20_000;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Mount {
     pub(crate) source: Source,
+    /// The name that Docker would give a named volume, such as `shop_data`.
+    pub(crate) full_name: Option<String>,
     /// An earlier version took this external volume for a volume of the project with this name.
     pub(crate) former_name: Option<String>,
     /// A path of the container.

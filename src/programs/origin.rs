@@ -1,4 +1,4 @@
-//! Says from what the files of a service are made, so that a build can tell whether it has changed them.
+//! Says from what the files of a service are made, so that `up` can tell whether they have changed.
 
 use std::fs::File;
 use std::hash::Hash;
@@ -8,22 +8,54 @@ use std::path::Path;
 use crc32fast::Hasher;
 
 use super::files::{Entry, Files};
+use super::mounts::Source;
 use crate::os::checksum;
 
-/// The checksums are 0 unless `cluster compose` runs the service.
+/// Python makes this folder beside the code that it runs, and can make it again.
+pub(crate) const PYTHON_CACHE: &str = "__pycache__";
+
+/// The hashes are 0 unless `cluster compose` runs the service.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Origin {
-    /// Absent if the service has no `build`.
-    pub(crate) image: Option<u32>,
-    /// Covers the command, the variables and the mounts.
-    pub(crate) settings: u32,
+    /// The upper half covers its files, and the lower half its settings. This is 0 without a `build`.
+    pub(crate) image: u64,
+    pub(crate) configuration: u64,
+}
+
+impl Origin {
+    /// Returns the hash of an image that has the settings of `image`, and files with this checksum.
+    pub(crate) fn with_files(image: u64, files: u32) -> u64 {
+        (u64::from(files) << 32) | (image & u64::from(u32::MAX))
+    }
 }
 
 impl Files {
-    /// Adds the entries at the paths that `is_chosen` selects. As in Docker, a file counts by its mode and its contents,
-    /// and not by its time.
-    pub(crate) fn add_to_checksum(&self, hasher: &mut Hasher, is_chosen: impl Fn(&Path) -> bool) {
-        for (path, entry) in self.entries().filter(|(path, _)| is_chosen(path)) {
+    /// Covers the user's files in the bind mounts. A mount may be huge, so a file counts by its size and its time.
+    pub(crate) fn hash_mounted_code(&self) -> u64 {
+        let mut hasher = Hasher::new();
+
+        for (path, origin) in self.origins() {
+            let is_code =
+                self.is_in_bind_mount(path) && path.iter().all(|part| part != PYTHON_CACHE);
+            if is_code && let Ok(file) = origin.metadata() {
+                (path, file.len(), file.mode()).hash(&mut hasher);
+                (file.mtime(), file.mtime_nsec()).hash(&mut hasher);
+            }
+        }
+        hasher.finalize().into()
+    }
+
+    pub(super) fn is_in_bind_mount(&self, path: &Path) -> bool {
+        let innermost = self
+            .mounts
+            .iter()
+            .rfind(|mount| path.starts_with(&mount.target));
+        innermost.is_some_and(|mount| matches!(mount.source, Source::Bind(_)))
+    }
+
+    /// As in Docker, a file counts by its mode and its contents, and not by its time.
+    pub(crate) fn add_to_checksum(&self, hasher: &mut Hasher) {
+        for (path, entry) in self.entries() {
             path.hash(hasher);
 
             match entry {

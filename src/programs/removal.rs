@@ -105,14 +105,21 @@ impl Files {
         })
     }
 
-    /// Prepares a move of the copy at `root`. Its scripts may name that path, so the next start must write them again.
+    /// Follows a move of the copy to `root`. Its scripts may name the former path, so the next start must write them again.
     pub(crate) fn forget_root(&self, root: &Path) -> io::Result<()> {
         for (path, entry) in self.entries() {
             let is_program = path.parent().is_some_and(|parent| parent.ends_with("bin"));
-            let copy = within(root, path);
-            let is_real_file = copy.canonicalize().is_ok_and(|real| real == copy);
+            let is_in_volume = |mount: &Mount| mount.holds_data && path.starts_with(&mount.target);
+            if !is_program
+                || !matches!(entry, Entry::File(_))
+                || self.mounts.iter().any(is_in_volume)
+            {
+                continue;
+            }
 
-            if is_program && matches!(entry, Entry::File(_)) && is_real_file {
+            let copy = within(root, path);
+            if copy.canonicalize().is_ok_and(|real| real == copy) && names_folder_above(&copy, root)
+            {
                 fs::remove_file(copy)?;
             }
         }
@@ -158,6 +165,12 @@ impl Files {
             .filter_map(|volume| volume.target.strip_prefix(data_path).ok());
         empty_except(data, &Vec::from_iter(inner.map(|path| data.join(path))))
     }
+}
+
+/// Whether `script` has the path of the folder in which all copies lie.
+fn names_folder_above(script: &Path, root: &Path) -> bool {
+    let folder = root.parent().unwrap_or(root).to_string_lossy();
+    fs::read_to_string(script).is_ok_and(|text| text.contains(&*folder))
 }
 
 /// The copy of a writable bind mount may hold the only copy of what the service wrote there.

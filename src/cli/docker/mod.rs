@@ -241,7 +241,7 @@ async fn run_word(word: &Word, global: &GlobalArgs) -> Result<(), CliError> {
     if let Word::Start(nodes) | Word::Restart(Stop { nodes, .. }) = word
         && let Some(stopped) = nodes.stopped_cluster(global).await
     {
-        return start::run(&stopped.name, nodes.wait, global).await;
+        return start::run(&stopped.name, nodes.wait, compose::prepare_stopped, global).await;
     }
 
     match word {

@@ -12,15 +12,23 @@ use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::{CliError, GlobalArgs, kept_data, out, target, up_option};
 use crate::client::registry;
 use crate::client::registry::checksums::{self, Differences};
-use crate::client::registry::stopped::{self, State, StoppedCluster};
+use crate::client::registry::stopped::{self, StartOptions, State, StoppedCluster};
 use crate::hosts::cluster::acknowledged::SavedTracker;
 use crate::hosts::tasks::layout::ClusterLayout;
 use crate::replica::disk::meta;
 
 const WHOLE_DATA: &str = "nothing is lost; the cluster needs the ports, the directory and the programs that it had, so repair that, and repeat this command; to see which other clusters run: cluster ls";
 
+/// Prepares the files of a stopped cluster, and returns further flags for its process.
+type Prepare = fn(&StartOptions, &GlobalArgs) -> Result<Vec<OsString>, CliError>;
+
 /// Returns once the cluster has a leader. Without `must_wait`, a Compose project only has to run.
-pub(crate) async fn run(name: &str, must_wait: bool, global: &GlobalArgs) -> Result<(), CliError> {
+pub(crate) async fn run(
+    name: &str,
+    must_wait: bool,
+    prepare: Prepare,
+    global: &GlobalArgs,
+) -> Result<(), CliError> {
     let _turn = turn::wait_for(name, global).await?;
 
     let mut records = stopped::list().into_iter();
@@ -34,10 +42,11 @@ pub(crate) async fn run(name: &str, must_wait: bool, global: &GlobalArgs) -> Res
     refuse_older_data(&record)?;
     check_data(&record)?;
     enter_folder(&record)?;
+    let flags = prepare(&record.options, global)?;
 
     let before = record.state.clone();
     record.mark_started()?;
-    let Err(error) = boot(&record, must_wait, global).await else {
+    let Err(error) = boot(&record, flags, must_wait, global).await else {
         return Ok(());
     };
     if target::find_again(name).is_ok() {
@@ -80,10 +89,11 @@ pub(crate) fn mention_other_data(global: &GlobalArgs) {
 
 async fn boot(
     record: &StoppedCluster,
+    mut flags: Vec<OsString>,
     must_wait: bool,
     global: &GlobalArgs,
 ) -> Result<(), CliError> {
-    let mut flags: Vec<OsString> = vec!["--detach".into(), "--of-record".into()];
+    flags.extend(["--detach".into(), "--of-record".into()]);
     flags.extend(record.options.flags.iter().map(OsString::from));
     if let Some(data) = record.data() {
         let mut flag = OsString::from("--data-dir=");

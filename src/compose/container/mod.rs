@@ -21,7 +21,7 @@ use super::service::DeclaredService;
 use super::{Env, Project, paths, status_route};
 use crate::base::types::NodeId;
 use crate::model::faults::target::unlike_roles;
-use crate::programs::{BuildLines, Files, Origin, Placement, PortUse, Program, ServiceSettings};
+use crate::programs::{BuildLines, Files, Placement, PortUse, Program, ServiceSettings};
 
 /// A directory with such files is a package of the program, even if it is called `store`.
 pub(super) const CODE_ENDINGS: [&str; 8] = ["class", "go", "java", "js", "mjs", "py", "rb", "ts"];
@@ -84,6 +84,8 @@ impl Container {
             Some(build) => dockerfile::image(build)?,
             None => Image::default(),
         };
+        // An installed server is no part of what a build has made.
+        let own_image = image.clone();
         let server = installed_server(service, &image, project);
         if let Some(server) = server {
             server.complete(&mut image);
@@ -96,13 +98,10 @@ impl Container {
         if container.command.is_empty() {
             return Err(lack_of_command(service, &image).into());
         }
-        let image_checksum = origin::checksum_of_image(service, &layers.files, project);
+        let origin = origin::of(service, &own_image, &layers.files, project);
         container.mount(service, layers, project)?;
         container.complete_files(service, &image, project);
-        container.files.origin = Origin {
-            image: image_checksum,
-            settings: container.checksum_of_settings(project),
-        };
+        container.files.origin = origin;
         container.place_data(project);
         container.hide_below_empty_mounts(service);
 

@@ -60,6 +60,9 @@ impl Container {
             if !volume.is_tmpfs {
                 mounts.push(Mount {
                     source: project.source_of(volume),
+                    full_name: volume
+                        .is_named()
+                        .then(|| project.volume_name(&volume.name).full),
                     former_name: former_name(volume, project),
                     target: volume.target.clone(),
                     is_read_only: volume.is_read_only,
@@ -87,6 +90,7 @@ impl Container {
             if service.mounts().all(|volume| volume.target != *target) {
                 mounts.push(Mount {
                     source: Source::Anonymous,
+                    full_name: None,
                     former_name: None,
                     target: target.clone(),
                     is_read_only: false,

@@ -1,56 +1,133 @@
-//! Computes the checksums by which `up --build` knows whether a service has changed.
+//! Computes the hashes by which `up` knows whether a service has changed.
+//!
+//! The records of stopped projects have these hashes. So a change of what they cover replaces the user's containers.
 
 use std::hash::Hash;
-use std::path::Path;
 
 use crc32fast::Hasher;
+use serde_json::{Value, json};
 
-use super::Container;
+use super::{Container, Unfit};
 use crate::compose::Project;
-use crate::compose::service::DeclaredService;
-use crate::programs::{Files, Source};
+use crate::compose::dockerfile::{self, Image};
+use crate::compose::plan::Digest;
+use crate::compose::service::{DeclaredService, Volume};
+use crate::programs::{Files, Origin, Restart, Source};
 
-/// The image counts as a whole, even where a mount will hide it.
-pub(super) fn checksum_of_image(
+/// `files` are those of the image, even where a mount will hide them.
+pub(super) fn of(
     service: &DeclaredService,
+    image: &Image,
     files: &Files,
     project: &Project,
-) -> Option<u32> {
-    let build = service.build.as_ref().filter(|_| project.only_runs)?;
+) -> Origin {
+    if !project.only_runs {
+        return Origin::default();
+    }
+
+    Origin {
+        image: hash_image(service, image, files),
+        configuration: digest(&configuration(service, project)),
+    }
+}
+
+impl Container {
+    /// Returns the hash of the image of a service, without a look at its mounts.
+    pub(in crate::compose) fn image_of(
+        service: &DeclaredService,
+        project: &mut Project,
+    ) -> Result<Digest, Unfit> {
+        let Some(build) = &service.build else {
+            return Ok(0);
+        };
+
+        let image = dockerfile::image(build)?;
+        let mut container = Container::without_files(service, &image, None, project)?;
+        let layers = container.gather_layers(service, &image, project)?;
+        Ok(hash_image(service, &image, &layers.files))
+    }
+}
+
+fn hash_image(service: &DeclaredService, image: &Image, files: &Files) -> Digest {
+    let Some(build) = &service.build else {
+        return 0;
+    };
 
     let mut hasher = Hasher::new();
     match &build.image {
         // The name of a layer is a hash of all that has made it.
         Some(built) => built.root.file_name().hash(&mut hasher),
-        None => files.add_to_checksum(&mut hasher, |_| true),
+        None => files.add_to_checksum(&mut hasher),
     }
-    Some(hasher.finalize())
+
+    let volumes = Vec::from_iter(image.volumes.iter().map(|path| path.to_string_lossy()));
+    let workdir = image.workdir.to_string_lossy();
+    let settings = json!([
+        image.base,
+        image.entrypoint,
+        image.command,
+        image.env,
+        image.exposed,
+        workdir,
+        volumes
+    ]);
+    Origin::with_files(digest(&settings), hasher.finalize())
 }
 
-impl Container {
-    pub(super) fn checksum_of_settings(&self, project: &Project) -> u32 {
-        let mut hasher = Hasher::new();
-        if !project.only_runs {
-            return hasher.finalize();
-        }
+/// Lists what the Compose file says about a container. The shell counts only where the file names its variables.
+fn configuration(service: &DeclaredService, project: &Project) -> Value {
+    let settings = &service.settings;
+    let dockerfile = service
+        .build
+        .as_ref()
+        .map(|build| (&build.file_name, &build.target));
+    let ports = Vec::from_iter(
+        service
+            .ports
+            .iter()
+            .map(|port| (port.target, port.published)),
+    );
 
-        (&self.command, &self.env).hash(&mut hasher);
-        (&self.workdir, &self.files.base_image).hash(&mut hasher);
-        for mount in &self.files.mounts {
-            (&mount.target, mount.is_read_only).hash(&mut hasher);
-        }
+    let mut mounts = Vec::from_iter(
+        service
+            .mounts()
+            .map(|volume| mount(volume, project).to_string()),
+    );
+    mounts.sort();
 
-        // The user's edits reach the copy of a bind mount only with new files.
-        if project.volumes.is_none() {
-            let is_in_bind = |path: &Path| self.is_in_bind_mount(path);
-            self.files.add_to_checksum(&mut hasher, is_in_bind);
-        }
-        hasher.finalize()
-    }
+    let restart = match settings.restart {
+        Restart::No => json!(false),
+        Restart::Always => json!(true),
+        Restart::OnFailure { most } => json!(most),
+    };
 
-    fn is_in_bind_mount(&self, path: &Path) -> bool {
-        let mut mounts = self.files.mounts.iter();
-        mounts
-            .any(|mount| matches!(mount.source, Source::Bind(_)) && path.starts_with(&mount.target))
-    }
+    json!([
+        [service.image, dockerfile],
+        [service.entrypoint, service.command, service.working_dir],
+        [service.env, mounts, ports],
+        [service.hosts, service.links, settings.networks],
+        [restart, settings.stop_grace, settings.keeps_input],
+    ])
+}
+
+fn mount(volume: &Volume, project: &Project) -> Value {
+    let source = match project.source_of(volume) {
+        _ if volume.is_tmpfs => json!("tmpfs"),
+        Source::Anonymous => json!("anonymous"),
+        Source::Named(_) => json!(["volume", project.volume_name(&volume.name).full]),
+        Source::External(name) => json!(["external", name]),
+        Source::Bind(path) => {
+            // The user may move the project.
+            let inside = path.strip_prefix(&project.directory).unwrap_or(&path);
+            json!(["bind", inside.to_string_lossy()])
+        }
+    };
+
+    let target = volume.target.to_string_lossy();
+    json!([target, source, volume.is_read_only, volume.is_nocopy])
+}
+
+fn digest(value: &Value) -> Digest {
+    let hash = hmac_sha256::Hash::hash(value.to_string().as_bytes());
+    Digest::from_be_bytes(*hash.first_chunk().expect("the hash has 32 bytes"))
 }

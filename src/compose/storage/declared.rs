@@ -29,7 +29,7 @@ pub(in crate::compose) struct DeclaredVolume {
     /// See [`Mount::former_name`](crate::programs::Mount::former_name).
     pub(in crate::compose) former_name: Option<String>,
     /// Otherwise Docker puts the name of the project before the key.
-    has_name: bool,
+    pub(in crate::compose) has_name: bool,
     pub(super) findings: Findings,
 }
 

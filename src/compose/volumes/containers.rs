@@ -15,49 +15,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use serde::{Deserialize, Serialize};
-
-use super::places::{Use, node_directory, split_place, uses};
-use super::renewal::{Made, Renewal};
+use super::folders::Folders;
+use super::migration::complete_records;
+use super::names::VolumeName;
+use super::places::{Use, uses};
+use super::records::{LIST, List, State, StoredRecords};
 use super::{KEPT, Volumes, with_part};
 use crate::base::shell::quote_path;
 use crate::compose::building;
+use crate::compose::plan::{Action, Plan};
 use crate::hosts::processes::layout::{forget_ports, mark_as_own, stored_engine, stored_network};
 use crate::hosts::processes::{EngineSpec, StartError};
 use crate::model::wire::programs::Networking;
 use crate::programs::files::remove_all;
 use crate::programs::mounts::is_empty;
 use crate::programs::{Program, Source};
-
-const LIST: &str = "containers.json";
-/// This file exists if a build has happened since the containers were made. It lists the services, or is empty for all.
-const REBUILT: &str = "rebuilt";
-
-#[derive(Default, Serialize, Deserialize)]
-pub(super) struct List {
-    /// In the order of the nodes, which decides where a service has its files.
-    pub(super) services: Vec<String>,
-    /// The folder of each volume that is lent, by its place in the data directory.
-    pub(super) lent: BTreeMap<PathBuf, PathBuf>,
-    /// The [`Use::target`] of each of these.
-    pub(super) targets: BTreeSet<PathBuf>,
-    /// The service that last had the common folder of a volume. It keeps that if another service names the volume too.
-    pub(super) holders: BTreeMap<PathBuf, String>,
-    /// The containers have copies of their bind mounts, to which they may have written.
-    pub(super) has_copies: bool,
-    /// The Compose file of the containers, by its name in the project's folder. Earlier versions have none.
-    #[serde(default)]
-    pub(super) file: Option<PathBuf>,
-    /// By the names of the services.
-    #[serde(default)]
-    pub(super) made: BTreeMap<String, Made>,
-}
-
-/// Where the containers of a project come from.
-pub(crate) struct Owner {
-    pub(crate) file: Option<PathBuf>,
-    pub(crate) services: Vec<String>,
-}
 
 /// Replaces nothing but an empty folder, or the link that stands for `DATA_DIR` in a volume.
 pub(super) fn move_folder(from: &Path, to: &Path) -> io::Result<()> {
@@ -68,6 +40,25 @@ pub(super) fn move_folder(from: &Path, to: &Path) -> io::Result<()> {
         let to = quote_path(to);
         io::Error::other(format!("cannot move {from} to {to}: {error}"))
     })
+}
+
+/// Leaves an empty folder in place of a moved one. Otherwise a volume around it might count as empty.
+pub(super) fn move_contents(from: &Path, to: &Path) -> io::Result<()> {
+    move_folder(from, to)?;
+
+    if to.is_dir() {
+        fs::create_dir(from)?;
+    }
+    Ok(())
+}
+
+fn volume_name(used: &Use) -> Option<VolumeName> {
+    let Source::Named(written) = used.mount.source.clone() else {
+        return None;
+    };
+
+    let full = used.mount.full_name.clone()?;
+    Some(VolumeName { written, full })
 }
 
 fn remove_link(path: &Path) -> io::Result<()> {
@@ -100,15 +91,13 @@ impl Volumes {
         self.list().is_ok_and(|list| list.has_copies)
     }
 
-    /// Returns `None` if the project has no containers.
-    pub(crate) fn owner(&self) -> Option<Owner> {
-        let list = self.list().ok()?;
-        let has_containers = !self.containers().is_empty() || list.file.is_some();
+    /// Returns the Compose file of the last start, until `down`.
+    pub(in crate::compose) fn last_file(&self) -> Option<PathBuf> {
+        Some(self.project.join(self.list().ok()?.file?))
+    }
 
-        has_containers.then(|| Owner {
-            file: list.file.map(|name| self.project.join(name)),
-            services: list.services,
-        })
+    pub(in crate::compose) fn last_services(&self) -> Vec<String> {
+        self.list().unwrap_or_default().services
     }
 
     /// Returns the folders in the data directory.
@@ -124,169 +113,123 @@ impl Volumes {
         has_kept_data.then_some(&self.folder)
     }
 
-    /// Makes the next `up` replace the containers of `services`, or all containers, if the build has changed them.
-    pub(crate) fn note_build(&self, services: &[String]) -> Result<(), StartError> {
-        if !self.has_data() {
-            return Ok(());
-        }
-
-        let all = match self.rebuilt_services() {
-            Some(earlier) if earlier.is_empty() || services.is_empty() => Vec::new(),
-            earlier => [&earlier.unwrap_or_default(), services].concat(),
-        };
-        self.write_rebuilt(&all)
-    }
-
-    /// Notes that the `replaced` ones of `all` services have their last build.
-    pub(crate) fn note_replacement(
-        &self,
-        replaced: &[String],
-        all: &[String],
-    ) -> Result<(), StartError> {
-        let Some(mut rebuilt) = self.rebuilt_services() else {
-            return Ok(());
-        };
-        if rebuilt.is_empty() {
-            rebuilt = all.to_vec();
-        }
-
-        rebuilt.retain(|name| !replaced.contains(name));
-        if rebuilt.is_empty() {
-            return self.forget_builds().map_err(|error| self.failed(&error));
-        }
-        self.write_rebuilt(&rebuilt)
-    }
-
-    pub(super) fn forget_builds(&self) -> io::Result<()> {
-        remove_if_present(&self.folder.join(REBUILT))
-    }
-
-    fn write_rebuilt(&self, services: &[String]) -> Result<(), StartError> {
-        fs::write(self.folder.join(REBUILT), services.join("\n"))
-            .map_err(|error| self.failed(&error))
-    }
-
-    /// Returns `None` if no container is older than its build, and no names if all are.
-    pub(crate) fn rebuilt_services(&self) -> Option<Vec<String>> {
-        let text = fs::read_to_string(self.folder.join(REBUILT)).ok()?;
-        Some(text.lines().map(str::to_owned).collect())
-    }
-
-    /// Gives the services of the Compose `file` their volumes, and returns notes for the user.
+    /// Carries out `plan` on the folders, before a new process runs the Compose `file`. Returns notes for the user.
     pub(crate) fn prepare(
         &self,
         spec: &EngineSpec,
         file: &Path,
-        renewal: &Renewal,
+        state: &State,
+        plan: &Plan,
     ) -> Result<Vec<String>, StartError> {
-        let services = &spec.services();
-        let nodes = spec.listed_nodes().unwrap_or_default().len();
-        let prepared = self.try_prepare(services, nodes, file, renewal);
-        let (list, mut notes) = prepared.map_err(|error| self.failed(&error))?;
+        let prepared = self.try_prepare(spec, file, state, plan);
+        let list = prepared.map_err(|error| self.failed(&error))?;
 
-        // The cluster refuses a data directory with files that it does not know as its own.
-        if !self.containers().is_empty() && stored_engine(&self.data()).is_none() {
-            mark_as_own(&self.data(), spec).map_err(|error| self.failed(&error))?;
-        }
+        let services = spec.services();
+        let uses = uses(&services);
 
-        notes.extend(self.describe_mounts(services));
-        notes.extend(self.describe_lent_binds(services, &list));
+        let mut notes = self.describe_mounts(&services);
+        notes.extend(self.describe_lent_binds(&uses, &list));
         notes.extend(self.describe_unnamed_volumes());
-        notes.extend(self.describe_unused_volumes(&uses(services)));
+        notes.extend(self.describe_unused_volumes(&uses));
         notes.extend(self.describe_copies());
-        notes.extend(self.describe_misread_volumes(&uses(services)));
+        notes.extend(self.describe_misread_volumes(&uses));
         Ok(notes)
     }
 
-    fn describe_lent_binds(&self, services: &[Program], list: &List) -> Vec<String> {
-        let mut notes = Vec::new();
-        for used in uses(services).iter().filter(|used| used.part.is_none()) {
-            let place = self.data().join(&used.place);
-            if let Source::Bind(path) = &used.mount.source
-                && list.lent.contains_key(&used.place)
-                && !is_empty(&place)
-            {
-                notes.push(format!(
-                    "note: {} goes on using its data in {}, in place of {}",
-                    used.service,
-                    self.shown(&place),
-                    self.shown(path)
-                ));
-            }
-        }
-        notes
-    }
-
-    pub(super) fn failed(&self, error: &io::Error) -> StartError {
+    pub(in crate::compose) fn failed(&self, error: &io::Error) -> StartError {
         let why = format!("cannot use {}: {error}", quote_path(&self.folder));
         let hint = "stop the project, and check that you may write there";
         StartError::failed("disk", why, hint)
     }
 
-    /// The first `nodes` of the services are nodes. Returns the new list, and notes for the user.
     fn try_prepare(
         &self,
-        services: &[Program],
-        nodes: usize,
+        spec: &EngineSpec,
         file: &Path,
-        renewal: &Renewal,
-    ) -> io::Result<(List, Vec<String>)> {
+        state: &State,
+        plan: &Plan,
+    ) -> io::Result<List> {
         building::make_folder(&self.project)?;
         fs::create_dir_all(&self.folder)?;
         let _lock = self.lock()?;
 
-        let mut uses = uses(services);
-        let mut stored = self.empty_containers(&uses)?;
-        self.move_misread_volumes(&uses, &mut stored)?;
-        self.name_former_volumes(&uses)?;
-        self.save_copies(&stored, &uses)?;
-        uses.retain(|used| self.needs_lending(used));
+        let services = spec.services();
+        let uses = uses(&services);
+        self.assign_folders(&Vec::from_iter(uses.iter().filter_map(volume_name)))?;
 
-        let mut list = List {
-            services: Vec::from_iter(services.iter().filter_map(|node| node.alias.clone())),
-            has_copies: !uses.is_empty() || stored.has_copies && !renewal.is_wanted(),
-            holders: std::mem::take(&mut stored.holders),
-            made: std::mem::take(&mut stored.made),
-            file: file.file_name().map(PathBuf::from),
-            ..List::default()
-        };
-        self.renumber(&stored, &list, nodes)?;
-        self.bring_back(services)?;
+        let mut list = self.take_apart(state, &uses)?;
+        self.migrate(state, &uses, &mut list)?;
 
-        let notes = self.renew_containers(services, renewal, &stored, &mut list)?;
-        self.forget_builds()?;
+        let mut records = state.records_after(plan);
+        let mut gone = self.services_with_files();
+        gone.retain(|name| !records.contains_key(name));
+        gone.extend(plan.services(&[Action::Create, Action::Replace]));
+        self.remove_containers(&gone, &mut list)?;
+        self.remove_anonymous_volumes(&plan.services(&[Action::Remove]), &|_| ())?;
 
-        self.choose_folders(&uses, &mut list);
-        self.write(&list)?;
-        self.hide_below_tmpfs(services, &uses, &list)?;
-        self.lend(&list)?;
-        Ok((list, notes))
+        let loaded = state.file.services.iter();
+        let loaded = loaded.map(|(name, service)| (name.clone(), service.record()));
+        list.loaded = StoredRecords::new(loaded.collect());
+        list.file = file.file_name().map(PathBuf::from);
+
+        self.renumber(spec, &mut list)?;
+        complete_records(&mut records, state, &mut list);
+        self.write_records(state, plan, records, &mut list)?;
+        self.put_together(&services, &mut list)?;
+
+        // The cluster refuses a data directory with files that it does not know as its own.
+        if !self.containers().is_empty() && stored_engine(&self.data()).is_none() {
+            mark_as_own(&self.data(), spec)?;
+        }
+        Ok(list)
     }
 
-    /// Frees the numbers and the ports of the nodes, if the project has other services now.
-    fn renumber(&self, stored: &List, list: &List, nodes: usize) -> io::Result<()> {
-        let has_same_services = stored.services == list.services;
+    /// Gives the services of `spec` their numbers. The ports belong to the numbers, so other services get new ones.
+    fn renumber(&self, spec: &EngineSpec, list: &mut List) -> io::Result<()> {
+        let services = Vec::from_iter(spec.services().into_iter().filter_map(|node| node.alias));
+        let nodes = spec.listed_nodes().unwrap_or_default().len();
 
         let stored_nodes = stored_engine(&self.data()).map(|(_, count)| count);
-        if stored_nodes.is_some_and(|count| count != nodes || !has_same_services) {
+        if stored_nodes.is_some_and(|count| count != nodes || list.services != services) {
             forget_ports(&self.data())?;
         }
 
-        if !has_same_services {
-            self.put_aside(&stored.services)?;
-            self.write(list)?;
-        }
+        list.services = services;
         Ok(())
     }
 
-    /// A bind mount that has kept data goes on using it, whatever the user's folder has by now.
-    pub(super) fn needs_lending(&self, used: &Use) -> bool {
-        let has_kept_data = self.has(&self.folder_of(used.service, used.mount));
-        !used.is_real && (used.mount.holds_data || has_kept_data)
+    /// Moves the containers into the data directory, and lends them their volumes.
+    fn put_together(&self, services: &[Program], list: &mut List) -> io::Result<()> {
+        self.bring_back(&list.services)?;
+
+        let uses = uses(services);
+        let mut lent = uses.clone();
+        lent.retain(|used| self.needs_lending(used));
+        list.has_copies = uses.iter().any(|used| !used.is_real);
+
+        // With the list, the next command would take what a mount covers for the data of that mount.
+        self.choose_folders(&lent, list);
+        self.hide_below_mounts(&lent, list)?;
+        self.write(list)?;
+        self.lend(&lent, list)?;
+
+        for (position, service) in services.iter().enumerate() {
+            if let (Some(files), Some(_)) = (&service.files, service.rewritten()) {
+                files.forget_root(&self.numbered(position).root)?;
+            }
+        }
+        self.remove_deleted_files(&uses, list)?;
+        self.write(list)
     }
 
-    /// Brings all volumes back to their folders, and returns the list of the last start.
-    pub(super) fn empty_containers(&self, uses: &[Use]) -> io::Result<List> {
+    /// A bind mount that has kept data goes on using it, whatever the user's folder has by now.
+    fn needs_lending(&self, used: &Use) -> bool {
+        let has_kept_data = self.has(&self.folder_of(used.service, used.mount));
+        !used.is_real && (used.mount.holds_data || has_kept_data || self.is_copy(used))
+    }
+
+    /// Brings all volumes back to their folders, and lets all containers wait. Returns the list.
+    pub(super) fn take_apart(&self, state: &State, uses: &[Use]) -> io::Result<List> {
         let mut stored = self.list()?;
         if !self.has(LIST.as_ref()) {
             // Only the untouched containers of version 0.3 tell what its list lacks.
@@ -294,8 +237,17 @@ impl Volumes {
             self.write(&stored)?;
         }
 
+        self.remove_links_to_data(&stored)?;
         self.take_back(&stored)?;
+
+        // From here on, the files at those places belong to the containers.
+        stored.lent.clear();
+        stored.targets.clear();
+        stored.records = Some(StoredRecords::new(state.records.clone()));
+        self.write(&stored)?;
+
         self.reveal()?;
+        self.put_aside(&stored.services)?;
         Ok(stored)
     }
 
@@ -311,19 +263,17 @@ impl Volumes {
         Ok(Some(lock))
     }
 
-    pub(super) fn list(&self) -> io::Result<List> {
-        if self.has(LIST.as_ref()) {
-            return Ok(serde_json::from_slice(&fs::read(self.folder.join(LIST))?)?);
+    /// A link leads from a target to the node's directory. The next start may have another volume there.
+    fn remove_links_to_data(&self, list: &List) -> io::Result<()> {
+        for target in &list.targets {
+            if !target
+                .parent()
+                .is_some_and(|above| self.is_behind_link(above))
+            {
+                remove_link(&self.data().join(target))?;
+            }
         }
-        self.former_list()
-    }
-
-    pub(super) fn write(&self, list: &List) -> io::Result<()> {
-        let draft = self.folder.join("containers.new");
-        fs::write(&draft, serde_json::to_vec(list)?)?;
-        fs::File::open(&draft)?.sync_all()?;
-        fs::rename(draft, self.folder.join(LIST))?;
-        self.remove_former_list()
+        Ok(())
     }
 
     /// Moves each volume of `list` from its place to its folder.
@@ -349,8 +299,7 @@ impl Volumes {
                 continue;
             }
 
-            move_folder(&place, &folder)?;
-            fs::create_dir(place)?;
+            move_contents(&place, &folder)?;
         }
         Ok(())
     }
@@ -358,18 +307,17 @@ impl Volumes {
     /// A wipe removes only the node's directory, and leaves the rest to the next start.
     fn finish_wipes(&self, list: &List) -> io::Result<()> {
         for position in 0..list.services.len() {
-            let place = node_directory(position);
-            let directory = self.data().join(&place);
+            let Folders { directory, root } = self.numbered(position);
             if directory.exists() {
                 continue;
             }
 
-            let folder = list.lent.get(&place);
+            let folder = list.lent.get(&Folders::numbered(position).directory);
             if folder.is_some_and(|folder| !is_empty(&self.folder.join(folder))) {
                 // An interrupted command has taken the directory, and no wipe.
                 fs::create_dir_all(directory)?;
             } else {
-                remove_if_present(&directory.with_extension("files"))?;
+                remove_if_present(&root)?;
             }
         }
         Ok(())
@@ -406,6 +354,10 @@ impl Volumes {
         uses: &[Use],
         holders: &mut BTreeMap<PathBuf, String>,
     ) -> PathBuf {
+        if self.is_copy(used) {
+            return self.copy_folder(used);
+        }
+
         let common = self.common_folder(used.service, used.mount);
         let wants_common = |other: &Use| self.folder_of(other.service, other.mount) == common;
         let holder = holders.get(&common).map(String::as_str);
@@ -422,20 +374,19 @@ impl Volumes {
     }
 
     /// Moves each volume of `list` from its folder to its place, an outer one first.
-    fn lend(&self, list: &List) -> io::Result<()> {
-        for (place, folder) in &list.lent {
-            let folder = self.folder.join(folder);
-            let Some((position, _)) = split_place(place) else {
-                continue;
-            };
+    fn lend(&self, uses: &[Use], list: &List) -> io::Result<()> {
+        let positions = BTreeMap::from_iter(uses.iter().map(|used| (&used.place, used.position)));
+
+        for (place, position) in positions {
+            let folder = self.folder.join(&list.lent[place]);
             if is_empty(&folder) {
                 continue;
             }
 
             // Without these two, the node would count as wiped.
-            let directory = self.data().join(node_directory(position));
-            fs::create_dir_all(&directory)?;
-            fs::create_dir_all(directory.with_extension("files"))?;
+            let container = self.numbered(position);
+            fs::create_dir_all(container.directory)?;
+            fs::create_dir_all(container.root)?;
             move_folder(&folder, &self.data().join(place))?;
 
             // A volume that has lent its part must not count as empty.

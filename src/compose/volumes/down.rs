@@ -1,124 +1,116 @@
-//! Removes the containers and the volumes that a Compose file declares.
-//!
-//! A service that has left the file, or whose profile is off, is an *orphan*. As in Docker, its files stay.
+//! Removes the containers and the volumes that a plan names.
 
-use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use percent_encoding::percent_decode;
 
-use super::containers::{List, remove_if_present};
-use super::places::Use;
-use super::renewal::WAITING;
-use super::{ANONYMOUS, KEPT, NAMED, Volumes, encoded};
-use crate::hosts::processes::StartError;
+use super::containers::remove_if_present;
+use super::folders::WAITING;
+use super::places::{Use, uses};
+use super::records::{List, State};
+use super::{ANONYMOUS, KEPT, NAMED, Volumes};
+use crate::compose::plan::{Command, File, Names, Plan};
+use crate::hosts::processes::{EngineSpec, StartError};
 use crate::programs::Source;
 use crate::programs::files::remove_all;
 use crate::programs::mounts::is_empty;
 use crate::programs::removal::{StoredVolume, remove_volumes};
 
-/// What a command may remove.
+/// What the file allows a command to remove.
 #[derive(Default)]
 pub(crate) struct Removal {
-    /// These lose their containers and their anonymous volumes. Without a list, that holds for those of the last start.
+    /// Absent if the file cannot be read.
     pub(in crate::compose) services: Option<Vec<String>>,
+    /// By the names that the user has written.
     pub(in crate::compose) volumes: Vec<String>,
-    pub(crate) has_orphans: bool,
 }
 
 /// What is left of a project after `down`.
 #[derive(Default)]
 pub(crate) struct Remains {
+    /// The command was not meant to remove these.
     pub(crate) volumes: Vec<String>,
-    pub(crate) orphans: Vec<String>,
+    /// These stay only because of a container.
+    pub(crate) used_volumes: Vec<String>,
     /// The folder with what no command removes.
     pub(crate) kept: Option<PathBuf>,
 }
 
 impl Volumes {
-    /// Calls `say` with each volume that it has removed. The cluster must not run.
+    /// Carries out `plan` while no cluster runs, and calls `say` with each volume that it has removed. `spec` tells where
+    /// the containers of an earlier version have their bind mounts.
     pub(crate) fn remove(
         &self,
-        removal: &Removal,
+        state: &State,
+        plan: &Plan,
+        spec: Option<&EngineSpec>,
         say: &dyn Fn(&str),
     ) -> Result<Remains, StartError> {
-        let remains = self.try_remove(removal, say);
+        let services = spec.map(EngineSpec::services).unwrap_or_default();
+        let remains = self.try_remove(state, plan, &uses(&services), say);
         remains.map_err(|error| self.failed(&error))
     }
 
     /// Removes what a failed first start has left, so that the next one may have another kind of network.
     pub(crate) fn undo_first_start(&self) -> Result<(), StartError> {
-        self.remove(&Removal::default(), &|_| ())?;
+        let mut file = File::default();
+        for name in self.last_services() {
+            file.services.entry(name).or_default();
+        }
+
+        let state = self.state(file, &Names::new())?;
+        let plan = state.plan(&Command::Down {
+            volumes: false,
+            remove_orphans: false,
+        });
+        self.remove(
+            &state,
+            &plan.expect("`down` refuses nothing"),
+            None,
+            &|_| (),
+        )?;
         remove_if_present(&self.data()).map_err(|error| self.failed(&error))
     }
 
-    fn try_remove(&self, removal: &Removal, say: &dyn Fn(&str)) -> io::Result<Remains> {
+    fn try_remove(
+        &self,
+        state: &State,
+        plan: &Plan,
+        uses: &[Use],
+        say: &dyn Fn(&str),
+    ) -> io::Result<Remains> {
         if !self.folder.exists() {
             return Ok(Remains::default());
         }
         let _lock = self.lock()?;
 
-        let mut list = self.put_all_aside()?;
-        let mut services = removal.services.clone().unwrap_or(list.services.clone());
-        if removal.has_orphans {
-            services.extend(self.services_with_files());
-        }
+        let mut list = self.take_apart(state, &[])?;
+        self.move_out_of_containers(state, uses)?;
+        self.save_bind_copies(uses.iter().filter(|used| !used.is_shared))?;
 
-        for service in &services {
-            remove_if_present(&self.folder.join(WAITING).join(encoded(service)))?;
-
-            for copy in list.made.remove(service).iter().flat_map(|it| &it.copies) {
-                say(&format!("the copy of {} in {service}", copy.source));
-            }
-        }
-        self.write(&list)?;
-
-        let mut volumes = self.anonymous_volumes(&services);
-        let named = self.named_volumes().into_iter();
-        volumes.extend(named.filter_map(|named| named.if_in(&removal.volumes, &services)));
-
-        remove_volumes(&volumes, say)?;
-        for volume in &volumes {
-            remove_if_present(&volume.folder)?;
-        }
-
-        self.remains()
-    }
-
-    /// Moves all containers out of the data directory, and returns the new list. The files at the top of that directory
-    /// stay. They have the ports, by which the nodes may know each other.
-    fn put_all_aside(&self) -> io::Result<List> {
-        let stored = self.empty_containers(&[])?;
-        let list = List {
-            services: stored.services,
-            holders: stored.holders,
-            made: stored.made,
-            ..List::default()
-        };
-
-        self.put_aside(&list.services)?;
-        self.write(&list)?;
-
+        // The files at the top of the data directory stay. They have the ports, by which the nodes may know each other.
         for rest in self.containers() {
             remove_all(&rest)?;
         }
-        self.forget_builds()?;
-        Ok(list)
-    }
 
-    fn remains(&self) -> io::Result<Remains> {
-        let mut volumes = Vec::from_iter(self.named_volumes().iter().map(Named::shown));
-        volumes.dedup();
+        let records = state.records_after(plan);
+        let has_containers = !records.is_empty();
+        let mut gone = self.services_with_files();
+        gone.retain(|name| !records.contains_key(name));
+        self.remove_containers(&gone, &mut list)?;
+        self.remove_anonymous_volumes(&gone, say)?;
 
-        let remains = Remains {
-            volumes,
-            orphans: self.services_with_files(),
-            kept: Some(self.folder.join(KEPT)).filter(|kept| !is_empty(kept)),
-        };
+        list.has_copies = false;
+        list.file.take_if(|_| !has_containers);
+        self.write_records(state, plan, records, &mut list)?;
 
-        if remains.volumes.is_empty() && remains.orphans.is_empty() && remains.kept.is_none() {
+        self.remove_named_volumes(&state.file, plan, say)?;
+        self.remove_unchanged_copies()?;
+
+        let remains = self.remains(&state.file)?;
+        if !has_containers && remains.volumes.is_empty() && remains.kept.is_none() {
             // Without its list, the data directory would be unusable.
             remove_if_present(&self.data())?;
             remove_all(&self.folder)?;
@@ -126,23 +118,71 @@ impl Volumes {
         Ok(remains)
     }
 
+    /// These containers must wait, so they have no volume among their files.
+    pub(super) fn remove_containers(&self, services: &Names, list: &mut List) -> io::Result<()> {
+        for service in services {
+            self.save_former_copies(service, list)?;
+            self.remove_waiting(service)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn remove_anonymous_volumes(
+        &self,
+        services: &Names,
+        say: &dyn Fn(&str),
+    ) -> io::Result<()> {
+        remove_with_folders(&self.anonymous_volumes(services), say)
+    }
+
+    fn remove_named_volumes(&self, file: &File, plan: &Plan, say: &dyn Fn(&str)) -> io::Result<()> {
+        let names = self.folder_names_of(&plan.removed_volumes)?;
+        let named = self.named_volumes().into_iter();
+
+        let volumes = Vec::from_iter(named.filter_map(|named| named.if_in(&names, file)));
+        remove_with_folders(&volumes, say)
+    }
+
+    fn folder_names_of(&self, volumes: &Names) -> io::Result<Vec<String>> {
+        let mut names = self.folder_names()?;
+        Ok(volumes
+            .iter()
+            .filter_map(|full| names.remove(full))
+            .collect())
+    }
+
+    fn remains(&self, file: &File) -> io::Result<Remains> {
+        let own = self.folder_names_of(&file.volumes)?;
+        let all = Names::from_iter(self.named_volumes().iter().map(Named::shown));
+        let (used_volumes, volumes) = all.into_iter().partition(|name| own.contains(name));
+
+        let kept = Some(self.folder.join(KEPT)).filter(|kept| !is_empty(kept));
+        Ok(Remains {
+            volumes,
+            used_volumes,
+            kept,
+        })
+    }
+
     /// Returns the services with a container that waits, or with an anonymous volume.
-    fn services_with_files(&self) -> Vec<String> {
+    pub(super) fn services_with_files(&self) -> Names {
         let folders = [self.folders_in(WAITING), self.folders_in(ANONYMOUS)].concat();
         let service = |folder: &PathBuf| {
-            let [service, _] = parts_of(folder);
+            let [service] = parts_of(folder);
             service
         };
 
-        Vec::from_iter(BTreeSet::from_iter(folders.iter().map(service)))
+        folders.iter().map(service).collect()
     }
 
     /// Names the volumes with data that none of `uses` mounts. The user may have renamed one, and expect its data.
     pub(super) fn describe_unused_volumes(&self, uses: &[Use]) -> Option<String> {
-        let is_used = |named: &Named| {
-            let source = Source::Named(named.name.clone());
-            uses.iter().any(|used| used.mount.source == source)
-        };
+        let mounted = uses
+            .iter()
+            .filter(|used| matches!(used.mount.source, Source::Named(_)));
+        let mounted = mounted.filter_map(|used| used.mount.full_name.clone());
+        let mounted = self.folder_names_of(&mounted.collect()).ok()?;
+        let is_used = |named: &Named| mounted.contains(&named.name);
 
         let mut unused = self.named_volumes();
         unused.retain(|it| !it.name.is_empty() && !is_used(it) && !is_empty(&it.folder));
@@ -154,7 +194,7 @@ impl Volumes {
         ))
     }
 
-    fn anonymous_volumes(&self, services: &[String]) -> Vec<StoredVolume> {
+    fn anonymous_volumes(&self, services: &Names) -> Vec<StoredVolume> {
         let volume = |folder: PathBuf| {
             let [service, target] = parts_of(&folder);
             let volume = StoredVolume::anonymous(&service, Path::new(&target), folder);
@@ -178,7 +218,7 @@ impl Volumes {
         self.folders_in(NAMED).into_iter().map(volume).collect()
     }
 
-    fn folders_in(&self, kind: &str) -> Vec<PathBuf> {
+    pub(super) fn folders_in(&self, kind: &str) -> Vec<PathBuf> {
         let entries = fs::read_dir(self.folder.join(kind)).into_iter().flatten();
         let mut folders = Vec::from_iter(entries.flatten().map(|entry| entry.path()));
 
@@ -206,10 +246,10 @@ impl Named {
         self.name.clone()
     }
 
-    fn if_in(self, volumes: &[String], services: &[String]) -> Option<StoredVolume> {
+    fn if_in(self, volumes: &[String], file: &File) -> Option<StoredVolume> {
         let source = Source::Named(self.name.clone());
         let is_declared = if self.name.is_empty() {
-            services.contains(&self.service) && !volumes.is_empty()
+            file.services.contains_key(&self.service) && !volumes.is_empty()
         } else {
             volumes.contains(&self.name)
         };
@@ -228,6 +268,13 @@ impl Named {
     }
 }
 
+fn remove_with_folders(volumes: &[StoredVolume], say: &dyn Fn(&str)) -> io::Result<()> {
+    remove_volumes(volumes, say)?;
+    volumes
+        .iter()
+        .try_for_each(|volume| remove_if_present(&volume.folder))
+}
+
 fn name_of(folder: &Path) -> &[u8] {
     folder
         .file_name()
@@ -235,13 +282,13 @@ fn name_of(folder: &Path) -> &[u8] {
         .as_encoded_bytes()
 }
 
-/// Returns the first two parts of a name such as `orders@node2`.
-fn parts_of(folder: &Path) -> [String; 2] {
+/// Returns the first parts of a name such as `orders@node2`.
+pub(super) fn parts_of<const N: usize>(folder: &Path) -> [String; N] {
     let mut parts = name_of(folder).split(|byte| *byte == b'@');
     let mut next = || {
         let part = parts.next().unwrap_or_default();
         percent_decode(part).decode_utf8_lossy().into_owned()
     };
 
-    [next(), next()]
+    std::array::from_fn(|_| next())
 }

@@ -10,8 +10,9 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::containers::{List, move_folder};
+use super::containers::move_folder;
 use super::places::Use;
+use super::records::List;
 use super::{NAMED, Volumes, encoded, with_part};
 use crate::programs::mounts::is_empty;
 

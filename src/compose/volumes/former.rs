@@ -13,8 +13,10 @@ use std::{fs, io};
 
 use serde::Deserialize;
 
-use super::containers::{List, move_folder, remove_if_present};
-use super::places::{Use, node_directory, split_place};
+use super::containers::{move_folder, remove_if_present};
+use super::folders::Folders;
+use super::places::Use;
+use super::records::List;
 use super::{KEPT, NAMED, Volumes, encoded, with_part};
 use crate::programs::Source;
 use crate::programs::mounts::is_empty;
@@ -30,6 +32,13 @@ struct FormerList {
     paths: BTreeMap<PathBuf, bool>,
 }
 
+/// Splits `node-2.files/data` into the position 1 and `.files/data`.
+fn split_place(place: &Path) -> Option<(usize, &str)> {
+    let text = place.to_str()?.strip_prefix("node-")?;
+    let (number, rest) = text.split_at(text.find(['.', '/']).unwrap_or(text.len()));
+    Some((number.parse::<usize>().ok()?.checked_sub(1)?, rest))
+}
+
 /// Returns the folder in which a volume waits for its name.
 fn unnamed_folder(kind: &str, service: &str, place: &Path) -> PathBuf {
     let rest = split_place(place).map_or("", |(_, rest)| rest);
@@ -39,7 +48,7 @@ fn unnamed_folder(kind: &str, service: &str, place: &Path) -> PathBuf {
 impl List {
     /// Whether the place of `used` lies in a stopped container of the same service, and that has copies.
     fn has_container_of(&self, used: &Use) -> bool {
-        let owner = split_place(&used.place).and_then(|(position, _)| self.services.get(position));
+        let owner = self.services.get(used.position);
         self.has_copies && owner.is_some_and(|name| name == used.service)
     }
 }
@@ -62,11 +71,7 @@ impl Volumes {
             lent.insert(place.clone(), folder);
         }
 
-        // Each container has this folder, until `down` removes it.
-        let has_container = |position| {
-            let root = node_directory(position).with_extension("files");
-            self.data().join(root).join("tmp").exists()
-        };
+        let has_container = |position| self.numbered(position).has_started();
         Ok(List {
             has_copies: (0..former.services.len()).any(has_container),
             services: former.services,
@@ -89,7 +94,7 @@ impl Volumes {
         let Some((position, _)) = split_place(target) else {
             return false;
         };
-        node_directory(position).join(inside) == place
+        Folders::numbered(position).directory.join(inside) == place
     }
 
     pub(super) fn remove_former_list(&self) -> io::Result<()> {
@@ -99,9 +104,6 @@ impl Volumes {
     /// Adds those of the stopped containers, which the former list lacks.
     pub(super) fn add_anonymous_volumes(&self, stored: &mut List, uses: &[Use]) {
         for used in uses {
-            let Some((position, _)) = split_place(&used.place) else {
-                continue;
-            };
             if used.mount.source != Source::Anonymous || !stored.has_container_of(used) {
                 continue;
             }
@@ -109,7 +111,7 @@ impl Volumes {
             let mut folder = self.common_folder(used.service, used.mount);
             folder.extend(&used.part);
             // The node's directory may have stood for another volume than it does in this start.
-            let directory = node_directory(position);
+            let directory = Folders::numbered(used.position).directory;
             let place = if self.leads_to(&used.target, &directory) {
                 directory
             } else if used.part.is_some() || self.is_behind_link(&used.target) {
@@ -170,25 +172,33 @@ impl Volumes {
 
     /// A stopped container may have written into its copy of a bind mount, which a real mount is about to replace.
     pub(super) fn save_copies(&self, stored: &List, uses: &[Use]) -> io::Result<()> {
-        let replaced = |used: &&Use| used.is_real && stored.has_container_of(used);
-        for used in uses.iter().filter(replaced) {
-            let is_bind = matches!(used.mount.source, Source::Bind(_));
-            let copy = self.data().join(&used.target);
-            if !is_bind
-                || used.mount.is_read_only
-                || self.is_behind_link(&used.target)
-                || is_empty(&copy)
-            {
-                continue;
-            }
+        if !stored.has_copies {
+            return Ok(());
+        }
+        self.save_bind_copies(uses.iter().filter(|used| used.is_real))
+    }
 
-            let name = format!("{}@{}", encoded(used.service), encoded(&used.mount.target));
-            let saved = self.folder.join(COPIES).join(name);
-            if !saved.exists() {
-                move_folder(&copy, &saved)?;
+    pub(super) fn save_bind_copies<'a>(
+        &self,
+        uses: impl Iterator<Item = &'a Use<'a>>,
+    ) -> io::Result<()> {
+        for used in uses {
+            if matches!(used.mount.source, Source::Bind(_)) && !used.mount.is_read_only {
+                self.save_copy(used.service, &used.mount.target)?;
             }
         }
         Ok(())
+    }
+
+    /// Moves what a waiting container has at `target` to a folder that only the user removes.
+    pub(super) fn save_copy(&self, service: &str, target: &Path) -> io::Result<()> {
+        let name = format!("{}@{}", encoded(service), encoded(target));
+        let saved = self.folder.join(COPIES).join(name);
+
+        match self.written_place(service, target) {
+            Some(copy) if !saved.exists() => move_folder(&copy, &saved),
+            _ => Ok(()),
+        }
     }
 
     pub(super) fn describe_copies(&self) -> Option<String> {

@@ -1,4 +1,4 @@
-//! Hides what a volume has below a tmpfs, where a service has no real mounts.
+//! Hides what lies below a mount, where a service has no real mounts.
 //!
 //! For the volume `orders` at /data and a tmpfs at /data/tmp:
 //!
@@ -7,7 +7,7 @@
 //!                    ◀── reveal, after it is back ──
 //! ```
 //!
-//! While `hidden` has such an entry, the files at its former place are those of the tmpfs. Each move is one `rename`, so
+//! While `hidden` has such an entry, the files at its former place are those of the mount. Each move is one `rename`, so
 //! the next command can finish what an interrupted one has begun.
 
 use std::ffi::OsStr;
@@ -17,32 +17,59 @@ use std::{fs, io};
 
 use percent_encoding::percent_decode;
 
-use super::containers::{List, move_folder, remove_if_present};
+use super::containers::{move_contents, move_folder, remove_if_present};
 use super::places::Use;
-use super::{Volumes, encoded};
-use crate::programs::Program;
+use super::records::List;
+use super::{DATA, Volumes, encoded};
+use crate::programs::Source;
 use crate::programs::mounts::is_empty;
 
 const HIDDEN: &str = "hidden";
 
 impl Volumes {
     /// `uses` are the mounts that `list` is about to lend.
-    pub(super) fn hide_below_tmpfs(
-        &self,
-        services: &[Program],
-        uses: &[Use],
-        list: &List,
-    ) -> io::Result<()> {
+    pub(super) fn hide_below_mounts(&self, uses: &[Use], list: &List) -> io::Result<()> {
         for used in uses.iter().filter(|used| used.part.is_none()) {
             let Some(folder) = list.lent.get(&used.place) else {
                 continue;
             };
 
-            for inside in tmpfs_in(used, services) {
-                self.hide(&folder.join(inside))?;
+            for inside in tmpfs_in(used) {
+                let path = folder.join(inside);
+                if !self.is_copy(used) || !self.has_link_in(&path) {
+                    self.hide(&path)?;
+                }
+            }
+        }
+
+        for used in uses {
+            for path in self.covered_by(used, uses, list) {
+                let place = self.folder.join(&path);
+                if place.exists() && !is_empty(&place) && !self.has_link_in(&path) {
+                    self.move_to_hidden(&path)?;
+                }
             }
         }
         Ok(())
+    }
+
+    /// Returns where the container or an outer mount may have files at the target of `used`, relative to our folder.
+    fn covered_by(&self, used: &Use, uses: &[Use], list: &List) -> Vec<PathBuf> {
+        let mut covered = Vec::new();
+
+        let wholes = uses.iter().filter(|other| other.part.is_none());
+        for outer in wholes.filter(|other| other.target != used.target) {
+            if let Ok(inside) = used.target.strip_prefix(&outer.target) {
+                covered = vec![list.lent[&outer.place].join(inside)];
+            }
+        }
+
+        // A new anonymous volume begins with what the container has there.
+        let is_new = is_empty(&self.folder.join(&list.lent[&used.place]));
+        if !is_new || used.mount.source != Source::Anonymous || used.place != used.target {
+            covered.extend([&used.target, &used.place].map(|place| Path::new(DATA).join(place)));
+        }
+        covered
     }
 
     /// `path` is relative to our folder.
@@ -60,12 +87,15 @@ impl Volumes {
             return fs::create_dir_all(hidden);
         }
 
-        move_folder(&place, &hidden)?;
-        // An empty volume would get the files of the image.
-        fs::create_dir(place)
+        self.move_to_hidden(path)
     }
 
-    /// Replaces the files of each tmpfs by those that it has hidden.
+    fn move_to_hidden(&self, path: &Path) -> io::Result<()> {
+        let hidden = self.folder.join(HIDDEN).join(encoded(path));
+        move_contents(&self.folder.join(path), &hidden)
+    }
+
+    /// Replaces what each mount has left by the files that it has hidden.
     pub(super) fn reveal(&self) -> io::Result<()> {
         for entry in fs::read_dir(self.folder.join(HIDDEN)).into_iter().flatten() {
             let hidden = entry?.path();
@@ -93,12 +123,8 @@ impl Volumes {
 }
 
 /// Returns the path inside the volume of each tmpfs that lies directly in it.
-fn tmpfs_in<'a>(used: &Use, services: &'a [Program]) -> Vec<&'a Path> {
-    let mut all = services.iter();
-    let service = all.find(|service| service.alias.as_deref() == Some(used.service));
-    let Some(files) = service.and_then(|service| service.files.as_ref()) else {
-        return Vec::new();
-    };
+fn tmpfs_in<'a>(used: &Use<'a>) -> Vec<&'a Path> {
+    let files = used.files;
 
     let mut found: Vec<&Path> = Vec::new();
     for tmpfs in &files.tmpfs {

@@ -6,25 +6,32 @@
 //!     anonymous/node1@%2Fdata the anonymous volume of node1 at /data; `down` removes this folder
 //!     kept/…                  external volumes, and data in place of a bind mount; no command removes this folder
 //!     data/                   the files of the containers
-//!     waiting/…               the containers of services that have left the file, or are about to get another number
+//!     waiting/…               the containers of services that the cluster does not have
 //! ```
 //!
 //! With private networks, a service mounts these folders. Otherwise `containers` moves them among the service's own
 //! files for as long as its container exists. Two services cannot share a folder in that way, so each further one gets
 //! its own, such as `volumes/orders@node2`. A service that has such a folder goes on using it.
 //!
-//! `places` says where a service has its volumes among its files, and `former` reads what version 0.3 has stored there.
-//! `hidden` keeps what a tmpfs covers in a volume, and `external` moves the volumes that were read wrongly before.
-//! `renewal` decides which containers a start keeps, and `down` removes them.
+//! [`Volumes`] owns all these folders, and carries out the part of a plan that concerns them: `containers` before a start,
+//! and `down` for a removal. `records` stores what the next plan needs.
+//!
+//! `folders` and `names` say where a container and a volume lie, and `places` where a service has its mounts. `copies`
+//! keeps what a service writes to a bind mount, and `hidden` what a mount covers. `migration`, with `former` and
+//! `external`, opens the data of earlier versions.
 
 mod containers;
+mod copies;
 mod down;
 mod external;
+mod folders;
 mod former;
 mod hidden;
+mod migration;
+mod names;
 mod places;
 mod real;
-mod renewal;
+mod records;
 
 use std::path::{Path, PathBuf};
 
@@ -33,8 +40,9 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use super::runs::RESULTS;
 use crate::programs::{Mount, Source};
 pub(crate) use down::{Remains, Removal};
-pub(crate) use renewal::Renewal;
+pub(crate) use records::State;
 
+const DATA: &str = "data";
 const NAMED: &str = "volumes";
 const ANONYMOUS: &str = "anonymous";
 const KEPT: &str = "kept";
@@ -78,7 +86,7 @@ impl Volumes {
         let entries = std::fs::read_dir(folder.join(RESULTS).join("projects"));
         let with_file = |entry: std::fs::DirEntry| {
             let name = entry.file_name().into_string().ok()?;
-            let file = Volumes::new(folder, &name).owner()?.file?;
+            let file = Volumes::new(folder, &name).last_file()?;
             Some((name, file))
         };
 
@@ -92,13 +100,15 @@ impl Volumes {
 
     /// Returns the `--data-dir` of the project's cluster.
     pub(crate) fn data(&self) -> PathBuf {
-        self.folder.join("data")
+        self.folder.join(DATA)
     }
 
     /// Returns the folder of a mount, relative to ours. All services that name its source have the same one.
     fn common_folder(&self, service: &str, mount: &Mount) -> PathBuf {
         match &mount.source {
-            Source::Named(name) => Path::new(NAMED).join(encoded(name)),
+            Source::Named(written) => {
+                Path::new(NAMED).join(encoded(self.folder_name(written, mount)))
+            }
             Source::External(name) => Path::new(KEPT).join(encoded(name)),
             Source::Anonymous => {
                 let name = format!("{}@{}", encoded(service), encoded(&mount.target));
@@ -110,6 +120,13 @@ impl Volumes {
                 Path::new(KEPT).join(format!("bind@{}", encoded(inside)))
             }
         }
+    }
+
+    /// Each start first assigns the folders, and fails if it cannot read their names.
+    fn folder_name(&self, written: &str, mount: &Mount) -> String {
+        let mut names = self.folder_names().unwrap_or_default();
+        let assigned = mount.full_name.as_ref().and_then(|full| names.remove(full));
+        assigned.unwrap_or(written.to_owned())
     }
 
     /// Returns the folder that `service` has for itself, or else the common one.

@@ -9,14 +9,15 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::base::types::NodeId;
-use crate::programs::files::within;
+use super::folders::Folders;
 use crate::programs::{Files, Mount, Program};
 
 /// A place where a service has a mount, or would have it without real mounts.
 #[derive(Clone)]
 pub(super) struct Use<'a> {
     pub(super) service: &'a str,
+    pub(super) position: usize,
+    pub(super) files: &'a Files,
     pub(super) mount: &'a Mount,
     /// The target of the mount among the files of the service, such as `node-1.files/data`.
     pub(super) target: PathBuf,
@@ -25,17 +26,8 @@ pub(super) struct Use<'a> {
     /// The place holds only this folder of the volume, which is `DATA_DIR`.
     pub(super) part: Option<PathBuf>,
     pub(super) is_real: bool,
-}
-
-pub(super) fn node_directory(position: usize) -> PathBuf {
-    NodeId::nth(position + 1).as_str().into()
-}
-
-/// Splits `node-2.files/data` into the position 1 and `.files/data`.
-pub(super) fn split_place(place: &Path) -> Option<(usize, &str)> {
-    let text = place.to_str()?.strip_prefix("node-")?;
-    let (number, rest) = text.split_at(text.find(['.', '/']).unwrap_or(text.len()));
-    Some((number.parse::<usize>().ok()?.checked_sub(1)?, rest))
+    /// Whether the service runs in the shared network.
+    pub(super) is_shared: bool,
 }
 
 /// A part comes directly after its volume.
@@ -46,18 +38,21 @@ pub(super) fn uses(services: &[Program]) -> Vec<Use<'_>> {
             continue;
         };
 
-        let directory = node_directory(position);
+        let container = Folders::numbered(position);
         for mount in files.mounts.iter().filter(|mount| !borrows(node, mount)) {
-            let target = within(&directory.with_extension("files"), &mount.target);
+            let target = container.place_of(&mount.target);
             let whole = Use {
                 service,
+                position,
+                files,
                 mount,
+                is_shared: node.rewritten().is_some(),
                 place: target.clone(),
                 target,
                 part: None,
                 is_real: !files.real_mounts.is_empty(),
             };
-            all.extend(with_data_directory(whole, files, &directory));
+            all.extend(with_data_directory(whole, files, &container.directory));
         }
     }
     all

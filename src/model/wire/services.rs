@@ -115,6 +115,8 @@ pub(crate) enum ReplacementKind {
     Always,
     /// Only a service that does not run. Its anonymous volumes go too.
     Remove,
+    /// Keeps the files of the container. Its next start gets the present files of its bind mounts.
+    Refresh,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -1,12 +1,17 @@
 //! `compose`: the commands of Docker Compose, for the project in the current folder.
 //!
-//! This file reads the command line. `project` finds the cluster of the project and changes its services, and `up`
-//! starts it. `owner` keeps a second file away from them. The cluster always runs in the background, as Docker's containers do.
+//! This file reads the command line, and `project` finds the cluster of the project. That cluster always runs in the
+//! background, as Docker's containers do.
+//!
+//! `up`, `start` and `removal` each get a plan from [`crate::compose::plan`]. `apply` lets a running cluster follow it,
+//! and `boot` starts a new one.
 
+mod apply;
+mod boot;
 mod foreground;
-mod owner;
 mod project;
-mod selection;
+mod removal;
+mod start;
 mod up;
 
 use std::ffi::OsString;
@@ -24,6 +29,7 @@ use crate::client::registry::ClusterName;
 use crate::compose::Located;
 use crate::model::wire::programs::Networking;
 use project::Project;
+pub(super) use start::prepare_stopped;
 use up::Up;
 
 /// Run the project in this folder with Docker Compose's commands
@@ -197,7 +203,7 @@ struct Down {
     rmi: Option<String>,
     #[command(flatten)]
     grace: Grace,
-    /// Also remove the files of services that the file does not start
+    /// Also remove the files of services that have left the file
     #[arg(long)]
     remove_orphans: bool,
 }
@@ -224,7 +230,7 @@ pub(super) fn run_line(
     };
 
     let is_name_given = line.project_name.is_some();
-    let located = Located::find(&line.file, line.project_name, &owner::running_files())?;
+    let located = Located::find(&line.file, line.project_name, &project::running_files())?;
     let global = GlobalArgs {
         cluster: Some(located.name.clone()),
         ..global.clone()

@@ -1,17 +1,16 @@
-//! Finds the cluster of a project, and runs each command of Compose but `up` on it.
+//! Finds the cluster of a project, and runs the commands of Compose that need no plan.
 //!
 //! The cluster has the name of the project. A cluster with that name may come from another folder, and no command
 //! touches it then.
 
-use std::io::{self, IsTerminal};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::owner::file_of;
-use super::{Dialect, Down, ProjectCommand, Rm};
-use crate::base::debug_log::OrLog;
+use super::{Dialect, ProjectCommand};
 use crate::base::shell::{CommandLine, quote_path};
 use crate::base::text::{clean_lines, join};
-use crate::cli::docker::{self, Change, Nodes, network, ps};
+use crate::base::types::NodeId;
+use crate::cli::docker::{Change, Nodes, ps};
 use crate::cli::faults::kill;
 use crate::cli::run::wait::Deadline;
 use crate::cli::run::{down, turn, watch};
@@ -19,9 +18,10 @@ use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::client::registry;
 use crate::client::registry::stopped::StartOptions;
-use crate::compose::{self, Located, Remains, Removal};
+use crate::compose::plan::{Digest, File, Names, Refusal};
+use crate::compose::{self, BuildOrder, Located, State};
 use crate::model::wire::programs::Networking;
-use crate::model::wire::services::{Replacement, ReplacementKind, ServiceRow, ServiceState};
+use crate::model::wire::services::{ServiceRow, ServiceState};
 
 pub(super) struct Project {
     pub(super) located: Located,
@@ -38,6 +38,32 @@ pub(super) struct Project {
 pub(super) struct RunningProject {
     pub(super) cluster: RunningCluster,
     pub(super) services: Vec<ServiceRow>,
+}
+
+/// Returns the values with which a cluster has got the flag `name`.
+pub(super) fn values_of<'a>(
+    options: &'a StartOptions,
+    name: &str,
+) -> impl Iterator<Item = &'a str> + use<'a> {
+    let start = format!("--{name}=");
+    let flags = options.flags.iter();
+    flags.filter_map(move |flag| flag.strip_prefix(&start))
+}
+
+/// Returns the Compose file with which a cluster was started.
+pub(super) fn file_of(options: &StartOptions) -> Option<PathBuf> {
+    let path = options.folder.join(values_of(options, "compose").next()?);
+    Some(compose::file_in(&path).unwrap_or(path))
+}
+
+/// Returns the running clusters with their Compose files.
+pub(super) fn running_files() -> Vec<(String, PathBuf)> {
+    let running = registry::list().unwrap_or_default().into_iter();
+    let with_files = running.filter_map(|state| {
+        let file = file_of(&registry::start_options(&state)?)?;
+        Some((state.name, file))
+    });
+    with_files.collect()
 }
 
 /// Returns the folder of the Compose file with which a cluster was started.
@@ -114,7 +140,21 @@ impl Project {
         Ok(Some(RunningProject { cluster, services }))
     }
 
-    fn not_running(&self) -> String {
+    pub(super) fn state(
+        &self,
+        file: File,
+        running: Option<&RunningProject>,
+    ) -> Result<State, CliError> {
+        let active = match running {
+            // A cluster of version 0.3 does not say which services run.
+            Some(running) if running.services.is_empty() => file.services.keys().cloned().collect(),
+            Some(running) => running.active(),
+            None => Names::new(),
+        };
+        Ok(self.located.volumes.state(file, &active)?)
+    }
+
+    pub(super) fn not_running(&self) -> String {
         let name = self.name();
         match self.other_cluster() {
             Some(other) => format!("{name} does not run in this folder ({other})"),
@@ -125,14 +165,11 @@ impl Project {
     pub(super) async fn run(&self, command: &ProjectCommand) -> Result<(), CliError> {
         use ProjectCommand::*;
 
-        // These commands move or remove files, so only one of them runs at a time.
+        // These commands change files or records, so only one of them runs at a time.
         let mut turn = None;
-        if matches!(command, Up(_) | Build(_) | Down(_) | Rm(_)) || self.starts_again(command) {
+        let starts_process = matches!(command, Restart(_)) && !self.is_running();
+        if starts_process || matches!(command, Up(_) | Build(_) | Down(_) | Rm(_) | Start(_)) {
             turn = Some(turn::wait_for(self.name(), &self.global).await?);
-        }
-        // A build changes no service before the next `up`.
-        if !matches!(command, Build(_)) {
-            self.refuse_second_file()?;
         }
 
         match command {
@@ -142,34 +179,24 @@ impl Project {
             _ => {}
         }
 
-        match self.running().await? {
-            Some(running) => self.run_on_services(command, &running).await,
-            None => self.run_without_services(command).await,
+        // As in Docker, the containers still exist after Ctrl-C.
+        let running = self.running().await?;
+        let exists = running.is_some() || self.located.volumes.has_data();
+
+        match (command, running.as_ref()) {
+            (Start(nodes), running) if exists => self.start(nodes, running, turn).await,
+            (Restart(stop), None) if exists => self.start(&stop.nodes, None, turn).await,
+            (Rm(rm), running) if exists => self.rm(rm, running).await,
+            (_, Some(running)) => self.run_on_services(command, running).await,
+            (_, None) => self.run_without_services(command),
         }
     }
 
-    /// Docker still has the containers after Ctrl-C, so `start` and `restart` bring such a project back.
-    fn starts_again(&self, command: &ProjectCommand) -> bool {
-        let (ProjectCommand::Start(nodes) | ProjectCommand::Restart(docker::Stop { nodes, .. })) =
-            command
-        else {
-            return false;
-        };
-
-        nodes.names.is_empty() && self.located.volumes.has_data() && !self.is_running()
-    }
-
-    async fn run_without_services(&self, command: &ProjectCommand) -> Result<(), CliError> {
+    fn run_without_services(&self, command: &ProjectCommand) -> Result<(), CliError> {
         use ProjectCommand::*;
 
         let has_nothing_to_do = match command {
-            _ if self.starts_again(command) => return self.start_again().await,
-            Rm(rm) if rm.services.is_empty() && self.located.volumes.has_data() => {
-                confirm(rm, "all services")?;
-                return self.remove_files(&self.located.removal_of_services(), false);
-            }
-            Ps(_) | Stop(_) => true,
-            Rm(rm) => rm.services.is_empty() || !self.located.volumes.has_data(),
+            Ps(_) | Stop(_) | Rm(_) => true,
             Logs(_) | Kill(_) => self.dialect == Dialect::Docker,
             _ => false,
         };
@@ -209,7 +236,6 @@ impl Project {
                 let row = running.find(&exec.target)?;
                 exec.run_with_input(&running.cluster, row).await
             }
-            Rm(rm) => self.remove(rm, running).await,
             Stop(stop) => {
                 self.change(Change::Stop(stop.grace), &stop.nodes, running)
                     .await
@@ -219,22 +245,33 @@ impl Project {
                     .await
             }
             Kill(kill) => self.change(Change::Kill, &kill.nodes, running).await,
-            Start(nodes) => self.change(Change::Start, nodes, running).await,
             Pause(nodes) => self.change(Change::Pause, nodes, running).await,
             Unpause(nodes) => self.change(Change::Unpause, nodes, running).await,
-            Up(_) | Build(_) | Down(_) => unreachable!("these need no running project"),
+            Up(_) | Build(_) | Down(_) | Rm(_) | Start(_) => {
+                unreachable!("these need no running project")
+            }
         }
     }
 
-    async fn change(
+    pub(super) async fn change(
         &self,
         change: Change,
         nodes: &Nodes,
         running: &RunningProject,
     ) -> Result<(), CliError> {
-        let nodes = running
-            .choose(nodes, |row| self.concerns(change, row.state))
-            .await;
+        let state = self.state_of_process(running)?;
+        let declared = self.located.service_names();
+        let is_meant = |row: &ServiceRow| {
+            // The services of a second file are not ours, but a file with a mistake must still stop its own.
+            let is_own = declared.contains(&row.service) || self.has_started(running);
+            is_own && self.concerns(change, row.state, state.records.contains_key(&row.service))
+        };
+
+        let nodes = running.choose(nodes, is_meant).await;
+        if matches!(change, Change::Restart(_)) {
+            self.refuse_other_settings(&nodes, &state, running)?;
+        }
+
         // No names would stand for all nodes.
         if nodes.names.is_empty() && !running.services.is_empty() {
             self.note("no service needs this change");
@@ -246,10 +283,29 @@ impl Project {
         nodes.apply(change, &self.global).await
     }
 
+    /// A container that has not run in this process may have had other settings than the process has read.
+    fn refuse_other_settings(
+        &self,
+        nodes: &Nodes,
+        state: &State,
+        running: &RunningProject,
+    ) -> Result<(), CliError> {
+        let mut names = Names::from_iter(nodes.names.iter().map(|id| running.service_of(id)));
+        names.retain(|name| {
+            let both = state.records.get(name).zip(state.file.services.get(name));
+            both.is_some_and(|(record, service)| !record.fits(service))
+        });
+
+        if names.is_empty() {
+            return Ok(());
+        }
+        Err(self.explain(Refusal::Changed(names), state))
+    }
+
     /// Whether a command without names changes a service in this state.
-    fn concerns(&self, change: Change, state: ServiceState) -> bool {
+    fn concerns(&self, change: Change, state: ServiceState, has_record: bool) -> bool {
         let has_container = match state {
-            ServiceState::Created => self.dialect == Dialect::Cluster,
+            ServiceState::Created => has_record || self.dialect == Dialect::Cluster,
             state => state != ServiceState::Removed,
         };
 
@@ -274,164 +330,63 @@ impl Project {
         Ok(())
     }
 
-    pub(super) fn build(&self, services: &[String], uses_cache: bool) -> Result<(), CliError> {
-        for note in compose::build(&self.located, services, uses_cache)? {
-            self.note(&clean_lines(&note));
+    /// Returns the images that the build has made, by the names of their services.
+    pub(super) fn build(&self, order: &BuildOrder) -> Result<BTreeMap<String, Digest>, CliError> {
+        let built = compose::build(&self.located, order)?;
+        for note in &built.notes {
+            self.note(&clean_lines(note));
         }
-        Ok(())
+        Ok(built.images)
     }
 
     fn build_all(&self, services: &[String], uses_cache: bool) -> Result<(), CliError> {
         self.located.refuse_override()?;
-        self.build(services, uses_cache)?;
 
-        if self.refuse_second_file().is_ok() {
-            self.located.volumes.note_build(services)?;
-        }
+        let order = BuildOrder {
+            services,
+            no_deps: true,
+            uses_cache,
+            hashes_images: true,
+        };
+        self.located.volumes.note_images(self.build(&order)?)?;
+
         self.note(&format!(
             "{} is built; to start it: cluster compose up",
             self.name()
         ));
         Ok(())
     }
-
-    async fn remove(&self, args: &Rm, running: &RunningProject) -> Result<(), CliError> {
-        let mut rows = running.find_all(&args.services)?;
-        rows.retain(|row| {
-            row.state != ServiceState::Removed && (args.stop || !row.state.is_active())
-        });
-        if rows.is_empty() {
-            return out::print("no service is stopped");
-        }
-        let names = join(rows.iter().map(|row| &row.service), ", ");
-        confirm(args, &names)?;
-
-        if args.stop {
-            let ids = Vec::from_iter(rows.iter().map(|row| row.id.clone()));
-            down::stop_services(&running.cluster, &ids, None).await?;
-        }
-
-        let request = Replacement {
-            services: rows.iter().map(|row| row.id.clone()).collect(),
-            kind: ReplacementKind::Remove,
-            variables: Default::default(),
-        };
-        let cluster = &running.cluster;
-        cluster
-            .ask(cluster.control.replace_services(&request))
-            .await?;
-        network::reconnect(cluster, &request.services).await?;
-
-        out::print(&format!("removed: {names}"))?;
-        self.note("note: their anonymous volumes are removed too, and the named ones stay");
-        Ok(())
-    }
-
-    async fn down(&self, args: &Down) -> Result<(), CliError> {
-        let mut removal = if args.volumes {
-            self.located.removal_with_volumes()?
-        } else {
-            self.located.removal_of_services()
-        };
-        removal.has_orphans = args.remove_orphans;
-
-        let stopped = target::find_stopped(&self.global);
-        let stopped = stopped.filter(|stopped| self.owns(&stopped.options));
-
-        if self.is_running() {
-            down::end(
-                &target::find_running(&self.global)?,
-                args.grace.duration(),
-                &self.global,
-            )
-            .await?;
-        } else if let Some(mut record) = stopped {
-            // The next step removes this directory, so `down` must not say that it stays.
-            record.options.data_dir = record
-                .options
-                .data_dir
-                .filter(|it| *it != self.located.volumes.data());
-            down::end_stopped(record, &self.global)?;
-        } else {
-            self.note(&self.not_running());
-        }
-        self.remove_files(&removal, args.volumes)?;
-
-        if args.rmi.is_some() {
-            let removed = compose::forget_images(self.located.folder());
-            removed.map_err(|error| {
-                CliError::system("cannot remove the results of the build", &error)
-            })?;
-        }
-        Ok(())
-    }
-
-    fn remove_files(&self, removal: &Removal, with_volumes: bool) -> Result<(), CliError> {
-        let wait = out::note_wait(&self.global, "the removal of the files of the services");
-        let say = |what: &str| out::warn(&format!("removed: {what}"));
-        let remains = self.located.volumes.remove(removal, &say)?;
-        drop(wait);
-
-        self.describe(&remains, with_volumes);
-        Ok(())
-    }
-
-    fn describe(&self, remains: &Remains, with_volumes: bool) {
-        let volumes = remains.volumes.join(", ");
-        if !volumes.is_empty() && with_volumes {
-            self.note(&format!(
-                "these volumes stay, because this file does not declare them as its own: {volumes}"
-            ));
-        } else if !volumes.is_empty() {
-            let down = self.command_line().args("down -v");
-            self.note(&format!(
-                "its volumes stay ({volumes}); to remove them: {down}"
-            ));
-        } else if let Some(folder) = &remains.kept {
-            self.note(&format!(
-                "the data of its bind mounts and external volumes stays in {}",
-                folder.display()
-            ));
-        }
-
-        if !remains.orphans.is_empty() {
-            let down = self.command_line().args("down --remove-orphans");
-            self.note(&format!(
-                "the files of {} stay, because this file does not start them; to remove them: {down}",
-                remains.orphans.join(", ")
-            ));
-        }
-    }
-}
-
-/// Asks before `rm` removes the files of `names`, as Docker does.
-fn confirm(args: &Rm, names: &str) -> Result<(), CliError> {
-    if args.force {
-        return Ok(());
-    }
-
-    let mut answer = String::new();
-    if io::stdin().is_terminal() {
-        out::warn(&format!("remove the files of {names}? [y/N]"));
-    }
-    // An input that fails gives no consent.
-    io::stdin().read_line(&mut answer).or_log("read the answer");
-
-    if answer.trim().to_lowercase().starts_with('y') {
-        return Ok(());
-    }
-    Err(CliError::new("refused", "nothing was removed")
-        .hint("to remove without a question: cluster compose rm -f"))
 }
 
 impl RunningProject {
+    pub(super) fn row(&self, service: &str) -> Option<&ServiceRow> {
+        self.services.iter().find(|row| row.service == service)
+    }
+
+    /// Returns the services that run, or will run without a further command.
+    pub(super) fn active(&self) -> Names {
+        let rows = self.services.iter().filter(|row| row.state.is_active());
+        rows.map(|row| row.service.clone()).collect()
+    }
+
+    /// Leaves out the services that the cluster does not have.
+    pub(super) fn ids_of(&self, services: &Names) -> Vec<NodeId> {
+        let rows = services.iter().filter_map(|name| self.row(name));
+        rows.map(|row| row.id.clone()).collect()
+    }
+
+    /// Replaces an id, or the name of a container, by the name of its service.
+    pub(super) fn service_of(&self, name: &str) -> String {
+        self.lookup(name)
+            .map_or(name, |row| &row.service)
+            .to_owned()
+    }
+
     /// The name of a service comes first, even if it is `leader`.
     fn lookup(&self, name: &str) -> Option<&ServiceRow> {
         let rows = || self.services.iter();
         let by_other_name = || rows().find(|row| row.container == name || row.id.as_str() == name);
-        rows()
-            .find(|row| row.service == name)
-            .or_else(by_other_name)
+        self.row(name).or_else(by_other_name)
     }
 
     pub(super) fn find(&self, name: &str) -> Result<&ServiceRow, CliError> {

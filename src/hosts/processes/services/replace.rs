@@ -66,7 +66,7 @@ impl ProcessHost {
                 .iter()
                 .map(|service| (*service.description).clone())
                 .collect(),
-            ReplacementKind::IfChanged | ReplacementKind::Always => {
+            ReplacementKind::IfChanged | ReplacementKind::Always | ReplacementKind::Refresh => {
                 rereader.read(request.variables).await?
             }
         };
@@ -109,6 +109,12 @@ impl ProcessHost {
         let anonymous = match kind {
             ReplacementKind::Remove => AnonymousVolumes::Remove,
             ReplacementKind::IfChanged | ReplacementKind::Always => AnonymousVolumes::Keep,
+            ReplacementKind::Refresh => {
+                processes.needs_copy = true;
+                let refresh = |service: &mut TrackedService| service.description = Arc::new(wanted);
+                environment.services.change(slot.position, refresh);
+                return Ok(id);
+            }
         };
         let files = environment
             .services

@@ -1,0 +1,258 @@
+//! Carries out a plan that starts services.
+//!
+//! A running cluster follows the plan while its other services run on. But it has made its networks, ports and mounts
+//! at its start. If the plan needs other ones, `boot` starts a new process.
+
+use super::boot::{Reading, Setup};
+use super::project::{Project, RunningProject, file_of};
+use crate::base::text::join;
+use crate::cli::docker::{Change, Nodes, network};
+use crate::cli::run::down;
+use crate::cli::run::started::Started;
+use crate::cli::shared::CliError;
+use crate::client::registry;
+use crate::compose::plan::{Action, Command, Names, Plan, Refusal};
+use crate::compose::{self, State, is_same_file};
+use crate::model::wire::services::{Replaced, Replacement, ReplacementKind};
+
+const OTHER_SHAPE: &str = "the project has other services, ports or mounts now";
+
+/// What has come of a plan.
+pub(super) enum Outcome {
+    NewProcess(Box<Started>),
+    Changed,
+    Unchanged,
+}
+
+impl Project {
+    pub(super) fn plan(&self, state: &State, command: &Command) -> Result<Plan, CliError> {
+        state
+            .plan(command)
+            .map_err(|refusal| self.explain(refusal, state))
+    }
+
+    pub(super) fn explain(&self, refusal: Refusal, state: &State) -> CliError {
+        let up = self.command_line().args("up -d");
+
+        match refusal {
+            Refusal::NoSuchService(name) => {
+                let all = Vec::from_iter(state.file.services.keys().cloned());
+                compose::no_such_service(&name, &all).into()
+            }
+            Refusal::NoContainers => {
+                let message = format!("{} has no container to start", self.name());
+                CliError::new("refused", message).hint(format!("to make them: {up}"))
+            }
+            Refusal::Changed(names) => {
+                let message = format!(
+                    "cannot start {} again, because the file has other settings now",
+                    join(&names, ", ")
+                );
+                CliError::new("refused", message).hint(format!(
+                    "undo that change; or, for new containers that keep only their volumes: {}",
+                    up.operands(&names)
+                ))
+            }
+        }
+    }
+
+    pub(super) async fn apply(
+        &self,
+        reading: &Reading,
+        setup: &Setup,
+        running: Option<&RunningProject>,
+    ) -> Result<Outcome, CliError> {
+        let Some(running) = running else {
+            return self.boot(reading, &reading.plan, setup).await;
+        };
+
+        let cause = self.cause_for_new_process(reading, setup, running);
+        if cause.is_none() && self.renew(reading, running).await? {
+            return self
+                .start_planned(&reading.plan, setup.waits_for_leader())
+                .await;
+        }
+
+        let cause = format!(
+            "all services start again, because {}",
+            cause.unwrap_or(OTHER_SHAPE)
+        );
+        let state = &reading.state;
+        let plan = reading.plan.with_new_process(&state.file, &state.records);
+        let plan = plan.map_err(|refusal| {
+            self.explain(refusal, state)
+                .context("this change needs a new start of all services that run")
+        })?;
+
+        self.note(&format!(
+            "note: {cause}; those that are off stay off, unless you have asked for them"
+        ));
+        down::end(&running.cluster, setup.grace.duration(), &self.global).await?;
+        self.boot(reading, &plan, setup).await
+    }
+
+    /// The text can follow "because".
+    fn cause_for_new_process(
+        &self,
+        reading: &Reading,
+        setup: &Setup,
+        running: &RunningProject,
+    ) -> Option<&'static str> {
+        let Reading { state, plan, .. } = reading;
+        let is_simple = |action: &Action| matches!(action, Action::Leave | Action::Start);
+        let only_starts = plan.actions.values().all(is_simple);
+
+        if setup.cause_for_new_process.is_some() {
+            return setup.cause_for_new_process;
+        }
+        if reading.ends_copies {
+            return Some("their mounts become real");
+        }
+        if state.is_of_earlier_version && !only_starts {
+            return Some("an earlier version has started them");
+        }
+        if (state.is_of_earlier_version || !only_starts) && !self.has_started(running) {
+            return Some("another file has started them");
+        }
+        if state.is_of_earlier_version {
+            return None;
+        }
+
+        let is_loaded = |name: &String| {
+            let loaded = state.loaded.get(name);
+            loaded.is_some_and(|loaded| loaded.fits(&state.file.services[name]))
+        };
+        let has_all = plan
+            .started()
+            .iter()
+            .all(|name| running.row(name).is_some());
+        let fits = has_all && plan.services(&[Action::Start]).iter().all(is_loaded);
+        (!fits).then_some(OTHER_SHAPE)
+    }
+
+    /// Whether the cluster reads the file of this command.
+    pub(super) fn has_started(&self, running: &RunningProject) -> bool {
+        let options = registry::start_options(&running.cluster.state);
+        let file = options.as_ref().and_then(file_of);
+        file.is_none_or(|file| is_same_file(&file, &self.located.file))
+    }
+
+    /// Lets the cluster prepare the containers. Returns false if it cannot, and has changed nothing.
+    async fn renew(&self, reading: &Reading, running: &RunningProject) -> Result<bool, CliError> {
+        let Reading { state, plan, .. } = reading;
+        if state.is_of_earlier_version {
+            return running.replace_changed(plan).await;
+        }
+
+        let new = plan.services(&[Action::Create, Action::Replace]);
+        let restarted = plan.services(&[Action::Restart]);
+        if !running.replace(&new, ReplacementKind::Always).await?
+            || !running
+                .replace(&restarted, ReplacementKind::Refresh)
+                .await?
+        {
+            return Ok(false);
+        }
+
+        running.remove(&plan.services(&[Action::Remove])).await?;
+        self.located
+            .volumes
+            .note_done(state, plan, Some(&reading.spec))?;
+
+        if !new.is_empty() {
+            self.print_notes(reading);
+        }
+        if !restarted.is_empty() {
+            self.note(&format!(
+                "started again with the present files of their bind mounts: {}",
+                join(&restarted, ", ")
+            ));
+        }
+        self.report(state, plan);
+        Ok(true)
+    }
+
+    /// Names the containers that have lost their files, and the orphans that keep them.
+    pub(super) fn report(&self, state: &State, plan: &Plan) {
+        for (action, verb) in [
+            (Action::Replace, "replaced"),
+            (Action::Remove, "removed"),
+            (Action::Stop, "stopped"),
+        ] {
+            let names = plan.services(&[action]);
+            if !names.is_empty() {
+                self.note(&format!("{verb}: {}", join(&names, ", ")));
+            }
+        }
+
+        self.describe_orphans(state, plan, "up -d");
+    }
+
+    /// Starts the services that must run after `plan`, and do not.
+    pub(super) async fn start_planned(&self, plan: &Plan, wait: bool) -> Result<Outcome, CliError> {
+        let running = self.running().await?;
+        let running = running.ok_or_else(|| CliError::no_cluster("the project has stopped"))?;
+
+        let wanted = &plan.started() | &plan.services(&[Action::Leave]);
+        let names = Vec::from_iter(&wanted - &running.active());
+        if names.is_empty() {
+            self.await_leader(&running.cluster, wait).await?;
+            return Ok(Outcome::Unchanged);
+        }
+
+        let nodes = running.choose(&Nodes { names, wait }, |_| true).await;
+        nodes.apply(Change::Start, &self.global).await?;
+        Ok(Outcome::Changed)
+    }
+}
+
+impl RunningProject {
+    /// Returns false if that needs a new process.
+    async fn replace(&self, names: &Names, kind: ReplacementKind) -> Result<bool, CliError> {
+        let request = Replacement {
+            services: self.ids_of(names),
+            kind,
+            variables: compose::shell_variables(),
+        };
+        if request.services.is_empty() {
+            return Ok(true);
+        }
+
+        let cluster = &self.cluster;
+        let answer = cluster
+            .ask(cluster.control.replace_services(&request))
+            .await?;
+        let Replaced::Done { services } = answer else {
+            return Ok(false);
+        };
+
+        if kind != ReplacementKind::Refresh {
+            network::reconnect(cluster, &services).await?;
+        }
+        Ok(true)
+    }
+
+    /// Without records, only the process of the earlier version knows with which settings its services run.
+    async fn replace_changed(&self, plan: &Plan) -> Result<bool, CliError> {
+        let store = self.cluster.store().await?;
+        let has_route = store.is_some_and(|store| store.only_runs());
+        if !has_route {
+            return Ok(true);
+        }
+
+        let names = Names::from_iter(plan.actions.keys().cloned());
+        let has_all = names.iter().all(|name| self.row(name).is_some());
+        Ok(has_all && self.replace(&names, ReplacementKind::IfChanged).await?)
+    }
+
+    /// Stops these services, and removes their containers.
+    pub(super) async fn remove(&self, names: &Names) -> Result<(), CliError> {
+        let active = self.ids_of(&(names & &self.active()));
+        if !active.is_empty() {
+            down::stop_services(&self.cluster, &active, None).await?;
+        }
+
+        self.replace(names, ReplacementKind::Remove).await?;
+        Ok(())
+    }
+}

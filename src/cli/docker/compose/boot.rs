@@ -1,0 +1,297 @@
+//! Reads the project, makes the plan of a command, and starts the process of the cluster for it.
+//!
+//! Only this process builds. The background process then reads the project itself, with the flags of `cluster up`.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use super::Dialect;
+use super::apply::Outcome;
+use super::project::{Project, RunningProject, values_of};
+use crate::base::shell::quote_path;
+use crate::base::text::{clean_lines, name_of};
+use crate::cli::docker::Grace;
+use crate::cli::run::detach::{self, Awaited};
+use crate::cli::shared::CliError;
+use crate::cli::shared::subject_args::Contract;
+use crate::client::registry::stopped::StartOptions;
+use crate::compose::plan::{Action, Command, File, Plan, Service};
+use crate::compose::{self, Building, Mounts, PlainRun, Request, State};
+use crate::hosts::processes::EngineSpec;
+use crate::model::wire::programs::Networking;
+use crate::os::namespaces;
+
+/// What a command asks of the cluster, besides its plan.
+pub(super) struct Setup {
+    pub(super) building: Building,
+    /// The services of `--services`.
+    pub(super) nodes: Vec<String>,
+    pub(super) routes: Option<PathBuf>,
+    pub(super) contract: Option<Contract>,
+    pub(super) awaited: Awaited,
+    pub(super) grace: Grace,
+    /// Present if a running cluster must end, whatever the plan says. The text can follow "because".
+    pub(super) cause_for_new_process: Option<&'static str>,
+}
+
+/// The project as one command has read it, with the plan of that command.
+pub(super) struct Reading {
+    pub(super) spec: EngineSpec,
+    pub(super) state: State,
+    pub(super) plan: Plan,
+    /// Real mounts are about to replace the copies that version 0.3 has made.
+    pub(super) ends_copies: bool,
+    notes: Vec<String>,
+    network: Networking,
+    mounts: Mounts,
+}
+
+impl Setup {
+    pub(super) fn without_flags() -> Setup {
+        Setup {
+            building: Building::Last,
+            nodes: Vec::new(),
+            routes: None,
+            contract: None,
+            awaited: Awaited::Services,
+            grace: Grace::default(),
+            cause_for_new_process: None,
+        }
+    }
+
+    pub(super) fn waits_for_leader(&self) -> bool {
+        self.awaited == Awaited::Leader
+    }
+
+    /// Returns the flags of `cluster up` that tell it about the nodes.
+    pub(super) fn flags_of_nodes(&self) -> Vec<OsString> {
+        let mut flags = Vec::new();
+        if let Some(routes) = &self.routes {
+            let routes = std::path::absolute(routes).unwrap_or(routes.clone());
+            flags.push(flag("routes", routes));
+        }
+
+        flags.extend(self.nodes.iter().map(|name| flag("services", name)));
+        flags.extend(
+            self.contract
+                .map(|contract| flag("contract", name_of(contract))),
+        );
+        flags
+    }
+}
+
+fn flag(name: &str, value: impl Into<OsString>) -> OsString {
+    let mut flag = OsString::from(format!("--{name}="));
+    flag.push(value.into());
+    flag
+}
+
+impl Project {
+    /// Returns those `--services` of an earlier start that the file still has.
+    pub(super) fn nodes_of(&self, options: Option<&StartOptions>) -> Vec<String> {
+        let lists = options
+            .into_iter()
+            .flat_map(|options| values_of(options, "services"));
+        let given = Vec::from_iter(lists.flat_map(|list| list.split(',')));
+
+        let mut names = self.located.service_names();
+        names.retain(|name| given.contains(&name.as_str()));
+        names
+    }
+
+    /// Builds what the project needs, and changes no container.
+    pub(super) fn read(
+        &self,
+        command: &Command,
+        setup: &Setup,
+        running: Option<&RunningProject>,
+    ) -> Result<Reading, CliError> {
+        self.located.name_former_volumes()?;
+
+        let network = self.network()?;
+        let read_with = |mounts| self.read_with(command, setup, running, network, mounts);
+        if network == Networking::Shared {
+            return read_with(Mounts::Copied);
+        }
+        if !self.located.volumes.has_copies() {
+            return read_with(Mounts::Real);
+        }
+
+        // Real mounts would hide what the containers have written to their copies.
+        if !matches!(command, Command::Up(up) if up.build) {
+            let mut reading = read_with(Mounts::Copied)?;
+            if reading.plan.services(&[Action::Replace]).is_empty() {
+                let note = "note: the stopped services go on with copies of their bind mounts; the mounts are real after --build or `down`, which save those copies";
+                reading.notes.push(note.to_owned());
+                return Ok(reading);
+            }
+        }
+        Ok(Reading {
+            ends_copies: true,
+            ..read_with(Mounts::Real)?
+        })
+    }
+
+    fn read_with(
+        &self,
+        command: &Command,
+        setup: &Setup,
+        running: Option<&RunningProject>,
+        network: Networking,
+        mounts: Mounts,
+    ) -> Result<Reading, CliError> {
+        let project = self.request(setup, mounts).load(Some(network))?;
+        let notes = project.notes.clone();
+
+        let mut spec = project.into_spec(true);
+        if let Some(routes) = &setup.routes {
+            spec = spec.with_routes(routes)?;
+        }
+
+        let state = self.state(self.file_of_spec(&spec), running)?;
+        let plan = self.plan(&state, command)?;
+        Ok(Reading {
+            spec,
+            state,
+            plan,
+            ends_copies: false,
+            notes,
+            network,
+            mounts,
+        })
+    }
+
+    pub(super) fn request(&self, setup: &Setup, mounts: Mounts) -> Request {
+        Request {
+            path: self.located.file.clone(),
+            chosen: setup.nodes.clone(),
+            building: setup.building,
+            variables: compose::shell_variables(),
+            plain_run: Some(PlainRun {
+                name: self.located.name.clone(),
+                mounts,
+            }),
+        }
+    }
+
+    fn file_of_spec(&self, spec: &EngineSpec) -> File {
+        let nodes = spec.listed_nodes().unwrap_or_default();
+        let is_node = |name: &String| nodes.iter().any(|node| node.alias.as_ref() == Some(name));
+        let is_followed = |name: &String| self.dialect == Dialect::Docker || !is_node(name);
+
+        let services = spec.services().into_iter().map(|program| {
+            let files = program.files.unwrap_or_default();
+            let volumes = files
+                .mounts
+                .iter()
+                .filter_map(|mount| mount.full_name.clone());
+            let dependencies = program.settings.dependencies.into_keys();
+
+            let service = Service {
+                image: files.origin.image,
+                configuration: files.origin.configuration,
+                mounted_code: files.hash_mounted_code(),
+                volumes: volumes.collect(),
+                dependencies: dependencies.filter(is_followed).collect(),
+            };
+            (program.alias.unwrap_or_default(), service)
+        });
+        self.located.file_with(services.collect())
+    }
+
+    pub(super) fn print_notes(&self, reading: &Reading) {
+        for note in &reading.notes {
+            self.note(&clean_lines(note));
+        }
+    }
+
+    /// Carries out `plan` for a project that has no process.
+    pub(super) async fn boot(
+        &self,
+        reading: &Reading,
+        plan: &Plan,
+        setup: &Setup,
+    ) -> Result<Outcome, CliError> {
+        self.print_notes(reading);
+
+        let mut words = self.words_of_up(setup, reading.network, reading.mounts);
+        words.extend(self.prepare(reading, plan)?);
+
+        let start = detach::Start::new(words, Some(&reading.spec), setup.awaited);
+        let started = start.spawn(&self.global).await?;
+        Ok(Outcome::NewProcess(Box::new(started)))
+    }
+
+    /// Gives the containers their files. Returns the flags that tell the new process which of them start.
+    pub(super) fn prepare(
+        &self,
+        reading: &Reading,
+        plan: &Plan,
+    ) -> Result<Vec<OsString>, CliError> {
+        let Reading { spec, state, .. } = reading;
+        let located = &self.located;
+
+        for note in located.volumes.prepare(spec, &located.file, state, plan)? {
+            self.note(&note);
+        }
+        self.report(state, plan);
+
+        let started = plan.started().into_iter();
+        Ok(started.map(|name| flag("start-only", name)).collect())
+    }
+
+    fn network(&self) -> Result<Networking, CliError> {
+        let volumes = &self.located.volumes;
+
+        match (self.network, volumes.stored_network()) {
+            (Some(wanted), Some(stored)) if wanted != stored => {
+                let message = format!(
+                    "the project has data of nodes that need --network {}",
+                    stored.name()
+                );
+                let removal = match volumes.folder_with_kept_data() {
+                    Some(folder) => format!("rm -r {}", quote_path(folder)),
+                    None => self.command_line().args("down -v").to_string(),
+                };
+                let hint = format!(
+                    "remove that data: {removal}; or name another project: cluster compose -p NAME up"
+                );
+                Err(CliError::new("other-network", message).hint(hint))
+            }
+            (Some(network), _) | (None, Some(network)) => Ok(network),
+            (None, None) => Ok(self.best_network()),
+        }
+    }
+
+    fn best_network(&self) -> Networking {
+        let Err(why) = namespaces::check() else {
+            return Networking::Private;
+        };
+
+        self.note(&format!(
+            "note: the nodes share the machine's network, because this system does not allow private ones: {why}"
+        ));
+        Networking::Shared
+    }
+
+    /// Returns the arguments of the background process.
+    fn words_of_up(&self, setup: &Setup, network: Networking, mounts: Mounts) -> Vec<OsString> {
+        let mut words = vec![
+            "up".into(),
+            "--detach".into(),
+            "--last-build".into(),
+            flag("cluster", self.name()),
+            flag("plain-run", self.name()),
+            flag("control-port", "0"),
+            flag("compose", &self.located.file),
+            flag("data-dir", self.located.volumes.data()),
+            flag("network", network.name()),
+        ];
+        if mounts == Mounts::Real {
+            words.push(flag("volumes-of", self.name()));
+        }
+
+        words.extend(setup.flags_of_nodes());
+        words
+    }
+}

@@ -1,0 +1,177 @@
+//! `compose start`, and `cluster start` of a project: starts the containers that exist, and replaces none.
+//!
+//! A running cluster still has the settings of its containers, so the file does not matter then. A new process must take
+//! them from the file, so the plan refuses a container whose settings have changed.
+
+use std::ffi::OsString;
+
+use super::Dialect;
+use super::apply::Outcome;
+use super::boot::Setup;
+use super::project::{Project, RunningProject, file_of, values_of};
+use crate::cli::docker::{Change, Nodes};
+use crate::cli::run::detach::Awaited;
+use crate::cli::run::started::Place;
+use crate::cli::shared::{CliError, GlobalArgs};
+use crate::client::registry::stopped::StartOptions;
+use crate::client::registry::{self, Turn};
+use crate::compose::plan::{Command, File, Names, Service};
+use crate::compose::{Located, State};
+use crate::model::wire::services::ServiceState;
+
+/// Prepares the start of a cluster that `cluster stop` has ended. Returns further flags for its process, if it is a
+/// project of `cluster compose`.
+pub(in crate::cli::docker) fn prepare_stopped(
+    options: &StartOptions,
+    global: &GlobalArgs,
+) -> Result<Vec<OsString>, CliError> {
+    let name = values_of(options, "plain-run").find_map(|name| name.parse().ok());
+    let Some((name, file)) = name.zip(file_of(options)) else {
+        return Ok(Vec::new());
+    };
+
+    let given_files = vec![file];
+    let project = Project {
+        located: Located::find(&given_files, Some(name), &[])?,
+        given_files,
+        is_name_given: true,
+        network: None,
+        dialect: Dialect::Cluster,
+        global: global.clone(),
+    };
+    let setup = Setup {
+        nodes: project.nodes_of(Some(options)),
+        ..Setup::without_flags()
+    };
+
+    let reading = project.read(&project.start_command(Names::new())?, &setup, None)?;
+    project.prepare(&reading, &reading.plan)
+}
+
+impl Project {
+    pub(super) async fn start(
+        &self,
+        nodes: &Nodes,
+        running: Option<&RunningProject>,
+        turn: Option<Turn>,
+    ) -> Result<(), CliError> {
+        let names = nodes.names.iter().filter(|name| *name != "all");
+        let Some(running) = running else {
+            self.refuse_other_cluster()?;
+            return self
+                .start_from_file(names.cloned().collect(), nodes, None)
+                .await;
+        };
+
+        let state = self.state_of_process(running)?;
+        let mut names = Names::from_iter(names.map(|name| running.service_of(name)));
+
+        // Only the cluster knows the roles, and the services of an earlier version.
+        let is_service =
+            |name: &String| state.records.contains_key(name) || running.row(name).is_some();
+        if state.is_of_earlier_version || !names.iter().all(is_service) {
+            drop(turn);
+            return self.change(Change::Start, nodes, running).await;
+        }
+
+        if names.is_empty() {
+            names = self.startable_services(&state, running);
+        }
+        if names.is_empty() {
+            self.note("no service needs this change");
+            return Ok(());
+        }
+
+        let command = Command::Start {
+            services: names.clone(),
+            no_deps: self.dialect == Dialect::Cluster,
+        };
+        let Ok(plan) = state.plan(&command) else {
+            return self.start_from_file(names, nodes, Some(running)).await;
+        };
+
+        self.located.volumes.note_done(&state, &plan, None)?;
+        drop(turn);
+        if let Outcome::Unchanged = self.start_planned(&plan, nodes.wait).await? {
+            self.note("no service needs this change");
+        }
+        Ok(())
+    }
+
+    /// Returns the services of the file that have a container.
+    fn startable_services(&self, state: &State, running: &RunningProject) -> Names {
+        let mut names = Names::from_iter(state.records.keys().cloned());
+
+        // `cluster compose up n1` starts no other node, and `start` then adds those.
+        if self.dialect == Dialect::Cluster {
+            let rows = running.services.iter();
+            let nodes = rows.filter(|row| row.is_node && row.state == ServiceState::Created);
+            names.extend(nodes.map(|row| row.service.clone()));
+        }
+
+        let active = self.located.active_services();
+        let chosen = self.nodes_of(registry::start_options(&running.cluster.state).as_ref());
+        names.retain(|name| active.contains(name) || chosen.contains(name));
+        names
+    }
+
+    /// Returns the state with the services of the running cluster in place of those of the file.
+    pub(super) fn state_of_process(&self, running: &RunningProject) -> Result<State, CliError> {
+        let mut state = self.state(File::default(), Some(running))?;
+
+        for row in &running.services {
+            let loaded = state.loaded.get(&row.service).cloned().unwrap_or_default();
+            let rows = running.services.iter();
+            let dependencies = rows.filter(|other| row.dependencies.contains(&other.id));
+
+            let service = Service {
+                image: loaded.image,
+                configuration: loaded.configuration.unwrap_or_default(),
+                mounted_code: loaded.mounted_code,
+                volumes: loaded.volumes,
+                dependencies: dependencies.map(|other| other.service.clone()).collect(),
+            };
+            state.file.services.insert(row.service.clone(), service);
+        }
+        Ok(state)
+    }
+
+    async fn start_from_file(
+        &self,
+        names: Names,
+        nodes: &Nodes,
+        running: Option<&RunningProject>,
+    ) -> Result<(), CliError> {
+        let options = running.and_then(|running| registry::start_options(&running.cluster.state));
+        let setup = Setup {
+            nodes: self.nodes_of(options.as_ref()),
+            awaited: if nodes.wait {
+                Awaited::Leader
+            } else {
+                Awaited::Services
+            },
+            ..Setup::without_flags()
+        };
+
+        let reading = self.read(&self.start_command(names)?, &setup, running)?;
+        if let Outcome::NewProcess(started) = self.apply(&reading, &setup, running).await? {
+            started
+                .print_project(Place::Background, &self.global)
+                .await?;
+        }
+        Ok(())
+    }
+
+    fn start_command(&self, services: Names) -> Result<Command, CliError> {
+        let is_ours = self.dialect == Dialect::Cluster;
+
+        if is_ours && services.is_empty() && self.state(File::default(), None)?.records.is_empty() {
+            self.note("warning: the project has no containers, so Docker would need `up` here");
+            return Ok(Command::Up(Default::default()));
+        }
+        Ok(Command::Start {
+            services,
+            no_deps: is_ours,
+        })
+    }
+}
