@@ -5,10 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::docker_model::Name;
 use crate::docker_model::engine::{Container, Engine, Storage};
 use crate::docker_model::folder::{File, Folder, Mount};
 use crate::docker_model::step::{Command, Flag, Verb};
+use crate::docker_model::{Name, SERVICES};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Difference {
@@ -21,10 +21,13 @@ pub enum Difference {
     AnonymousVolumeEndsWithItsMount,
     OnlyAnonymousVolumeIsInherited,
     MovedVolumeReplacesContainer,
+    NewProcessStopsOthers,
+    NewProcessRefusesChangedService,
+    CtrlCStopsAllServices,
 }
 
 impl Difference {
-    pub const ALL: [Difference; 9] = [
+    pub const ALL: [Difference; 12] = [
         Self::StartCreatesNamedService,
         Self::StartRefusesChangedService,
         Self::StartFailsWithOnlyOtherContainers,
@@ -34,6 +37,9 @@ impl Difference {
         Self::AnonymousVolumeEndsWithItsMount,
         Self::OnlyAnonymousVolumeIsInherited,
         Self::MovedVolumeReplacesContainer,
+        Self::NewProcessStopsOthers,
+        Self::NewProcessRefusesChangedService,
+        Self::CtrlCStopsAllServices,
     ];
 }
 
@@ -42,6 +48,10 @@ pub struct Expected {
     pub engine: Engine,
     /// The differences that have changed a result.
     pub used: BTreeSet<Difference>,
+    /// Whether a process of `cluster` runs the project.
+    has_process: bool,
+    /// Whether the last command has started the project.
+    is_new: bool,
 }
 
 impl Expected {
@@ -53,15 +63,59 @@ impl Expected {
             _ => self.engine.run(folder, command).is_ok(),
         };
 
+        let starts = succeeds && matches!(command.verb, Verb::Up | Verb::Start);
+        self.is_new = starts && !self.has_process;
+        self.has_process |= starts;
+
         if command.verb == Verb::Down {
-            self.stop_all();
+            self.stop_all(Difference::DownStopsAllServices);
         }
         self.remove_unused_anonymous_volumes();
         succeeds
     }
 
+    /// Like `run`, for a command after which all services must start again from the present file.
+    pub fn run_in_new_process(&mut self, folder: &Folder, command: &Command) -> bool {
+        let before = self.engine.clone();
+        if !self.run(folder, command) {
+            return false;
+        }
+
+        let active = active_services(folder, command);
+        let running = self
+            .engine
+            .containers
+            .iter()
+            .filter(|(_, container)| container.running);
+        let (restarted, others): (Vec<Name>, Vec<Name>) = running
+            .map(|(name, _)| *name)
+            .partition(|name| active.contains(name));
+
+        if restarted
+            .iter()
+            .any(|name| self.has_changed(&folder.file, name))
+        {
+            self.engine.containers = before.containers;
+            self.engine.volumes = before.volumes;
+            self.used
+                .insert(Difference::NewProcessRefusesChangedService);
+            return false;
+        }
+
+        self.stop(&others, Difference::NewProcessStopsOthers);
+        true
+    }
+
+    pub fn ctrl_c_ends_project(&self, up: &Command) -> bool {
+        self.is_new || up.services.is_empty()
+    }
+
     pub fn ctrl_c(&mut self, folder: &Folder, up: &Command) {
         self.engine.ctrl_c(folder, up);
+
+        if self.ctrl_c_ends_project(up) {
+            self.stop_all(Difference::CtrlCStopsAllServices);
+        }
     }
 
     fn up(&mut self, folder: &Folder, command: &Command) -> bool {
@@ -128,11 +182,16 @@ impl Expected {
         self.engine.commands -= 1;
     }
 
-    fn stop_all(&mut self) {
-        for container in self.engine.containers.values_mut() {
-            if container.running {
+    fn stop_all(&mut self, difference: Difference) {
+        self.stop(&SERVICES, difference);
+        self.has_process = false;
+    }
+
+    fn stop(&mut self, services: &[Name], difference: Difference) {
+        for (name, container) in &mut self.engine.containers {
+            if container.running && services.contains(name) {
                 container.running = false;
-                self.used.insert(Difference::DownStopsAllServices);
+                self.used.insert(difference);
             }
         }
     }
@@ -208,6 +267,11 @@ impl Expected {
             self.used.insert(difference);
         }
     }
+}
+
+/// A command also turns on the services that it names.
+pub fn active_services(folder: &Folder, command: &Command) -> Vec<Name> {
+    [folder.selected(&[]), with_dependencies(folder, command)].concat()
 }
 
 fn with_dependencies(folder: &Folder, command: &Command) -> Vec<Name> {

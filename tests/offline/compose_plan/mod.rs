@@ -72,7 +72,11 @@ struct Game {
 impl Game {
     fn run(&mut self, command: &Command, seen: &mut Seen) -> Result<(), Disagreement> {
         let verb = command.verb;
-        let is_accepted = self.expected.run(&self.folder, command);
+        let is_accepted = if self.ours.needs_new_process(command) {
+            self.expected.run_in_new_process(&self.folder, command)
+        } else {
+            self.expected.run(&self.folder, command)
+        };
         let plan = self.ours.run(&self.folder, command);
 
         for service in SERVICES {
@@ -84,7 +88,12 @@ impl Game {
 
         if is_accepted && command.ends_with_ctrl_c() {
             self.expected.ctrl_c(&self.folder, command);
-            self.ours.stop(&self.folder.selected(&command.services));
+            let ends_project = self.expected.ctrl_c_ends_project(command);
+            self.ours.stop(if ends_project {
+                &SERVICES
+            } else {
+                &command.services
+            });
         }
         Ok(())
     }

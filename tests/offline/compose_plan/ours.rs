@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use super::plan::{self, Action, Digest, Names, Plan, Records, Refusal};
+use crate::docker_differences::active_services;
 use crate::docker_model::Name;
 use crate::docker_model::folder::{Folder, Mount};
 use crate::docker_model::step::{Command, Flag, Verb};
@@ -21,7 +22,13 @@ pub struct Ours {
 }
 
 impl Ours {
+    /// The real cause lies outside the plan, so this takes every fourth command.
+    pub fn needs_new_process(&self, command: &Command) -> bool {
+        command.verb == Verb::Up && self.commands.is_multiple_of(4)
+    }
+
     pub fn run(&mut self, folder: &Folder, command: &Command) -> Result<Plan, Refusal> {
+        let needs_new_process = self.needs_new_process(command);
         self.commands += 1;
 
         match command.verb {
@@ -35,7 +42,12 @@ impl Ours {
         };
 
         let file = self.file(folder, command);
-        let plan = plan::plan(&file, &self.records, &translated)?;
+        let mut plan = plan::plan(&file, &self.records, &translated)?;
+        self.keep_first_images(&file, &plan);
+        if needs_new_process {
+            plan = plan.with_new_process(&file, &self.records)?;
+        }
+
         self.carry_out(&file, &plan);
         Ok(plan)
     }
@@ -57,13 +69,19 @@ impl Ours {
         Ok(())
     }
 
+    fn keep_first_images(&mut self, file: &plan::File, plan: &Plan) {
+        for name in plan.services(&[Action::Create]) {
+            let image = file.services[&name].image;
+            self.images.insert(name, image);
+        }
+    }
+
     fn carry_out(&mut self, file: &plan::File, plan: &Plan) {
         self.records = plan.records_after(file, &self.records);
 
         for name in plan.services(&[Action::Create, Action::Replace]) {
             let record = &self.records[&name];
             self.volumes.extend(record.volumes.clone());
-            self.images.insert(name.clone(), record.image);
             self.created.insert(name, self.commands);
         }
         for volume in &plan.removed_volumes {
@@ -72,8 +90,7 @@ impl Ours {
     }
 
     fn file(&self, folder: &Folder, command: &Command) -> plan::File {
-        let mut active = folder.selected(&[]);
-        active.extend(folder.file.with_dependencies(&command.services));
+        let active = active_services(folder, command);
 
         let mut file = plan::File::default();
         for &name in folder.file.services.keys() {

@@ -1,7 +1,7 @@
 //! Plays the sequences of the model of Docker with real services.
 //!
-//! After each command, the services of the model must run, with its code and its variable. No marked file that the model
-//! keeps may be gone. Then each running service writes a new mark into its container and into each of its mounts.
+//! After each command, the services of the model must run, with its code and its variable. No marked file that the
+//! model keeps may be gone. Then each running service writes a new mark into its container and each of its mounts.
 
 mod marks;
 mod shell;
@@ -20,6 +20,7 @@ use crate::support::{await_that, exit_code, signal};
 use marks::Marks;
 use shell::{GREETING, Shell};
 
+const NEW_PROCESS: [&str; 2] = ["all services start again", "a new start of all services"];
 const STEPS: usize = 24;
 const AT_ONCE: usize = 4;
 const ONE_SEED: Range<u64> = 0..1;
@@ -53,26 +54,43 @@ impl Game {
     }
 
     fn run(&mut self, command: &Command) {
-        let is_accepted = self.expected.run(&self.folder, command);
-        if is_accepted && command.ends_with_ctrl_c() {
+        if command.ends_with_ctrl_c() {
             return self.run_until_ctrl_c(command);
         }
 
         let has_succeeded = self.shell.succeeds(&self.folder, &command.words());
-        assert_eq!(has_succeeded, is_accepted, "the success of the command");
+        self.run_model(command, has_succeeded);
     }
 
     fn run_until_ctrl_c(&mut self, up: &Command) {
         let mut child = self.shell.spawn(&self.folder, &up.words());
-        await_that("`up` shows the output of a service", || {
-            assert_eq!(child.try_wait().unwrap(), None, "`up` has ended");
-            self.shell.output().contains(GREETING)
+        let mut has_ended = false;
+        await_that("`up` ends, or shows the output of a service", || {
+            has_ended = child.try_wait().unwrap().is_some();
+            has_ended || self.shell.output().contains(GREETING)
         });
+
+        self.run_model(up, !has_ended);
+        if has_ended {
+            return;
+        }
         self.compare_and_mark();
 
         signal(child.id(), "INT");
         exit_code(&mut child);
         self.expected.ctrl_c(&self.folder, up);
+    }
+
+    /// The differences of a new process are allowed only if the command has told the user about it.
+    fn run_model(&mut self, command: &Command, has_succeeded: bool) {
+        let output = self.shell.output();
+        let succeeds = if NEW_PROCESS.iter().any(|note| output.contains(note)) {
+            self.expected.run_in_new_process(&self.folder, command)
+        } else {
+            self.expected.run(&self.folder, command)
+        };
+
+        assert_eq!(has_succeeded, succeeds, "the success of the command");
     }
 
     fn compare_and_mark(&mut self) {
