@@ -16,6 +16,7 @@ pub enum Difference {
     StartRefusesChangedService,
     StartFailsWithOnlyOtherContainers,
     DownStopsAllServices,
+    StopReachesOrphans,
     ExternalVolumeBeginsEmpty,
     VolumeBeginsWithItsContainer,
     AnonymousVolumeEndsWithItsMount,
@@ -27,11 +28,12 @@ pub enum Difference {
 }
 
 impl Difference {
-    pub const ALL: [Difference; 12] = [
+    pub const ALL: [Difference; 13] = [
         Self::StartCreatesNamedService,
         Self::StartRefusesChangedService,
         Self::StartFailsWithOnlyOtherContainers,
         Self::DownStopsAllServices,
+        Self::StopReachesOrphans,
         Self::ExternalVolumeBeginsEmpty,
         Self::VolumeBeginsWithItsContainer,
         Self::AnonymousVolumeEndsWithItsMount,
@@ -48,8 +50,8 @@ pub struct Expected {
     pub engine: Engine,
     /// The differences that have changed a result.
     pub used: BTreeSet<Difference>,
-    /// Whether a process of `cluster` runs the project.
-    has_process: bool,
+    /// The file that has started the project's process, while that runs.
+    process: Option<Name>,
     /// Whether the last command has started the project.
     is_new: bool,
 }
@@ -64,8 +66,14 @@ impl Expected {
         };
 
         let starts = succeeds && matches!(command.verb, Verb::Up | Verb::Start);
-        self.is_new = starts && !self.has_process;
-        self.has_process |= starts;
+        self.is_new = starts && self.process.is_none();
+        if self.is_new {
+            self.process = Some(folder.file.name);
+        }
+
+        if self.stop_reaches_all(folder, command) {
+            self.stop(&SERVICES, Difference::StopReachesOrphans);
+        }
 
         if command.verb == Verb::Down {
             self.stop_all(Difference::DownStopsAllServices);
@@ -102,8 +110,27 @@ impl Expected {
             return false;
         }
 
+        self.process = Some(folder.file.name);
         self.stop(&others, Difference::NewProcessStopsOthers);
         true
+    }
+
+    pub fn has_process(&self) -> bool {
+        self.process.is_some()
+    }
+
+    /// A running project may still have the old settings of a container. Then it need not refuse.
+    pub fn start_without_refusal(&mut self, folder: &Folder, command: &Command) {
+        self.create_named_services(folder, command);
+
+        // With no container at all, Docker fails, and a running project only says so. Neither changes anything.
+        self.engine.run(folder, command).ok();
+    }
+
+    pub fn stop_reaches_all(&self, folder: &Folder, command: &Command) -> bool {
+        command.verb == Verb::Stop
+            && command.services.is_empty()
+            && self.process == Some(folder.file.name)
     }
 
     pub fn ctrl_c_ends_project(&self, up: &Command) -> bool {
@@ -184,7 +211,7 @@ impl Expected {
 
     fn stop_all(&mut self, difference: Difference) {
         self.stop(&SERVICES, difference);
-        self.has_process = false;
+        self.process = None;
     }
 
     fn stop(&mut self, services: &[Name], difference: Difference) {

@@ -78,6 +78,9 @@ impl Game {
             self.expected.run(&self.folder, command)
         };
         let plan = self.ours.run(&self.folder, command);
+        if self.expected.stop_reaches_all(&self.folder, command) {
+            self.ours.stop(&SERVICES);
+        }
 
         for service in SERVICES {
             self.compare_container(verb, service)?;

@@ -4,6 +4,7 @@
 //! model keeps may be gone. Then each running service writes a new mark into its container and each of its mounts.
 
 mod marks;
+mod refusals;
 mod shell;
 
 use std::ops::Range;
@@ -14,7 +15,7 @@ use super::volume_project::Network;
 use crate::docker_differences::Expected;
 use crate::docker_model::folder::Folder;
 use crate::docker_model::generate::sequence;
-use crate::docker_model::step::{Command, Step, describe};
+use crate::docker_model::step::{Command, Step, Verb, describe};
 use crate::docker_model::{Name, SERVICES};
 use crate::support::{await_that, exit_code, signal};
 use marks::Marks;
@@ -83,9 +84,22 @@ impl Game {
 
     /// The differences of a new process are allowed only if the command has told the user about it.
     fn run_model(&mut self, command: &Command, has_succeeded: bool) {
+        let is_start_in_process = command.verb == Verb::Start && self.expected.has_process();
+        let lacks_container = |name| !self.expected.engine.containers.contains_key(name);
+
+        // `start` need not make a container. If it refuses, nothing may change.
+        if command.verb == Verb::Start
+            && !has_succeeded
+            && command.services.iter().any(lacks_container)
+        {
+            return;
+        }
+
         let output = self.shell.output();
         let succeeds = if NEW_PROCESS.iter().any(|note| output.contains(note)) {
             self.expected.run_in_new_process(&self.folder, command)
+        } else if is_start_in_process && has_succeeded {
+            return self.expected.start_without_refusal(&self.folder, command);
         } else {
             self.expected.run(&self.folder, command)
         };
@@ -132,7 +146,7 @@ impl Game {
 
 /// Returns the number of marks. After a failure, it prints the steps up to there, and returns nothing.
 fn play_sequence(network: Network, seed: u64) -> Option<usize> {
-    let steps = sequence(seed, STEPS);
+    let steps = refusals::avoid(sequence(seed, STEPS));
     let mut game = Game::new(network);
 
     for (index, step) in steps.iter().enumerate() {

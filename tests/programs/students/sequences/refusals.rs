@@ -1,0 +1,51 @@
+//! Leads a sequence around two things that Docker runs and `cluster` refuses, as the manual tells a user to.
+
+use crate::docker_model::folder::{Declaration, File, Folder};
+use crate::docker_model::step::{Step, Verb};
+
+pub fn avoid(steps: Vec<Step>) -> Vec<Step> {
+    let mut folder = Folder::default();
+    let mut accepted = Vec::new();
+
+    for step in steps {
+        let mut changed = folder.clone();
+        if !changed.take(&step) || has_confusable_volumes(&changed.file) {
+            continue;
+        }
+        folder = changed;
+
+        if needs_profile(&folder, &step) {
+            accepted.extend([Step::SwitchProfile, step, Step::SwitchProfile]);
+        } else {
+            accepted.push(step);
+        }
+    }
+
+    accepted
+}
+
+/// Whether the `name` of a volume is the key or the full name of a plain one.
+fn has_confusable_volumes(file: &File) -> bool {
+    let is_taken = |name| {
+        let mut plain = file
+            .volumes
+            .iter()
+            .filter(|(_, declaration)| **declaration == Declaration::Plain);
+        plain.any(|(&key, _)| name == key || name == file.full_name(key))
+    };
+
+    let mut declarations = file.volumes.values();
+    declarations
+        .any(|declaration| matches!(declaration, Declaration::Renamed(name) if is_taken(*name)))
+}
+
+/// Whether the step builds or starts a service whose profile is off.
+fn needs_profile(folder: &Folder, step: &Step) -> bool {
+    let Step::Run(command) = step else {
+        return false;
+    };
+
+    let enabled = folder.selected(&[]);
+    let names_other = command.services.iter().any(|name| !enabled.contains(name));
+    names_other && matches!(command.verb, Verb::Build | Verb::Up | Verb::Start)
+}
