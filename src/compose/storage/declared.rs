@@ -68,12 +68,11 @@ impl Project {
         let mut names = self.own_volume_names();
         let active = self.active_services(file);
         let of_active = self.mounted_volumes(file, |service| active.iter().any(|it| it == service));
-        let of_any = self.mounted_volumes(file, |_| true);
 
-        // Compose does not see a volume that only services with other profiles mount.
+        // Compose does not see a volume that no active service mounts.
         names.retain(|name| {
             let source = Source::Named(name.clone());
-            of_active.contains(&source) || !of_any.contains(&source)
+            of_active.contains(&source)
         });
 
         for declared in self.declared_volumes.values() {

@@ -339,8 +339,9 @@ impl Volumes {
             }
 
             last = self.choose_folder(used, uses, &mut list.holders);
-            if !taken.insert(last.clone()) {
-                last = with_part(&last, &used.mount.target.to_string_lossy());
+            let of_target = with_part(&last, &used.mount.target.to_string_lossy());
+            if self.has(&of_target) || !taken.insert(last.clone()) {
+                last = of_target;
             }
             list.lent.insert(used.place.clone(), last.clone());
             list.targets.insert(used.target.clone());

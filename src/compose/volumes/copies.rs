@@ -29,8 +29,8 @@ impl Volumes {
             return false;
         }
 
-        let is_wanted = !used.mount.holds_data && !used.mount.is_read_only;
-        is_wanted || self.has(&self.copy_folder(used))
+        let is_wanted = !used.mount.holds_data || self.has(&self.copy_folder(used));
+        is_wanted && !used.mount.is_read_only
     }
 
     /// `used` must be a bind mount.

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! .cluster-build/projects/shop/
-//!     volumes/orders          the volume `orders`; `down -v` removes this folder, if its file declares it
+//!     volumes/orders          the volume `orders`; `down -v` removes this folder, if its file mounts it
 //!     anonymous/node1@%2Fdata the anonymous volume of node1 at /data; `down` removes this folder
 //!     kept/…                  external volumes, and data in place of a bind mount; no command removes this folder
 //!     data/                   the files of the containers

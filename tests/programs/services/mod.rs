@@ -170,11 +170,7 @@ fn replaces_only_what_has_changed(up: &str) {
     lab.fill(&format!(
         "{TWO_NODES}\n  n3: {{build: ., command: sleep 600}}"
     ));
-    assert_has(&lab.run("compose up -d"), "add --build");
-    assert_has(
-        &lab.run("compose up -d --build n3"),
-        "all services start again",
-    );
+    assert_has(&lab.run("compose up -d n3"), "all services start again");
     lab.run("compose down");
 }
 

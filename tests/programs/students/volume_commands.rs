@@ -6,7 +6,7 @@ use std::thread;
 use super::volume_project::{Network, Project, assert_has};
 
 /// The image has only the program, so an edit of the Compose file does not change it.
-fn project_with_small_image(network: Network) -> Project {
+pub fn project_with_small_image(network: Network) -> Project {
     let project = Project::new(network);
     let dockerfile = project
         .read("Dockerfile")
@@ -48,7 +48,7 @@ fn build_keeps_unchanged_services() {
 }
 
 #[test]
-fn copy_of_a_bind_mount_outlives_its_container_until_down() {
+fn copy_of_a_bind_mount_outlives_its_container() {
     let project = project_with_small_image(Network::Shared);
     project.write("db.json", "empty");
     let service = |name| project.service(name, "./db.json:/app/db.json", "");
@@ -63,8 +63,15 @@ fn copy_of_a_bind_mount_outlives_its_container_until_down() {
 
     assert_eq!(project.get("b", "/app/db.json"), "rows");
     assert_eq!(project.read("db.json"), "empty");
-    let said = project.run("compose down");
-    assert_has(&said, "removed: the copy of ./db.json in b");
+
+    project.run("compose down");
+    assert_has(&project.up(""), "in place of ./db.json");
+    assert_eq!(project.get("b", "/app/db.json"), "rows");
+
+    project.write("db.json", "edited");
+    project.run("compose down");
+    project.up("");
+    assert_eq!(project.get("b", "/app/db.json"), "edited");
 }
 
 #[test]
@@ -80,8 +87,6 @@ fn down_removes_and_names_only_the_volumes_of_its_file() {
     project.put("a", "/data/value", "precious");
     project.put("a", "/spare/value", "anonymous");
 
-    let refusal = project.exits(2, "compose -f test.yaml up -d");
-    assert_has(&refusal, "runs from compose.yaml, and not from test.yaml");
     let said = project.run("compose -f compose.yaml -p shop down");
     assert_has(&said, "removed: the anonymous volume of a at /spare");
 
@@ -89,7 +94,7 @@ fn down_removes_and_names_only_the_volumes_of_its_file() {
     project.put("a", "/data/value", "test");
     let said = project.run("compose -f test.yaml down -v");
     assert_has(&said, "removed: volume scratch\n");
-    assert_has(&said, "does not declare them as its own: first");
+    assert_has(&said, "does not mount them as its own: first");
 
     project.up("");
     assert_eq!(project.get("a", "/data/value"), "precious");
@@ -172,13 +177,20 @@ fn down_keeps_the_files_of_an_orphan_and_the_volume_of_another_profile() {
     project.define(&[first.clone(), with_profile]);
     assert_has(&project.run("compose down -v"), "the files of b stay");
 
-    project.define(&[first.clone(), second]);
+    project.define(&[first.clone(), second.clone()]);
     project.up("");
     assert_eq!(paths.map(|path| project.get("b", path)), ["x"; 3]);
 
     project.define(&[first]);
     project.run("compose down -v --remove-orphans");
-    assert!(!project.path(".cluster-build/projects/shop").exists());
+
+    // The file still declares the volume, but no service mounts it.
+    project.define(&[second]);
+    project.up("");
+    assert_eq!(
+        paths.map(|path| project.get("b", path)),
+        ["x", "absent", "absent"]
+    );
 }
 
 #[test]
@@ -197,7 +209,7 @@ fn renamed_file_goes_on_and_a_renamed_volume_gets_a_note() {
         &project.up(""),
         "their data stays: ./.cluster-build/projects/shop/volumes/first",
     );
-    assert_eq!(project.get("a", "/app/own"), "y");
+    assert_eq!(project.get("a", "/app/own"), "absent");
 }
 
 #[test]

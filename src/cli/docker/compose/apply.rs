@@ -160,7 +160,7 @@ impl Project {
             .note_done(state, plan, Some(&reading.spec))?;
 
         if !new.is_empty() {
-            self.print_notes(reading);
+            self.print_notes(&reading.notes);
         }
         if !restarted.is_empty() {
             self.note(&format!(

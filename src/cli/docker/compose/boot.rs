@@ -41,7 +41,7 @@ pub(super) struct Reading {
     pub(super) plan: Plan,
     /// Real mounts are about to replace the copies that version 0.3 has made.
     pub(super) ends_copies: bool,
-    notes: Vec<String>,
+    pub(super) notes: Vec<String>,
     network: Networking,
     mounts: Mounts,
 }
@@ -149,7 +149,11 @@ impl Project {
         }
 
         let state = self.state(self.file_of_spec(&spec), running)?;
-        let plan = self.plan(&state, command)?;
+
+        // A note may say why a service is missing.
+        let plan = self.plan(&state, command);
+        let plan = plan.inspect_err(|_| self.print_notes(&notes))?;
+
         Ok(Reading {
             spec,
             state,
@@ -199,8 +203,8 @@ impl Project {
         self.located.file_with(services.collect())
     }
 
-    pub(super) fn print_notes(&self, reading: &Reading) {
-        for note in &reading.notes {
+    pub(super) fn print_notes(&self, notes: &[String]) {
+        for note in notes {
             self.note(&clean_lines(note));
         }
     }
@@ -212,7 +216,7 @@ impl Project {
         plan: &Plan,
         setup: &Setup,
     ) -> Result<Outcome, CliError> {
-        self.print_notes(reading);
+        self.print_notes(&reading.notes);
 
         let mut words = self.words_of_up(setup, reading.network, reading.mounts);
         words.extend(self.prepare(reading, plan)?);

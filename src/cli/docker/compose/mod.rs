@@ -195,7 +195,7 @@ struct Rm {
 
 #[derive(Args)]
 struct Down {
-    /// Also remove the volumes that the file declares, unless they are external
+    /// Also remove the volumes that the file mounts, unless they are external
     #[arg(short, long)]
     volumes: bool,
     /// Also remove the results of the build, so that the next up builds again

@@ -160,7 +160,7 @@ impl Project {
         let volumes = remains.volumes.join(", ");
         if !volumes.is_empty() && with_volumes {
             self.note(&format!(
-                "these volumes stay, because this file does not declare them as its own: {volumes}"
+                "these volumes stay, because this file does not mount them as its own: {volumes}"
             ));
         } else if !volumes.is_empty() {
             let down = self.command_line().args("down -v");

@@ -67,8 +67,8 @@ impl Project {
         let mut names = Names::from_iter(names.map(|name| running.service_of(name)));
 
         // Only the cluster knows the roles, and the services of an earlier version.
-        let is_service =
-            |name: &String| state.records.contains_key(name) || running.row(name).is_some();
+        let declared = self.located.service_names();
+        let is_service = |name: &String| declared.contains(name) || running.row(name).is_some();
         if state.is_of_earlier_version || !names.iter().all(is_service) {
             drop(turn);
             return self.change(Change::Start, nodes, running).await;
