@@ -4,8 +4,8 @@
 //! model keeps may be gone. Then each running service writes a new mark into its container and each of its mounts.
 
 mod marks;
-mod refusals;
 mod shell;
+mod unsupported;
 
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -146,7 +146,7 @@ impl Game {
 
 /// Returns the number of marks. After a failure, it prints the steps up to there, and returns nothing.
 fn play_sequence(network: Network, seed: u64) -> Option<usize> {
-    let steps = refusals::avoid(sequence(seed, STEPS));
+    let steps = unsupported::avoid(sequence(seed, STEPS));
     let mut game = Game::new(network);
 
     for (index, step) in steps.iter().enumerate() {

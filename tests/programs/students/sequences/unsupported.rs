@@ -1,13 +1,14 @@
-//! Leads a sequence around two things that Docker runs and `cluster` refuses, as the manual tells a user to.
+//! Leads a sequence around three things that work only in Docker. Each is in the table of `src/manual/compose.md`.
 
+use crate::docker_model::OUTSIDE_VOLUME;
 use crate::docker_model::folder::{Declaration, File, Folder};
-use crate::docker_model::step::{Step, Verb};
+use crate::docker_model::step::{Edit, Step, Verb};
 
 pub fn avoid(steps: Vec<Step>) -> Vec<Step> {
     let mut folder = Folder::default();
     let mut accepted = Vec::new();
 
-    for step in steps {
+    for step in steps.into_iter().map(with_separate_external_volume) {
         let mut changed = folder.clone();
         if !changed.take(&step) || has_confusable_volumes(&changed.file) {
             continue;
@@ -22,6 +23,14 @@ pub fn avoid(steps: Vec<Step>) -> Vec<Step> {
     }
 
     accepted
+}
+
+/// Here, an external volume is never the project's own volume of that name.
+fn with_separate_external_volume(mut step: Step) -> Step {
+    if let Step::Edit(Edit::Declare(_, Declaration::External(name))) = &mut step {
+        *name = OUTSIDE_VOLUME;
+    }
+    step
 }
 
 /// Whether the `name` of a volume is the key or the full name of a plain one.
