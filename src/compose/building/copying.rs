@@ -289,9 +289,9 @@ fn add_file(hash: &mut Hash, name: &Path, origin: &Path) -> io::Result<()> {
     }
 }
 
-/// Copies a layer into an empty folder.
-pub(super) fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
-    explain_wait("a copy of the files of the image", || write_tree(from, to))
+/// Copies a layer or a volume into an empty folder.
+pub(in crate::compose) fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
+    explain_wait("a copy of many files", || write_tree(from, to))
 }
 
 fn write_tree(from: &Path, to: &Path) -> io::Result<()> {

@@ -40,6 +40,7 @@ pub(super) use base::complete_variables;
 use cache::Cache;
 pub(crate) use cache::forget_images;
 pub(super) use cache::forget_steps;
+pub(super) use copying::copy_tree;
 pub(super) use leftovers::remove_left_settings;
 pub(super) use mount_points::MountPoints;
 use stages::{Failure, Stages};

@@ -7,7 +7,7 @@ use super::findings::{Findings, Keys, own_keys};
 use super::mounts::is_path;
 use crate::compose::keys::is_misspelling;
 use crate::compose::service::has_active_profile;
-use crate::compose::{PROJECT_NAME, Project, scalars};
+use crate::compose::{Project, scalars};
 use crate::programs::Source;
 
 const OF_VOLUME: Keys = Keys {
@@ -50,7 +50,6 @@ impl Project {
                 .insert(key.clone(), read(key, &entry, findings));
         }
 
-        self.object_to_confusable_names();
         self.forget_former_names_in_use();
         Ok(())
     }
@@ -175,33 +174,6 @@ impl Project {
             if scalars::whole_number::<i64>(name).is_some() {
                 self.note(format!(
                     "note: the name {name} of a volume is a number, which Docker accepts only in quotes"
-                ));
-            }
-        }
-    }
-
-    /// Docker calls the volume with the key `db` `shop_db`, and we call it `db`. So if another volume has one of these
-    /// as its `name`, we would join two volumes that Docker keeps apart, or the other way round.
-    fn object_to_confusable_names(&mut self) {
-        let prefix = self.variables.get(PROJECT_NAME).cloned();
-        let prefix = prefix.unwrap_or_default();
-
-        let mut unnamed = Vec::new();
-        for (key, declared) in &self.declared_volumes {
-            if !declared.has_name && matches!(declared.source, Source::Named(_)) {
-                unnamed.push(key.clone());
-            }
-        }
-
-        for declared in self.declared_volumes.values_mut() {
-            if let Source::Named(name) = &declared.source
-                && declared.has_name
-                && let Some(other) = unnamed
-                    .iter()
-                    .find(|key| name == *key || *name == format!("{prefix}_{key}"))
-            {
-                declared.findings.object(format!(
-                    "cluster would confuse its name {name} with the volume {other}; choose another `name`"
                 ));
             }
         }

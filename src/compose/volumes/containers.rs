@@ -164,6 +164,7 @@ impl Volumes {
         let mut gone = self.services_with_files();
         gone.retain(|name| !records.contains_key(name));
         gone.extend(plan.services(&[Action::Create, Action::Replace]));
+        self.save_unknown_containers(&gone, state, &services, &list)?;
         self.remove_containers(&gone, &mut list)?;
         self.remove_anonymous_volumes(&plan.services(&[Action::Remove]), &|_| ())?;
 
@@ -209,6 +210,7 @@ impl Volumes {
 
         // With the list, the next command would take what a mount covers for the data of that mount.
         self.choose_folders(&lent, list);
+        self.make_owed_copies(&lent, list)?;
         self.hide_below_mounts(&lent, list)?;
         self.write(list)?;
         self.lend(&lent, list)?;
@@ -338,7 +340,7 @@ impl Volumes {
                 continue;
             }
 
-            last = self.choose_folder(used, uses, &mut list.holders);
+            last = self.choose_folder(used, uses, list);
             let of_target = with_part(&last, &used.mount.target.to_string_lossy());
             if self.has(&of_target) || !taken.insert(last.clone()) {
                 last = of_target;
@@ -349,19 +351,14 @@ impl Volumes {
     }
 
     /// The common folder goes to its last holder, or else to the first service that has no folder of its own.
-    fn choose_folder(
-        &self,
-        used: &Use,
-        uses: &[Use],
-        holders: &mut BTreeMap<PathBuf, String>,
-    ) -> PathBuf {
+    fn choose_folder(&self, used: &Use, uses: &[Use], list: &mut List) -> PathBuf {
         if self.is_copy(used) {
             return self.copy_folder(used);
         }
 
         let common = self.common_folder(used.service, used.mount);
         let wants_common = |other: &Use| self.folder_of(other.service, other.mount) == common;
-        let holder = holders.get(&common).map(String::as_str);
+        let holder = list.holders.get(&common).map(String::as_str);
         let is_held_by_other = holder != Some(used.service)
             && uses
                 .iter()
@@ -370,8 +367,28 @@ impl Volumes {
             return with_part(&common, used.service);
         }
 
-        holders.insert(common.clone(), used.service.to_owned());
+        if let Some(former) = list.holders.insert(common.clone(), used.service.to_owned()) {
+            list.owed_copies.insert(with_part(&common, &former));
+        }
+        list.owed_copies.remove(&with_part(&common, used.service));
         common
+    }
+
+    /// A service may return after another one has got its volume. It then needs a copy, which has what it once wrote.
+    fn make_owed_copies(&self, uses: &[Use], list: &mut List) -> io::Result<()> {
+        for used in uses {
+            let own = &list.lent[&used.place];
+            let common = self.common_folder(used.service, used.mount);
+            if !list.owed_copies.remove(own) || self.has(own) || !self.has(&common) {
+                continue;
+            }
+
+            // An interrupted copy must not count as data.
+            let draft = tempfile::tempdir_in(&self.folder)?;
+            building::copy_tree(&self.folder.join(common), draft.path())?;
+            move_folder(draft.path(), &self.folder.join(own))?;
+        }
+        Ok(())
     }
 
     /// Moves each volume of `list` from its folder to its place, an outer one first.

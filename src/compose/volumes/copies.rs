@@ -6,10 +6,13 @@
 //! data/node-1.files/app ◀──▶ kept/copy@web@src
 //! ```
 //!
-//! Each start brings the user's changes into it. `down` removes it only if it has nothing but the user's files.
+//! Each start brings the user's changes into it. If the service has written to a file that the user has changed too, its
+//! version is saved first. `down` removes it only if it has nothing but the user's files.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 use std::{fs, io};
 
 use super::containers::remove_if_present;
@@ -21,16 +24,26 @@ use crate::programs::{PYTHON_CACHE, Source};
 
 const COPY: &str = "copy";
 
+/// A file of the user in the copy of a bind mount.
+struct CopiedFile {
+    copy: PathBuf,
+    source: PathBuf,
+    /// Its path in the container.
+    target: PathBuf,
+    /// The time that its source had at the last start.
+    copied: SystemTime,
+}
+
 impl Volumes {
-    /// Whether `used` is a writable copy of the user's files. It stays one even if the user empties the source.
+    /// Whether `used` is a kept copy of the user's files. It stays one if the user empties the source, or adds `:ro`.
     pub(super) fn is_copy(&self, used: &Use) -> bool {
         let is_bind = matches!(used.mount.source, Source::Bind(_));
         if !is_bind || !used.is_shared || self.has(&self.folder_of(used.service, used.mount)) {
             return false;
         }
 
-        let is_wanted = !used.mount.holds_data || self.has(&self.copy_folder(used));
-        is_wanted && !used.mount.is_read_only
+        let needs_one = !used.mount.holds_data && !used.mount.is_read_only;
+        needs_one || self.has(&self.copy_folder(used))
     }
 
     /// `used` must be a bind mount.
@@ -58,22 +71,53 @@ impl Volumes {
             };
 
             let present = files_of_user(used);
-            let earlier = list
-                .copied_files
-                .insert(self.copy_folder(used), present.clone());
+            let earlier = list.copied_files.insert(self.copy_folder(used), present);
 
-            for path in earlier.unwrap_or_default().difference(&present) {
-                let place = used.place.join(path);
-                let copy = self.data().join(&place);
+            for (path, copied) in earlier.unwrap_or_default() {
+                // A mounted file has an empty path, and `join` would add a slash.
+                let inside = |folder: &Path| PathBuf::from_iter(&folder.join(&path));
+                let file = CopiedFile {
+                    copy: self.data().join(inside(&used.place)),
+                    source: inside(source),
+                    target: inside(&used.mount.target),
+                    copied,
+                };
 
-                let is_deleted =
-                    shows(used, &used.mount.target.join(path)) && !source.join(path).exists();
-                if is_deleted && copy.is_file() && !self.is_behind_link(&place) {
-                    fs::remove_file(copy)?;
+                let is_ours =
+                    shows(used, &file.target) && !self.is_behind_link(&inside(&used.place));
+                if is_ours && file.copy.is_file() {
+                    self.follow_source(used, &file)?;
                 }
             }
         }
         Ok(())
+    }
+
+    /// Prepares one file for the user's change of its source, and loses nothing that the service wrote.
+    fn follow_source(&self, used: &Use, file: &CopiedFile) -> io::Result<()> {
+        let copy = file.copy.metadata()?;
+        let is_written = copy.modified()? > file.copied;
+        let save = || self.save_for_user(&file.copy, used.service, &file.target);
+
+        let Ok(source) = file.source.metadata() else {
+            return if is_written {
+                save()
+            } else {
+                fs::remove_file(&file.copy)
+            };
+        };
+
+        let is_source_newer =
+            (source.ctime(), source.ctime_nsec()) > (copy.mtime(), copy.mtime_nsec());
+        if !is_written || !is_source_newer || is_unchanged(&file.copy, &file.source)? {
+            return Ok(());
+        }
+
+        // Only the mode has changed. With that, the copy becomes the newer file, so the start leaves it alone.
+        if source.modified()? == file.copied && file.target != used.mount.target {
+            return fs::set_permissions(&file.copy, source.permissions());
+        }
+        save()
     }
 
     /// No copy may be lent.
@@ -111,6 +155,16 @@ impl Volumes {
                 ));
             }
         }
+
+        for folder in self.folders_in(KEPT) {
+            let [kind, service, _] = parts_of(&folder);
+            let is_lent = list.lent.values().any(|lent| folder.ends_with(lent));
+
+            if kind == COPY && !is_lent {
+                let folder = self.shown(&folder);
+                notes.push(format!("note: no service mounts {folder} now; it has what {service} wrote to a bind mount"));
+            }
+        }
         notes
     }
 }
@@ -121,12 +175,17 @@ fn shows(used: &Use, path: &Path) -> bool {
 }
 
 /// The paths are relative to the mount.
-fn files_of_user(used: &Use) -> BTreeSet<String> {
-    let paths = used.files.origins().map(|(path, _)| path);
-    let own = paths.filter(|path| shows(used, path));
+fn files_of_user(used: &Use) -> BTreeMap<String, SystemTime> {
+    let own = used.files.origins().filter(|(path, _)| shows(used, path));
 
-    let relative = own.filter_map(|path| path.strip_prefix(&used.mount.target).ok()?.to_str());
-    relative.map(str::to_owned).collect()
+    let with_times = own.filter_map(|(path, origin)| {
+        let relative = path.strip_prefix(&used.mount.target).ok()?.to_str()?;
+        let time = origin.metadata().ok()?.modified().ok()?;
+
+        // JSON has no time before 1970.
+        Some((relative.to_owned(), time.max(SystemTime::UNIX_EPOCH)))
+    });
+    with_times.collect()
 }
 
 /// Whether `source` has each file of `copy`. A copied file has the time of its source until somebody writes to it.

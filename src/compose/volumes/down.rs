@@ -13,6 +13,7 @@ use super::records::{List, State};
 use super::{ANONYMOUS, KEPT, NAMED, Volumes};
 use crate::compose::plan::{Command, File, Names, Plan};
 use crate::hosts::processes::{EngineSpec, StartError};
+use crate::programs::Program;
 use crate::programs::Source;
 use crate::programs::files::remove_all;
 use crate::programs::mounts::is_empty;
@@ -49,7 +50,7 @@ impl Volumes {
         say: &dyn Fn(&str),
     ) -> Result<Remains, StartError> {
         let services = spec.map(EngineSpec::services).unwrap_or_default();
-        let remains = self.try_remove(state, plan, &uses(&services), say);
+        let remains = self.try_remove(state, plan, &services, say);
         remains.map_err(|error| self.failed(&error))
     }
 
@@ -78,7 +79,7 @@ impl Volumes {
         &self,
         state: &State,
         plan: &Plan,
-        uses: &[Use],
+        services: &[Program],
         say: &dyn Fn(&str),
     ) -> io::Result<Remains> {
         if !self.folder.exists() {
@@ -86,9 +87,9 @@ impl Volumes {
         }
         let _lock = self.lock()?;
 
+        let uses = uses(services);
         let mut list = self.take_apart(state, &[])?;
-        self.move_out_of_containers(state, uses)?;
-        self.save_bind_copies(uses.iter().filter(|used| !used.is_shared))?;
+        self.move_out_of_containers(state, &uses)?;
 
         // The files at the top of the data directory stay. They have the ports, by which the nodes may know each other.
         for rest in self.containers() {
@@ -99,10 +100,16 @@ impl Volumes {
         let has_containers = !records.is_empty();
         let mut gone = self.services_with_files();
         gone.retain(|name| !records.contains_key(name));
+
+        self.save_bind_copies(
+            uses.iter()
+                .filter(|used| !used.is_shared && gone.contains(used.service)),
+        )?;
+        self.save_unknown_containers(&gone, state, services, &list)?;
         self.remove_containers(&gone, &mut list)?;
         self.remove_anonymous_volumes(&gone, say)?;
 
-        list.has_copies = false;
+        list.has_copies &= has_containers;
         list.file.take_if(|_| !has_containers);
         self.write_records(state, plan, records, &mut list)?;
 

@@ -192,13 +192,29 @@ impl Volumes {
 
     /// Moves what a waiting container has at `target` to a folder that only the user removes.
     pub(super) fn save_copy(&self, service: &str, target: &Path) -> io::Result<()> {
-        let name = format!("{}@{}", encoded(service), encoded(target));
-        let saved = self.folder.join(COPIES).join(name);
-
         match self.written_place(service, target) {
-            Some(copy) if !saved.exists() => move_folder(&copy, &saved),
-            _ => Ok(()),
+            Some(copy) => self.save_for_user(&copy, service, target),
+            None => Ok(()),
         }
+    }
+
+    /// Moves `place`, which `service` knows as `target`, to where no command removes it.
+    pub(super) fn save_for_user(
+        &self,
+        place: &Path,
+        service: &str,
+        target: &Path,
+    ) -> io::Result<()> {
+        let name = format!("{}@{}", encoded(service), encoded(target));
+        let first = self.folder.join(COPIES).join(name);
+
+        let mut saved = first.clone();
+        let mut number = 1;
+        while saved.exists() {
+            number += 1;
+            saved = with_part(&first, &number.to_string());
+        }
+        move_folder(place, &saved)
     }
 
     pub(super) fn describe_copies(&self) -> Option<String> {

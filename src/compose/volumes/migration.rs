@@ -10,13 +10,14 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
-use super::Volumes;
 use super::containers::{move_folder, remove_if_present};
 use super::places::Use;
 use super::records::{Images, List, State};
-use crate::compose::plan::{File, Record, Records};
+use super::{Volumes, with_part};
+use crate::compose::plan::{File, Names, Record, Records};
+use crate::model::wire::programs::Networking;
 use crate::programs::mounts::is_empty;
-use crate::programs::{Origin, Source};
+use crate::programs::{Origin, Program, Source};
 
 /// It lists the services that were built since their start, or is empty for all.
 const REBUILT: &str = "rebuilt";
@@ -127,7 +128,7 @@ impl Volumes {
         // An inner mount must leave first.
         for used in uses.iter().rev().filter(|used| used.part.is_none()) {
             let folder = match used.mount.source {
-                _ if self.is_copy(used) => self.copy_folder(used),
+                _ if self.is_copy(used) => self.own_copy_folder(used, &uses),
                 Source::Anonymous if used.is_real => self.folder_of(used.service, used.mount),
                 _ => continue,
             };
@@ -145,6 +146,43 @@ impl Volumes {
                 let copy = self.folder.join(self.copy_folder(used));
                 move_folder(&directory, &copy.join(part))?;
                 fs::create_dir(directory)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// If a service mounts one source twice, only the first mount has the plain folder.
+    fn own_copy_folder(&self, used: &Use, uses: &[&Use]) -> PathBuf {
+        let is_same = |other: &&&Use| {
+            other.service == used.service && other.mount.source == used.mount.source
+        };
+        let first = uses.iter().find(is_same);
+
+        let folder = self.copy_folder(used);
+        if first.is_some_and(|first| first.mount.target != used.mount.target) {
+            return with_part(&folder, &used.mount.target.to_string_lossy());
+        }
+        folder
+    }
+
+    /// Saves each of the containers that are `gone` as a whole, if nothing says where it has copies of bind mounts.
+    pub(super) fn save_unknown_containers(
+        &self,
+        gone: &Names,
+        state: &State,
+        services: &[Program],
+        list: &List,
+    ) -> io::Result<()> {
+        if self.stored_network() != Some(Networking::Shared) {
+            return Ok(());
+        }
+
+        for name in gone.iter().filter(|name| state.is_former(name)) {
+            let is_in_file = services
+                .iter()
+                .any(|service| service.alias.as_ref() == Some(name));
+            if !is_in_file && !list.made.contains_key(name) && self.waiting(name).has_started() {
+                self.save_copy(name, Path::new("/"))?;
             }
         }
         Ok(())

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::SystemTime;
 use std::{fs, io};
 
 use serde::de::DeserializeOwned;
@@ -46,8 +47,10 @@ pub(super) struct List {
     pub(super) records: Option<StoredRecords>,
     /// See [`State::loaded`].
     pub(super) loaded: StoredRecords,
-    /// The user's files in each copy of a bind mount, by the folder of that copy.
-    pub(super) copied_files: BTreeMap<PathBuf, BTreeSet<String>>,
+    /// The user's files in each copy of a bind mount, with their times, by the folder of that copy.
+    pub(super) copied_files: BTreeMap<PathBuf, BTreeMap<String, SystemTime>>,
+    /// The own folders of those services that have lost a common folder to another one.
+    pub(super) owed_copies: BTreeSet<PathBuf>,
     /// What an earlier version has noted about containers that have not started since.
     pub(super) made: BTreeMap<String, Made>,
 }

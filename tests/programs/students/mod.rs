@@ -18,7 +18,6 @@ mod storage;
 mod tcp_cuts;
 mod volume_commands;
 mod volume_migration;
-mod volume_model;
 mod volume_plans;
 mod volume_project;
 mod volume_removal;

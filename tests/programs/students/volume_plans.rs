@@ -1,6 +1,7 @@
 //! Which containers `up`, `start`, `rm` and `down` keep. `down` without `compose` stands for Ctrl-C.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 
 use serde_json::Value;
 
@@ -189,6 +190,71 @@ fn new_volume_only_hides_what_a_service_wrote_to_a_bind_mount() {
 
     start_with("./src:/app/src");
     assert_eq!(project.get("a", "/app/src/db"), "value=x");
+}
+
+#[test]
+fn change_of_a_source_loses_nothing_that_the_service_wrote_to_it() {
+    let project = project_with_small_image(Network::Shared);
+    project.define(&[project.service("a", "./src:/app/src", "")]);
+    for name in ["edited", "mode", "removed"] {
+        project.write(&format!("src/{name}"), "seed");
+    }
+    project.up("");
+    for name in ["edited", "mode", "removed"] {
+        project.put("a", &format!("/app/src/{name}"), name);
+    }
+    project.run("compose down");
+
+    project.write("src/edited", "new");
+    fs::set_permissions(project.path("src/mode"), fs::Permissions::from_mode(0o664)).unwrap();
+    fs::remove_file(project.path("src/removed")).unwrap();
+
+    assert_has(&project.up(""), "kept/+copies");
+    assert_eq!(project.get("a", "/app/src"), "edited=new mode=mode");
+    for name in ["edited", "removed"] {
+        assert_eq!(
+            project.read(&format!("{FOLDER}/kept/+copies/a@%2Fapp%2Fsrc%2F{name}")),
+            name
+        );
+    }
+}
+
+#[test]
+fn service_has_its_data_again_after_another_one_has_got_its_volume() {
+    let project = project_with_small_image(Network::Shared);
+    let service = |name| project.service(name, "first:/data", "");
+    project.define(&[service("a")]);
+    project.up("");
+    project.put("a", "/data/value", "x");
+
+    project.define(&[service("b")]);
+    project.up("");
+    project.define(&[service("a"), service("b")]);
+    project.up("");
+
+    assert_eq!(
+        ["a", "b"].map(|name| project.get(name, "/data/value")),
+        ["x"; 2]
+    );
+}
+
+#[test]
+fn former_container_is_saved_if_the_file_no_longer_says_where_it_has_copies() {
+    let project = project_with_small_image(Network::Shared);
+    project.write("src/main.py", "");
+    project.define(&[project.service("a", "./src:/app/src", "")]);
+    project.up("");
+    project.put("a", "/app/src/value", "x");
+    project.run("down");
+
+    forget_records(&project);
+    project.define(&[project.service("b", "", "")]);
+    project.run("compose down --remove-orphans");
+
+    assert_eq!(
+        project.read(&format!("{FOLDER}/kept/+copies/a@%2F/app/src/value")),
+        "x"
+    );
 }
 
 mod private_networks {

@@ -1,7 +1,7 @@
-//! Leads a sequence around three things that work only in Docker. Each is in the table of `src/manual/compose.md`.
+//! Leads a sequence around two things that work only in Docker. Each is in the table of `src/manual/compose.md`.
 
 use crate::docker_model::OUTSIDE_VOLUME;
-use crate::docker_model::folder::{Declaration, File, Folder};
+use crate::docker_model::folder::{Declaration, Folder};
 use crate::docker_model::step::{Edit, Step, Verb};
 
 pub fn avoid(steps: Vec<Step>) -> Vec<Step> {
@@ -10,7 +10,7 @@ pub fn avoid(steps: Vec<Step>) -> Vec<Step> {
 
     for step in steps.into_iter().map(with_separate_external_volume) {
         let mut changed = folder.clone();
-        if !changed.take(&step) || has_confusable_volumes(&changed.file) {
+        if !changed.take(&step) {
             continue;
         }
         folder = changed;
@@ -31,21 +31,6 @@ fn with_separate_external_volume(mut step: Step) -> Step {
         *name = OUTSIDE_VOLUME;
     }
     step
-}
-
-/// Whether the `name` of a volume is the key or the full name of a plain one.
-fn has_confusable_volumes(file: &File) -> bool {
-    let is_taken = |name| {
-        let mut plain = file
-            .volumes
-            .iter()
-            .filter(|(_, declaration)| **declaration == Declaration::Plain);
-        plain.any(|(&key, _)| name == key || name == file.full_name(key))
-    };
-
-    let mut declarations = file.volumes.values();
-    declarations
-        .any(|declaration| matches!(declaration, Declaration::Renamed(name) if is_taken(*name)))
 }
 
 /// Whether the step builds or starts a service whose profile is off.
