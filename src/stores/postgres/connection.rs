@@ -4,7 +4,7 @@
 //! not tell. Values travel as parameters, never as SQL.
 
 use std::io;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rustix::net::RecvFlags;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
@@ -15,8 +15,10 @@ use crate::base::sync::Mutex;
 use crate::base::text::cut;
 use crate::client::data::RequestError;
 
-/// A server allows 100 connections, and the user's clients need some.
+/// A server allows 100 connections, and the user's clients need some. So only this many stay open without use.
 const MAX_IDLE: usize = 8;
+/// The others stay for this time, because the server starts a process for each new one.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Callers usually give up much earlier.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
@@ -54,7 +56,7 @@ impl From<Failure> for RequestError {
 pub(crate) struct Pool {
     address: String,
     startup: String,
-    idle: Mutex<Vec<Connection>>,
+    idle: Mutex<Vec<Idle>>,
 }
 
 /// Serves one caller. A caller that gives up drops it, so a late answer reaches no other request.
@@ -69,6 +71,11 @@ fn field(body: &[u8], letter: u8) -> String {
         .split(|byte| *byte == 0)
         .find_map(|field| field.strip_prefix(&[letter]));
     cut(&String::from_utf8_lossy(found.unwrap_or_default()), 200)
+}
+
+struct Idle {
+    connection: Connection,
+    since: Instant,
 }
 
 impl Pool {
@@ -105,10 +112,7 @@ impl Pool {
         let mut connection = self.take().await.map_err(Failure::Other)?;
         let why = match timeout(ANSWER_TIMEOUT, connection.query(sql, parameters, take)).await {
             Ok(Ok(answer)) => {
-                let mut idle = self.idle.lock();
-                if idle.len() < MAX_IDLE {
-                    idle.push(connection);
-                }
+                self.give_back(connection);
                 return answer;
             }
             Ok(Err(_)) => "the connection broke before an answer came",
@@ -117,9 +121,22 @@ impl Pool {
         Err(Failure::Other(RequestError::OutcomeUnknown(why.to_owned())))
     }
 
+    fn give_back(&self, connection: Connection) {
+        let mut idle = self.idle.lock();
+        idle.push(Idle {
+            connection,
+            since: Instant::now(),
+        });
+
+        // The probes of the cluster come here too, so this also happens after the last client has left.
+        let unused = idle.partition_point(|one| one.since.elapsed() > IDLE_TIMEOUT);
+        let surplus = idle.len().saturating_sub(MAX_IDLE);
+        idle.drain(..unused.min(surplus));
+    }
+
     async fn take(&self) -> Result<Connection, RequestError> {
-        if let Some(open) = std::iter::from_fn(|| self.idle.lock().pop()).find(Connection::is_open)
-        {
+        let latest = || Some(self.idle.lock().pop()?.connection);
+        if let Some(open) = std::iter::from_fn(latest).find(Connection::is_open) {
             return Ok(open);
         }
         let connected = timeout(

@@ -142,3 +142,33 @@ fn commands_of_a_recipe_run_once_and_settings_stay_text() {
     .failure()
     .stderr(contains("only the settings greeting"));
 }
+
+#[test]
+fn each_client_keeps_its_session() {
+    const CLIENTS: usize = 32;
+    let up = Up::start(&["--engine", "postgres"]);
+    up.says(&["put", "k", "0"]);
+    let sessions = || -> usize {
+        let count = psql(&up.url(1), "select sum(sessions) from pg_stat_database");
+        count.trim().parse().unwrap()
+    };
+    let before = sessions();
+
+    let state = up.state();
+    let control = state["control"].as_str().unwrap();
+    let token = format!(
+        "Authorization: Bearer {}\r\n",
+        state["token"].as_str().unwrap()
+    );
+    let put = || crate::support::ask_with(control, "PUT", "/api/nodes/node-1/key/k", &token, b"1");
+    for _ in 0..20 {
+        std::thread::scope(|scope| {
+            for _ in 0..CLIENTS {
+                scope.spawn(|| assert_eq!(put().0, 200));
+            }
+        });
+    }
+
+    let opened = sessions() - before;
+    assert!(opened <= 3 * CLIENTS, "{opened} sessions");
+}
