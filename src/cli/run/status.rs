@@ -6,8 +6,8 @@ use clap::Args;
 
 use crate::base::text::format_duration;
 use crate::base::types::{Election, Role};
-use crate::cli::shared::command_line::add_cluster_name;
-use crate::cli::shared::target::Peers;
+use crate::cli::shared::command_line::{CommandLine, add_cluster_name};
+use crate::cli::shared::target::{Peers, RunningCluster};
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::client::cluster_status;
 use crate::front::views::{faults, table};
@@ -47,10 +47,33 @@ pub(crate) async fn run(args: &Status, global: &GlobalArgs) -> Result<(), CliErr
     if let Some(election) = coming_election(&status, store, global).await {
         text = format!("{text}\n{election}");
     }
+    if args.peers.peers.is_empty()
+        && let Some(load) = running_load(global).await
+    {
+        text = format!("{text}\n{load}");
+    }
     if args.links {
         text = format!("{text}\n\n{}", faults::links(&status, out::width()));
     }
     out::print_fitted(&text)
+}
+
+/// Names the load that the board or the page has started, because it outlives them.
+async fn running_load(global: &GlobalArgs) -> Option<String> {
+    let load = find_quietly(global)?.control.load().await.ok()?;
+    let watch = CommandLine::for_cluster(global, "watch");
+
+    load.running
+        .then(|| format!("a load runs in this cluster; to stop it, press l on the board: {watch}"))
+}
+
+/// The first search has printed the notes.
+fn find_quietly(global: &GlobalArgs) -> Option<RunningCluster> {
+    let quiet = GlobalArgs {
+        quiet: true,
+        ..global.clone()
+    };
+    target::find_running(&quiet).ok()
 }
 
 /// Says when the nodes will try to elect a leader, if they have none and are enough for that.
@@ -76,16 +99,7 @@ async fn coming_election(
         return Some("an election is under way".to_owned());
     }
 
-    let quiet = GlobalArgs {
-        quiet: true,
-        ..global.clone()
-    };
-    let info = target::find_running(&quiet)
-        .ok()?
-        .control
-        .info()
-        .await
-        .ok()?;
+    let info = find_quietly(global)?.control.info().await.ok()?;
     let silences = status.voters().filter_map(|row| row.detail()?.heard_ago_ms);
     let silence = silences.max().unwrap_or(0);
 

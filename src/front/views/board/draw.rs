@@ -10,7 +10,7 @@ use crate::base::types::{NodeId, Role};
 use crate::front::views::board::Board;
 use crate::front::views::board::canvas::Canvas;
 use crate::front::views::board::log::Row;
-use crate::front::views::board::writes::Interval;
+use crate::front::views::board::writes::{Interval, latencies, steady_counts};
 use crate::front::views::faults::LinkState;
 use crate::front::views::log_lines::Kind;
 use crate::model::faults::Link;
@@ -435,7 +435,7 @@ fn charts(board: &Board, mut canvas: Canvas) {
         board,
         canvas.take_top(height),
         ("writes/s", rate),
-        Interval::rate,
+        steady_counts,
     );
     let latency = writes.latest(4).map(Interval::latency).max();
     let latency = match latency {
@@ -446,28 +446,31 @@ fn charts(board: &Board, mut canvas: Canvas) {
         board,
         canvas.take_top(height),
         ("latency", latency),
-        Interval::latency,
+        latencies,
     );
 }
 
 /// Draws a sparkline with its name and latest value. Intervals in which a write failed are red.
-fn chart(board: &Board, mut canvas: Canvas, label: (&str, String), value: fn(&Interval) -> u64) {
+fn chart(
+    board: &Board,
+    mut canvas: Canvas,
+    label: (&str, String),
+    heights: fn(&[&Interval]) -> Vec<u64>,
+) {
     const LEVELS: [&str; 9] = [" ", "▁", "▂", "▃", "▄", "▅", "▆", "▇", "█"];
     let text = format!(" {:8} {:>9} ", label.0, label.1);
     let rows = canvas.height();
     canvas
         .take_left(text.len())
         .write(rows.saturating_sub(1), vec![Span::styled(text, BOLD)]);
-    let intervals: Vec<&Interval> = board.writes.latest(canvas.width()).collect();
-    let most = intervals
-        .iter()
-        .map(|one| value(one))
-        .max()
-        .unwrap_or(0)
-        .max(1);
+
+    let mut intervals = Vec::from_iter(board.writes.latest(canvas.width()));
+    intervals.reverse();
+    let heights = heights(&intervals);
+    let most = heights.iter().copied().fold(1, u64::max);
+
     for row in 0..rows {
-        let spans = intervals.iter().rev().map(|interval| {
-            let value = value(interval);
+        let spans = intervals.iter().zip(&heights).map(|(interval, &value)| {
             let full = (value * 8 * rows as u64).div_ceil(most) as usize;
             let level = full.saturating_sub(8 * (rows - 1 - row)).min(8);
             let style = if interval.failed > 0 { BAD } else { GOOD };

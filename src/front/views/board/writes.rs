@@ -31,7 +31,7 @@ pub(super) struct Interval {
 
 impl Interval {
     /// Returns the rate of acknowledged writes per second.
-    pub(super) fn rate(&self) -> u64 {
+    fn rate(&self) -> u64 {
         self.acknowledged * 1_000_000 / INTERVAL
     }
 
@@ -39,6 +39,34 @@ impl Interval {
     pub(super) fn latency(&self) -> u64 {
         self.slowest.values().copied().max().unwrap_or(0)
     }
+}
+
+/// Returns the height of a bar for each interval. Ten writes a second give intervals of two and three, so a difference of
+/// one write counts as none.
+pub(super) fn steady_counts(intervals: &[&Interval]) -> Vec<u64> {
+    let mut heights = Vec::new();
+    let mut rest = intervals;
+
+    // From the end, because the first interval of a load is only partly filled.
+    while let Some(last) = rest.last() {
+        let level = last.acknowledged;
+        let is_alike = |one: &&&Interval| {
+            one.acknowledged.abs_diff(level) <= 1 && (one.acknowledged == 0) == (level == 0)
+        };
+        let length = rest.iter().rev().take_while(is_alike).count();
+
+        let (earlier, alike) = rest.split_at(rest.len() - length);
+        let highest = alike.iter().map(|one| one.acknowledged).max();
+        heights.extend(std::iter::repeat_n(highest.unwrap_or(0), length));
+        rest = earlier;
+    }
+
+    heights.reverse();
+    heights
+}
+
+pub(super) fn latencies(intervals: &[&Interval]) -> Vec<u64> {
+    intervals.iter().map(|one| one.latency()).collect()
 }
 
 impl Writes {
@@ -92,6 +120,19 @@ impl Writes {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn steady_rate_has_bars_of_one_height_and_keeps_its_gap() {
+        let intervals = [2, 3, 2, 0, 3, 2, 3, 9].map(|acknowledged| Interval {
+            acknowledged,
+            ..Interval::default()
+        });
+
+        assert_eq!(
+            steady_counts(&intervals.each_ref()),
+            [3, 3, 3, 0, 3, 3, 3, 9]
+        );
+    }
 
     #[test]
     fn interval_without_writes_is_a_gap() {
