@@ -142,6 +142,8 @@ def test_control():
     api.call("POST /api/session", body=api.call("POST /api/tickets")["ticket"])
     for data in re.findall("^data: (.*)", api.call("GET /api/events?follow=no"), re.MULTILINE):
         api.validate(json.loads(data), {"$ref": "#/components/schemas/EventRecord"})
+    for line in api.call("GET /api/log?follow=no").splitlines():
+        api.validate(json.loads(line), {"$ref": "#/components/schemas/LogPage"})
     api.call("POST /api/load", body={"running": False})
     assert api.call("GET /api/load")["running"] is False
     api.call("POST /api/lesson", body={"do": "leave"})
