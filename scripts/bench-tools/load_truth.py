@@ -87,8 +87,9 @@ def late_copies() -> None:
 
 
 def late_links(mode: str) -> None:
-    """A write waits for its copy and for the answer to it: 2 * 100 ms. Writes overlap, so the rate stays at 10.
+    """A write waits for its copy and for the answer to it: at least 2 * 100 ms.
 
+    A mode can take longer, so the second client sets the goal. Writes overlap, so the rate stays at 10.
     The first second lacks the writes in flight, and the last may have them in addition, so the rate leaves both out.
     """
     with running(*mode.split(), "--election-timeout", "1s") as up:
@@ -162,13 +163,13 @@ def isolated_leader() -> None:
         leader = up.settle()
         witnessed = sum(witness.lacks(leader, write.key) for write in run.witnessed)
 
-    leaders = len(run.summary.get("leaders", []))
+    leaders = len(run.summary.get("rivalLeaders", []))
     value = f"{leaders}; second client: {writable}"
     kit.report(ROW, "isolate leader: leaders", value, "2", leaders == writable == 2)
 
-    at_risk = run.summary.get("atRisk", 0)
+    at_risk = run.summary.get("atRisk", False)
     value = f"{at_risk}; the heal lost {witnessed} of the second client"
-    kit.report(ROW, "isolate leader: writes at risk", value, "some", bool(at_risk) and witnessed > 0)
+    kit.report(ROW, "isolate leader: writes at risk", value, "True", at_risk and witnessed > 0)
 
 
 def table(_options: argparse.Namespace) -> None:
