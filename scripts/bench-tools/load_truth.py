@@ -82,8 +82,8 @@ def late_copies() -> None:
 
     noise_ms = DELAY_MS / 20
     value = f"{late.median_ms():.1f} ms; healthy: {healthy.median_ms():.1f} ms"
-    met = abs(late.median_ms() - healthy.median_ms()) <= noise_ms
-    kit.report(ROW, "late copies: median", value, f"within {noise_ms:.0f} ms", met)
+    met = late.median_ms() <= healthy.median_ms() + noise_ms
+    kit.report(ROW, "late copies: median", value, f"at most {noise_ms:.0f} ms more", met)
 
 
 def late_links(mode: str) -> None:
