@@ -99,6 +99,14 @@ impl DataClient {
         DataClient::with(timeout, observes, 8)
     }
 
+    /// Returns a client that keeps this many idle connections to each node.
+    pub(crate) fn pooled(
+        timeout: Duration,
+        connections: usize,
+    ) -> Result<DataClient, reqwest::Error> {
+        DataClient::with(timeout, false, connections)
+    }
+
     fn with(
         timeout: Duration,
         observes: bool,

@@ -114,7 +114,7 @@ fn lost_writes_and_stale_reads_agree_with_the_cluster() {
     let mut load = Load::start(&up, &["--rate", "50"]);
     for node in ["node-2", "node-3"] {
         let keys = || up.says(&["keys", "--from", node]);
-        await_that("a copy of each key", || keys().lines().count() == 6);
+        await_that("a copy of each key", || keys().lines().count() >= 6);
     }
 
     up.says(&[
@@ -174,7 +174,7 @@ fn ten_kills_of_the_leader_lose_nothing_under_raft() {
 #[test]
 fn time_without_writes_agrees_with_a_pause() {
     let up = Up::start(&["--nodes", "1"]);
-    let mut load = Load::start(&up, &["--rate", "50"]);
+    let mut load = Load::start(&up, &["--rate", "50", "--clients", "1"]);
 
     up.says(&["pause", "node-1"]);
     load.await_second(|second| has_event(second, "fault-set"));
@@ -195,18 +195,14 @@ fn time_without_writes_agrees_with_a_pause() {
 
     let summary = load.finish();
     let outage = &summary["longestOutage"];
-    let bounds = 6000.0..=load.most_seconds_without_write(&summary) * 1000.0;
+    let least = 6000.0 - summary["suspendedMs"].as_f64().unwrap();
+    let bounds = least..=load.most_seconds_without_write(&summary) * 1000.0;
     assert!(
         bounds.contains(&outage["ms"].as_f64().unwrap()),
         "{summary}"
     );
     assert_eq!(outage["after"]["event"], "fault-set");
-
-    // The writes that waited behind the first one count their wait.
-    assert!(
-        summary["latencyMs"]["max"].as_f64().unwrap() > 1100.0,
-        "{summary}"
-    );
+    assert!(count(&summary, "skipped") > 0, "{summary}");
 }
 
 #[test]
@@ -222,7 +218,8 @@ fn each_acknowledged_write_is_in_the_log() {
     let summary = Load::start(&up, &["--rate", "max", "--clients", "4"]).finish();
 
     let acknowledged = count(&summary, "acknowledged");
-    let possible = acknowledged..=acknowledged + count(&summary, "unknown");
+    // The log also holds the deletions of the five keys.
+    let possible = acknowledged..=acknowledged + 5 + count(&summary, "unknown");
     assert!(possible.contains(&(length() - before)), "{summary}");
 }
 
@@ -247,7 +244,7 @@ fn each_due_write_is_counted_while_no_node_answers() {
     let up = Up::start(&["--nodes", "1"]);
     up.says(&["pause", "node-1"]);
 
-    let lines = up.says(&["load", "--for", "1s", "--json"]);
+    let lines = up.says(&["load", "--for", "1300ms", "--json"]);
 
     let last: Value = serde_json::from_str(lines.lines().last().unwrap()).unwrap();
     let summary = &last["summary"];
@@ -262,13 +259,12 @@ fn writes_replace_their_siblings() {
     let up = Up::start(&["--nodes", "4", "--leaders", "2", "--conflicts", "siblings"]);
     let mut load = Load::start(&up, &["--rate", "50"]);
     load.await_second(|second| count(second, "acknowledged") > 5);
+    let keys = up.says(&["keys"]);
+    let values = up.says(&["get", keys.lines().next().unwrap()]);
     let summary = load.finish();
-    up.says(&["wait", "equal"]);
 
     // After a failed write, the client goes to another node. A write in the other site can leave a sibling.
     let failed = count(&summary, "unknown") + count(&summary, "refused");
-    let keys = up.says(&["keys"]);
-    let values = up.says(&["get", keys.lines().next().unwrap()]);
 
     let siblings = values.lines().count() as u64;
     assert!((1..=1 + failed).contains(&siblings), "{values}\n{summary}");
@@ -343,8 +339,132 @@ fn switch_of_the_control_server_needs_the_token() {
     assert!(describe().contains("\"running\":false"));
 
     assert_eq!(switch(&token, true), 200);
-    await_that("five keys", || up.says(&["keys"]).lines().count() == 5);
+    await_that("five keys", || up.says(&["keys"]).lines().count() >= 5);
 
     assert_eq!(switch(&token, false), 200);
     assert!(describe().contains("\"running\":false"));
+    await_that("no key", || up.says(&["keys"]).is_empty());
+}
+
+#[test]
+fn load_deletes_its_own_keys_and_no_others() {
+    let up = Up::start(&["--nodes", "1"]);
+    up.says(&["put", "load-abcdef-1", "mine"]);
+
+    Load::start(&up, &[]).finish();
+
+    assert_eq!(up.says(&["keys"]), "load-abcdef-1");
+}
+
+#[test]
+fn late_copies_give_stale_reads_again_and_again() {
+    let up = Up::start(&[CALM]);
+    up.says(&[
+        "link",
+        "from",
+        "leader",
+        "--only",
+        "replicate",
+        "--delay",
+        "100ms",
+    ]);
+    let mut load = Load::start(&up, &[]);
+
+    for _ in 0..3 {
+        load.await_second(|second| count(second, "staleReads") > 0);
+    }
+}
+
+#[test]
+fn writes_do_not_wait_for_earlier_answers() {
+    let up = Up::start(&["--nodes", "1"]);
+    let mut load = Load::start(&up, &[]);
+
+    up.says(&["pause", "node-1"]);
+
+    load.await_second(|second| count(second, "unknown") >= 5);
+}
+
+#[test]
+fn split_brain_puts_writes_at_risk_and_each_load_counts_its_own_losses() {
+    let up = Up::start(&[]);
+    let mut first = Load::start(&up, &[]);
+    up.says(&["isolate", "node-1"]);
+    first.await_second(|second| has_event(second, "leader"));
+    assert_eq!(first.finish()["atRisk"], true);
+
+    let mut load = Load::start(&up, &[]);
+    await_that("a write at the isolated leader", || {
+        ask(&up.url(1), "PUT", "/key/a", b"1").0 < 300
+    });
+    up.says(&["put", "b", "1"]);
+    up.says(&["heal", "--wait"]);
+    await_that("a loss", || {
+        count(&up.json(&["lost", "--json"]), "count") > 0
+    });
+
+    let summary = load.finish();
+    assert!(count(&summary, "otherLost") > 0, "{summary}");
+    assert!(
+        count(&summary, "lost") <= count(&summary, "acknowledged"),
+        "{summary}"
+    );
+}
+
+#[test]
+fn refusals_come_with_their_reason() {
+    let up = Up::start(&[CALM]);
+
+    let text = up.says(&["load", "--peers", &up.url(2), "--for", "2s"]);
+
+    assert!(text.contains("says that node-1 leads"), "{text}");
+}
+
+#[test]
+fn suspension_is_named() {
+    let up = Up::start(&["--nodes", "1"]);
+    let mut load = Load::start(&up, &[]);
+
+    support::signal(load.child.id(), "STOP");
+    up.says(&["load", "--for", "1s"]);
+    support::signal(load.child.id(), "CONT");
+
+    load.await_second(|second| second["suspendedMs"].as_f64() > Some(0.0));
+}
+
+#[test]
+fn lack_of_files_is_named_and_causes_no_refusal() {
+    let up = Up::start(&["--nodes", "1"]);
+    let script = "ulimit -n 64; exec \"$0\" load --clients 200 --rate max --for 1s";
+    let mut command = Command::new("/bin/sh");
+    support::clean(&mut command, up.home.path());
+
+    let output = command.args(["-c", script, BINARY]).output().unwrap();
+
+    assert!(
+        String::from_utf8_lossy(&output.stderr).contains("64 open files"),
+        "{output:?}"
+    );
+    assert!(
+        String::from_utf8_lossy(&output.stdout).contains(" 0 refused"),
+        "{output:?}"
+    );
+}
+
+#[test]
+fn later_cluster_with_the_same_name_gets_no_write() {
+    let mut up = Up::start(&["--nodes", "1"]);
+    let mut load = Load::start(&up, &[]);
+    up.says(&["down"]);
+    up.ended();
+
+    up.says(&["up", "-d", "--nodes", "1", "--port", "0"]);
+    load.await_second(|second| has_event(second, "stopping"));
+    for _ in 0..3 {
+        load.await_second(|_| true);
+    }
+    let keys = up.says(&["keys"]);
+    up.says(&["down"]);
+
+    assert_eq!(keys, "");
 }

@@ -21,6 +21,9 @@ use crate::trials::load::{Destination, Rate, Traffic};
 /// The traffic learns of added and removed nodes this often.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The next traffic starts only after the removal of the keys.
+const REMOVAL_PATIENCE: Duration = Duration::from_secs(3);
+
 const ATTACHED: &str = "this cluster holds your data; type `cluster load` in a terminal, which removes its keys at the end";
 
 pub(super) async fn state<E: Engine>(State(shared): Shared<E>) -> Response {
@@ -86,7 +89,7 @@ async fn send_while_wanted<E: Engine>(
         destination(shared, &control),
         leader.as_ref(),
         Rate::DEFAULT,
-        1,
+        Rate::DEFAULT.clients(),
     )?;
 
     let mut wanted = shared.is_load_wanted.subscribe();
@@ -94,7 +97,14 @@ async fn send_while_wanted<E: Engine>(
         if timeout(REFRESH_INTERVAL, wanted.changed()).await.is_err() {
             traffic.send_to(destination(shared, &control));
         }
+        if traffic.is_store_full() {
+            shared.is_load_wanted.send_replace(false);
+        }
     }
+
+    traffic.stop().await;
+    let left = traffic.remove_keys(REMOVAL_PATIENCE).await;
+    debug!(keys_left = left.len(), "the traffic has ended");
     Ok(())
 }
 
@@ -107,5 +117,5 @@ fn destination<E: Engine>(shared: &ControlState<E>, control: &ControlClient) -> 
             node.url = control.gateway_url(&node.id);
         }
     }
-    Destination::new(nodes, store.as_ref())
+    Destination::new(nodes, store.as_ref(), None)
 }

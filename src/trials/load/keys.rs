@@ -1,23 +1,31 @@
 //! The keys of the traffic, and what a read of each may return.
 //!
-//! Each key has one writer, whose values rise. So a value below the last acknowledged one is stale. The exception is the
-//! value of a write with an unknown outcome, because that write may take effect at any later time.
+//! Each key has one write in flight, and its values rise. So a value below the last acknowledged one is stale. The
+//! exception is the value of a write with an unknown outcome, because that write may take effect at any later time.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use crate::base::sync::Mutex;
 use crate::base::value::Key;
 
-/// With this many keys, a single client comes back to a key after half a second.
-const KEYS_OF_ONE_CLIENT: usize = 5;
+/// There are more keys only if more writes are in flight.
+const FEWEST_KEYS: usize = 5;
 
 const MOST_UNKNOWN_VALUES: usize = 1000;
 
 pub(super) struct Keys {
     /// Its random part keeps the keys apart from those of the user, and from those of other traffic.
     prefix: String,
-    all: Vec<OwnKey>,
-    clients: usize,
+    pool: Mutex<Pool>,
+}
+
+#[derive(Default)]
+struct Pool {
+    /// The keys without a write in flight. The first has waited longest.
+    idle: VecDeque<Arc<OwnKey>>,
+    created: usize,
+    last_value: u64,
 }
 
 pub(super) struct OwnKey {
@@ -52,20 +60,13 @@ impl Writes {
 }
 
 impl Keys {
-    pub(super) fn new(clients: usize) -> Keys {
+    pub(super) fn new() -> Keys {
         let random = getrandom::u32().unwrap_or(std::process::id());
         let prefix = format!("load-{:06x}-", random >> 8);
 
-        let key = |number: usize| OwnKey {
-            name: Key::new(&format!("{prefix}{number}")),
-            writes: Mutex::default(),
-        };
-        let all = (1..=clients.max(KEYS_OF_ONE_CLIENT)).map(key).collect();
-
         Keys {
             prefix,
-            all,
-            clients,
+            pool: Mutex::default(),
         }
     }
 
@@ -73,22 +74,39 @@ impl Keys {
         &self.prefix
     }
 
-    pub(super) fn all(&self) -> &[OwnKey] {
-        &self.all
+    /// Returns a key and its next value. No other write gets the key until it is given back.
+    pub(super) fn take(&self) -> (Arc<OwnKey>, u64) {
+        let mut pool = self.pool.lock();
+        pool.last_value += 1;
+
+        if pool.created >= FEWEST_KEYS
+            && let Some(key) = pool.idle.pop_front()
+        {
+            return (key, pool.last_value);
+        }
+
+        pool.created += 1;
+        let key = OwnKey {
+            name: Key::new(&format!("{}{}", self.prefix, pool.created)),
+            writes: Mutex::default(),
+        };
+        (Arc::new(key), pool.last_value)
     }
 
-    /// Returns the keys of one client, again and again.
-    pub(super) fn of_client(&self, number: usize) -> impl Iterator<Item = &OwnKey> {
-        self.all.iter().skip(number).step_by(self.clients).cycle()
+    pub(super) fn give_back(&self, key: Arc<OwnKey>) {
+        self.pool.lock().idle.push_back(key);
     }
 
-    /// Returns the key that has had the longest time to reach all nodes. A stale read of it shows a real delay.
-    pub(super) fn oldest(&self) -> Option<&OwnKey> {
-        let acknowledged = |key: &&OwnKey| key.writes.lock().acknowledged;
+    /// Returns the keys of stopped traffic that the store may hold.
+    pub(super) fn written(&self) -> Vec<Key> {
+        let may_exist = |key: &&Arc<OwnKey>| {
+            let writes = key.writes.lock();
+            writes.acknowledged > 0 || !writes.unknown.is_empty()
+        };
 
-        // A read of a key without a write cannot be stale, so it would check nothing.
-        let written = self.all.iter().filter(|key| acknowledged(key) > 0);
-        written.min_by_key(acknowledged)
+        let pool = self.pool.lock();
+        let written = pool.idle.iter().filter(may_exist);
+        written.map(|key| key.name.clone()).collect()
     }
 }
 

@@ -1,9 +1,12 @@
 //! Steady traffic on a few keys of its own, for `cluster load`, the page and the board. It judges nothing.
 //!
-//! Each `writer` overwrites its own keys with rising numbers, and sends each write once. One `reader` asks the nodes in
-//! turn for their copies. Both count into one `tally`, which keeps no history, so its memory does not grow.
+//! `pace` starts each write. The `writer` takes an idle key from `keys`, and sends a rising number to the `leader`. The
+//! `reader` then asks another node for it. Both count into one `tally`, which keeps no history, so its memory does not grow.
 
+mod destination;
 mod keys;
+mod leader;
+mod pace;
 mod reader;
 pub(crate) mod tally;
 mod writer;
@@ -12,21 +15,28 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::{CancellationToken, DropGuard};
-use tokio_util::task::TaskTracker;
+use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
+pub(crate) use self::destination::Destination;
 use self::keys::Keys;
+use self::leader::Leader;
 use self::tally::{Counts, Outage, Tally};
 use crate::base::sync::Mutex;
+use crate::base::task;
 use crate::base::types::NodeId;
 use crate::base::value::Key;
 use crate::client::data::DataClient;
-use crate::model::wire::control::NodeAddress;
-use crate::model::wire::data::Consistency;
-use crate::model::wire::store::StoreInfo;
 
 /// A write without an answer after this time is unknown.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How often the tally learns that this process runs.
+const WAKE_INTERVAL: Duration = Duration::from_millis(50);
+
+const MOST_CLIENTS: usize = 256;
+const CLIENTS_OF_BENCHMARK: usize = 32;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Rate {
@@ -39,42 +49,31 @@ pub(crate) enum Rate {
 impl Rate {
     /// A person can follow this.
     pub(crate) const DEFAULT: Rate = Rate::PerSecond(NonZeroU32::new(10).unwrap());
-}
 
-/// The nodes that get the traffic.
-#[derive(Clone)]
-pub(crate) struct Destination {
-    /// With the URLs that a data client needs.
-    nodes: Vec<NodeAddress>,
-    /// The weakest read, which shows the copy of one node.
-    reads: Consistency,
-}
-
-impl Destination {
-    /// `store` is `None` for the built-in store.
-    pub(crate) fn new(nodes: Vec<NodeAddress>, store: Option<&StoreInfo>) -> Destination {
-        let reads = store.and_then(|store| store.client()?.reads.first().copied());
-
-        Destination {
-            nodes,
-            reads: reads.unwrap_or(Consistency::Local),
+    /// Returns how many clients keep this rate even if each write waits for its timeout.
+    pub(crate) fn clients(self) -> usize {
+        match self {
+            Rate::PerSecond(rate) => (2 * rate.get() as usize).min(MOST_CLIENTS),
+            Rate::Max => CLIENTS_OF_BENCHMARK,
         }
     }
 
-    /// Positions beyond the last node wrap around.
-    fn node(&self, position: usize) -> Option<(usize, &NodeAddress)> {
-        let position = position.checked_rem(self.nodes.len())?;
-        Some((position, &self.nodes[position]))
-    }
-
-    fn position_of(&self, id: &NodeId) -> Option<usize> {
-        self.nodes.iter().position(|node| node.id == *id)
+    /// Returns the time between two writes of any clients.
+    fn interval(self) -> Option<Duration> {
+        match self {
+            Rate::PerSecond(rate) => Some(Duration::from_secs(1) / rate.get()),
+            Rate::Max => None,
+        }
     }
 }
 
 /// What the writers and the reader share.
 struct Shared {
     destination: Mutex<Arc<Destination>>,
+    leader: Leader,
+    /// It opens a connection only if all others are busy.
+    client: DataClient,
+    tasks: TaskTracker,
     keys: Keys,
     tally: Mutex<Tally>,
     stop: CancellationToken,
@@ -84,13 +83,27 @@ impl Shared {
     fn destination(&self) -> Arc<Destination> {
         self.destination.lock().clone()
     }
+
+    /// Runs `work` until the traffic stops.
+    fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
+        self.tasks
+            .spawn(self.stop.clone().run_until_cancelled_owned(work));
+    }
+
+    async fn notice_suspensions(self: Arc<Self>) {
+        loop {
+            sleep(WAKE_INTERVAL).await;
+            self.tally.lock().wake();
+        }
+    }
 }
 
 /// Runs until it is stopped or dropped.
 pub(crate) struct Traffic {
     shared: Arc<Shared>,
-    tasks: TaskTracker,
     _stops: DropGuard,
+    /// It runs during the stop too, while the last writes wait.
+    _timer: AbortOnDropHandle<()>,
 }
 
 impl Traffic {
@@ -101,31 +114,37 @@ impl Traffic {
         rate: Rate,
         clients: usize,
     ) -> Result<Traffic, reqwest::Error> {
-        // Clients do not share connections.
-        let new_client = |_| DataClient::new(RESPONSE_TIMEOUT);
-        let writers: Vec<DataClient> = (0..clients).map(new_client).collect::<Result<_, _>>()?;
-        let reader = DataClient::new(RESPONSE_TIMEOUT)?;
-
         let first = leader.and_then(|leader| destination.position_of(leader));
         let shared = Arc::new(Shared {
             destination: Mutex::new(Arc::new(destination)),
-            keys: Keys::new(clients),
+            leader: Leader::at(first.unwrap_or(0)),
+            client: DataClient::pooled(RESPONSE_TIMEOUT, clients + 1)?,
+            tasks: TaskTracker::new(),
+            keys: Keys::new(),
             tally: Mutex::new(Tally::new(rate)),
             stop: CancellationToken::new(),
         });
         let traffic = Traffic {
             _stops: shared.stop.clone().drop_guard(),
-            tasks: TaskTracker::new(),
+            _timer: AbortOnDropHandle::new(task::spawn(shared.clone().notice_suspensions())),
             shared: shared.clone(),
         };
 
-        for (number, client) in writers.into_iter().enumerate() {
-            let writer = writer::Writer::new(shared.clone(), client, first.unwrap_or(0));
-            let pace = writer::Pace::new(rate, number, clients);
-            traffic.tasks.spawn(writer.run(number, pace));
+        if let Some(interval) = rate.interval() {
+            shared
+                .tasks
+                .spawn(pace::run(shared.clone(), Instant::now(), interval, clients));
+        } else {
+            for _ in 0..clients {
+                // With one pool of connections, these clients would wait for its lock.
+                let client = DataClient::new(RESPONSE_TIMEOUT)?;
+                shared
+                    .tasks
+                    .spawn(writer::write_without_pause(shared.clone(), client));
+            }
         }
 
-        traffic.tasks.spawn(reader::run(shared, reader));
+        shared.spawn(leader::search_while_in_doubt(shared.clone()));
         Ok(traffic)
     }
 
@@ -147,19 +166,22 @@ impl Traffic {
         self.shared.tally.lock().longest_outage()
     }
 
+    /// Whether etcd has raised its alarm for a full database. The traffic has then stopped.
+    pub(crate) fn is_store_full(&self) -> bool {
+        self.shared.tally.lock().is_store_full
+    }
+
     /// Waits for the answers to the writes that are under way, so that none is unknown only because of this stop.
     pub(crate) async fn stop(&self) {
         self.shared.stop.cancel();
-        self.tasks.close();
-        self.tasks.wait().await;
+        self.shared.tasks.close();
+        self.shared.tasks.wait().await;
 
         self.shared.tally.lock().end();
     }
 
     /// Deletes the keys of stopped traffic, and returns those that may still exist.
-    pub(crate) async fn remove_keys(&self) -> Result<Vec<Key>, reqwest::Error> {
-        let client = DataClient::new(RESPONSE_TIMEOUT)?;
-        let writer = writer::Writer::new(self.shared.clone(), client, 0);
-        Ok(writer.delete_all().await)
+    pub(crate) async fn remove_keys(&self, patience: Duration) -> Vec<Key> {
+        writer::delete_all(&self.shared, patience).await
     }
 }

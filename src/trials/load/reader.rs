@@ -1,51 +1,29 @@
-//! Reads from one node after the other, and counts the answers that are older than an acknowledged write.
+//! Reads a key at another node right after its write, and counts the answers that lack the write.
 
 use std::sync::Arc;
-use std::time::Duration;
-
-use futures_util::StreamExt;
-use futures_util::stream::FuturesUnordered;
-use tokio::time::{MissedTickBehavior, interval};
 
 use super::Shared;
-use crate::client::data::DataClient;
+use super::keys::OwnKey;
 
-/// The reads only watch the writes, so they keep this pace at any rate.
-const INTERVAL: Duration = Duration::from_millis(100);
+/// The node at `written_at` has acknowledged a write. The others take turns, and a single node reads its own write.
+pub(super) async fn check(shared: Arc<Shared>, key: Arc<OwnKey>, written_at: usize, turn: usize) {
+    let others = shared.destination().nodes().len().saturating_sub(1);
+    let position = written_at + 1 + turn % others.max(1);
 
-pub(super) async fn run(shared: Arc<Shared>, client: DataClient) {
-    let mut ticks = interval(INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
-
-    // The reads overlap, so that a paused node does not delay those of the others. Their timeout bounds their number.
-    let mut reads = FuturesUnordered::new();
-    let mut position = 0;
-
-    loop {
-        tokio::select! {
-            _ = ticks.tick() => {
-                reads.push(read(&shared, &client, position));
-                position += 1;
-            }
-            Some(is_stale) = reads.next() => {
-                if let Some(is_stale) = is_stale {
-                    shared.tally.lock().add_read(is_stale);
-                }
-            }
-            () = shared.stop.cancelled() => return,
-        }
+    if let Some(is_stale) = read(&shared, &key, position).await {
+        shared.tally.lock().add_read(is_stale);
     }
 }
 
 /// Returns whether the answer is stale, or `None` without one that we understand.
-async fn read(shared: &Shared, client: &DataClient, position: usize) -> Option<bool> {
+async fn read(shared: &Shared, key: &OwnKey, position: usize) -> Option<bool> {
     let destination = shared.destination();
-    let (_, node) = destination.node(position)?;
-
-    let key = shared.keys.oldest()?;
+    let node = destination.node(position)?;
     let expected = key.writes.lock().acknowledged;
 
-    let answer = client.get_siblings(&node.url, &key.name, destination.reads);
+    let answer = shared
+        .client
+        .get_siblings(&node.url, &key.name, destination.reads);
     let (siblings, _) = answer.await.ok()?;
 
     let mut newest = 0;

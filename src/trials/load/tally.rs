@@ -1,4 +1,7 @@
 //! Counts what the traffic has seen, and finds the longest time without an acknowledged write.
+//!
+//! A timer calls the tally often. A long time without any call means that this process did not run, as after Ctrl-Z.
+//! That time counts neither as an outage nor as latency.
 
 use std::time::{Duration, Instant, SystemTime};
 
@@ -10,12 +13,36 @@ use crate::model::wire::outcome::Outcome;
 /// A write that is later than this counts as an outage, even if no attempt has failed.
 const NOTICEABLE_DELAY: Duration = Duration::from_millis(250);
 
+/// The reads only watch the writes, so there is at most one in this time.
+const READ_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Why a write was not acknowledged.
+#[derive(Clone)]
+pub(crate) struct Failure {
+    pub(crate) text: String,
+    pub(super) detail: Detail,
+}
+
+/// How much a failure tells the user, in rising order.
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
+pub(super) enum Detail {
+    NoConnection,
+    Role,
+    Reason,
+}
+
 pub(crate) struct Counts {
     pub(crate) acknowledged: u64,
     pub(crate) refused: u64,
     pub(crate) unknown: u64,
-    /// The writes that were never sent, because earlier ones took too long.
+    /// The writes that were never sent.
     pub(crate) skipped: u64,
+    /// Those of them that found no idle client.
+    pub(crate) skipped_while_busy: u64,
+    /// How long this process did not run.
+    pub(crate) suspended: Duration,
+    /// The failure that tells most, of the latest second that had one.
+    pub(crate) failure: Option<Failure>,
     /// The reads that got an answer.
     pub(crate) reads: u64,
     pub(crate) stale_reads: u64,
@@ -30,6 +57,9 @@ impl Default for Counts {
             refused: 0,
             unknown: 0,
             skipped: 0,
+            skipped_while_busy: 0,
+            suspended: Duration::ZERO,
+            failure: None,
             reads: 0,
             stale_reads: 0,
             latencies: Histogram::new(3).expect("a histogram can have three digits"),
@@ -43,6 +73,9 @@ impl Counts {
         self.refused += other.refused;
         self.unknown += other.unknown;
         self.skipped += other.skipped;
+        self.skipped_while_busy += other.skipped_while_busy;
+        self.suspended += other.suspended;
+        self.failure = other.failure.clone().or(self.failure.take());
         self.reads += other.reads;
         self.stale_reads += other.stale_reads;
         self.latencies += &other.latencies;
@@ -51,7 +84,7 @@ impl Counts {
     /// Returns the latency that `percent` of the acknowledged writes did not exceed.
     pub(crate) fn latency(&self, percent: f64) -> Option<Duration> {
         let micros = self.latencies.value_at_percentile(percent);
-        (self.acknowledged > 0).then_some(Duration::from_micros(micros))
+        (!self.latencies.is_empty()).then_some(Duration::from_micros(micros))
     }
 }
 
@@ -74,38 +107,106 @@ pub(super) struct Tally {
     last_acknowledgement: Instant,
     /// Whether an attempt has failed since then.
     has_failed: bool,
+    /// How long this process did not run since then.
+    suspended: Duration,
+    last_latency: Option<Duration>,
     longest_outage: Option<Outage>,
+    last_awake: Instant,
+    /// The end of the latest suspension.
+    resumed: Instant,
+    next_read: Instant,
+    reads_begun: usize,
+    pub(super) is_store_full: bool,
 }
 
 impl Tally {
     pub(super) fn new(rate: Rate) -> Tally {
+        let now = Instant::now();
+
         Tally {
             counts: Counts::default(),
             usual_gap: rate.interval().unwrap_or_default() + NOTICEABLE_DELAY,
-            last_acknowledgement: Instant::now(),
+            last_acknowledgement: now,
             has_failed: false,
+            suspended: Duration::ZERO,
+            last_latency: None,
             longest_outage: None,
+            last_awake: now,
+            resumed: now,
+            next_read: now,
+            reads_begun: 0,
+            is_store_full: false,
         }
     }
 
-    pub(super) fn add_write(&mut self, outcome: Outcome, latency: Duration) {
-        match outcome {
-            Outcome::NotDone => self.counts.refused += 1,
-            Outcome::Unknown => self.counts.unknown += 1,
-            Outcome::Done => {
-                self.counts.acknowledged += 1;
-                self.counts.latencies += latency.as_micros() as u64;
+    /// Notes that this process runs, and returns the time.
+    pub(super) fn wake(&mut self) -> Instant {
+        let now = Instant::now();
+        let absence = now - self.last_awake;
+        self.last_awake = now;
 
-                self.measure_gap(true);
-                self.last_acknowledgement = Instant::now();
-            }
+        if absence > NOTICEABLE_DELAY {
+            self.counts.suspended += absence;
+            self.suspended += absence;
+            self.resumed = now;
         }
-
-        self.has_failed = outcome != Outcome::Done;
+        now
     }
 
-    pub(super) fn add_skipped(&mut self, count: u64) {
+    /// Returns the number of the read that follows this write, if one is due.
+    pub(super) fn add_acknowledged(&mut self, sent: Instant) -> Option<usize> {
+        let now = self.wake();
+        self.counts.acknowledged += 1;
+        self.measure_gap(now, true);
+
+        self.last_acknowledgement = now;
+        self.has_failed = false;
+        self.suspended = Duration::ZERO;
+
+        if sent >= self.resumed {
+            let latency = now - sent;
+            self.counts.latencies += latency.as_micros() as u64;
+            self.last_latency = Some(latency);
+        }
+        self.begin_read(now)
+    }
+
+    fn begin_read(&mut self, now: Instant) -> Option<usize> {
+        if now < self.next_read {
+            return None;
+        }
+
+        // A write that comes a little early must still get its read.
+        self.next_read = (self.next_read + READ_INTERVAL).max(now + READ_INTERVAL / 2);
+        self.reads_begun += 1;
+        Some(self.reads_begun)
+    }
+
+    pub(super) fn add_failure(&mut self, outcome: Outcome, sent: Instant, failure: Failure) {
+        self.wake();
+        if outcome == Outcome::Unknown {
+            self.counts.unknown += 1;
+        } else {
+            self.counts.refused += 1;
+        }
+
+        // The answer may have come in time, while this process did not run.
+        if sent < self.resumed {
+            return;
+        }
+        self.has_failed = true;
+
+        let known = self.counts.failure.as_ref();
+        if known.is_none_or(|known| failure.detail >= known.detail) {
+            self.counts.failure = Some(failure);
+        }
+    }
+
+    pub(super) fn add_skipped(&mut self, count: u64, are_clients_busy: bool) {
         self.counts.skipped += count;
+        if are_clients_busy {
+            self.counts.skipped_while_busy += count;
+        }
     }
 
     pub(super) fn add_read(&mut self, is_stale: bool) {
@@ -114,10 +215,12 @@ impl Tally {
     }
 
     pub(super) fn end(&mut self) {
-        self.measure_gap(false);
+        let now = self.wake();
+        self.measure_gap(now, false);
     }
 
     pub(super) fn take(&mut self) -> Counts {
+        self.wake();
         std::mem::take(&mut self.counts)
     }
 
@@ -125,14 +228,20 @@ impl Tally {
         self.longest_outage
     }
 
-    fn measure_gap(&mut self, has_ended: bool) {
-        let length = self.last_acknowledgement.elapsed();
+    fn measure_gap(&mut self, now: Instant, has_ended: bool) {
+        let gap = now - self.last_acknowledgement;
+        let length = gap.saturating_sub(self.suspended);
 
-        let is_outage = self.has_failed || length > self.usual_gap;
+        // A store that is always slow leaves gaps if the clients are few, although it takes every write.
+        let is_late = self
+            .last_latency
+            .is_some_and(|latency| length > self.usual_gap + latency);
+
+        let is_outage = self.has_failed || is_late;
         let is_longest = self.longest_outage.is_none_or(|it| length > it.length);
         if is_outage && is_longest {
             self.longest_outage = Some(Outage {
-                began: SystemTime::now() - length,
+                began: SystemTime::now() - gap,
                 length,
                 usual_gap: self.usual_gap,
                 has_ended,

@@ -1,184 +1,142 @@
-//! One client that writes. It sends each write once, because a retry would hide the failover that the user wants to see.
+//! Writes and deletes the keys. It sends each write once, because a retry would hide the failover that the user wants to see.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use tokio::time::{Instant, sleep_until};
+use futures_util::future::join_all;
 
-use super::{Destination, Rate, Shared};
+use super::tally::{Detail, Failure};
+use super::{Shared, leader, reader};
 use crate::base::value::{Key, Value};
 use crate::client::data::DataClient;
+use crate::model::wire::control::NodeAddress;
 use crate::model::wire::outcome::Outcome;
+use crate::stores::etcd;
 use crate::trials::harness::cluster_driver::{OperationKind, OperationResult};
-use crate::trials::harness::{leader_search, live};
+use crate::trials::harness::live;
 
-/// A client skips a write that is this late. Otherwise a long outage would end in a flood.
-const MOST_DELAY: Duration = Duration::from_secs(5);
+const DELETIONS_AT_ONCE: usize = 16;
 
-/// For each key.
-const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// When the writes of one client are due.
-pub(super) struct Pace {
-    /// Absent at the highest rate.
-    interval: Option<Duration>,
-    next: Instant,
-    /// When the client last woke up. Our own timer is up to a millisecond late, which is no latency of the store.
-    woke: Instant,
-}
-
-impl Pace {
-    pub(super) fn new(rate: Rate, number: usize, clients: usize) -> Pace {
-        let step = rate.interval();
-
-        // The clients take turns. Half a step keeps the writes away from the ends of the seconds.
-        let now = Instant::now();
-        let offset = step.unwrap_or_default().mul_f64(number as f64 + 0.5);
-
-        Pace {
-            interval: step.map(|step| step * clients as u32),
-            next: now + offset,
-            woke: now,
-        }
-    }
-
-    /// Waits for the next write, and returns since when it is due. A late write is due since its place in the schedule,
-    /// so its latency includes the wait for earlier writes.
-    async fn next_due(&mut self) -> Instant {
-        let Some(interval) = self.interval else {
-            return Instant::now();
-        };
-
-        if self.next > Instant::now() {
-            sleep_until(self.next).await;
-            self.woke = Instant::now();
-        }
-
-        let due = self.next.max(self.woke);
-        self.next += interval;
-        due
-    }
-
-    /// Leaves out the writes that are later than `most_delay`, and returns their number.
-    fn skip(&mut self, most_delay: Duration) -> u64 {
-        let excess = self.next.elapsed().saturating_sub(most_delay);
-        let Some(interval) = self.interval.filter(|_| !excess.is_zero()) else {
-            return 0;
-        };
-
-        let count = excess.div_duration_f64(interval).ceil();
-        self.next += interval.mul_f64(count);
-        count as u64
+pub(super) async fn write_without_pause(shared: Arc<Shared>, client: DataClient) {
+    while !shared.stop.is_cancelled() {
+        write(&shared, &client).await;
     }
 }
 
-impl Rate {
-    /// Returns the time between two writes of any clients.
-    pub(super) fn interval(self) -> Option<Duration> {
-        match self {
-            Rate::PerSecond(rate) => Some(Duration::from_secs(1) / rate.get()),
-            Rate::Max => None,
+pub(super) async fn write(shared: &Arc<Shared>, client: &DataClient) {
+    let (key, number) = shared.keys.take();
+    let value = Value::stored(&number.to_string()).expect("a number is JSON");
+
+    let destination = shared.destination();
+    let position = shared.leader.position();
+    let node = destination.node(position);
+
+    let sent = Instant::now();
+    let result = send(client, node, &key.name, &OperationKind::Put(value, None)).await;
+
+    if result.outcome() == Outcome::Done {
+        key.writes.lock().acknowledged = number;
+
+        let read = shared.tally.lock().add_acknowledged(sent);
+        if let Some(turn) = read {
+            shared.spawn(reader::check(shared.clone(), key.clone(), position, turn));
         }
+    } else {
+        if result.outcome() == Outcome::Unknown {
+            key.writes.lock().add_unknown(number);
+        }
+        count_failure(shared, node, &result, sent);
+    }
+
+    shared.keys.give_back(key);
+    shared.leader.follow(&destination, position, &result).await;
+}
+
+fn count_failure(
+    shared: &Shared,
+    node: Option<&NodeAddress>,
+    result: &OperationResult,
+    sent: Instant,
+) {
+    let reason = match result {
+        OperationResult::Refused(why) | OperationResult::Unknown(why) => why.clone(),
+        OperationResult::NotLeader(Some(leader)) => {
+            format!("it does not lead, and says that {leader} leads")
+        }
+        OperationResult::NotLeader(None) => "it knows no leader".to_owned(),
+        OperationResult::Unreachable => "its port refuses connections".to_owned(),
+        OperationResult::NotFound => "it answered 404 Not Found".to_owned(),
+        _ => "it refused the write".to_owned(),
+    };
+    let text = match node {
+        Some(node) => format!("{}: {reason}", node.id),
+        None => "the cluster for which `load` began does not run".to_owned(),
+    };
+    let detail = match result {
+        OperationResult::Unreachable => Detail::NoConnection,
+        OperationResult::NotLeader(_) => Detail::Role,
+        _ => Detail::Reason,
+    };
+
+    let mut tally = shared.tally.lock();
+    tally.add_failure(result.outcome(), sent, Failure { text, detail });
+
+    if etcd::is_out_of_space(&reason) {
+        tally.is_store_full = true;
+        shared.stop.cancel();
     }
 }
 
-pub(super) struct Writer {
-    shared: Arc<Shared>,
-    client: DataClient,
-    /// The position of the node that gets the next write.
-    position: usize,
-}
+/// Returns the keys that may still exist. It gives up after `patience` without progress.
+pub(super) async fn delete_all(shared: &Shared, patience: Duration) -> Vec<Key> {
+    // In a split brain, the deletions of the older leader would be lost.
+    leader::choose_newest(shared).await;
 
-impl Writer {
-    pub(super) fn new(shared: Arc<Shared>, client: DataClient, position: usize) -> Writer {
-        Writer {
-            shared,
-            client,
-            position,
-        }
-    }
+    let mut left = shared.keys.written();
+    let mut deadline = Instant::now() + patience;
 
-    pub(super) async fn run(mut self, number: usize, mut pace: Pace) {
-        let shared = self.shared.clone();
+    while !left.is_empty() && Instant::now() < deadline && !shared.destination().nodes().is_empty()
+    {
+        let batch = left.split_off(left.len().saturating_sub(DELETIONS_AT_ONCE));
+        let results = join_all(batch.iter().map(|key| delete(shared, key))).await;
 
-        for (value, key) in (1_u64..).zip(shared.keys.of_client(number)) {
-            let Some(due) = shared.stop.run_until_cancelled(pace.next_due()).await else {
-                break;
-            };
-
-            let destination = shared.destination();
-            let result = self.put(&destination, &key.name, value).await;
-
-            match result.outcome() {
-                Outcome::Done => key.writes.lock().acknowledged = value,
-                Outcome::Unknown => key.writes.lock().add_unknown(value),
-                Outcome::NotDone => {}
-            }
-            shared
-                .tally
-                .lock()
-                .add_write(result.outcome(), due.elapsed());
-
-            self.follow_leader(&destination, &result).await;
-            shared.tally.lock().add_skipped(pace.skip(MOST_DELAY));
-        }
-
-        shared.tally.lock().add_skipped(pace.skip(Duration::ZERO));
-    }
-
-    /// Returns the keys that it could not delete in time.
-    pub(super) async fn delete_all(mut self) -> Vec<Key> {
-        let destination = self.shared.destination();
-        let mut deadline = Instant::now() + REMOVAL_TIMEOUT;
-
-        let keys = self.shared.keys.all().iter();
-        let mut left = Vec::from_iter(keys.map(|key| key.name.clone()));
-
-        while let Some(key) = left.last().filter(|_| Instant::now() < deadline) {
-            let result = self.send(&destination, key, &OperationKind::Delete).await;
-
-            if matches!(
-                result,
-                OperationResult::Applied(_) | OperationResult::NotFound
-            ) {
-                left.pop();
-                deadline = Instant::now() + REMOVAL_TIMEOUT;
+        for (key, is_gone) in batch.into_iter().zip(results) {
+            if is_gone {
+                deadline = Instant::now() + patience;
             } else {
-                self.follow_leader(&destination, &result).await;
+                left.push(key);
             }
         }
-        left
     }
+    left
+}
 
-    async fn put(&self, destination: &Destination, key: &Key, value: u64) -> OperationResult {
-        let value = Value::stored(&value.to_string()).expect("a number is JSON");
+/// Returns whether the key is gone.
+async fn delete(shared: &Shared, key: &Key) -> bool {
+    let destination = shared.destination();
+    let position = shared.leader.position();
+    let node = destination.node(position);
 
-        self.send(destination, key, &OperationKind::Put(value, None))
-            .await
+    let result = send(&shared.client, node, key, &OperationKind::Delete).await;
+
+    let is_gone = matches!(
+        result,
+        OperationResult::Applied(_) | OperationResult::NotFound
+    );
+    if !is_gone {
+        shared.leader.follow(&destination, position, &result).await;
     }
+    is_gone
+}
 
-    async fn send(
-        &self,
-        destination: &Destination,
-        key: &Key,
-        operation: &OperationKind,
-    ) -> OperationResult {
-        match destination.node(self.position) {
-            Some((_, node)) => live::send(&self.client, &node.url, key, operation, None).await,
-            None => OperationResult::Unreachable,
-        }
-    }
-
-    async fn follow_leader(&mut self, destination: &Destination, result: &OperationResult) {
-        let named = match result {
-            OperationResult::Applied(_) => return,
-            OperationResult::NotLeader(Some(leader)) => destination.position_of(leader),
-            _ => None,
-        };
-
-        let asked = destination
-            .node(self.position)
-            .map_or(0, |(position, _)| position);
-        self.position = leader_search::after_refusal(asked, named).await;
+async fn send(
+    client: &DataClient,
+    node: Option<&NodeAddress>,
+    key: &Key,
+    operation: &OperationKind,
+) -> OperationResult {
+    match node {
+        Some(node) => live::send(client, &node.url, key, operation, None).await,
+        None => OperationResult::Unreachable,
     }
 }

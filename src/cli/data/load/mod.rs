@@ -3,6 +3,7 @@
 //! `trials/load` sends and counts. `observer` asks the cluster for its faults and its lost writes, and `report` has the
 //! words.
 
+mod losses;
 mod observer;
 mod report;
 
@@ -15,18 +16,35 @@ use tokio_util::sync::CancellationToken;
 use self::observer::Observer;
 use self::report::{Report, Summary};
 use crate::base::task;
-use crate::base::text::join;
 use crate::cli::data::leader_finder::NodeAnswers;
 use crate::cli::shared::args::duration;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::target::Peers;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
+use crate::model::wire::subject::Subject;
 use crate::trials::load::tally::Counts;
 use crate::trials::load::{Destination, Rate, Traffic};
 
 const SECOND: Duration = Duration::from_secs(1);
 const MOST_WRITES_PER_SECOND: u32 = 1_000_000;
-const CLIENTS_OF_BENCHMARK: u16 = 32;
+
+/// For the standard streams, the runtime, the registry, the observer and the reads.
+const OTHER_FILES: usize = 40;
+
+/// How long the removal of the keys goes on without progress. Keys in a store of the user matter more.
+const PATIENCE_WITH_OWN_STORE: Duration = Duration::from_secs(3);
+const PATIENCE_WITH_OTHER_STORE: Duration = Duration::from_secs(10);
+
+const QUOTA_WARNING: &str = "warning: etcd keeps a revision of each write until you compact it, so a long or fast load \
+    can fill its quota; etcd then refuses the writes of all clients";
+
+const FULL_STORE_WARNING: &str =
+    "warning: `load` has stopped, because the database of etcd is full (alarm NOSPACE). \
+    These commands free the space, and drop the history of all keys:
+  etcdctl endpoint status -w json     # shows the revision
+  etcdctl compact REVISION
+  etcdctl defrag --cluster
+  etcdctl alarm disarm";
 
 /// Write and read steadily, and show each second what became of it
 ///
@@ -43,7 +61,7 @@ pub(crate) struct Load {
     /// Writes in each second, or max [default: 10]
     #[arg(long, value_name = "N", value_parser = rate)]
     rate: Option<Rate>,
-    /// Clients that write at the same time, up to 256 [default: 1, or 32 with --rate max]
+    /// Clients that write at the same time, up to 256 [default: enough for the rate, or 32 with --rate max]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
     clients: Option<u16>,
     /// Stop after this time [default: at Ctrl-C]
@@ -66,34 +84,53 @@ fn rate(text: &str) -> Result<Rate, String> {
 
 pub(crate) async fn run(args: &Load, global: &GlobalArgs) -> Result<(), CliError> {
     let rate = args.rate.unwrap_or(Rate::DEFAULT);
-    let usual_clients = if rate == Rate::Max {
-        CLIENTS_OF_BENCHMARK
-    } else {
-        1
-    };
-    let clients = args.clients.unwrap_or(usual_clients);
 
     let nodes = target::nodes(global, &args.peers).await?;
+    let wanted = args.clients.map_or(rate.clients(), usize::from);
+    let clients = clients_within_file_limit(wanted, nodes.len());
+
     let leader = NodeAnswers::query(&nodes, SECOND).await?.leader;
     let leader = leader.map(|(node, _)| node.id);
 
     let mut observer = Observer::connect(global, &args.peers).await?;
-    let destination = Destination::new(nodes, observer.store());
+    let destination = Destination::new(nodes, observer.store(), observer.state());
     let stop = stop_at_signal()?;
 
-    let traffic = Traffic::start(destination, leader.as_ref(), rate, clients.into());
+    if Subject::of(observer.store()) == Subject::Attached {
+        out::warn(QUOTA_WARNING);
+    }
+
+    let traffic = Traffic::start(destination, leader.as_ref(), rate, clients);
     let traffic = traffic.map_err(|error| CliError::system("cannot start a client", &error))?;
 
-    let mut report = Report::new(rate, observer.sees_all_losses(), global);
+    let mut report = Report::new(rate, clients, observer.sees_all_losses(), global);
     let followed = follow(&traffic, &mut observer, &mut report, args.length, &stop).await;
 
     // The keys must go even if the output has failed.
     traffic.stop().await;
-    if !observer.is_own_store() {
-        remove_keys(&traffic, global).await?;
+    remove_keys(&traffic, observer.is_own_store(), global).await;
+
+    if traffic.is_store_full() {
+        out::warn(FULL_STORE_WARNING);
+    }
+    report.print_summary(&followed?)
+}
+
+/// A connection that fails for lack of files would look like a refusal of the store.
+fn clients_within_file_limit(wanted: usize, nodes: usize) -> usize {
+    // Each client may keep a connection to each node, and so may the search for the leader.
+    let needed = (OTHER_FILES + (wanted + 1) * nodes) as u64;
+    let limit = rlimit::increase_nofile_limit(needed).unwrap_or(needed);
+    if limit >= needed {
+        return wanted;
     }
 
-    report.print_summary(&followed?)
+    let for_each_node = (limit as usize).saturating_sub(OTHER_FILES) / nodes.max(1);
+    let clients = for_each_node.saturating_sub(1).max(1);
+    out::warn(&format!(
+        "warning: `load` may have only {limit} open files, so it uses {clients} of {wanted} clients; it needs: ulimit -n {needed}"
+    ));
+    clients
 }
 
 /// A second signal changes nothing, because the keys must still go. Each remaining step has a timeout.
@@ -131,7 +168,7 @@ async fn follow(
         let until = end.map_or(tick, |end| end.min(tick));
 
         let is_interrupted = stop.run_until_cancelled(sleep_until(until)).await.is_none();
-        let is_last = is_interrupted || Some(until) == end;
+        let is_last = is_interrupted || Some(until) == end || traffic.is_store_full();
 
         if is_last {
             traffic.stop().await;
@@ -162,22 +199,23 @@ async fn follow(
     })
 }
 
-async fn remove_keys(traffic: &Traffic, global: &GlobalArgs) -> Result<(), CliError> {
+async fn remove_keys(traffic: &Traffic, is_own_store: bool, global: &GlobalArgs) {
     let _wait = out::note_wait(global, "the removal of the keys of `load`");
 
-    let left = traffic.remove_keys().await;
-    let left = left.map_err(|error| CliError::system("cannot start a client", &error))?;
-
-    if left.is_empty() {
-        out::note(
-            global,
-            &format!("removed its keys {}*", traffic.key_prefix()),
-        );
+    let patience = if is_own_store {
+        PATIENCE_WITH_OWN_STORE
     } else {
-        let keys = join(left.iter().map(|key| key.as_str()), ", ");
+        PATIENCE_WITH_OTHER_STORE
+    };
+    let left = traffic.remove_keys(patience).await;
+    let prefix = traffic.key_prefix();
+
+    if !left.is_empty() {
+        let count = left.len();
         out::warn(&format!(
-            "warning: no answer came to the removal of these keys, so they may remain: {keys}"
+            "warning: {count} of the keys {prefix}* may remain, because no node confirmed their removal"
         ));
+    } else if !is_own_store {
+        out::note(global, &format!("removed its keys {prefix}*"));
     }
-    Ok(())
 }

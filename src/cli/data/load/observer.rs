@@ -1,17 +1,19 @@
-//! Asks the cluster each second for its events and for its count of lost writes. That is the count of `cluster lost`.
+//! Asks the cluster each second for its events and for its lost writes.
 //!
 //! It follows the cluster through `stop` and `start`. The nodes of `--peers` have no control server, so it sees nothing
 //! of those.
 
 use std::collections::VecDeque;
+use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use tokio::time::{sleep, timeout};
 
+use super::losses::{LossCount, Risk};
 use crate::base::event::Event;
 use crate::cli::shared::target::{Peers, RunningCluster};
 use crate::cli::shared::{CliError, GlobalArgs, target};
-use crate::client::registry;
+use crate::client::registry::{self, StateFile, stopped};
 use crate::model::wire::control::{EventRecord, MissingWrites};
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
@@ -39,10 +41,11 @@ pub(super) struct Observer {
     cluster: Option<RunningCluster>,
     store: Option<StoreInfo>,
     last_event: u64,
-    /// The cluster's own count at the last look.
-    counted: u64,
-    /// Those that it has counted since the traffic began. Absent if it counts none.
-    lost: Option<u64>,
+    data_dir: Option<PathBuf>,
+    /// Absent if the cluster counts no losses.
+    lost: Option<LossCount>,
+    /// Whether the latest look has read them.
+    are_losses_current: bool,
     faults: VecDeque<EventRecord>,
     is_stopped: bool,
     /// A new process knows nothing of the writes that its predecessor had in memory.
@@ -58,11 +61,22 @@ pub(super) struct News {
 
 pub(super) struct Losses {
     pub(super) count: u64,
+    /// The further losses of the cluster in the same time.
+    pub(super) others: u64,
+    /// Whether some of those may be ours.
+    pub(super) has_unnamed: bool,
+    pub(super) risk: Option<Risk>,
     /// Why more writes may be lost.
     pub(super) gap: Option<Gap>,
     /// The writes that the check of an engine has not decided.
     pub(super) unchecked: u64,
     pub(super) missing: Option<MissingWrites>,
+}
+
+impl Losses {
+    pub(super) fn is_at_risk(&self) -> bool {
+        self.risk.is_some() || self.missing.is_some()
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -71,6 +85,8 @@ pub(super) enum Gap {
     OverwrittenWrites,
     /// It has stopped, or does not answer.
     Interruption,
+    /// It has lost more writes than it can name.
+    UnnamedWrites,
 }
 
 impl Observer {
@@ -88,17 +104,21 @@ impl Observer {
         let counts_losses = !is_attached && Visible::of(store.as_ref()).roles;
 
         Ok(Observer {
+            data_dir: data_dir_of(&cluster.state),
             cluster: Some(cluster),
             store,
             last_event: status.last_event,
-            counted: status.lost.count,
-            lost: counts_losses.then_some(0),
+            lost: counts_losses.then(|| LossCount::after(status.lost.count)),
             ..Observer::default()
         })
     }
 
     pub(super) fn store(&self) -> Option<&StoreInfo> {
         self.store.as_ref()
+    }
+
+    pub(super) fn state(&self) -> Option<&StateFile> {
+        self.cluster.as_ref().map(|cluster| &cluster.state)
     }
 
     pub(super) fn is_own_store(&self) -> bool {
@@ -126,12 +146,18 @@ impl Observer {
             news.events.extend(self.notice_stop());
             self.find_cluster_again(traffic).await;
 
+            // Another cluster may answer on the port of ours.
+            if self.is_stopped {
+                return None;
+            }
+
             news.events.extend(self.new_events().await?);
-            news.lost = self.new_losses().await;
+            news.lost = self.new_losses(traffic).await;
             Some(())
         };
         timeout(limit, looking).await.unwrap_or_default();
 
+        self.are_losses_current = news.lost.is_some();
         news
     }
 
@@ -159,26 +185,44 @@ impl Observer {
         let known = &self.cluster.as_ref()?.state;
         let found = target::find_again(&known.name).ok()?;
         if found.state == *known {
+            self.is_stopped = false;
             return Some(());
         }
 
-        // Another store may have taken the name, and that must not get our keys.
+        // Another cluster may have taken the name, and that must not get our keys.
         let store = found.store().await.ok()?;
         let is_new = found.state.nonce != known.nonce;
-        let is_same_kind = Subject::of(store.as_ref()) == Subject::of(self.store());
-        if is_new && !(is_same_kind && self.is_own_store()) {
+        if is_new && !(self.is_own_store() && self.is_continued_by(&found.state)) {
             return None;
         }
         let nodes = found.data_nodes().await.ok()?;
-        traffic.send_to(Destination::new(nodes, store.as_ref()));
+        traffic.send_to(Destination::new(nodes, store.as_ref(), Some(&found.state)));
 
         if is_new {
             self.is_stopped = false;
             self.last_event = 0;
-            self.counted = 0;
+            self.data_dir = data_dir_of(&found.state);
+            if let Some(lost) = &mut self.lost {
+                lost.restart();
+            }
         }
         self.cluster = Some(found);
         Some(())
+    }
+
+    /// Whether the process `later` runs on the data of our cluster.
+    fn is_continued_by(&self, later: &StateFile) -> bool {
+        let Some(options) = registry::start_options(later) else {
+            return false;
+        };
+        let has_same_directory = self.data_dir.is_some() && self.data_dir == options.data_dir;
+
+        // `stop` moves data from memory into a directory, and records that.
+        let nonce = self.state().map(|state| &state.nonce);
+        let record = stopped::find(&later.name);
+        let record = record.filter(|record| record.nonce.as_ref() == nonce);
+
+        has_same_directory || record.is_some_and(|record| record.is_continued_by(&options))
     }
 
     async fn new_events(&mut self) -> Option<Vec<EventRecord>> {
@@ -197,17 +241,11 @@ impl Observer {
         Some(events)
     }
 
-    async fn new_losses(&mut self) -> Option<u64> {
-        let lost = self.lost?;
-        let control = &self.cluster.as_ref()?.control;
-        let count = control.lost(None).await.ok()?.count;
+    async fn new_losses(&mut self, traffic: &Traffic) -> Option<u64> {
+        let count = self.lost.as_mut()?;
+        let lost = self.cluster.as_ref()?.control.lost(None).await.ok()?;
 
-        // The count falls if a write that was on its way reaches a node after all.
-        let new = count.saturating_sub(self.counted);
-        self.lost = Some((lost + count).saturating_sub(self.counted));
-        self.counted = count;
-
-        Some(new)
+        Some(count.update(&lost, traffic.key_prefix()))
     }
 
     /// Gives the monitor of an engine time to read the writes back, as `cluster lost` does.
@@ -228,24 +266,28 @@ impl Observer {
 
     /// Returns `None` if the cluster counts no losses.
     pub(super) async fn losses(&self) -> Option<Losses> {
-        let (lost, cluster) = self.lost.zip(self.cluster.as_ref())?;
-        let totals = cluster.status().await.ok().map(|status| status.lost);
-        let totals = totals.filter(|_| !self.is_stopped);
+        let (lost, cluster) = self.lost.as_ref().zip(self.cluster.as_ref())?;
+        let status = cluster.status().await.ok().filter(|_| !self.is_stopped);
 
-        let gap = if self.was_stopped || totals.is_none() {
+        let gap = if self.was_stopped || status.is_none() || !self.are_losses_current {
             Some(Gap::Interruption)
+        } else if lost.has_unnamed {
+            Some(Gap::UnnamedWrites)
         } else {
             (!self.sees_all_losses()).then_some(Gap::OverwrittenWrites)
         };
         let unchecked = cluster.control.unchecked_writes().await.ok().flatten();
 
-        // The last look may have failed.
-        let counted = totals.as_ref().map_or(self.counted, |totals| totals.count);
         Some(Losses {
-            count: (lost + counted).saturating_sub(self.counted),
+            count: lost.own,
+            others: lost.others(),
+            has_unnamed: lost.has_unnamed,
+            risk: status
+                .as_ref()
+                .and_then(|status| Risk::of(status, self.store())),
             gap,
             unchecked: unchecked.map_or(0, |writes| writes.waiting + writes.changed),
-            missing: totals.and_then(|totals| totals.missing),
+            missing: status.and_then(|status| status.lost.missing),
         })
     }
 
@@ -267,6 +309,10 @@ impl Observer {
 
         during.or(before).cloned()
     }
+}
+
+fn data_dir_of(state: &StateFile) -> Option<PathBuf> {
+    registry::start_options(state)?.data_dir
 }
 
 fn is_fault(event: &Event) -> bool {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serde_json::json;
 
+use super::losses::Risk;
 use super::observer::{Gap, Losses, News};
 use crate::base::event::Event;
 use crate::base::event::event_text::Lang;
@@ -41,6 +42,9 @@ pub(super) struct Summary {
 
 pub(super) struct Report<'a> {
     is_benchmark: bool,
+    clients: usize,
+    /// Whether the lines since the last acknowledged write have given a reason.
+    has_given_reason: bool,
     sees_all_losses: bool,
     global: &'a GlobalArgs,
 }
@@ -53,6 +57,8 @@ struct Figures {
     refused: u64,
     unknown: u64,
     skipped: u64,
+    suspended_ms: f64,
+    failure: Option<String>,
     reads: u64,
     stale_reads: Option<u64>,
     lost: Option<u64>,
@@ -82,6 +88,8 @@ impl Figures {
             refused: counts.refused,
             unknown: counts.unknown,
             skipped: counts.skipped,
+            suspended_ms: in_milliseconds(counts.suspended),
+            failure: counts.failure.as_ref().map(|failure| clean(&failure.text)),
             reads: counts.reads,
             stale_reads: (counts.reads > 0).then_some(counts.stale_reads),
             lost,
@@ -91,9 +99,16 @@ impl Figures {
 }
 
 impl Report<'_> {
-    pub(super) fn new(rate: Rate, sees_all_losses: bool, global: &GlobalArgs) -> Report<'_> {
+    pub(super) fn new(
+        rate: Rate,
+        clients: usize,
+        sees_all_losses: bool,
+        global: &GlobalArgs,
+    ) -> Report<'_> {
         Report {
             is_benchmark: rate == Rate::Max,
+            clients,
+            has_given_reason: false,
             sees_all_losses,
             global,
         }
@@ -112,7 +127,7 @@ impl Report<'_> {
     }
 
     pub(super) fn print_second(
-        &self,
+        &mut self,
         second: u64,
         counts: &Counts,
         news: &News,
@@ -146,7 +161,47 @@ impl Report<'_> {
             counts.latency(*percent).map_or("-".to_owned(), short_time)
         };
 
-        out::print(&row(cells, self.latencies().iter().map(latency)))
+        out::print(&row(cells, self.latencies().iter().map(latency)))?;
+
+        for note in self.describe_own_trouble(counts) {
+            out::print(&format!("      {note}"))?;
+        }
+        self.print_reason(&figures)
+    }
+
+    /// Says once why no write of a second was acknowledged.
+    fn print_reason(&mut self, figures: &Figures) -> Result<(), CliError> {
+        if figures.acknowledged > 0 {
+            self.has_given_reason = false;
+        } else if let Some(failure) = figures.failure.as_ref().filter(|_| !self.has_given_reason) {
+            self.has_given_reason = true;
+            out::print(&format!("      {failure}"))?;
+        }
+        Ok(())
+    }
+
+    fn describe_own_trouble(&self, counts: &Counts) -> Vec<String> {
+        let mut sentences = Vec::new();
+        let not_sent = |count| format_count(count, "write was not sent", "writes were not sent");
+
+        if !counts.suspended.is_zero() {
+            let time = short_time(counts.suspended);
+            sentences.push(format!(
+                "`load` was suspended or got no processor for {time}, which counts as no outage."
+            ));
+        }
+        if counts.skipped_while_busy > 0 {
+            let writes = not_sent(counts.skipped_while_busy);
+            let clients = format_count(self.clients as u64, "client", "clients");
+            sentences.push(format!(
+                "{writes}, because the {clients} of `load` still waited for answers."
+            ));
+        }
+        if counts.skipped > counts.skipped_while_busy {
+            let writes = not_sent(counts.skipped - counts.skipped_while_busy);
+            sentences.push(format!("{writes}, because `load` itself was late."));
+        }
+        sentences
     }
 
     pub(super) fn print_summary(&self, summary: &Summary) -> Result<(), CliError> {
@@ -154,11 +209,12 @@ impl Report<'_> {
             return out::print_json(&json!({ "summary": summary.to_json() }));
         }
 
-        let sentences = [
-            self.describe_writes(summary),
-            describe_outage(summary),
-            self.describe_losses(summary.losses.as_ref()),
-        ];
+        let mut sentences = vec![self.describe_writes(summary)];
+        sentences.extend(self.describe_own_trouble(&summary.counts));
+        sentences.push(describe_outage(summary));
+        sentences.extend(describe_lasting_failure(summary));
+        sentences.push(self.describe_losses(summary.losses.as_ref()));
+
         out::print(&format!("\n{}", sentences.join("\n")))
     }
 
@@ -182,9 +238,8 @@ impl Report<'_> {
             format_number(counts.refused),
             format_number(counts.unknown),
         );
-        if counts.skipped > 0 {
-            let skipped = format_number(counts.skipped);
-            text += &format!(" ({skipped} more were not sent, because earlier ones still waited)");
+        if counts.unknown > 0 {
+            text += " (an unknown write may have happened)";
         }
         if counts.stale_reads > 0 {
             let stale = format_count(counts.stale_reads, "read was", "reads were");
@@ -192,14 +247,18 @@ impl Report<'_> {
         }
 
         if self.is_benchmark && counts.acknowledged > 0 {
-            let rate = counts.acknowledged as f64 / elapsed.as_secs_f64();
+            let running = elapsed.saturating_sub(counts.suspended);
+            let rate = counts.acknowledged as f64 / running.as_secs_f64();
             let latency = |(name, percent): &(&str, f64)| {
                 let latency = counts.latency(*percent).unwrap_or_default();
                 format!("{name} {}", short_time(latency))
             };
 
             let latencies = join(LATENCIES_OF_BENCHMARK.iter().map(latency), ", ");
-            text += &format!(": {} writes/s, {latencies}", format_number(rate as u64));
+            text += &format!(
+                ": {} writes/s, {latencies} (of the acknowledged writes)",
+                format_number(rate as u64)
+            );
         }
         text + "."
     }
@@ -217,6 +276,11 @@ impl Report<'_> {
             "acknowledged writes were",
         );
         let mut clauses = vec![match (losses.count, losses.gap) {
+            (0, None) if losses.others > 0 => {
+                "No acknowledged write of this load was lost".to_owned()
+            }
+            (0, None) if losses.is_at_risk() => "No acknowledged write was lost so far".to_owned(),
+            (0, Some(Gap::UnnamedWrites)) => "No lost write of this load was found".to_owned(),
             (0, None) => "No acknowledged write was lost".to_owned(),
             (0, Some(Gap::OverwrittenWrites)) => {
                 "No lost write was found, but the check skips overwritten writes".to_owned()
@@ -226,8 +290,14 @@ impl Report<'_> {
                     .to_owned()
             }
             (_, None) => format!("{count} lost"),
+            (_, Some(Gap::OverwrittenWrites)) => format!(
+                "At least {count} lost, and perhaps many more, because the check sees only the last write of each key"
+            ),
             (_, Some(_)) => format!("At least {count} lost"),
         }];
+
+        clauses.extend(describe_other_losses(losses));
+        clauses.extend(losses.risk.as_ref().map(describe_risk));
 
         if losses.unchecked > 0 {
             let count = format_count(losses.unchecked, "write", "writes");
@@ -237,7 +307,7 @@ impl Report<'_> {
             let count = format_count(missing.count, "write is", "writes are");
             let nodes = join(&missing.nodes, ", ");
             clauses.push(format!(
-                "{count} only on dead nodes ({nodes}), and may still be lost"
+                "in the whole cluster, {count} only on dead nodes ({nodes}), and may still be lost"
             ));
         }
         if losses.count == 0 && losses.unchecked == 0 {
@@ -265,22 +335,75 @@ impl Summary {
         let mut json = json!(Figures::new(&self.counts, losses.map(|it| it.count)));
         json["seconds"] = (self.elapsed.as_millis() as f64 / 1000.0).into();
         json["lostIsExact"] = losses.map(|it| it.gap.is_none()).into();
+        json["otherLost"] = losses.map(|it| it.others).into();
+        json["atRisk"] = losses.map(Losses::is_at_risk).into();
+        json["rivalLeaders"] = match losses.and_then(|it| it.risk.as_ref()) {
+            Some(Risk::Leaders(nodes)) => json!(nodes),
+            _ => json!(null),
+        };
         json["missing"] = losses.map(missing).into();
         json["longestOutage"] = self.outage.map(outage).into();
         json
     }
 }
 
+fn describe_other_losses(losses: &Losses) -> Option<String> {
+    let count = format_count(losses.others, "write", "writes");
+    let text = if losses.has_unnamed {
+        format!("the whole cluster also lost {count} of this load or of other clients")
+    } else {
+        format!("other clients lost {count}")
+    };
+
+    (losses.others > 0).then_some(text)
+}
+
+fn describe_risk(risk: &Risk) -> String {
+    match risk {
+        Risk::Leaders(nodes) => format!(
+            "{} nodes lead ({}), so writes may still be lost",
+            nodes.len(),
+            join(nodes, ", ")
+        ),
+        Risk::Fault => {
+            "a fault is active, so writes that have not reached all nodes may still be lost"
+                .to_owned()
+        }
+    }
+}
+
+fn describe_lasting_failure(summary: &Summary) -> Option<String> {
+    let counts = &summary.counts;
+    let is_frequent = counts.refused + counts.unknown > counts.acknowledged;
+    let goes_on = summary.outage.is_some_and(|outage| !outage.has_ended);
+
+    let failure = counts.failure.as_ref().filter(|_| is_frequent || goes_on)?;
+    Some(format!("The last reason was: {}", clean(&failure.text)))
+}
+
 fn describe_outage(summary: &Summary) -> String {
     let Some(outage) = summary.outage else {
-        return "The writes never stopped.".to_owned();
+        let saw_all = summary.counts.acknowledged > 0 && summary.counts.suspended.is_zero();
+        let text = if saw_all {
+            "The writes never stopped."
+        } else {
+            "`load` saw no outage."
+        };
+        return text.to_owned();
+    };
+
+    // An unknown write may have succeeded.
+    let succeeded = if summary.counts.unknown > 0 {
+        "was acknowledged"
+    } else {
+        "succeeded"
     };
 
     let length = short_time(outage.length);
     let mut text = if outage.has_ended {
-        format!("At the worst, no write succeeded for {length}")
+        format!("At the worst, no write {succeeded} for {length}")
     } else {
-        format!("No write succeeded in the last {length}")
+        format!("No write {succeeded} in the last {length}")
     };
 
     if let Some(fault) = &summary.cause {

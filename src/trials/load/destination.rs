@@ -1,0 +1,88 @@
+//! The nodes that get the traffic. A later cluster may take their ports, so they count only while their cluster runs.
+
+use std::time::{Duration, Instant};
+
+use crate::base::sync::Mutex;
+use crate::base::types::NodeId;
+use crate::client::registry::{self, StateFile};
+use crate::model::wire::control::NodeAddress;
+use crate::model::wire::data::Consistency;
+use crate::model::wire::store::StoreInfo;
+
+/// A cluster needs longer than this to start on the ports of another one, and to take writes.
+const RECHECK_OF_RUNNING: Duration = Duration::from_millis(20);
+const RECHECK_OF_ENDED: Duration = Duration::from_secs(1);
+
+pub(crate) struct Destination {
+    /// With the URLs that a data client needs.
+    nodes: Vec<NodeAddress>,
+    /// The weakest read, which shows the copy of one node.
+    pub(super) reads: Consistency,
+    owner: Option<Mutex<Owner>>,
+}
+
+struct Owner {
+    state: StateFile,
+    is_running: bool,
+    next_check: Instant,
+}
+
+impl Owner {
+    fn is_running(&mut self) -> bool {
+        let now = Instant::now();
+
+        if now >= self.next_check {
+            self.is_running = registry::is_running(&self.state);
+            let wait = if self.is_running {
+                RECHECK_OF_RUNNING
+            } else {
+                RECHECK_OF_ENDED
+            };
+            self.next_check = now + wait;
+        }
+        self.is_running
+    }
+}
+
+impl Destination {
+    /// `store` is `None` for the built-in store. `owner` is the cluster of the nodes, if the traffic can outlive it.
+    pub(crate) fn new(
+        nodes: Vec<NodeAddress>,
+        store: Option<&StoreInfo>,
+        owner: Option<&StateFile>,
+    ) -> Destination {
+        let reads = store.and_then(|store| store.client()?.reads.first().copied());
+        let owner = owner.map(|state| Owner {
+            state: state.clone(),
+            is_running: false,
+            next_check: Instant::now(),
+        });
+
+        Destination {
+            nodes,
+            reads: reads.unwrap_or(Consistency::Local),
+            owner: owner.map(Mutex::new),
+        }
+    }
+
+    /// Returns none after their cluster has ended.
+    pub(super) fn nodes(&self) -> &[NodeAddress] {
+        match &self.owner {
+            Some(owner) if !owner.lock().is_running() => &[],
+            _ => &self.nodes,
+        }
+    }
+
+    /// Positions beyond the last node wrap around.
+    pub(super) fn node(&self, position: usize) -> Option<&NodeAddress> {
+        self.nodes().get(self.wrap(position))
+    }
+
+    pub(super) fn wrap(&self, position: usize) -> usize {
+        position % self.nodes.len().max(1)
+    }
+
+    pub(super) fn position_of(&self, id: &NodeId) -> Option<usize> {
+        self.nodes.iter().position(|node| node.id == *id)
+    }
+}
