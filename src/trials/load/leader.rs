@@ -3,6 +3,7 @@
 //! A failed write moves them to the next node. While writes fail, a search also asks all nodes for their roles. Otherwise
 //! each wrong guess would cost one write, and make the outage look longer.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
@@ -62,16 +63,16 @@ impl Leader {
     }
 }
 
-/// Returns the position of the node that leads the highest term.
+/// Returns the position of the node that leads the highest term. Within one term, the lowest id wins after a heal.
 async fn find(destination: &Destination, client: &DataClient) -> Option<usize> {
     let nodes = destination.nodes().iter().enumerate();
     let claims = nodes.map(|(position, node)| async move {
         let answer = timeout(STATUS_TIMEOUT, client.status(&node.url, false)).await;
         let status = answer.ok()?.ok()?;
-        (status.role == Role::Leader).then_some((status.term, position))
+        (status.role == Role::Leader).then_some((status.term, Reverse(position)))
     });
 
-    let (_, position) = join_all(claims).await.into_iter().flatten().max()?;
+    let (_, Reverse(position)) = join_all(claims).await.into_iter().flatten().max()?;
     Some(position)
 }
 

@@ -153,6 +153,10 @@ impl Tally {
         now
     }
 
+    pub(super) fn was_suspended_since(&self, time: Instant) -> bool {
+        time < self.resumed
+    }
+
     /// Returns the number of the read that follows this write, if one is due.
     pub(super) fn add_acknowledged(&mut self, sent: Instant) -> Option<usize> {
         let now = self.wake();
@@ -163,7 +167,7 @@ impl Tally {
         self.has_failed = false;
         self.suspended = Duration::ZERO;
 
-        if sent >= self.resumed {
+        if !self.was_suspended_since(sent) {
             let latency = now - sent;
             self.counts.latencies += latency.as_micros() as u64;
             self.last_latency = Some(latency);
@@ -191,7 +195,7 @@ impl Tally {
         }
 
         // The answer may have come in time, while this process did not run.
-        if sent < self.resumed {
+        if self.was_suspended_since(sent) {
             return;
         }
         self.has_failed = true;

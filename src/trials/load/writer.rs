@@ -49,7 +49,13 @@ pub(super) async fn write(shared: &Arc<Shared>, client: &DataClient) {
     }
 
     shared.keys.give_back(key);
-    shared.leader.follow(&destination, position, &result).await;
+
+    // A timeout during our own suspension says nothing about the leader.
+    let is_own_timeout =
+        result.outcome() == Outcome::Unknown && shared.tally.lock().was_suspended_since(sent);
+    if !is_own_timeout {
+        shared.leader.follow(&destination, position, &result).await;
+    }
 }
 
 fn count_failure(

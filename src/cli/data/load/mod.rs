@@ -16,8 +16,10 @@ use tokio_util::sync::CancellationToken;
 use self::observer::Observer;
 use self::report::{Report, Summary};
 use crate::base::task;
+use crate::base::text::join;
 use crate::cli::data::leader_finder::NodeAnswers;
 use crate::cli::shared::args::duration;
+use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::target::Peers;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
@@ -211,9 +213,10 @@ async fn remove_keys(traffic: &Traffic, is_own_store: bool, global: &GlobalArgs)
     let prefix = traffic.key_prefix();
 
     if !left.is_empty() {
-        let count = left.len();
+        let keys = join(left.iter().map(|key| key.as_str()), ", ");
+        let delete = CommandLine::for_cluster(global, "delete");
         out::warn(&format!(
-            "warning: {count} of the keys {prefix}* may remain, because no node confirmed their removal"
+            "warning: no node confirmed the removal of these keys, so they may remain: {keys}; to remove one: {delete} KEY"
         ));
     } else if !is_own_store {
         out::note(global, &format!("removed its keys {prefix}*"));

@@ -192,9 +192,9 @@ impl Report<'_> {
         }
         if counts.skipped_while_busy > 0 {
             let writes = not_sent(counts.skipped_while_busy);
-            let clients = format_count(self.clients as u64, "client", "clients");
+            let clients = self.clients;
             sentences.push(format!(
-                "{writes}, because the {clients} of `load` still waited for answers."
+                "{writes}, because `load` had no free client (--clients {clients})."
             ));
         }
         if counts.skipped > counts.skipped_while_busy {
@@ -335,9 +335,9 @@ impl Summary {
         let mut json = json!(Figures::new(&self.counts, losses.map(|it| it.count)));
         json["seconds"] = (self.elapsed.as_millis() as f64 / 1000.0).into();
         json["lostIsExact"] = losses.map(|it| it.gap.is_none()).into();
-        json["otherLost"] = losses.map(|it| it.others).into();
+        json["otherLost"] = losses.map(|losses| losses.others).into();
         json["atRisk"] = losses.map(Losses::is_at_risk).into();
-        json["rivalLeaders"] = match losses.and_then(|it| it.risk.as_ref()) {
+        json["rivalLeaders"] = match losses.and_then(|losses| losses.risk.as_ref()) {
             Some(Risk::Leaders(nodes)) => json!(nodes),
             _ => json!(null),
         };
