@@ -8,6 +8,7 @@ use crate::client::registry::{self, StateFile};
 use crate::model::wire::control::NodeAddress;
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::StoreInfo;
+use crate::model::wire::subject::Subject;
 
 /// A cluster needs longer than this to start on the ports of another one, and to take writes.
 const RECHECK_OF_RUNNING: Duration = Duration::from_millis(20);
@@ -18,6 +19,7 @@ pub(crate) struct Destination {
     nodes: Vec<NodeAddress>,
     /// The weakest read, which shows the copy of one node.
     pub(super) reads: Consistency,
+    pub(super) has_one_leader: bool,
     owner: Option<Mutex<Owner>>,
 }
 
@@ -61,6 +63,7 @@ impl Destination {
         Destination {
             nodes,
             reads: reads.unwrap_or(Consistency::Local),
+            has_one_leader: Subject::of(store) != Subject::Sites,
             owner: owner.map(Mutex::new),
         }
     }

@@ -87,7 +87,10 @@ pub(super) async fn search_while_in_doubt(shared: Arc<Shared>) {
     loop {
         sleep(SEARCH_INTERVAL).await;
 
-        if shared.leader.is_in_doubt.load(Relaxed) {
+        // A paused leader may have a successor long before the first write times out.
+        let is_silent = shared.destination().has_one_leader && shared.tally.lock().is_overdue();
+
+        if is_silent || shared.leader.is_in_doubt.load(Relaxed) {
             choose_newest(&shared).await;
         }
     }

@@ -153,6 +153,12 @@ impl Tally {
         now
     }
 
+    /// Whether the next acknowledgement should have come by now.
+    pub(super) fn is_overdue(&mut self) -> bool {
+        let gap = self.wake() - self.last_acknowledgement;
+        gap > self.usual_gap + self.suspended
+    }
+
     pub(super) fn was_suspended_since(&self, time: Instant) -> bool {
         time < self.resumed
     }
