@@ -14,7 +14,7 @@ CLIENTS = 32
 LOAD = [kit.CLUSTER, "load", "--rate", "max", "--clients", str(CLIENTS), "--json"]
 LONGEST_RUN = 3
 """Seconds of one side in a pair."""
-SHARE_OF_WRK = 0.7
+SHARE_OF_WRK = 0.8
 MOST_GROWTH = 1.1
 LONGEST_OUTAGE = 10
 """After so many seconds without an acknowledged write, the row gives up."""

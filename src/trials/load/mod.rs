@@ -173,11 +173,12 @@ impl Traffic {
 
     /// Waits for the answers to the writes that are under way, so that none is unknown only because of this stop.
     pub(crate) async fn stop(&self) {
+        let stopped = std::time::Instant::now();
         self.shared.stop.cancel();
         self.shared.tasks.close();
         self.shared.tasks.wait().await;
 
-        self.shared.tally.lock().end();
+        self.shared.tally.lock().end(stopped);
     }
 
     /// Deletes the keys of stopped traffic, and returns those that may still exist.

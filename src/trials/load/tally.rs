@@ -110,6 +110,8 @@ pub(super) struct Tally {
     /// How long this process did not run since then.
     suspended: Duration,
     last_latency: Option<Duration>,
+    /// When the newest of the acknowledged writes was sent.
+    newest_sent: Instant,
     longest_outage: Option<Outage>,
     last_awake: Instant,
     /// The end of the latest suspension.
@@ -130,6 +132,7 @@ impl Tally {
             has_failed: false,
             suspended: Duration::ZERO,
             last_latency: None,
+            newest_sent: now,
             longest_outage: None,
             last_awake: now,
             resumed: now,
@@ -159,8 +162,14 @@ impl Tally {
         gap > self.usual_gap + self.suspended
     }
 
-    pub(super) fn was_suspended_since(&self, time: Instant) -> bool {
+    fn was_suspended_since(&self, time: Instant) -> bool {
         time < self.resumed
+    }
+
+    /// Whether the failure of a write says nothing about the store as it is now. A later write may have succeeded, or
+    /// the answer may have come in time, while this process did not run.
+    pub(super) fn is_outdated(&self, sent: Instant) -> bool {
+        sent < self.newest_sent || self.was_suspended_since(sent)
     }
 
     /// Returns the number of the read that follows this write, if one is due.
@@ -170,6 +179,7 @@ impl Tally {
         self.measure_gap(now, true);
 
         self.last_acknowledgement = now;
+        self.newest_sent = self.newest_sent.max(sent);
         self.has_failed = false;
         self.suspended = Duration::ZERO;
 
@@ -204,7 +214,7 @@ impl Tally {
         if self.was_suspended_since(sent) {
             return;
         }
-        self.has_failed = true;
+        self.has_failed |= !self.is_outdated(sent);
 
         let known = self.counts.failure.as_ref();
         if known.is_none_or(|known| failure.detail >= known.detail) {
@@ -224,9 +234,13 @@ impl Tally {
         self.counts.stale_reads += u64::from(is_stale);
     }
 
-    pub(super) fn end(&mut self) {
-        let now = self.wake();
-        self.measure_gap(now, false);
+    /// The wait for the last answers is no outage, because no write was sent after `stopped`.
+    pub(super) fn end(&mut self, stopped: Instant) {
+        self.wake();
+
+        if stopped > self.last_acknowledgement {
+            self.measure_gap(stopped, false);
+        }
     }
 
     pub(super) fn take(&mut self) -> Counts {
@@ -251,11 +265,36 @@ impl Tally {
         let is_longest = self.longest_outage.is_none_or(|it| length > it.length);
         if is_outage && is_longest {
             self.longest_outage = Some(Outage {
-                began: SystemTime::now() - gap,
+                began: SystemTime::now() - self.last_acknowledgement.elapsed(),
                 length,
                 usual_gap: self.usual_gap,
                 has_ended,
             });
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns whether a timeout counts as an outage, if its write was sent so long after the start.
+    fn is_outage(sent_after: Duration) -> bool {
+        let mut tally = Tally::new(Rate::DEFAULT);
+        let start = Instant::now() + Duration::from_secs(3600);
+        let timeout = Failure {
+            text: "no answer came in time".to_owned(),
+            detail: Detail::Reason,
+        };
+
+        tally.add_acknowledged(start + Duration::from_secs(2));
+        tally.add_failure(Outcome::Unknown, start + sent_after, timeout);
+        tally.has_failed
+    }
+
+    #[test]
+    fn timeout_is_no_outage_if_a_later_write_has_succeeded() {
+        assert!(!is_outage(Duration::from_secs(1)));
+        assert!(is_outage(Duration::from_secs(3)));
     }
 }

@@ -50,10 +50,8 @@ pub(super) async fn write(shared: &Arc<Shared>, client: &DataClient) {
 
     shared.keys.give_back(key);
 
-    // A timeout during our own suspension says nothing about the leader.
-    let is_own_timeout =
-        result.outcome() == Outcome::Unknown && shared.tally.lock().was_suspended_since(sent);
-    if !is_own_timeout {
+    let is_outdated = result.outcome() == Outcome::Unknown && shared.tally.lock().is_outdated(sent);
+    if !is_outdated {
         shared.leader.follow(&destination, position, &result).await;
     }
 }
