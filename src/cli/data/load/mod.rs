@@ -43,10 +43,10 @@ const QUOTA_WARNING: &str = "warning: etcd keeps a revision of each write until 
 const FULL_STORE_WARNING: &str =
     "warning: `load` has stopped, because the database of etcd is full (alarm NOSPACE). \
     These commands free the space, and drop the history of all keys:
-  etcdctl endpoint status -w json     # shows the revision
-  etcdctl compact REVISION
-  etcdctl defrag --cluster
-  etcdctl alarm disarm";
+  etcdctl --endpoints URL endpoint status -w json     # shows the revision
+  etcdctl --endpoints URL compact REVISION
+  etcdctl --endpoints URL defrag --cluster
+  etcdctl --endpoints URL alarm disarm";
 
 /// Write and read steadily, and show each second what became of it
 ///

@@ -41,7 +41,7 @@ pub(super) struct Observer {
     cluster: Option<RunningCluster>,
     store: Option<StoreInfo>,
     last_event: u64,
-    data_dir: Option<PathBuf>,
+    data_dir: Option<DataDirectory>,
     /// Absent if the cluster counts no losses.
     lost: Option<LossCount>,
     /// Whether the latest look has read them.
@@ -66,6 +66,8 @@ pub(super) struct Losses {
     /// Whether some of those may be ours.
     pub(super) has_unnamed: bool,
     pub(super) risk: Option<Risk>,
+    /// Without a status, the risk is unknown.
+    pub(super) has_status: bool,
     /// Why more writes may be lost.
     pub(super) gap: Option<Gap>,
     /// The writes that the check of an engine has not decided.
@@ -192,7 +194,8 @@ impl Observer {
         // Another cluster may have taken the name, and that must not get our keys.
         let store = found.store().await.ok()?;
         let is_new = found.state.nonce != known.nonce;
-        if is_new && !(self.is_own_store() && self.is_continued_by(&found.state)) {
+        let is_same_kind = Subject::of(store.as_ref()) == Subject::of(self.store());
+        if is_new && !(is_same_kind && self.is_own_store() && self.is_continued_by(&found.state)) {
             return None;
         }
         let nodes = found.data_nodes().await.ok()?;
@@ -215,7 +218,7 @@ impl Observer {
         let Some(options) = registry::start_options(later) else {
             return false;
         };
-        let has_same_directory = self.data_dir.is_some() && self.data_dir == options.data_dir;
+        let has_same_directory = self.data_dir.is_some() && self.data_dir == data_dir_of(later);
 
         // `stop` moves data from memory into a directory, and records that.
         let nonce = self.state().map(|state| &state.nonce);
@@ -280,6 +283,7 @@ impl Observer {
 
         Some(Losses {
             count: lost.own,
+            has_status: status.is_some(),
             others: lost.others(),
             has_unnamed: lost.has_unnamed,
             risk: status
@@ -311,8 +315,18 @@ impl Observer {
     }
 }
 
-fn data_dir_of(state: &StateFile) -> Option<PathBuf> {
-    registry::start_options(state)?.data_dir
+#[derive(PartialEq)]
+struct DataDirectory {
+    path: PathBuf,
+    /// The user may remove the directory, and give its path to a new cluster.
+    created: Option<SystemTime>,
+}
+
+fn data_dir_of(state: &StateFile) -> Option<DataDirectory> {
+    let path = registry::start_options(state)?.data_dir?;
+    let created = path.metadata().ok()?.created().ok();
+
+    Some(DataDirectory { path, created })
 }
 
 fn is_fault(event: &Event) -> bool {

@@ -335,8 +335,14 @@ impl Summary {
         let mut json = json!(Figures::new(&self.counts, losses.map(|it| it.count)));
         json["seconds"] = (self.elapsed.as_millis() as f64 / 1000.0).into();
         json["lostIsExact"] = losses.map(|it| it.gap.is_none()).into();
-        json["otherLost"] = losses.map(|losses| losses.others).into();
-        json["atRisk"] = losses.map(Losses::is_at_risk).into();
+        json["otherLost"] = losses
+            .filter(|losses| !losses.has_unnamed)
+            .map(|losses| losses.others)
+            .into();
+        json["atRisk"] = losses
+            .filter(|losses| losses.has_status)
+            .map(Losses::is_at_risk)
+            .into();
         json["rivalLeaders"] = match losses.and_then(|losses| losses.risk.as_ref()) {
             Some(Risk::Leaders(nodes)) => json!(nodes),
             _ => json!(null),
