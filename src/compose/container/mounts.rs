@@ -119,7 +119,7 @@ impl Container {
         Holds::ProjectFiles
     }
 
-    /// Handles a bind mount of which each node gets a copy.
+    /// Gives each node its own copy of a bind mount.
     ///
     /// A copy that holds data starts empty, so that a judge never finds the data of an earlier run.
     fn bind_copy(

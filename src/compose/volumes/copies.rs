@@ -188,7 +188,7 @@ fn files_of_user(used: &Use) -> BTreeMap<String, SystemTime> {
     with_times.collect()
 }
 
-/// Whether `source` has each file of `copy`. A copied file has the time of its source until somebody writes to it.
+/// Whether `source` has each file of `copy`. A copied file has the time of its source until a service changes it.
 fn is_unchanged(copy: &Path, source: &Path) -> io::Result<bool> {
     let found = copy.symlink_metadata()?;
     if found.is_symlink() {

@@ -124,7 +124,7 @@ impl Project {
             record.options.data_dir = record
                 .options
                 .data_dir
-                .filter(|it| *it != self.located.volumes.data());
+                .filter(|directory| *directory != self.located.volumes.data());
             down::end_stopped(record, &self.global)?;
         } else {
             self.note(&self.not_running());
