@@ -1,7 +1,10 @@
 //! Tells the program and its tests whether they are built without the optimizer. Cargo says that only to this script.
+//! It also joins the modules of the page.
 //!
-//! With the feature `planted`, it also makes the copy of the source that has the deliberate bugs.
+//! With the feature `planted`, it makes the copy of the source that has the deliberate bugs.
 
+#[path = "page/join.rs"]
+mod join;
 #[cfg(feature = "planted")]
 #[path = "../tests/planted/mod.rs"]
 mod planted;
@@ -13,6 +16,8 @@ fn main() {
     if std::env::var("OPT_LEVEL").is_ok_and(|level| level == "0") {
         println!("cargo::rustc-cfg=unoptimized");
     }
+
+    join::write_script().expect("each import of the page names a module");
 
     #[cfg(feature = "planted")]
     copy::with_bugs().expect("the build directory takes a copy of the source");

@@ -1,5 +1,35 @@
 // Joins the parts: the moment that is shown, the selection, and the connection.
 
+import { byId, html, set, setText } from "./base/dom.js";
+import { duration, plural } from "./base/format.js";
+import { firstWhere } from "./base/lists.js";
+import { labelled, say } from "./base/words.js";
+import { CardPlayback } from "./lessons/card_playback.js";
+import { LessonPanel } from "./lessons/lesson.js";
+import { LiveLesson, SavedLesson } from "./lessons/sources.js";
+import { adoptToken, readRecording, Refusal, shareToken } from "./panels/access.js";
+import { readAddress, writeAddress } from "./panels/address.js";
+import { commandLine, Controls, Data, perform, repair, REPAIR, report } from "./panels/controls.js";
+import { Diagram } from "./panels/diagram.js";
+import { LoadButton } from "./panels/load.js";
+import { Logs } from "./panels/logs.js";
+import { Losses } from "./panels/losses.js";
+import { NodeData } from "./panels/node_data.js";
+import { foldedText, foldOperations } from "./panels/operations.js";
+import { Replay } from "./panels/replay.js";
+import { signs } from "./panels/signs.js";
+import { Summary } from "./panels/summary.js";
+import { MIN_SPAN, Timeline } from "./panels/timeline.js";
+import { Ring } from "./picture/ring.js";
+import { lostWrites } from "./recording/lost.js";
+import { Recording } from "./recording/recording.js";
+import { store } from "./recording/store.js";
+import { isRead } from "./recording/traffic.js";
+import { electionSteps, operationStory } from "./story/stories.js";
+
+/** @import { State } from "./recording/recording.js" */
+/** @import { Flight, Focus, ReplayStep, Scene } from "./story/story.js" */
+
 /** How much of the past a new page asks for, in seconds. */
 const PAST = 1800;
 
@@ -18,13 +48,13 @@ const FAULT_BEGINNINGS = [...LANDMARKS.fault, "fault-set"];
 /** The text of the recording or the lesson in a saved page; null in the live page. */
 const saved = byId("recording") ?? byId("saved-lesson");
 
-const recording = new Recording();
+export const recording = new Recording();
 
 /** The moment that the page shows; null for the present. @type {number | null} */
 let moment = null;
 /** @type {string[]} */
 let selected = [];
-let isConnected = false;
+export let isConnected = false;
 /** The page has all records up to this time. An update brings its messages last, so `recording.last` is ahead of it. */
 let received = 0;
 /** The recording's time minus the browser's. */
@@ -55,7 +85,7 @@ const lesson = new LessonPanel(byId("lesson"), playback, () => {
 /** The lesson of a saved page, which decides how much of the recording the student has seen. @type {SavedLesson | null} */
 let savedLesson = null;
 
-function present() {
+export function present() {
   if (savedLesson) return savedLesson.now();
   if (saved) return recording.header.now;
   if (!isConnected) return recording.last;
@@ -126,14 +156,14 @@ function replayOperation() {
 }
 
 /** @param {string} title @param {ReplayStep[]} steps @param {Focus | null} focus */
-function startReplay(title, steps, focus) {
+export function startReplay(title, steps, focus) {
   beforeReplay = { moment, span: timeline.span, end: timeline.end };
   const length = Math.max(MIN_SPAN, steps[steps.length - 1].t - steps[0].t);
   [timeline.span, timeline.end] = [length * 1.2, steps[0].t + length * 1.1];
   replay.open(title, steps, focus);
 }
 
-function endReplay() {
+export function endReplay() {
   if (!replay.isOpen) return;
   replay.close();
   [moment, timeline.span, timeline.end] = [beforeReplay.moment, beforeReplay.span, beforeReplay.end];
@@ -500,7 +530,7 @@ addEventListener("hashchange", (event) => {
 });
 
 /** Returns from the past, because buttons change the cluster as it is now. */
-function showPresent() {
+export function showPresent() {
   playback.release();
   if (moment !== null) show(null);
 }

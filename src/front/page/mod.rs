@@ -1,5 +1,16 @@
 //! The web page that shows a recording. It is one file that loads nothing. Its script is the same for a running cluster
 //! and for a saved recording or lesson, which is inside the page.
+//!
+//! The script has these folders. Each imports only from the folders before it, and `main.js` joins them.
+//!
+//! 1. `base`: words, numbers and elements.
+//! 2. `recording`: reads the typed fields of the records, and gives the state at any moment.
+//! 3. `story`: turns a period of the recording into steps. It needs no browser, so `tests/page` tests it with Node.
+//! 4. `picture`: draws one step, or the present.
+//! 5. `panels`: the controls, the player of a replay, the timeline and the tables.
+//! 6. `lessons`: the cards of a lesson.
+//!
+//! A new module begins with `// @ts-check`, which gives it strict types and the formatter.
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
@@ -19,52 +30,12 @@ const BODY: &str = include_str!("body.html");
 
 const STYLE: &str = concat!(
     include_str!("page.css"),
-    include_str!("picture.css"),
-    include_str!("lesson.css"),
+    include_str!("picture/picture.css"),
+    include_str!("lessons/lesson.css"),
 );
 
-/// The parts share one scope. Each uses only those before it while it is loaded.
-const SCRIPT: &str = concat!(
-    "\"use strict\";\n",
-    include_str!("words.js"),
-    include_str!("dom.js"),
-    include_str!("store.js"),
-    include_str!("recording.js"),
-    include_str!("access.js"),
-    include_str!("address.js"),
-    include_str!("places.js"),
-    include_str!("frame.js"),
-    include_str!("labels.js"),
-    include_str!("plates.js"),
-    include_str!("client.js"),
-    include_str!("flights.js"),
-    include_str!("ring.js"),
-    include_str!("story_facts.js"),
-    include_str!("story_picture.js"),
-    include_str!("story.js"),
-    include_str!("story_faults.js"),
-    include_str!("story_requests.js"),
-    include_str!("story_copies.js"),
-    include_str!("story_sites.js"),
-    include_str!("story_rounds.js"),
-    include_str!("story_elections.js"),
-    include_str!("card_steps.js"),
-    include_str!("replay.js"),
-    include_str!("losses.js"),
-    include_str!("signs.js"),
-    include_str!("logs.js"),
-    include_str!("node_data.js"),
-    include_str!("timeline.js"),
-    include_str!("diagram.js"),
-    include_str!("controls.js"),
-    include_str!("load.js"),
-    include_str!("operations.js"),
-    include_str!("summary.js"),
-    include_str!("lesson_sources.js"),
-    include_str!("card_playback.js"),
-    include_str!("lesson.js"),
-    include_str!("main.js"),
-);
+/// `scripts/page/join.rs` makes it from the modules.
+const SCRIPT: &str = include_str!(concat!(env!("OUT_DIR"), "/page.js"));
 
 pub static HTML: LazyLock<String> = LazyLock::new(|| live(Lang::En));
 

@@ -1,0 +1,102 @@
+// Decides what the picture shows during a card: the present before the experiment, a still picture while the experiment
+// runs at full speed, and then its replay. The card may tell the result once the replay has reached the deciding step.
+
+import { say } from "../base/words.js";
+import { endReplay, startReplay } from "../main.js";
+import { cardSteps, focusOf } from "../story/stories.js";
+
+/** @import { Replay } from "../panels/replay.js" */
+/** @import { Recording } from "../recording/recording.js" */
+/** @import { Focus, ReplayStep } from "../story/story.js" */
+/** @import { Card, LessonState } from "./sources.js" */
+
+export class CardPlayback {
+  /** @type {Card | null} */
+  card = null;
+  /** Tells the cards apart, and a card before its experiment from the same card after it. */
+  key = "";
+  /** The steps of the card; null until its replay has begun. @type {ReplayStep[] | null} */
+  steps = null;
+  /** Whether the picture stands still, so that it does not give the result away. */
+  isHeld = false;
+  /** What the picture showed when the student began the experiment. `card.began` is exact, but comes later. */
+  clicked = 0;
+  /** @type {"before" | "running" | "playing" | "decided"} */
+  phase = "before";
+  /** @type {Focus | null} */
+  focus = null;
+
+  /** @param {Recording} recording @param {Replay} replay */
+  constructor(recording, replay) {
+    this.recording = recording;
+    this.replay = replay;
+  }
+
+  /** The moment at which the picture stands still; null if it does not. */
+  get stillAt() {
+    return this.isHeld && this.card ? Math.max(this.clicked, this.card.began) : null;
+  }
+
+  /** Whether the card must still hide its result. */
+  get hidesResult() {
+    return this.phase === "running" || this.phase === "playing";
+  }
+
+  /** @param {LessonState} state */
+  follow({ title, card, awaits }) {
+    const hasBegun = Boolean(card?.hasAction) && awaits !== "action";
+    const key = `${title} ${card?.number} ${hasBegun}`;
+    this.card = card;
+    if (key === this.key) return;
+
+    if (this.steps) endReplay();
+    if (!hasBegun) this.clicked = 0;
+    [this.key, this.steps, this.isHeld] = [key, null, hasBegun];
+    this.phase = hasBegun ? "running" : "before";
+  }
+
+  /** Stops the picture, because the student begins the experiment. @param {number} now */
+  hold(now) {
+    [this.clicked, this.isHeld] = [now, true];
+  }
+
+  /** Returns to the present, because the student changes the cluster. */
+  release() {
+    this.isHeld = false;
+  }
+
+  /** Runs in each frame. @param {number} received The recording is complete up to this time. */
+  advance(received) {
+    const { card } = this;
+    this.focus = card ? focusOf(this.recording, card) : null;
+
+    if (this.phase === "running" && card?.next) {
+      if (!card.recorded) this.skip();
+      else if (received >= card.recorded.ended) this.begin(card);
+    }
+  }
+
+  /** A student who has closed the replay wants the result, too. */
+  noteDecision() {
+    if (this.phase === "playing" && (!this.replay.isOpen || this.replay.hasDecided)) this.phase = "decided";
+  }
+
+  /** @param {Card} card */
+  begin(card) {
+    [this.phase, this.isHeld] = ["playing", false];
+    this.steps = cardSteps(this.recording, card);
+    this.play();
+  }
+
+  /** Plays the steps from their beginning. */
+  play() {
+    endReplay();
+    if (this.steps) startReplay(say("The experiment in slow motion"), this.steps, this.focus);
+  }
+
+  /** Goes to the deciding step. If the recording has not come, the card tells its result without a replay. */
+  skip() {
+    if (this.replay.isOpen) this.replay.skip();
+    [this.phase, this.isHeld] = ["playing", false];
+  }
+}

@@ -1,0 +1,170 @@
+// Requests to the control server and the nodes, and the right to change something.
+
+import { byId } from "../base/dom.js";
+import { say } from "../base/words.js";
+import { store } from "../recording/store.js";
+
+export const TOKEN = "cluster-token";
+
+/** An error that names what to do. */
+export class Refusal extends Error {
+  constructor(message, hint) {
+    super(message);
+    this.hint = hint;
+  }
+}
+
+/**
+ * Returns what the status of a response proves. The server puts its rules into the page.
+ * @param {number} status
+ * @returns {"done" | "not done" | "unknown"}
+ */
+export function outcomeOf(status) {
+  const { done, notDone } = JSON.parse(byId("outcomes").getAttribute("content"));
+  if (done.includes(status)) return "done";
+  return notDone.includes(status) ? "not done" : "unknown";
+}
+
+/**
+ * Returns the error for a change that may have happened.
+ * @param {string} why
+ */
+function outcomeUnknown(why) {
+  return new Error(say("outcome unknown: {why}; the change may have taken effect, or may still do so", { why }));
+}
+
+/** Takes the secret out of the address, where it would be seen on a projector and stay in the browser's history. */
+export async function adoptToken() {
+  const given = new URLSearchParams(location.hash.slice(1));
+  const [token, ticket] = [given.get("token"), given.get("ticket")];
+  given.delete("token");
+  given.delete("ticket");
+  if (token || ticket) history.replaceState(null, "", location.pathname + (given.size > 0 ? `#${given}` : ""));
+  if (token) sessionStorage.setItem(TOKEN, token);
+  if (!ticket) return;
+  const response = await fetch("/api/session", { method: "POST", body: ticket });
+  const answer = await response.json();
+  if (!response.ok) throw new Refusal(answer.error.message, answer.error.hint);
+  sessionStorage.setItem(TOKEN, answer.token);
+}
+
+/**
+ * Lets a second tab follow a lesson. The address has no token any more, so the new tab asks the open ones for it. A
+ * channel reaches only the pages of this server in this browser.
+ * @param {() => boolean} showsLesson
+ */
+export function shareToken(showsLesson) {
+  const tabs = new BroadcastChannel(TOKEN);
+  const own = crypto.getRandomValues(new Uint32Array(2)).join();
+
+  tabs.addEventListener("message", ({ data }) => {
+    if (data.asks && mayChange() && showsLesson()) tabs.postMessage({ to: data.asks, token: sessionStorage.getItem(TOKEN) });
+
+    // A tab that was opened only to look must not take the answer that another one has asked for.
+    if (data.to === own && !mayChange()) sessionStorage.setItem(TOKEN, data.token);
+  });
+  if (!mayChange()) tabs.postMessage({ asks: own });
+}
+
+export function mayChange() {
+  return sessionStorage.getItem(TOKEN) !== null;
+}
+
+/** Returns the header with the token, which only the control server may get. */
+export function authorization() {
+  return { authorization: `Bearer ${sessionStorage.getItem(TOKEN)}` };
+}
+
+/** Posts to the control server. */
+export async function post(path, body) {
+  if (!mayChange()) {
+    throw new Refusal(say("this page may only look"), say("to change the cluster from here, open it with: cluster open"));
+  }
+  const headers = authorization();
+  const response = await fetch(path, { method: "POST", headers, body: body && JSON.stringify(body) }).catch(() => null);
+  const answer = await response?.json().catch(() => null);
+  if (!response || !answer) throw outcomeUnknown(say("the control server did not answer"));
+  if (outcomeOf(response.status) === "done") return answer;
+  if (response.status === 401) {
+    sessionStorage.removeItem(TOKEN);
+    throw new Refusal(say("this page belongs to an earlier run of the cluster"), say("open it again: cluster open"));
+  }
+  throw new Refusal(answer.error.message, answer.error.hint);
+}
+
+/** Sends a request of a client to a node, on the node's own port or through the gateway. Fails if the outcome of a write is unknown. */
+export async function ask(node, method, key, query, body) {
+  // Browsers take these for directories, even if they are encoded.
+  if (key === "." || key === "..") throw new Refusal(`${key} cannot be a key: in a URL it means a directory`);
+  if (!store.isBuiltIn && !mayChange()) throw new Refusal("this page may only look; to read and write, open it with: cluster open");
+  // A node that listens on every address is reached where this page is.
+  const url = !store.isBuiltIn ? `/api/nodes/${encodeURIComponent(node.id)}` : node.url.replace("//0.0.0.0:", `//${location.hostname}:`);
+  const path = `${url}/key/${encodeURIComponent(key)}${query}`;
+  const isWrite = method !== "GET";
+  // A browser does not tell a refused connection from a broken one. So no write is sent to a node that is dead.
+  if (isWrite && store.isBuiltIn && ["killed", "down"].includes(node.state)) {
+    await exchange(`${url}/status?keys=no`, "GET").catch(() => {
+      throw new Refusal(`not written: ${node.id} is dead`);
+    });
+  }
+  const answer = await exchange(path, method, body).catch((error) => {
+    const why = error.name === "TimeoutError" ? `${node.id} did not answer within 5 s` : `the connection to ${node.id} failed`;
+    throw isWrite ? outcomeUnknown(why) : new Error(why);
+  });
+  if (answer.status === 401) throw new Refusal("this page belongs to an earlier run of the cluster; open it again: cluster open");
+  if (isWrite && outcomeOf(answer.status) === "unknown") {
+    throw outcomeUnknown(`${node.id} answered: ${fieldsOf(answer.text).reason ?? answer.text}`);
+  }
+  return answer;
+}
+
+/**
+ * Sends a request, and reads the whole response.
+ * @param {string} url
+ * @param {string} method
+ * @param {string} [body]
+ */
+async function exchange(url, method, body) {
+  const began = performance.now();
+  const headers = url.startsWith("/api/") ? authorization() : undefined;
+  const response = await fetch(url, { method, headers, body, signal: AbortSignal.timeout(5000) });
+  const time = performance.now() - began;
+  return { status: response.status, text: await response.text(), time };
+}
+
+/**
+ * Returns the fields of a node's answer, or none if it is not JSON.
+ * @param {string} text
+ */
+export function fieldsOf(text) {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return {};
+  }
+}
+
+/**
+ * Passes each line of the recording to `add`, and calls `updated` after each piece that arrives, with whether it ends
+ * an update. Returns when the stream ends.
+ * @param {string} query
+ * @param {AbortSignal} signal
+ */
+export async function readRecording(query, signal, add, updated) {
+  const response = await fetch(`/api/recording?${query}`, { signal });
+  if (!response.ok || !response.body) {
+    const { error } = await response.json();
+    throw new Refusal(error.message, error.hint);
+  }
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = "";
+  for (;;) {
+    const { done, value } = await reader.read();
+    if (done) return;
+    const lines = (rest + value).split("\n");
+    rest = lines.pop() ?? "";
+    lines.forEach(add);
+    if (lines.length > 0) updated(rest === "");
+  }
+}
+

@@ -1,0 +1,518 @@
+// A space-time diagram (Lamport 1978): time runs down, each client and node has a lane, and messages are arrows. Heights
+// keep the order of events, but not the scale of time: a busy millisecond is tall, and quiet time is folded.
+
+import { byId, html, set, setText, svg } from "../base/dom.js";
+import { duration, plural, shortened } from "../base/format.js";
+import { firstWhere } from "../base/lists.js";
+import { store } from "../recording/store.js";
+import { COLOURS } from "./logs.js";
+import { shapeOf } from "./timeline.js";
+
+/** @import { Recording } from "../recording/recording.js" */
+
+const MESSAGE_KINDS = ["heartbeats", "entries", "elections", "snapshots", "reads", "others", "clients"];
+
+/** The width of the time axis, of the texts of operations, and of a lane. */
+const AXIS_WIDTH = 92;
+const CALL_WIDTH = 172;
+const CLIENT_WIDTH = 26;
+const NODE_WIDTH = { least: 84, most: 150 };
+const STORY_WIDTH = 360;
+
+/** On a phone, the texts of operations are left out, and the story is only in the list of what happened. */
+const NARROW = 600;
+
+/** The height of a message's usual delay, and the smallest and largest distance between two moments. */
+const HOP = 30;
+const LEAST_STEP = 2;
+const MOST_STEP = 44;
+
+/** Quiet time is folded after this many usual delays. */
+const MAX_QUIET_DELAYS = 12;
+const FOLD = 44;
+
+const MANY_MESSAGES = 20_000;
+
+/** The milliseconds between two drawings of the present. */
+const FOLLOW_PAUSE = 500;
+
+/** A live cluster delivers a message almost at once, but writes take longer. */
+const LIVE_DELAY = 2000;
+
+/** A line of the story: its length in characters, and its height. The gap follows a sentence. */
+const LETTERS = 43;
+const LINE_HEIGHT = 19;
+const SENTENCE_GAP = 11;
+const CALL_HEIGHT = 15;
+
+/** The average width of a letter in the diagram. */
+const LETTER = 6.4;
+
+/** How much is drawn above and below the visible part. */
+const MARGIN = 500;
+
+/** Converts moments to heights. */
+class TimeScale {
+  /** @param {any} run @param {Recording} recording */
+  constructor(run, { verdict, header }) {
+    const end = run.to;
+    const texts = new Map();
+    const at = (t) => {
+      if (!texts.has(t)) texts.set(t, { lines: [], calls: 0 });
+      return texts.get(t);
+    };
+    // The broken promise is in bold letters.
+    for (const { t, event, text } of run.story) at(t).lines.push(Math.ceil((text.length + 10) / (event === "broken" ? LETTERS - 5 : LETTERS)));
+    for (const { invoked, ended } of drawnOperations(run)) {
+      at(invoked).calls += 1;
+      if (ended !== null) at(Math.min(ended, end));
+    }
+    for (const mark of run.marks) at(mark.at);
+    for (const { sent, arrives } of run.messages) [sent, arrives].filter((t) => t <= end).forEach(at);
+    if (verdict?.at) at(verdict.at);
+    at(end);
+    this.delay = Math.max(header.startedAt > 0 ? LIVE_DELAY : 1, usualDelay(run.messages));
+    this.run = run;
+    /** @type {{t: number, y: number}[]} */
+    this.stops = [];
+    this.folds = [];
+    this.sentences = [];
+    this.place([...texts].sort(([a], [b]) => a - b));
+  }
+
+  place(texts) {
+    let [y, textEnd, callEnd] = [20, 0, 0];
+    for (const [t, { lines, calls }] of texts) {
+      const before = this.stops.at(-1);
+      if (before) y += this.step(before.t, t, y);
+      if (lines.length > 0) textEnd = y = Math.max(y, textEnd);
+      for (const count of lines) {
+        this.sentences.push(textEnd);
+        textEnd += count * LINE_HEIGHT + SENTENCE_GAP;
+      }
+      if (calls > 0) {
+        y = Math.max(y, callEnd);
+        callEnd = y + calls * CALL_HEIGHT;
+      }
+      this.stops.push({ t, y });
+    }
+    this.height = Math.max(y + 60, textEnd + 20);
+  }
+
+  /** Returns the distance between two neighbouring moments, and folds it if it is long. */
+  step(from, to, y) {
+    const delays = (to - from) / this.delay;
+    if (delays <= MAX_QUIET_DELAYS) return Math.min(MOST_STEP, Math.max(LEAST_STEP, delays * HOP));
+    const count = (times) => firstWhere(times, (t) => t >= to) - firstWhere(times, (t) => t > from);
+    const [sent, lost] = [count(this.run.heartbeats.sent), count(this.run.heartbeats.lost)];
+    this.folds.push({ top: y + 14, text: foldText(to - from, sent, lost) });
+    return FOLD + 28;
+  }
+
+  y(t) {
+    const next = firstWhere(this.stops, (stop) => stop.t >= t);
+    const [before, after] = [this.stops[next - 1], this.stops[next]];
+    if (!after) return before.y;
+    if (!before || after.t === t) return after.y;
+    return before.y + ((t - before.t) / (after.t - before.t)) * (after.y - before.y);
+  }
+}
+
+/** Returns the operations that are drawn. Of a long run, the recording has only the last messages. */
+function drawnOperations({ operations, messages }) {
+  if (messages.length < MANY_MESSAGES) return operations;
+  const first = messages.reduce((first, one) => Math.min(first, one.sent), Infinity);
+  return operations.filter((one) => one.invoked >= first);
+}
+
+/**
+ * Returns the first message of each form on each link, so that the author of a node can read its heartbeats.
+ * @param {{from: string, to: string, fate: string, text: string, label?: string}[]} messages
+ */
+function examples(messages) {
+  const forms = new Map();
+  for (const one of messages) {
+    const form = [one.from, one.to, one.fate, one.label, one.text.replace(/[\d.]+/g, "")].join();
+    if (!forms.has(form)) forms.set(form, one);
+  }
+  return [...forms.values()];
+}
+
+/** Leaves out heartbeats while nothing else happened. The diagram only counts them. */
+function withoutIdle(run, isLive) {
+  const near = 3 * Math.max(isLive ? LIVE_DELAY : 1, usualDelay(run.messages));
+  const others = run.messages.filter((one) => one.kind !== "heartbeats");
+  const busy = [...others.flatMap((one) => [one.sent, one.arrives]), ...run.operations.flatMap((one) => [one.invoked, one.ended ?? one.invoked])];
+  busy.push(...run.marks.map((one) => one.at), ...run.story.map((one) => one.t));
+  if (!store.isBuiltIn) busy.push(...examples(run.messages).map((one) => one.sent));
+  busy.sort((a, b) => a - b);
+  const isBusy = ({ kind, sent }) => {
+    const next = firstWhere(busy, (t) => t >= sent);
+    return kind !== "heartbeats" || busy[next] - sent <= near || sent - busy[next - 1] <= near;
+  };
+  const idle = run.messages.filter((one) => !isBusy(one));
+  const times = (known, added) => [...known, ...added.map((one) => one.sent)].sort((a, b) => a - b);
+  const { sent, lost } = run.heartbeats;
+  const heartbeats = { sent: times(sent, idle), lost: times(lost, idle.filter((one) => one.fate !== "arrived")) };
+  const messages = run.messages.filter(isBusy).slice(-MANY_MESSAGES);
+  const marks = messages.length < MANY_MESSAGES ? run.marks : run.marks.filter((one) => one.at >= messages[0].sent);
+  return { ...run, messages, marks, heartbeats };
+}
+
+function usualDelay(messages) {
+  const delays = messages.filter((one) => one.fate === "arrived").map((one) => one.arrives - one.sent);
+  delays.sort((a, b) => a - b);
+  return Math.max(1, delays[delays.length >> 1] ?? 1000);
+}
+
+function foldText(passed, sent, lost) {
+  if (sent === 0) return `${duration(passed)} in which nothing happens`;
+  const inVain = lost > 0 ? `${lost.toLocaleString("en")} of them in vain, ` : "";
+  return `${duration(passed)}: ${plural(sent, "heartbeat or answer", "heartbeats and answers")}, ${inVain}nothing else`;
+}
+
+/** Returns `c5` for `client 5`, and `@2` for the port of `node-2`. */
+function briefly(name) {
+  return name.replace(/^client /, "c").replace(/^at (node-)?/, "@").replace("final reads", "end");
+}
+
+/** Finds room for short texts. */
+class Room {
+  rows = new Map();
+
+  /** Returns `y`, or a height a little below it, at which the text covers no other; null if there is none. */
+  place(left, y, text) {
+    const right = left + text.length * LETTER + 6;
+    const row = (at) => Math.floor(at / 12);
+    const isFree = (at) =>
+      [-1, 0, 1].every((by) => (this.rows.get(row(at) + by) ?? []).every((one) => one.right <= left || right <= one.left || Math.abs(one.y - at) >= 12));
+    const found = [y, y + 12, y + 24].find(isFree);
+    if (found === undefined) return null;
+    this.rows.set(row(found), [...(this.rows.get(row(found)) ?? []), { left, right, y: found }]);
+    return found;
+  }
+}
+
+export class Diagram {
+  /** Null until there are messages or operations. @type {any} */
+  scale = null;
+  /** What it shows, as `Recording.around` returns it, but without idle heartbeats. @type {any} */
+  run = { key: null };
+  /** The middle of each lane. @type {Map<string, any>} */
+  lanes = new Map();
+  firstNode = 0;
+  width = 0;
+  end = 0;
+  room = new Room();
+  /** @type {{top: number, bottom: number, create: () => Node, kind: string}[]} */
+  shapes = [];
+
+  /** @param {Recording} recording @param {(t: number) => void} choose */
+  constructor(parent, recording, choose) {
+    this.parent = parent;
+    this.recording = recording;
+    this.choose = choose;
+    this.back = svg("g");
+    this.front = svg("g");
+    this.now = svg("path", { class: "now" });
+    this.drawing = svg("svg", { "aria-hidden": "true" }, this.back, this.front, this.now);
+    this.heads = html("div", { class: "heads", "aria-hidden": "true" });
+    this.story = html("ol", { "aria-label": "The story" });
+    this.area = html("div", { class: "area", tabindex: 0, role: "group", "aria-label": "Messages. Up and down arrows go from message to message" }, this.heads, this.drawing, this.story);
+    this.said = html("output", {}, "Point at a message to read it, or choose one with the arrow keys.");
+    this.missing = html("span");
+    this.filter = html("fieldset", {}, html("legend", { class: "hidden" }, "Show messages"));
+    parent.append(html("div", { class: "title" }, html("h2", { id: "messages-title" }, "Messages"), this.missing, this.filter, legend()), this.said, this.area);
+    this.hidden = new Set();
+    /** @type {string[]} */
+    this.selected = [];
+    this.chosen = null;
+    this.followDue = 0;
+    this.area.addEventListener("scroll", () => this.fill());
+    this.area.addEventListener("keydown", (event) => this.move(event));
+    this.area.addEventListener("pointerover", (event) => this.tell(event.target.closest("[data-says]")?.dataset.says));
+    addEventListener("beforeprint", () => this.fill(true));
+    addEventListener("resize", () => this.fill());
+  }
+
+  /**
+   * Draws the present, but holds still while the user reads a message.
+   * @param {number} t
+   * @param {string[]} selected
+   */
+  follow(t, selected) {
+    if (performance.now() < this.followDue || this.parent.matches(":hover, :has(:focus-visible)")) return;
+    this.followDue = performance.now() + FOLLOW_PAUSE;
+    this.draw(t, selected);
+  }
+
+  /** Draws a moment, and everything around it if that is new. Messages of other nodes than those selected are pale. */
+  draw(t, selected) {
+    const { messages, operations } = this.recording.run;
+    this.parent.hidden = t === null || messages.length + operations.length === 0;
+    if (this.parent.hidden) return;
+    const part = this.recording.around(t);
+    if (this.run.key !== part.key) {
+      this.t = null;
+      this.build(withoutIdle(part, this.recording.header.startedAt > 0));
+    }
+    if (this.selected.join() !== selected.join()) {
+      this.selected = selected;
+      this.fill(false, true);
+    }
+    if (this.t === t) return;
+    this.t = t;
+    const y = this.scale.y(Math.min(t, this.end));
+    set(this.now, { d: `M${AXIS_WIDTH - 8} ${y}H${this.width}` });
+    this.area.scrollTop = y - this.area.clientHeight * 0.4;
+    this.fill();
+  }
+
+  build(run) {
+    this.run = run;
+    setText(byId("messages-title"), run.messages.length > 0 ? "Messages" : "Operations");
+    this.said.hidden = run.messages.length === 0;
+    this.said.classList.toggle("bodies", !store.isBuiltIn);
+    const missing = run.leftOut.reduce((sum, one) => sum + one.messages + one.operations, 0);
+    setText(this.missing, missing > 0 ? `the cluster was too busy to record ${missing.toLocaleString("en")} more` : "");
+    this.end = run.to;
+    this.scale = new TimeScale(run, this.recording);
+    const operations = drawnOperations(run);
+    const nodes = this.recording.latest.cluster.nodes.map((node) => node.id);
+    const ends = [...run.messages.flatMap((one) => [one.from, one.to]), ...operations.map((one) => one.client)];
+    const clients = [...new Set(ends)].filter((name) => !nodes.includes(name));
+    clients.sort((a, b) => a.localeCompare(b, "en", { numeric: true }));
+    this.isNarrow = this.area.clientWidth < NARROW;
+    const first = AXIS_WIDTH + (clients.length > 0 && !this.isNarrow ? CALL_WIDTH : 0);
+    this.lanes = new Map(clients.map((name, at) => [name, first + at * CLIENT_WIDTH + 12]));
+    const next = first + clients.length * CLIENT_WIDTH + (this.isNarrow ? 30 : 50);
+    this.firstNode = next;
+    const room = (this.area.clientWidth - next - (this.isNarrow ? 0 : STORY_WIDTH + 16)) / nodes.length;
+    const width = Math.max(this.isNarrow ? 50 : NODE_WIDTH.least, Math.min(NODE_WIDTH.most, room));
+    for (const [at, id] of nodes.entries()) this.lanes.set(id, next + at * width);
+    this.width = next + nodes.length * width;
+    this.shapes = [];
+    this.room = new Room();
+    this.addLanes(clients, nodes);
+    for (const fold of this.scale.folds) this.addFold(fold);
+    this.addEnd();
+    for (const mark of run.marks) this.addMark(mark);
+    for (const message of run.messages) this.addMessage(message);
+    this.addOperations(operations);
+    set(this.drawing, { width: this.width, height: this.scale.height, viewBox: `0 0 ${this.width} ${this.scale.height}` });
+    const heads = [...this.lanes].map(([name, x]) => this.head(name, x));
+    this.heads.style.width = `${this.width}px`;
+    this.heads.replaceChildren(...heads);
+    this.addStory(run.story);
+    this.addFilter(run.messages);
+    this.range = "";
+  }
+
+  head(name, x) {
+    const head = html("b", { class: this.lanes.get(name) < this.firstNode ? "client" : "" }, this.isNarrow ? briefly(name).replace(/^node-/, "") : briefly(name));
+    head.style.left = `${x}px`;
+    return head;
+  }
+
+  /** Adds a shape. It is created when it becomes visible. */
+  add(top, bottom, create, kind = "") {
+    this.shapes.push({ top, bottom, create, kind });
+  }
+
+  addLanes(clients, nodes) {
+    for (const name of clients) {
+      const x = this.lanes.get(name);
+      this.add(0, this.scale.height, () => svg("path", { class: "lane", d: `M${x} 0V${this.scale.y(this.end)}` }));
+    }
+    for (const id of nodes) {
+      const lane = this.recording.lanes.get(id) ?? [];
+      for (const [at, one] of lane.entries()) this.addBand(id, one, lane[at + 1]?.t ?? this.end);
+    }
+    const faults = this.recording.faults.filter((fault) => fault.from <= this.end && (fault.to ?? this.end) >= this.run.from);
+    const isolated = faults.flatMap((fault) => nodes.map((id) => ({ id, fault, sides: cutSides(fault, id, nodes.length) })));
+    for (const { id, fault, sides } of isolated) {
+      const [x, top, bottom] = [this.lanes.get(id), this.scale.y(fault.from), this.scale.y(fault.to ?? this.end)];
+      for (const side of sides) this.add(top, bottom, () => svg("path", { class: "apart", "data-says": `${id}: ${fault.what}`, d: `M${x + side * 12} ${top}V${bottom}` }));
+    }
+  }
+
+  addBand(id, { t, condition, term }, to) {
+    if (to < this.run.from || t > this.end) return;
+    const [x, top, bottom] = [this.lanes.get(id), this.scale.y(t), this.scale.y(to)];
+    const half = { leader: 7, follower: 2, candidate: 4, paused: 4, down: 4, killed: 1 }[shapeOf(condition)];
+    const says = `${id}: ${condition}${condition === "leader" || condition === "follower" ? store.inTerm(term) : ""}, for ${duration(to - t)}`;
+    this.add(top, bottom, () =>
+      svg("rect", { class: `band ${shapeOf(condition)} b${term % COLOURS}`, x: x - half, y: top, width: 2 * half, height: Math.max(1, bottom - top), "data-says": says }),
+    );
+  }
+
+  addFold({ top, text }) {
+    const middle = (this.firstNode + this.width) / 2 - 30;
+    this.add(top, top + FOLD, () =>
+      svg("g", { class: "fold" }, svg("rect", { x: AXIS_WIDTH, y: top, width: this.width - AXIS_WIDTH, height: FOLD }), svg("text", { x: middle, y: top + FOLD / 2 + 4 }, text)),
+    );
+  }
+
+  addEnd() {
+    const { verdict } = this.recording;
+    if (!verdict?.broken) return;
+    const y = this.scale.y(verdict.at);
+    this.room.place(AXIS_WIDTH, y + 18, verdict.broken.padEnd(200));
+    this.add(y, y + 24, () =>
+      svg("g", { class: "end" }, svg("path", { d: `M${AXIS_WIDTH} ${y}H${this.width}` }), svg("text", { x: (AXIS_WIDTH + this.width) / 2, y: y + 18 }, `broken: ${verdict.broken}`)),
+    );
+  }
+
+  addMark({ node, at, kind, text, label }) {
+    const [x, y] = [this.lanes.get(node), this.scale.y(at)];
+    if (x === undefined) return;
+    const place = label ? this.room.place(x + 14, y + 4, label) : null;
+    const shapes = { death: "M-6 -6L6 6M6 -6L-6 6", lost: "M-6 -6L6 6M6 -6L-6 6", fault: "M0 -6L6 0L0 6L-6 0Z", start: "M0 -6L5 3H-5Z", stored: "M-4 -4H4V4H-4Z", snapshot: "M-5 -5H5V5H-5Z" };
+    const shape = shapes[kind] ?? "M-5 0A5 5 0 1 0 5 0A5 5 0 1 0 -5 0Z";
+    this.add(y - 8, y + 30, () => {
+      const parts = [svg("path", { d: shape, transform: `translate(${x} ${y})` })];
+      if (place !== null) parts.push(svg("text", { x: x + 14, y: place }, label));
+      return svg("g", { class: `mark ${kind}`, "data-says": `${this.recording.clock(at)} ${text}` }, ...parts);
+    });
+  }
+
+  addMessage(message) {
+    const { from, to, kind, sent, arrives, fate, text, label } = message;
+    const [x1, x2, y1] = [this.lanes.get(from), this.lanes.get(to), this.scale.y(sent)];
+    if (x1 === undefined || x2 === undefined) return;
+    const y2 = this.scale.y(Math.min(arrives, this.end));
+    const side = Math.sign(x2 - x1);
+    const [left, end] = [x1 + side * 8, x2 - side * 9];
+    const part = fate === "lost" ? 0.55 : 1;
+    const [x, y] = [left + (end - left) * part, y1 + (y2 - y1) * part];
+    const place = label ? this.room.place((left + end) / 2 - (label.length * LETTER) / 2, (y1 + y2) / 2 - 4, label) : null;
+    const why = { lost: " — lost on the way", unheard: " — the receiver was dead", unanswered: " — no answer came in time" }[fate] ?? "";
+    const says = `${this.recording.clock(sent)} ${text}${why}`;
+    message.says = says;
+    const angle = (Math.atan2(y2 - y1, end - left) * 180) / Math.PI;
+    this.add(
+      Math.min(y1, y2) - 8,
+      Math.max(y1, y2) + 8,
+      () => {
+        const line = `M${left} ${y1}L${x} ${y}`;
+        const tip = fate === "lost" ? "M-5 -5L5 5M5 -5L-5 5" : "M0 0L-9 -4V4Z";
+        const parts = [svg("path", { class: "hit", d: line }), svg("path", { d: line }), svg("path", { class: "tip", d: tip, transform: `translate(${x} ${y}) rotate(${fate === "lost" ? 0 : angle})` })];
+        if (place !== null) parts.push(svg("text", { x: (left + end) / 2, y: place }, label));
+        const isPale = this.selected.length > 0 && !this.selected.includes(from) && !this.selected.includes(to);
+        const emphasis = this.chosen === message ? "chosen" : isPale ? "pale" : "";
+        return svg("g", { class: `message ${kind} ${fate} ${emphasis}`, "data-says": says }, ...parts);
+      },
+      kind,
+    );
+  }
+
+  addOperations(operations) {
+    let free = 0;
+    for (const { client, text, invoked, ended, outcome, isMarked } of operations) {
+      const [x, top] = [this.lanes.get(client), this.scale.y(invoked)];
+      const bottom = Math.max(top + 4, this.scale.y(ended ?? this.end));
+      const y = Math.max(top, free);
+      free = y + CALL_HEIGHT;
+      const says = `${client}: ${text}${ended === null ? "" : `, after ${duration(ended - invoked)}`}`;
+      this.add(
+        Math.min(top, y) - 8,
+        Math.max(bottom, y + 8),
+        () =>
+          svg("g", { class: `call ${isMarked ? "marked" : outcome}`, "data-says": says },
+            svg("rect", { x: x - 2, y: top, width: 4, height: bottom - top }),
+            ...(this.isNarrow ? [] : [svg("text", { x: AXIS_WIDTH + CALL_WIDTH - 4, y: y + 4 }, `${briefly(client)} ${shortened(text, 24)}`)])),
+        "clients",
+      );
+    }
+  }
+
+  addStory(sentences) {
+    const rows = sentences.map(({ t, event, text }, number) => {
+      const row = html("li", { class: event }, html("button", { type: "button", title: "Show this moment", click: () => this.choose(t) }, html("time", {}, this.recording.clock(t)), " ", text));
+      row.style.top = `${this.scale.sentences[number] - 11}px`;
+      return row;
+    });
+    this.story.style.left = `${this.width + 16}px`;
+    this.story.replaceChildren(...rows);
+    let last = -Infinity;
+    for (const { t } of sentences) {
+      const y = this.scale.y(t);
+      if (y - last < 12) continue;
+      last = y;
+      this.add(y - 8, y + 8, () => svg("g", { class: "time" }, svg("text", { x: AXIS_WIDTH - 8, y: y + 4 }, this.recording.clock(t)), svg("path", { d: `M${AXIS_WIDTH} ${y}H${this.width}` })));
+    }
+  }
+
+  addFilter(messages) {
+    const kinds = MESSAGE_KINDS.filter((kind) => messages.some((one) => one.kind === kind));
+    const boxes = kinds.map((kind) => {
+      const box = html("input", { type: "checkbox", checked: !this.hidden.has(kind) && "", change: () => this.toggle(kind) });
+      return html("label", { class: kind }, box, kind);
+    });
+    this.filter.replaceChildren(this.filter.firstChild, ...boxes);
+  }
+
+  toggle(kind) {
+    if (!this.hidden.delete(kind)) this.hidden.add(kind);
+    this.fill(false, true);
+  }
+
+  /** Draws the visible part. */
+  fill(isWhole = false, isForced = false) {
+    if (!this.scale) return;
+    const { scrollTop, clientHeight } = this.area;
+    // Scrolling a little needs nothing new.
+    const from = isWhole ? 0 : Math.floor(scrollTop / (MARGIN / 2)) * (MARGIN / 2) - MARGIN / 2;
+    const to = isWhole ? this.scale.height : from + clientHeight + 2 * MARGIN;
+    const range = `${from} ${to}`;
+    if (range === this.range && !isForced) return;
+    this.range = range;
+    const shown = this.shapes.filter((one) => one.bottom >= from && one.top <= to && !this.hidden.has(one.kind));
+    this.back.replaceChildren(...shown.map((one) => one.create()));
+  }
+
+  tell(text) {
+    if (text) setText(this.said, text);
+  }
+
+  /** Chooses the next message, or the one before. */
+  move(event) {
+    const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
+    if (!step || event.target !== this.area) return;
+    event.preventDefault();
+    const shown = this.run.messages.filter((one) => !this.hidden.has(one.kind));
+    const at = this.chosen ? shown.indexOf(this.chosen) + step : firstWhere(shown, (one) => one.sent >= this.t);
+    this.chosen = shown[Math.max(0, Math.min(shown.length - 1, at))] ?? null;
+    if (!this.chosen) return;
+    this.tell(this.chosen.says);
+    const y = this.scale.y(this.chosen.sent);
+    if (y < this.area.scrollTop + 40 || y > this.area.scrollTop + this.area.clientHeight - 60) this.area.scrollTop = y - this.area.clientHeight * 0.4;
+    this.fill(false, true);
+  }
+}
+
+/** Explains the signs. */
+function legend() {
+  const signs = [
+    ["leads (a colour for each term)", svg("rect", { class: "band b1", x: 2, y: 1, width: 14, height: 12 })],
+    ["follows", svg("rect", { class: "band b1", x: 7, width: 4, height: 14 })],
+    ["stands for election", svg("rect", { class: "band candidate", x: 5, y: 1, width: 8, height: 12 })],
+    ["paused", svg("rect", { class: "band paused", x: 5, y: 1, width: 8, height: 12 })],
+    ["down or silent", svg("rect", { class: "band down", x: 5, y: 1, width: 8, height: 12 })],
+    ["dead", svg("rect", { class: "band killed", x: 8, width: 2, height: 14 })],
+    ["hears few others (left), is heard by few (right)", svg("path", { class: "apart", d: "M9 0V14" })],
+    ["lost", svg("g", { class: "message lost" }, svg("path", { class: "tip", d: "M4 2L14 12M14 2L4 12" }))],
+    ["on disk", svg("g", { class: "mark stored" }, svg("path", { d: "M6 4H12V10H6Z" }))],
+  ];
+  const items = signs.map(([text, sign]) => html("li", {}, svg("svg", { width: 18, height: 14, "aria-hidden": "true" }, sign), text));
+  return html("details", {}, html("summary", {}, "Signs"), html("ul", { class: "signs" }, ...items));
+}
+
+/** Returns the sides of a lane on which a cut is drawn: -1 if the node hears few others, 1 if few others hear it. */
+function cutSides({ cuts }, id, count) {
+  const isMost = (links) => 2 * links.length > count - 1;
+  const sides = [];
+  if (isMost(cuts.filter((link) => link.to === id))) sides.push(-1);
+  if (isMost(cuts.filter((link) => link.from === id))) sides.push(1);
+  return sides;
+}

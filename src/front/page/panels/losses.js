@@ -1,0 +1,122 @@
+// Lost writes: what the recording knows of each, and the answer to "Why?".
+
+import { byId, html, setText } from "../base/dom.js";
+import { plural } from "../base/format.js";
+import { labelled, LANGUAGE, say } from "../base/words.js";
+import { lostWrites, unbracketed } from "../recording/lost.js";
+import { store } from "../recording/store.js";
+import { commandLine } from "./controls.js";
+
+/** @import { LostWrite } from "../recording/lost.js" */
+/** @import { Cause, Recording, State } from "../recording/recording.js" */
+
+/** How many of them "Why?" tells. */
+const MAX_STORIES = 3;
+
+/** Says what the key held in place of a lost write; nothing if the recording does not show it. @param {Recording} recording @param {LostWrite} write */
+function replacement(recording, { event, key, operation }) {
+  const node = event.to;
+  const log = recording.at(event.t).views.get(node)?.log;
+  const entry = log?.entries.findLast((one) => one.key === key);
+  if (entry) return entry.op === "put" ? say("{node} had {key} = {value}", { node, key, value: entry.value ?? "" }) : say("{node} had deleted {key}", { node, key });
+  if (log?.first === 1) return say("{node} had no key {key}", { node, key });
+  const other = recording.run.operations.findLast((one) => one !== operation && one.node === event.to && one.outcome === "done" && one.invoked < event.t && one.text.startsWith(`put ${key}=`));
+  return other ? say("{node} had acknowledged {write}", { node, write: other.text.replace(/ ✓[^✓]*$/, "") }) : "";
+}
+
+/** @param {string} key @param {string | null | undefined} value */
+function lossTitle(key, value) {
+  if (value === null) return say("The delete of {key} is lost", { key });
+  if (value === undefined) return say("A write of {key} is lost", { key });
+  return say("{key} = {value} is lost", { key, value });
+}
+
+/** Says how a node lost a write. @param {{node: string, leader: string | null}} discard */
+function discardText({ node, leader }) {
+  if (!leader) return say("{node} lost it with its disk", { node });
+  if (store.hasSites) return say("{node}, the last node that held it, discarded it for the data of {leader}", { node, leader });
+  if (store.isBuiltIn) return say("{node} discarded it for the log of {leader}", { node, leader });
+  return say("{node} discarded it for the data of {leader}", { node, leader });
+}
+
+/**
+ * Says why a write was lost. The server's sentence has more details, but it is always English.
+ * @param {any} cause As `GET /api/lost` has it.
+ * @param {string} because
+ */
+function causeText(cause, because) {
+  if (LANGUAGE === "en" || !cause) return unbracketed(because);
+  if (cause.kind === "disk-wiped") return say("only wiped disks held the writes: {nodes}", { nodes: cause.nodes.join(", ") });
+  if (store.hasSites && cause.kind === "fault") return say("an older write won, because the clock of another node was ahead of the clock of {node}", cause);
+  if (store.hasSites) return say("a concurrent write at {leader} had a later timestamp", cause);
+
+  const sentences = {
+    fault: say("{name} kept the writes of {node} from the next leader", cause),
+    "leader-stopped": say("{node} stopped before another node had copied its writes", cause),
+    "stale-leader": say("{leader} became leader without writes that other nodes held, and they copied its log", cause),
+    "not-copied": say("{leader} became leader before it had copied the writes of the earlier leader", cause),
+  };
+  return sentences[cause.kind] ?? unbracketed(because);
+}
+
+/** Draws the answer to "Why?". */
+export class Losses {
+  key = "";
+
+  /** @param {Recording} recording @param {(t: number) => void} choose */
+  constructor(recording, choose) {
+    this.recording = recording;
+    this.choose = choose;
+  }
+
+  /** @param {State} state @param {number} t */
+  draw(state, t) {
+    const { lost, causes = [] } = state.cluster;
+    // The recording explains the first writes of each loss.
+    const latest = lostWrites(this.recording, t).sort((one, other) => other.event.t - one.event.t).slice(0, MAX_STORIES);
+    const key = JSON.stringify([lost, causes, latest.map((one) => [one.event.t, one.key])]);
+    if (key === this.key) return;
+    this.key = key;
+    byId("why").hidden = lost === 0 || causes.length + latest.length === 0;
+    byId("latest-losses").replaceChildren(...latest.map((write) => this.story(write)));
+    byId("causes").replaceChildren(...(lost > latest.length ? this.causes(lost, causes) : []));
+    setText(byId("lost-command"), commandLine(this.recording.header.cluster.name, "lost", [latest[0]?.key ?? "KEY"]));
+  }
+
+  /** @param {string} time In RFC 3339. */
+  clock(time, digits = 3) {
+    return this.recording.clock((Date.parse(time) - this.recording.header.startedAt) * 1000, digits);
+  }
+
+  /** Groups the lost writes by cause, as `cluster lost` does. @param {number} lost @param {Cause[]} causes */
+  causes(lost, causes) {
+    const rows = causes.map(({ count, cause, because, first, last }) => {
+      const [from, to] = [first, last].map((time) => this.clock(time, 0));
+      const period = from === to ? from : say("{from} to {to}", { from, to });
+      return html("li", {}, html("b", {}, plural(count, say("write"), say("writes"))), `, ${labelled(period, causeText(cause, because))}`);
+    });
+    const rest = causes.reduce((left, { count }) => left - count, lost);
+    return rest > 0 ? [...rows, html("li", {}, say("{writes} for other or unknown causes", { writes: plural(rest, say("write"), say("writes")) }))] : rows;
+  }
+
+  /** Tells what happened to one write, as `cluster lost KEY` does. @param {LostWrite} write */
+  story(write) {
+    const { event, key, value, entry, index, explained } = write;
+    const discards = explained?.discarded.map((one) => [this.clock(one.at), discardText(one)]) ?? [[this.recording.clock(event.t), discardText({ node: event.node, leader: event.to })]];
+    const writer = explained?.entry.leader ?? entry?.leader;
+    const acknowledged = entry && store.isBuiltIn ? say("{writer} acknowledged it as entry {index} of term {term}", { writer, index, term: entry.term }) : say("{writer} acknowledged it", { writer });
+    const lines = [
+      [explained ? this.clock(explained.acknowledgedAt) : say("before"), writer && acknowledged],
+      ...discards,
+      [say("in its place"), replacement(this.recording, write)],
+      [say("because"), causeText(explained?.cause, explained?.because ?? event.because ?? "")],
+      [say("prevented by"), explained?.prevention && html("code", {}, `cluster up ${explained.prevention}`)],
+    ];
+    const terms = lines.filter(([, text]) => text).flatMap(([label, text]) => [html("dt", {}, label), html("dd", {}, text)]);
+    const click = () => {
+      byId("why-lost").hidePopover();
+      this.choose(event.t);
+    };
+    return html("li", {}, html("h3", {}, `✗ ${lossTitle(key, value)}`), html("dl", {}, ...terms), html("button", { type: "button", click }, say("Show this moment")));
+  }
+}

@@ -1,0 +1,59 @@
+// What the faults do to the links between nodes.
+
+import { labelled, say } from "../base/words.js";
+
+/** @import { Fault } from "./recording.js" */
+
+/** What each list of faults does to the links. @type {WeakMap<Fault[], Map<string, string>>} */
+const faultyLinks = new WeakMap();
+
+/** Returns what the faults do to the messages from one node to another: `cut`, or words such as `+200 ms`. @param {Fault[]} faults */
+export function linkFault(faults, from, to) {
+  const known = faultyLinks.get(faults) ?? describeLinks(faults);
+  faultyLinks.set(faults, known);
+  return known.get(`${from} ${to}`) ?? "";
+}
+
+/** Names the messages to which a fault is limited. @param {string} name As in `--only`. */
+function messageClassText(name) {
+  return { replicate: say("copies"), votes: say("votes") }[name] ?? name;
+}
+
+/** Describes each faulty link. @param {Fault[]} faults @returns {Map<string, string>} */
+function describeLinks(faults) {
+  const all = new Map();
+  for (const { name, kind, cut, delayMs, jitterMs, loss, bytesPerSecond, only, links = [] } of faults) {
+    const words = name.startsWith("hold-") ? [say("held")] : [];
+    if (delayMs || jitterMs) words.push(`+${delayMs || jitterMs} ms`);
+    if (bytesPerSecond) words.push(say("slow"));
+    if (loss) words.push(say("{loss} % lost", { loss }));
+    const effect = words.join(", ") || say("disturbed");
+    const text = kind !== "links" || cut ? "cut" : only?.length === 1 ? labelled(messageClassText(only[0]), effect) : effect;
+    for (const { from, to } of links) {
+      const key = `${from} ${to}`;
+      const others = all.get(key);
+      all.set(key, text === "cut" || others === "cut" ? "cut" : others ? `${others}, ${text}` : text);
+    }
+  }
+  return all;
+}
+
+/**
+ * Returns the groups between which no message passes in either direction.
+ * @param {string[]} ids
+ * @param {Fault[]} faults
+ */
+export function partsOf(ids, faults) {
+  const isCut = (one, other) => linkFault(faults, one, other) === "cut" && linkFault(faults, other, one) === "cut";
+  const left = new Set(ids);
+  const parts = [];
+  for (const first of left) {
+    const part = new Set([first]);
+    for (const member of part) {
+      left.delete(member);
+      for (const other of left) if (!isCut(member, other)) part.add(other);
+    }
+    parts.push(ids.filter((id) => part.has(id)));
+  }
+  return parts;
+}

@@ -1,0 +1,390 @@
+// The recording, and the state at any of its moments. All times are in microseconds since its start.
+
+import { NUMBERS } from "../base/format.js";
+import { firstWhere } from "../base/lists.js";
+import { lossText } from "./lost.js";
+import { store, Store } from "./store.js";
+
+/** @import { Message } from "./traffic.js" */
+/** @import { Held, NoEffect } from "./values.js" */
+
+/** How much text of the recording the page keeps, in characters. */
+const MAX_TEXT = 64e6;
+
+/** How many of the latest segments stay parsed. */
+const PARSED_SEGMENTS = 3;
+
+const TIMES = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
+
+const DECIMAL_SIGN = NUMBERS.format(0.5)[1];
+
+/** How many of the latest messages and of the latest operations the page keeps. */
+const MAX_TRAFFIC = 20_000;
+
+/** How many messages before and after a moment the diagram of a running cluster has, at least. */
+const AROUND = 200;
+
+/**
+ * The format that `manual/schemas/recording.json` describes.
+ * @typedef {{term: number, leader: string, boot: number, op: string, key?: string, value?: string, condition?: string}} Entry
+ * @typedef {{count: number, keys: {key: string, value: string, values?: string[]}[]}} StoredData
+ * @typedef {{role: string, term: number, leader: string | null, deadline: number | null, votes: string[], asked: string[],
+ *   recovering: boolean, commit: number, matched: Record<string, number>, log: {first: number, entries: Entry[]},
+ *   vote?: string | null, rank?: number, keys?: number, isPreVote?: boolean, note?: string, data?: StoredData,
+ *   used?: Held[], noEffect?: {index: number, reason: NoEffect}[]}} View
+ * @typedef {{name: string, what: string, kind: string, struck: string[], links?: {from: string, to: string}[], cut?: boolean,
+ *   delayMs?: number, jitterMs?: number, loss?: number, bytesPerSecond?: number, only?: string[]}} Fault
+ * @typedef {{id: string, url: string, state: string, why?: string}} NodeEntry
+ * @typedef {{cause?: object, because: string, count: number, first: string, last: string}} Cause
+ * @typedef {{nodes: NodeEntry[], faults: Fault[], lost: number, missing: number, causes?: Cause[]}} Cluster
+ */
+
+/** Returns a new view with the changes of a record. */
+function applied(view, changes) {
+  const next = { ...view, ...changes };
+  const change = changes.log;
+  if (change) {
+    const known = view.log ?? { first: 1, entries: [] };
+    const from = Math.max(0, change.first - known.first);
+    const kept = known.entries.slice(from, Math.max(from, change.after + 1 - known.first));
+    next.log = { first: change.first, entries: kept.concat(change.entries) };
+  }
+  return next;
+}
+
+/**
+ * Returns whether a Raft candidate only asks for pre-votes. A recording has no field for that, but it follows from the
+ * views: a real campaign begins with a new term, and with the candidate's vote for itself.
+ * @param {string} id
+ * @param {View} view
+ * @param {View | undefined} before
+ */
+function asksForPreVotes(id, view, before) {
+  if (view.role !== "candidate" || !store.isRaft) return false;
+  if (view.vote !== id) return true;
+  if (view.term !== before?.term) return false;
+
+  const isSameCampaign = before.role === "candidate" && before.deadline === view.deadline;
+  return !isSameCampaign || Boolean(before.isPreVote);
+}
+
+/** What all records up to a moment add up to. */
+export class State {
+  /** @type {Cluster} */
+  cluster = { nodes: [], faults: [], lost: 0, missing: 0 };
+  /** The nodes of `cluster` by id. @type {Map<string, NodeEntry>} */
+  entries = new Map();
+  /** @type {Map<string, View>} */
+  views = new Map();
+
+  apply(record) {
+    if (record.state) {
+      this.setCluster(record.state.cluster);
+      const views = Object.entries(record.state.nodes);
+      this.views = new Map(views.map(([id, changes]) => [id, this.nextView(id, {}, changes)]));
+    } else if (record.cluster) {
+      this.setCluster(record.cluster);
+    } else if (record.view) {
+      const { node, changes } = record.view;
+      this.views.set(node, this.nextView(node, this.views.get(node) ?? {}, changes));
+    }
+  }
+
+  /** @param {string} id @returns {View} */
+  nextView(id, base, changes) {
+    const view = applied(base, changes);
+    view.isPreVote = asksForPreVotes(id, view, this.views.get(id));
+    return view;
+  }
+
+  setCluster(cluster) {
+    this.cluster = cluster;
+    this.entries = new Map(cluster.nodes.map((node) => [node.id, node]));
+  }
+
+  /** Returns a copy that later records do not change. */
+  copy() {
+    const copy = new State();
+    copy.setCluster(this.cluster);
+    copy.views = new Map(this.views);
+    return copy;
+  }
+
+  /** Returns a copy in which the view of one node has these fields. @param {string} id @param {Partial<View>} fields */
+  with(id, fields) {
+    const copy = this.copy();
+    copy.views.set(id, applied(this.views.get(id), fields));
+    return copy;
+  }
+
+  /** Returns `leader`, `follower`, `candidate`, `up` without roles, or why the node takes no part: `killed`, `paused`, `down` or `silent`. */
+  condition(id) {
+    const entry = this.entries.get(id);
+    if (entry && entry.state !== "up") return entry.state;
+    const role = this.views.get(id)?.role;
+    if (!role && store.hasClient) return store.isBuiltIn ? "down" : "silent";
+    return role && store.hasRoles ? role : "up";
+  }
+
+  /** Returns the term of a node, or its rank in a store without terms; 0 if it is unknown. */
+  term(id) {
+    const view = this.views.get(id);
+    return view?.term ?? view?.rank ?? 0;
+  }
+
+  /** Returns the nodes that claim to lead, the one with the greatest term first. */
+  leaders() {
+    const leaders = this.cluster.nodes.map((node) => node.id).filter((id) => this.condition(id) === "leader");
+    return leaders.sort((one, other) => this.term(other) - this.term(one));
+  }
+}
+
+/** Returns the index of the last entry in a view's log. @param {View | undefined} view */
+export function lastIndex(view) {
+  return view?.log ? view.log.first + view.log.entries.length - 1 : 0;
+}
+
+/** @param {View | undefined} view */
+export function entryAt(view, index) {
+  return view?.log?.entries[index - view.log.first];
+}
+
+/** @param {Entry} one @param {Entry} other */
+export function isSameEntry(one, other) {
+  return one.term === other.term && one.leader === other.leader && one.boot === other.boot;
+}
+
+/** Sorts items by their field `time`. The first `sorted` are in order already, and most of them stay untouched. */
+function sortFrom(items, sorted, time) {
+  const added = items.splice(sorted);
+  const earliest = added.reduce((least, one) => Math.min(least, one[time]), Infinity);
+  const later = items.splice(firstWhere(items, (one) => one[time] > earliest));
+  for (const one of later.concat(added).sort((a, b) => a[time] - b[time])) items.push(one);
+}
+
+/** Everything the page knows of the past. */
+export class Recording {
+  /** @type {any} */
+  header = null;
+  /** Each begins with the full state. */
+  segments = [];
+  size = 0;
+  last = 0;
+  latest = new State();
+  /** When each node's condition or term changed. @type {Map<string, {t: number, condition: string, term: number}[]>} */
+  lanes = new Map();
+  events = [];
+  /** Those of the events that tell of lost writes, or of writes that were found again. */
+  losses = [];
+  /** Faults with their beginning and end; the end is null while they last. */
+  faults = [];
+  /** How the nodes answered the writes of clients. */
+  writes = [];
+  /** How many messages and operations the cluster did not record. */
+  leftOut = [];
+  /** The last state that was read, which later moments continue. @type {any} */
+  cursor = null;
+  /** Messages and operations, and what a finished run tells besides. @type {any} */
+  run = { size: 0, messages: [], operations: [], clients: [], marks: [], story: [], heartbeats: { sent: [], lost: [] } };
+  /** The size of `run` when it was last in order. */
+  ordered = 0;
+  /** How many of the first messages and of the first operations are in order. */
+  sorted = new WeakMap();
+  clients = new Set();
+  /** The last result of `around`. @type {any} */
+  part = { key: "" };
+  /** The result of a finished run. @type {any} */
+  verdict = null;
+
+  get first() {
+    return this.segments[0]?.first ?? 0;
+  }
+
+  /** Returns the time of day, or the time since a finished run began. */
+  clock(t, digits = 3) {
+    const { startedAt } = this.header;
+    if (startedAt === 0 || this.verdict) return `${((t - (this.verdict?.began ?? 0)) / 1e6).toFixed(digits).replace(".", DECIMAL_SIGN)} s`;
+    const date = new Date(startedAt + Math.round(t / 1000));
+    const rest = digits > 0 ? `${DECIMAL_SIGN}${String(date.getMilliseconds()).padStart(3, "0")}` : "";
+    return TIMES.format(date) + rest;
+  }
+
+  /** Adds a line, as the server sends it. */
+  add(line) {
+    const record = JSON.parse(line);
+    if (record.format) return this.begin(record);
+    if (this.addToRun(record)) this.last = Math.max(this.last, record.t ?? 0);
+    else if (record.t > this.last) this.addToSegment(line, record);
+  }
+
+  addToSegment(line, record) {
+    if (record.state) this.beginSegment(record.t);
+    const segment = this.segments.at(-1);
+    if (!segment) return;
+    this.last = record.t;
+    segment.lines.push(line);
+    segment.records.push(record);
+    this.size += line.length;
+    this.latest.apply(record);
+    this.index(record);
+  }
+
+  /** Adds a message, an operation, or a record about the whole run. Returns whether it is one. */
+  addToRun({ verdict, message, operation, mark, sentence, heartbeats }) {
+    const { run } = this;
+    if (verdict) {
+      this.verdict = verdict;
+      // The clients of the run recorded them, too.
+      run.operations = run.operations.filter((one) => !one.node);
+      this.clients = new Set(run.operations.map((one) => one.client));
+    } else if (message) run.messages.push(message);
+    else if (operation) run.operations.push({ client: `at ${operation.node}`, ...operation });
+    else if (mark) run.marks.push(mark);
+    else if (sentence) run.story.push({ t: sentence.at, event: sentence.about, text: sentence.text });
+    else if (heartbeats) run.heartbeats = heartbeats;
+    else return false;
+    if (operation) this.clients.add(run.operations.at(-1).client);
+    run.size += 1;
+    return true;
+  }
+
+  /** Sorts the messages and operations, which come when they have ended, and drops the oldest ones of too many. */
+  order() {
+    const { run } = this;
+    if (this.ordered === run.size) return;
+    this.ordered = run.size;
+    const most = this.verdict ? Infinity : MAX_TRAFFIC;
+    for (const [items, time] of [[run.messages, "sent"], [run.operations, "invoked"]]) {
+      sortFrom(items, this.sorted.get(items) ?? 0, time);
+      // Dropping moves all items, so it waits until it is worth it.
+      if (items.length > 1.1 * most) items.splice(0, items.length - most);
+      this.sorted.set(items, items.length);
+    }
+    if (run.clients.length !== this.clients.size) run.clients = [...this.clients].sort((one, other) => one.localeCompare(other, "en", { numeric: true }));
+  }
+
+  /** Returns what the diagram shows: all of a finished run, otherwise what happened around a moment. */
+  around(t) {
+    const { run, verdict } = this;
+    const [all, time] = run.messages.length > 0 ? [run.messages, "sent"] : [run.operations, "invoked"];
+    const middle = Math.floor(firstWhere(all, (one) => one[time] >= t) / AROUND) * AROUND;
+    const [first, end] = verdict ? [0, all.length] : [Math.max(0, middle - AROUND), middle + 2 * AROUND];
+    const from = first === 0 ? 0 : all[first][time];
+    const to = end < all.length ? all[end][time] - 1 : Math.max(this.header.now, this.last);
+    const key = `${from} ${end < all.length ? to : run.size}`;
+    if (this.part.key === key) return this.part;
+    const during = (items, name) => items.slice(firstWhere(items, (one) => one[name] >= from), firstWhere(items, (one) => one[name] > to));
+    const events = during(this.events, "t").map((one) => ({ ...one, text: `${one.node ?? ""} ${one.text}`.trim() }));
+    const [messages, operations, leftOut] = [during(run.messages, "sent"), during(run.operations, "invoked"), during(this.leftOut, "t")];
+    this.part = { ...run, key, from, to, messages, operations, leftOut, story: verdict ? run.story : events };
+    return this.part;
+  }
+
+  /** Returns the messages that were sent in a period, in order. @param {number} from @param {number} to @returns {Message[]} */
+  messagesBetween(from, to) {
+    this.order();
+    const { messages } = this.run;
+    return messages.slice(firstWhere(messages, (one) => one.sent >= from), firstWhere(messages, (one) => one.sent > to));
+  }
+
+  /** Returns the condition of a node at `t`, and since when it has it. @param {string} id @param {number} t */
+  spell(id, t) {
+    return this.lanes.get(id)?.findLast((one) => one.t <= t);
+  }
+
+  /** Returns what happened, as sentences with their times: the story of a finished run, otherwise the events. */
+  get told() {
+    return this.run.story.length > 0 ? this.run.story : this.events;
+  }
+
+  begin(header) {
+    const isOther = this.header?.startedAt !== header.startedAt;
+    if (this.header && isOther) Object.assign(this, new Recording());
+    this.header = header;
+    Object.assign(store, new Store(header.store, header.cluster.mode));
+  }
+
+  beginSegment(t) {
+    this.segments.push({ first: t, lines: [], records: [] });
+    const parsed = this.segments.at(-1 - PARSED_SEGMENTS);
+    if (parsed) parsed.records = null;
+    while (this.size > MAX_TEXT && this.segments.length > 1) {
+      this.size -= this.segments.shift().lines.reduce((sum, line) => sum + line.length, 0);
+      this.forget(this.first);
+    }
+  }
+
+  /** Drops what the timeline knows of the time before `t`, except what still lasted then. */
+  forget(t) {
+    for (const lane of this.lanes.values()) {
+      lane.splice(0, firstWhere(lane, (one) => one.t > t) - 1);
+    }
+    this.events.splice(0, firstWhere(this.events, (one) => one.t >= t));
+    this.losses = this.losses.filter((one) => one.t >= t);
+    this.writes.splice(0, firstWhere(this.writes, (one) => one.t >= t));
+    this.leftOut.splice(0, firstWhere(this.leftOut, (one) => one.t >= t));
+    this.faults = this.faults.filter((fault) => fault.to === null || fault.to >= t);
+  }
+
+  /** Adds a record to what the timeline draws. */
+  index(record) {
+    const { t } = record;
+    if (record.event) this.indexEvent(t, record.event);
+    if (record.cluster || record.state) this.indexFaults(t);
+    if (record.writes) this.writes.push({ t, ...record.writes });
+    if (record.leftOut) this.leftOut.push({ t, ...record.leftOut });
+    const changed = record.view ? [record.view.node] : record.event || record.writes || record.leftOut ? [] : this.latest.cluster.nodes.map(({ id }) => id);
+    for (const id of changed) this.indexNode(t, id);
+  }
+
+  indexEvent(t, event) {
+    // The node's own event tells of this kill already.
+    if (event.event === "fault-set" && !event.until && event.what.endsWith(": killed")) return;
+    this.events.push({ t, ...event, text: event.event === "lost" ? lossText(event) : event.text.replace("👑 ", "") });
+    if (["lost", "found"].includes(event.event)) this.losses.push(this.events.at(-1));
+  }
+
+  indexNode(t, id) {
+    const [condition, term] = [this.latest.condition(id), this.latest.term(id)];
+    const lane = this.lanes.get(id) ?? [];
+    this.lanes.set(id, lane);
+    const known = lane.at(-1);
+    // A probe forgets the term of a dead node, which must not begin a second period of the same death.
+    const hasRole = ["leader", "follower", "candidate"].includes(condition);
+    if (known?.condition !== condition || (hasRole && known.term !== term)) lane.push({ t, condition, term });
+  }
+
+  indexFaults(t) {
+    const active = new Map(this.latest.cluster.faults.map((fault) => [fault.name, fault]));
+    for (const known of this.faults) {
+      if (known.to === null && !active.has(known.name)) known.to = t;
+      if (known.to === null) active.delete(known.name);
+    }
+    for (const { name, what, struck, kind, cut, links = [] } of active.values()) {
+      const cuts = kind !== "links" || cut ? links : [];
+      this.faults.push({ name, what, struck, cuts, from: t, to: null });
+    }
+  }
+
+  /** Returns the state at `t`. Moving on from the last moment applies only the records between them. */
+  at(t) {
+    const segment = this.segments[Math.max(0, firstWhere(this.segments, (one) => one.first > t) - 1)];
+    if (!segment) return this.latest;
+    segment.records ??= segment.lines.map((line) => JSON.parse(line));
+    const known = this.cursor;
+    if (known?.segment !== segment || known.t > t) {
+      if (known && known.segment !== segment && !this.segments.slice(-PARSED_SEGMENTS).includes(known.segment)) {
+        known.segment.records = null;
+      }
+      this.cursor = { segment, next: 0, t, state: new State() };
+    }
+    const cursor = this.cursor;
+    cursor.t = t;
+    while (cursor.next < segment.records.length && (cursor.next === 0 || segment.records[cursor.next].t <= t)) {
+      cursor.state.apply(segment.records[cursor.next]);
+      cursor.next += 1;
+    }
+    return cursor.state;
+  }
+}
+

@@ -1,0 +1,164 @@
+// The beats of faults: kills, restarts, faults of the network, and the writes that they cost.
+
+import { duration } from "../base/format.js";
+import { say } from "../base/words.js";
+import { linkFault, partsOf } from "../recording/links.js";
+import { lostWrites } from "../recording/lost.js";
+import { AFTERMATH, SLACK, VIEW_DELAY } from "../recording/times.js";
+import { valueIn } from "./picture.js";
+import { names, writeText } from "./story.js";
+
+/** @import { LostWrite } from "../recording/lost.js" */
+/** @import { Cluster, Fault, State } from "../recording/recording.js" */
+/** @import { Picture } from "./picture.js" */
+/** @import { Story } from "./story.js" */
+
+const FAULT_EVENTS = ["killed", "crashed", "wiped", "revived", "fault-set", "fault-undone"];
+
+/** @param {Story} story */
+export function planFaults(story) {
+  for (const event of eventsOf(story)) {
+    // A kill has an event of its own besides that of its fault.
+    const isFault = FAULT_EVENTS.includes(event.event) && !event.name?.startsWith("kill-");
+    if (isFault) story.planBarrier(event.t, () => tellFault(story, event));
+  }
+
+  // A new or removed member changes what a majority is.
+  for (const { t, cluster } of story.history.clusters) {
+    story.plan(t, () => takeMembers(story.picture, cluster));
+  }
+
+  // A simulation records no event for a restart.
+  for (const [node, lane] of story.recording.lanes) {
+    const isBack = (/** @type {any} */ spell, /** @type {number} */ at) => lane[at - 1]?.condition === "killed" && spell.condition !== "silent";
+    for (const { t } of lane.filter((spell, at) => spell.t > story.from && isBack(spell, at))) {
+      story.plan(t + SLACK, () => story.picture.state.condition(node) === "killed" && tellFault(story, { t, event: "revived", node }));
+    }
+  }
+}
+
+/** @param {Picture} picture @param {Cluster} cluster */
+function takeMembers({ state }, cluster) {
+  const nodes = cluster.nodes.map((node) => state.entries.get(node.id) ?? node);
+  state.setCluster({ ...state.cluster, nodes });
+}
+
+/** @param {Story} story */
+export function eventsOf({ recording, from, until }) {
+  return recording.events.filter(({ t }) => t >= from && t <= until);
+}
+
+/** @param {Story} story @param {any} event */
+function tellFault(story, { t, event, node, text, name, what }) {
+  const { picture, history, recording } = story;
+
+  // The cluster records its new state right after the event. A loss gets a step of its own.
+  const next = history.clusters.find((one) => one.t >= t && one.t < t + AFTERMATH)?.cluster ?? recording.at(t).cluster;
+  const cluster = { ...next, nodes: nodesAfter(picture.state, next, event, node) };
+  const hadLinkFaults = hasLinkFaults(picture.state.cluster);
+  if (event === "fault-undone") noteRepair(story, name, cluster);
+  picture.state.setCluster({ ...cluster, lost: picture.state.cluster.lost });
+
+  if (event === "revived") restart(story, node, t);
+  story.forgetDropped(({ from, to }) => from === node || linkFault(cluster.faults, from, to) === "");
+
+  const texts = {
+    killed: say("{node} is killed, and sends nothing any more.", { node }),
+    revived: say("{node} starts again, with what its disk holds.", { node }),
+    "fault-set": copyFaultText(cluster.faults.find((fault) => fault.name === name)) ?? say("A fault begins — {what}.", { what }),
+    "fault-undone": hadLinkFaults && !hasLinkFaults(cluster) ? say("The network works again.") : say("This fault ends — {what}.", { what }),
+  };
+  story.add(t, texts[event] ?? `${node} ${text.replace("✗ ", "")}.`);
+}
+
+/** Marks the nodes that a fault of links has kept from their leader, if they hear it again. @param {Story} story @param {string} name @param {Cluster} next */
+function noteRepair({ picture }, name, next) {
+  const { nodes, faults } = picture.state.cluster;
+  const links = faults.find((fault) => fault.name === name)?.links ?? [];
+  const repaired = links.filter(({ from, to }) => linkFault(next.faults, from, to) === "");
+  if (repaired.length === 0) return;
+
+  const parts = partsOf(nodes.map(({ id }) => id), faults);
+  const minority = parts.filter((part) => 2 * part.length <= nodes.length).flat();
+  for (const node of minority) picture.notes.set(node, say("back after a partition"));
+
+  const isOneLink = parts.length === 1 && repaired.length === 1;
+  if (isOneLink) picture.notes.set(repaired[0].to, say("its link is repaired"));
+}
+
+/** @param {Cluster} cluster */
+function hasLinkFaults({ faults }) {
+  return faults.some(({ links = [] }) => links.length > 0);
+}
+
+/** Returns plain words for the usual faults of a lesson, which drop or delay the copies of one node. @param {Fault | undefined} fault */
+function copyFaultText(fault) {
+  const { only = [], links = [], loss, delayMs, cut } = fault ?? {};
+  const senders = new Set(links.map((link) => link.from));
+  if (only.join() !== "replicate" || senders.size !== 1) return null;
+
+  const values = { node: links[0].from, nodes: names(links.map((link) => link.to)), time: duration((delayMs ?? 0) * 1000) };
+  if (cut || loss === 100) return say("From now on, the network drops every copy from {node} to {nodes}.", values);
+  if (delayMs && !loss) return say("From now on, each copy from {node} to {nodes} is {time} late.", values);
+  return loss ? null : say("From now on, the copies from {node} to {nodes} are slow.", values);
+}
+
+/**
+ * Returns the nodes of `next`. Only the node of the event dies or starts, because `next` may have later kills, too.
+ * @param {State} state
+ * @param {Cluster} next
+ * @param {string} event
+ * @param {string | null} changed
+ */
+function nodesAfter(state, next, event, changed) {
+  const newState = { killed: "killed", revived: "up" }[event];
+
+  return next.nodes.map((node) => {
+    if (node.id === changed) return { ...node, state: newState ?? node.state };
+
+    const shown = state.entries.get(node.id) ?? node;
+    return [shown.state, node.state].includes("killed") ? shown : node;
+  });
+}
+
+/** Shows a node as it is after its start: it follows no leader yet. @param {Story} story @param {string} node @param {number} t */
+function restart({ picture, history }, node, t) {
+  const first = history.next(node, t - VIEW_DELAY, (view) => view.role === "follower" && !view.leader);
+
+  picture.notes.set(node, say("started again"));
+  if (first) picture.takeView(node, first.view);
+  else if (picture.view(node).role) picture.change(node, { role: "follower", leader: null });
+}
+
+/** Plans a step for each loss. It comes after all that happened before the next request or fault. @param {Story} story */
+export function planLosses(story) {
+  for (const write of lostWrites(story.recording, story.until)) {
+    const { t } = write.event;
+    if (!story.focus.keys.includes(write.key)) continue;
+
+    if (t < story.from) strikeLost(story, write);
+    else story.plan(story.nextBarrier(t) - 1, () => tellLoss(story, write));
+  }
+}
+
+/** @param {Story} story @param {LostWrite} write */
+function tellLoss(story, write) {
+  const { picture } = story;
+  strikeLost(story, write);
+  picture.state.setCluster({ ...picture.state.cluster, lost: picture.state.cluster.lost + 1, missing: 0 });
+
+  const text = writeText({ key: write.key, value: write.value ?? undefined });
+  story.add(write.event.t, say("{write} was acknowledged, and now no node has it: the write is lost.", { write: text }));
+}
+
+/** Strikes out a lost write at each node that had it. @param {Story} story @param {LostWrite} write */
+function strikeLost({ picture, history }, { key, value, holders }) {
+  if (typeof value !== "string") return;
+
+  const hadIt = (/** @type {string} */ node) => history.next(node, 0, (view) => valueIn(view, key) === value) !== undefined;
+  const nodes = [...holders, ...[...history.views.keys()].filter(hadIt)];
+
+  for (const node of nodes) {
+    if (node && picture.value(node, key) !== value) picture.strike(node, key, value);
+  }
+}

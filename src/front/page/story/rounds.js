@@ -1,0 +1,246 @@
+// The beats of an election's rounds: a timeout, the requests of a candidate, and each answer.
+
+import { plural } from "../base/format.js";
+import { say } from "../base/words.js";
+import { entryAt, lastIndex } from "../recording/recording.js";
+import { SLACK, VIEW_DELAY } from "../recording/times.js";
+import { ballotOf, lastEntryOf, senderTerm } from "../recording/traffic.js";
+import { victoriesOf } from "./elections.js";
+import { failures, flightOf, names, sentences } from "./story.js";
+
+/** @import { Recording } from "../recording/recording.js" */
+/** @import { Message } from "../recording/traffic.js" */
+/** @import { Story } from "./story.js" */
+
+/**
+ * The requests that a candidate sent at once, and the answers to them. `kind` is `pre-vote`, `vote` or `ping`.
+ * @typedef {{candidate: string, kind: string, term: number, requests: Message[], answers: Message[]}} Round
+ */
+
+/** A story tells this many rounds that elect nobody, and only counts the others. */
+const MAX_FAILED_ROUNDS = 4;
+
+/** Returns the rounds of all candidates, in order. @param {Story} story */
+function roundsOf({ recording, messages }) {
+  /** @type {Round[]} */
+  const rounds = [];
+
+  for (const message of messages) {
+    const ballot = message.kind === "elections" && ballotOf(message);
+    if (!ballot) continue;
+
+    const { kind, term, isRequest, isGranted } = ballot;
+    const [candidate, voter] = isRequest ? [message.from, message.to] : [message.to, message.from];
+    const last = rounds.findLast((one) => one.candidate === candidate);
+    const round = last?.kind === kind && last.term === term ? last : null;
+
+    // A candidate repeats its requests to silent nodes, which tells nothing new. A leader pings, too.
+    if (!isRequest) {
+      const isKnown = round?.answers.some((one) => one.from === voter && ballotOf(one)?.isGranted === isGranted);
+      if (!isKnown) round?.answers.push(message);
+    } else if (kind === "pre-vote" && last?.kind === "vote" && last.term === term) {
+      // A request for a vote has overtaken this one. A new pre-vote would be for the next term.
+      const earlier = rounds.findLast((one) => one.candidate === candidate && one.kind === kind && one.term === term);
+      if (earlier?.requests.every((one) => one.to !== voter)) earlier.requests.push(message);
+    } else if (round && !isNewAttempt(recording, round, message)) {
+      if (!round.requests.some((one) => one.to === voter)) round.requests.push(message);
+    } else if (kind !== "ping" || recording.spell(candidate, message.sent + SLACK)?.condition === "candidate") {
+      rounds.push({ candidate, kind, term, requests: [message], answers: [] });
+    }
+  }
+  return rounds;
+}
+
+/** Pre-votes and pings change no term, so only a whole timeout tells a new round from a repeat. @param {Recording} recording @param {Round} round @param {Message} request */
+function isNewAttempt(recording, { kind, requests }, { sent }) {
+  return kind !== "vote" && sent - requests[0].sent >= recording.header.cluster.electionTimeoutMs * 1000;
+}
+
+/** Returns the rounds that lead to a victory: the last one of each kind before it. @param {Story} story @param {Round[]} rounds */
+function winningRounds(story, rounds) {
+  return victoriesOf(story).flatMap(({ node, t }) => {
+    const own = rounds.filter((round) => round.candidate === node && round.requests[0].sent <= t + SLACK);
+    const [before, last] = [own.at(-2), own.at(-1)];
+    if (!last) return [];
+
+    return before && before.kind !== last.kind && last.kind === "vote" ? [before, last] : [last];
+  });
+}
+
+/** Returns a text that is the same for two rounds if they went alike. @param {Round} round */
+function courseOf({ candidate, kind, requests, answers }) {
+  const fates = requests.map(({ to, fate }) => `${to} ${fate}`).sort();
+  const results = answers.map((one) => `${one.from} ${ballotOf(one)?.isGranted}`).sort();
+
+  return [candidate, kind, ...fates, ...results].join();
+}
+
+/** @param {Story} story */
+export function planRounds(story) {
+  const rounds = roundsOf(story);
+  const winning = winningRounds(story, rounds);
+
+  // A node that pings and does not win only waits for its leader.
+  const failed = rounds.filter((round) => round.kind !== "ping" && !winning.includes(round));
+  const hasEnded = (/** @type {Round} */ round) => round.requests.every((one) => one.arrives <= story.until);
+  const firsts = [...Map.groupBy(failed.filter(hasEnded), courseOf).values()].map(([round]) => round);
+  const hasClient = story.requests.length > 0;
+  const told = [...winning, ...firsts.slice(0, hasClient ? 1 : MAX_FAILED_ROUNDS)];
+  for (const round of told) planRound(story, round);
+
+  // Beside a client's requests, rounds that change no term would only distract.
+  const counted = failed.filter((round) => !told.includes(round) && (round.kind === "vote" || !hasClient));
+  const nextTold = (/** @type {Round} */ { requests: [{ sent }] }) =>
+    Math.min(story.nextBarrier(sent), ...told.map((round) => round.requests[0].sent).filter((t) => t > sent));
+  for (const [end, untold] of Map.groupBy(counted, nextTold)) {
+    story.plan(end - 1, () => tellFurtherRounds(story, untold, end - 1));
+  }
+}
+
+/** @param {Story} story @param {Round} round */
+function planRound(story, round) {
+  const { sent } = round.requests[0];
+  story.plan(sent, () => tellBallot(story, round));
+
+  for (const answer of round.answers) {
+    story.plan(Math.max(sent, answer.arrives), () => tellVote(story, round, answer));
+  }
+}
+
+/** Sums up rounds that get no steps of their own. @param {Story} story @param {Round[]} rounds @param {number} end */
+function tellFurtherRounds(story, rounds, end) {
+  const { picture, recording } = story;
+  const lastOfEach = [...Map.groupBy(rounds, (round) => round.candidate).values()].map((own) => own[own.length - 1]);
+  const latest = lastOfEach.filter(({ candidate }) => picture.state.condition(candidate) === "candidate" || recording.spell(candidate, end)?.condition === "candidate");
+  if (latest.length === 0) return;
+
+  for (const round of latest) standAsCandidate(story, round);
+  const count = Math.max(...latest.map(({ candidate }) => rounds.filter((round) => round.candidate === candidate).length));
+  const flights = latest.flatMap((round) => round.requests.map((one) => flightOf(one, ballotLabel(round), "ask")));
+
+  const values = { nodes: names(latest.map((round) => round.candidate)), rounds: plural(count, say("further round"), say("further rounds")) };
+
+  // The picture shows each candidate in its last round, so all of these rounds must have begun.
+  const began = Math.max(...latest.map((round) => round.requests[0].sent));
+  story.add(began, say("{rounds} by {nodes}: still no majority.", values), flights);
+}
+
+/** @param {Round} round */
+function ballotLabel({ kind, term }) {
+  const labels = { ping: say("alive?"), "pre-vote": say("pre-vote? term {term}", { term }), vote: say("vote? term {term}", { term }) };
+  return labels[kind];
+}
+
+/** @param {Story} story @param {Round} round */
+function standAsCandidate({ picture }, { candidate, kind, term }) {
+  const votes = kind === "ping" ? [] : [candidate];
+  picture.change(candidate, { role: "candidate", leader: null, votes, asked: [], isPreVote: kind === "pre-vote" });
+
+  if (kind === "vote") picture.change(candidate, { term, vote: candidate });
+}
+
+/** Tells why a node begins a round, unless it is a candidate already. @param {Story} story @param {string} node @param {number} t @param {boolean} isPreVote */
+export function tellTimeout(story, node, t, isPreVote) {
+  const { picture, recording } = story;
+  if (picture.state.condition(node) === "candidate") return;
+
+  const since = recording.spell(node, t + SLACK);
+  const began = since?.condition === "candidate" ? Math.min(since.t, t) : t;
+  const deadline = recording.at(began - 1).views.get(node)?.deadline ?? Infinity;
+  picture.change(node, { role: "candidate", leader: null, votes: [], isPreVote });
+
+  const hasRunOut = deadline <= began + SLACK;
+  story.add(began, hasRunOut ? say("The election timeout of {node} runs out: it has heard no leader.", { node }) : say("{node} tries to become the leader.", { node }));
+}
+
+/** @param {Story} story @param {Round} round */
+function tellBallot(story, round) {
+  const { candidate: node, kind, term, requests } = round;
+  const { sent } = requests[0];
+  tellTimeout(story, node, sent, kind === "pre-vote");
+  standAsCandidate(story, round);
+
+  const texts = {
+    ping: say("{node} asks {nodes} for a sign of life.", { node, nodes: names(requests.map((one) => one.to)) }),
+    "pre-vote": say("{node} asks whether the others would vote for it. This pre-vote changes no term.", { node }),
+    vote: say("{node} votes for itself, and asks the others for their votes in term {term}.", { node, term }),
+  };
+  const late = requests.filter((one) => one.fate === "arrived" && story.isSlow(one));
+  const flights = requests.map((one) => (late.includes(one) ? story.send(one, ballotLabel(round), "ask") : flightOf(one, ballotLabel(round), "ask")));
+  story.add(sent, sentences(texts[kind], failures(flights)), flights);
+
+  if (late.length > 0) story.plan(late[0].arrives, () => tellLateBallot(story, late));
+}
+
+/** @param {Story} story @param {Message[]} requests */
+function tellLateBallot(story, requests) {
+  const [{ from: node, arrives }] = requests;
+  const flights = requests.flatMap((one) => story.finish(one));
+
+  story.add(arrives, say("The late request of {node} reaches {nodes}.", { node, nodes: names(requests.map((one) => one.to)) }), flights);
+}
+
+/** @param {Story} story @param {Round} round @param {Message} answer */
+function tellVote(story, round, answer) {
+  const { picture } = story;
+  const { candidate, kind, term } = round;
+  const { from: node, arrives, fate } = answer;
+  const view = picture.view(candidate);
+
+  const isOver = view.role !== "candidate" || Boolean(view.isPreVote) !== (kind === "pre-vote") || (kind === "vote" && view.term !== term);
+  if (isOver || 2 * view.votes.length > story.nodeCount) return;
+
+  const isYes = kind === "ping" || Boolean(ballotOf(answer)?.isGranted);
+  if (isYes && kind !== "ping" && fate === "arrived") picture.change(candidate, { votes: [...new Set([...view.votes, node])] });
+  if (isYes && kind === "vote") picture.change(node, { role: "follower", term, vote: candidate, leader: null, votes: [], isPreVote: false });
+
+  const labels = { ping: say("alive"), "pre-vote": say("yes"), vote: say("vote, term {term}", { term }) };
+  const flight = flightOf(answer, isYes ? labels[kind] : say("no"), isYes ? "yes" : "no");
+  const text = isYes ? grantText(story, round, node) : say("{node} refuses: {reason}.", { node, reason: refusalReason(story, round, answer) });
+  story.add(arrives, sentences(text, failures([flight])), [flight]);
+}
+
+/** @param {Story} story @param {Round} round @param {string} node */
+function grantText({ picture, nodeCount: count }, { candidate, kind }, node) {
+  if (kind === "ping") return say("{node} tells {candidate} that it is alive.", { node, candidate });
+
+  const votes = picture.view(candidate).votes.length;
+  const tally = 2 * votes > count ? say("{votes} of {count}, a majority", { votes, count }) : say("{votes} of {count}", { votes, count });
+  return kind === "vote" ? say("{node} votes for {candidate}: {tally}.", { node, candidate, tally }) : say("{node} would vote for {candidate}: {tally}.", { node, candidate, tally });
+}
+
+/** Returns why a node refuses its vote, as far as its answer and its view show it. @param {Story} story @param {Round} round @param {Message} answer */
+function refusalReason(story, { candidate, kind, term, requests }, answer) {
+  const { from, sent } = answer;
+  const view = story.recording.at(sent).views.get(from);
+  const leader = ballotOf(answer)?.leader;
+  const ownTerm = senderTerm(answer);
+  const isRaft = story.mode.election === "raft";
+
+  if (leader === from) return say("it leads term {term} itself", { term: ownTerm });
+  if (isRaft && view?.recovering) return say("it lost its disk, and may not vote yet");
+  if (ownTerm > term || (kind === "pre-vote" && ownTerm === term)) return say("it is in term {term} already", { term: ownTerm });
+
+  const vote = voteOf(story, from, term, sent);
+  if (vote === from) return say("it has voted for itself in this term");
+  if (vote && vote !== candidate) return say("it has voted for {node} in this term", { node: vote });
+
+  const own = entryAt(view, lastIndex(view));
+  const theirs = lastEntryOf(requests[0]);
+  const isNewer = own && (own.term - theirs.term || lastIndex(view) - theirs.index) > 0;
+  if (isRaft && own && isNewer) return say("its log is newer, with entry {index} of term {term}", { index: lastIndex(view), term: own.term });
+
+  if (!isRaft && from.localeCompare(candidate, "en", { numeric: true }) > 0) return say("it has a higher id");
+  return leader ? say("it still follows {leader}", { leader }) : say("the recording does not show why");
+}
+
+/** Returns the vote of a node in a term. A view shows it later than the message that grants it. @param {Story} story @param {string} node @param {number} term @param {number} t */
+function voteOf({ recording }, node, term, t) {
+  const grants = (/** @type {Message} */ one) => {
+    const ballot = ballotOf(one);
+    return one.from === node && ballot?.kind === "vote" && ballot.isGranted && ballot.term === term;
+  };
+  const view = recording.at(t).views.get(node);
+
+  return recording.messagesBetween(t - VIEW_DELAY, t).find(grants)?.to ?? (view?.term === term ? view.vote : null);
+}

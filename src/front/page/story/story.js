@@ -1,0 +1,227 @@
+// Tells a period of the recording step by step. A lesson's card, an operation and an election are such periods.
+//
+// The other `story_` files plan beats: one for each recorded message, event or change of role that may be worth a step.
+// The story runs them in the order of their times. A beat changes the picture and adds a step, or finds that it has
+// nothing new to tell.
+//
+// Steps follow causes, not only the clock: the copies of one write share a step, although they left one after another.
+// But no step moves past a request or a fault. So a read sees in the picture what it saw in the cluster.
+
+import { plural, shortened } from "../base/format.js";
+import { firstWhere } from "../base/lists.js";
+import { LANGUAGE, say } from "../base/words.js";
+import { linkFault } from "../recording/links.js";
+import { store } from "../recording/store.js";
+import { AFTERMATH, VIEW_DELAY } from "../recording/times.js";
+import { isHeartbeat } from "../recording/traffic.js";
+import { NodeHistory, Picture } from "./picture.js";
+import { siblingsOf } from "./sites.js";
+
+/** @import { Recording, State, View } from "../recording/recording.js" */
+/** @import { Message } from "../recording/traffic.js" */
+/** @import { PendingWrite, ToldRequest } from "./requests.js" */
+
+/**
+ * A message in a step. `tone` is `ask`, `yes`, `no` or `faint`. `fate` is that of a recorded message, or `waiting`.
+ * @typedef {{from: string, to: string, label: string, tone: string, fate: string, wasUnderWay?: boolean}} Flight
+ * A request as the client sees it. `answer` is null while the client waits.
+ * @typedef {{request: string, node: string, answer: string | null, tone: string}} Exchange
+ * A step of a replay: its sentence, and what the picture shows once its flights have arrived.
+ * @typedef {{t: number, text: string, state: State, flights: Flight[], struck: Picture["struck"], exchanges: Exchange[],
+ *   decides?: boolean}} ReplayStep
+ * What the picture shows in one frame. `progress` says how far the messages have come, from 0 to 1.
+ * @typedef {Omit<ReplayStep, "text"> & {progress: number}} Scene
+ * The keys whose values the nodes show, and whether they show their logs.
+ * @typedef {{keys: string[], showsLogs: boolean}} Focus
+ */
+
+/** The sender of a request in the ring. No node has this id. */
+export const CLIENT = "a client";
+
+/** The longest key or value in a sentence or a label. */
+export const MAX_SHOWN = 16;
+
+export const LISTS = new Intl.ListFormat(LANGUAGE === "fr" ? "fr" : "en-GB");
+
+/** Lists nodes by name, or counts them if they are many. @param {string[]} ids */
+export function names(ids) {
+  const sorted = [...new Set(ids)].sort((one, other) => one.localeCompare(other, "en", { numeric: true }));
+  return sorted.length > 4 ? plural(sorted.length, say("node"), say("nodes")) : LISTS.format(sorted);
+}
+
+/** Returns JSON text without the quotes of a string. @param {string} value */
+export function plainValue(value) {
+  const values = store.hasSites ? siblingsOf(value) : [value];
+  return values.map((one) => shortened(one.replace(/^"(.*?)"?$/s, "$1"), MAX_SHOWN)).join(" | ");
+}
+
+/** Returns a write as in `color = green`. @param {{key?: string, value?: string}} write */
+export function writeText({ key = "", value }) {
+  const name = shortened(key, MAX_SHOWN);
+  return value === undefined ? say("delete {key}", { key: name }) : `${name} = ${plainValue(value)}`;
+}
+
+/** @param {Message} message @param {string} label @param {string} tone @returns {Flight} */
+export function flightOf({ from, to, fate }, label, tone) {
+  return { from, to, fate, label, tone };
+}
+
+/** Returns sentences about the messages that did not arrive; nothing if all did. @param {{to: string, fate: string}[]} messages */
+export function failures(messages) {
+  const receivers = (/** @type {string} */ fate) => messages.filter((one) => one.fate === fate).map((one) => one.to);
+  const parts = [...new Set(receivers("unheard"))].map((node) => say("{node} does not run.", { node }));
+
+  const [lost, waiting] = [receivers("lost"), receivers("waiting")];
+  if (lost.length === 1) parts.push(say("The network drops the message to {nodes}.", { nodes: lost[0] }));
+  if (lost.length > 1) parts.push(say("The network drops the messages to {nodes}.", { nodes: names(lost) }));
+  if (waiting.length === 1) parts.push(say("The message to {nodes} is still on its way.", { nodes: waiting[0] }));
+  if (waiting.length > 1) parts.push(say("The messages to {nodes} are still on their way.", { nodes: names(waiting) }));
+
+  return sentences(...parts);
+}
+
+/** Joins sentences, of which some may be empty. @param {...string} parts */
+export function sentences(...parts) {
+  return parts.filter(Boolean).join(" ");
+}
+
+export class Story {
+  /** @type {ReplayStep[]} */
+  steps = [];
+  /** The beats that have not run, in order. @type {{t: number, tell: () => void}[]} */
+  beats = [];
+  /** The times of the requests and the faults, in order. @type {number[]} */
+  barriers = [];
+  /** The messages that a step has told, or that need none. @type {Set<Message>} */
+  told = new Set();
+  /** The flights that stay on their links, by their messages. @type {Map<Message, Flight>} */
+  resting = new Map();
+  /** @type {Exchange[]} */
+  exchanges = [];
+  /** The writes for whose copies a leader may still wait. @type {PendingWrite[]} */
+  pending = [];
+  /** @type {ToldRequest[]} */
+  requests = [];
+
+  /** @param {Recording} recording @param {number} from @param {number} until @param {Focus} focus @param {Message[]} [waiting] */
+  constructor(recording, from, until, focus, waiting = []) {
+    this.recording = recording;
+    this.from = from;
+    this.until = until;
+    this.focus = focus;
+    this.mode = recording.header.cluster.mode;
+    this.history = new NodeHistory(recording, from, until + AFTERMATH);
+    this.picture = new Picture(recording.at(from), this.history);
+
+    const underWay = waiting.map((message) => ({ ...message, arrives: Infinity }));
+    const recorded = recording.messagesBetween(from, until);
+    /** The messages of the period, in the order in which they left. */
+    this.messages = [...recorded, ...underWay.filter((one) => one.sent >= from)].sort((one, other) => one.sent - other.sent);
+    /** The messages that left before the period, and had not arrived at its end. */
+    this.longWaiting = underWay.filter((one) => one.sent < from);
+  }
+
+  get nodeCount() {
+    return this.picture.state.cluster.nodes.length;
+  }
+
+  /** Plans a beat. Beats with the same time keep their order. @param {number} t @param {() => void} tell */
+  plan(t, tell) {
+    if (t <= this.until) this.beats.splice(firstWhere(this.beats, (beat) => beat.t > t), 0, { t, tell });
+  }
+
+  /** Plans a beat past which no step moves. @param {number} t @param {() => void} tell */
+  planBarrier(t, tell) {
+    this.barriers.splice(firstWhere(this.barriers, (barrier) => barrier > t), 0, t);
+    this.plan(t, tell);
+  }
+
+  /** @param {number} t */
+  nextBarrier(t) {
+    return this.barriers.find((barrier) => barrier > t) ?? this.until;
+  }
+
+  /** Runs all beats, also those that a beat plans. */
+  run() {
+    for (let beat = this.beats.shift(); beat; beat = this.beats.shift()) beat.tell();
+    return this.steps;
+  }
+
+  /** Adds a step that ends in the present picture. @param {number} t @param {string} text @param {Flight[]} [flights] */
+  add(t, text, flights = []) {
+    const before = this.steps.at(-1)?.t ?? this.from;
+    const time = Math.max(t, before);
+
+    const state = this.picture.state.copy();
+    for (const [node, recorded] of this.recording.at(time).views) {
+      const deadline = this.deadline(node, recorded, time);
+      state.views.set(node, { ...this.picture.view(node), deadline, note: this.picture.notes.get(node) });
+    }
+
+    const resting = [...this.resting.values()].filter((flight) => !flights.includes(flight));
+    const shown = [...flights, ...resting.map((flight) => ({ ...flight, wasUnderWay: true }))];
+    const heartbeats = this.heartbeats(before, time, shown);
+
+    this.steps.push({ t: time, text, state, flights: [...shown, ...heartbeats], struck: this.picture.struck, exchanges: this.exchanges });
+  }
+
+  /** Returns when the timeout of a node ends. A node may send in a new term before it records its view. @param {string} node @param {View} recorded @param {number} t */
+  deadline(node, recorded, t) {
+    const { term } = this.picture.view(node);
+    const later = term > recorded.term ? this.history.next(node, t, (view) => view.term === term) : undefined;
+
+    return (later?.view ?? recorded).deadline;
+  }
+
+  /** Returns a faint flight for each link that carried a heartbeat, and shows nothing else. @param {number} from @param {number} until @param {Flight[]} shown */
+  heartbeats(from, until, shown) {
+    const linkOf = (/** @type {{from: string, to: string}} */ one) => [one.from, one.to].sort().join();
+    const { state } = this.picture;
+    const isLed = (/** @type {Message} */ one) => state.condition(one.from) === "leader" && state.views.get(one.to)?.leader === one.from;
+    const isShown = (/** @type {Message} */ one) => one.fate === "arrived" && isHeartbeat(one) && isLed(one) && this.isOpen(one);
+
+    const byLink = Map.groupBy(this.messages.filter((one) => one.sent > from && one.sent <= until && isShown(one)), linkOf);
+    for (const flight of shown) byLink.delete(linkOf(flight));
+
+    return [...byLink.values()].map(([heartbeat]) => flightOf(heartbeat, "", "faint"));
+  }
+
+  /** Returns whether the picture lets a message through. A heartbeat just before a fault must not seem to pass it. @param {Message} message */
+  isOpen({ from, to }) {
+    const { state } = this.picture;
+    return state.entries.get(to)?.state === "up" && linkFault(state.cluster.faults, from, to) !== "cut";
+  }
+
+  /** Returns whether a message needs a step of its own to arrive. @param {Message} message */
+  isSlow({ from, to, sent, arrives, fate }) {
+    if (fate === "lost") return false;
+
+    const isDelayed = arrives - sent > VIEW_DELAY && linkFault(this.picture.state.cluster.faults, from, to) !== "";
+    return isDelayed || arrives > this.nextBarrier(sent);
+  }
+
+  /** Returns the flight of a message. One that waits or is dropped stays on its link. @param {Message} message @param {string} label @param {string} tone */
+  send(message, label, tone) {
+    const flight = flightOf(message, label, tone);
+    if (this.isSlow(message)) flight.fate = "waiting";
+
+    this.forgetDropped((one) => one.from === message.from && one.to === message.to);
+    if (["waiting", "lost"].includes(flight.fate)) this.resting.set(message, flight);
+    return flight;
+  }
+
+  /** Returns the rest of the flight of a message that has waited. @param {Message} message @returns {Flight[]} */
+  finish(message) {
+    const flight = this.resting.get(message);
+    this.resting.delete(message);
+
+    return flight ? [{ ...flight, fate: message.fate, wasUnderWay: true }] : [];
+  }
+
+  /** Takes dropped messages off their links. @param {(flight: Flight) => boolean} isOld */
+  forgetDropped(isOld) {
+    for (const [message, flight] of this.resting) {
+      if (flight.fate === "lost" && isOld(flight)) this.resting.delete(message);
+    }
+  }
+}
