@@ -22,13 +22,14 @@ function messageClassText(name) {
 /** Describes each faulty link. @param {Fault[]} faults @returns {Map<string, string>} */
 function describeLinks(faults) {
   const all = new Map();
-  for (const { name, kind, cut, delayMs, jitterMs, loss, bytesPerSecond, only, links = [] } of faults) {
-    const words = name.startsWith("hold-") ? [say("held")] : [];
+  for (const { held, kind, cut, delayMs, jitterMs, loss, bytesPerSecond, only, links = [] } of faults) {
+    const words = held ? [say("held")] : [];
     if (delayMs || jitterMs) words.push(`+${delayMs || jitterMs} ms`);
     if (bytesPerSecond) words.push(say("slow"));
-    if (loss) words.push(say("{loss} % lost", { loss }));
+    if (cut || loss === 100) words.push(say("dropped"));
+    else if (loss) words.push(say("{loss} % lost", { loss }));
     const effect = words.join(", ") || say("disturbed");
-    const text = kind !== "links" || cut ? "cut" : only?.length === 1 ? labelled(messageClassText(only[0]), effect) : effect;
+    const text = kind !== "links" || (cut && !only?.length) ? "cut" : only?.length === 1 ? labelled(messageClassText(only[0]), effect) : effect;
     for (const { from, to } of links) {
       const key = `${from} ${to}`;
       const others = all.get(key);

@@ -2,9 +2,11 @@
 
 import { entryAt, isSameEntry } from "./recording.js";
 import { AFTERMATH, VIEW_DELAY } from "./times.js";
-import { isWrite } from "./traffic.js";
+import { isSameId, isWrite, requestOf } from "./traffic.js";
+import { asInLog } from "./values.js";
 
 /** @import { Entry, Recording } from "./recording.js" */
+/** @import { ClientRequest, Operation } from "./traffic.js" */
 
 /** The page follows this many writes of each of this many latest losses. */
 const MAX_LOST = 10;
@@ -18,20 +20,23 @@ const MAX_LOST = 10;
 /** @type {WeakMap<object, LostWrite[]>} */
 const lostByEvent = new WeakMap();
 
-/** Turns the brackets at the end of a sentence into a clause, because they may hold brackets themselves. @param {string} text */
-export function unbracketed(text) {
-  return text.replace(/ \((.*)\)$/s, " — $1");
-}
-
-/** Returns the sentence of a loss without brackets inside brackets. @param {{text: string, because?: string}} event */
-export function lossText({ text, because }) {
-  const flat = because ? text.replace(`; ${because})`, () => `; ${unbracketed(because)})`) : text;
-  return flat.replace(/ \(((?:the log of|the data of|only this disk) .*)\)$/s, "; $1");
-}
-
 /** Returns whether two events name the same write. An engine names no entries. */
 function isSameWrite(one, other) {
   return one.key === other.key && (!one.entry || !other.entry || (one.entry.index === other.entry.index && isSameEntry(one.entry, other.entry)));
+}
+
+/** Returns whether a request made one of the writes that an event names. @param {any} event @param {ClientRequest} request */
+export function namesWrite(event, request) {
+  return event.writes.some((write) => isLostRequest(event, write, request));
+}
+
+/** Without entries, the leader and the value tell the writes of a key apart. @param {any} event @param {any} write @param {ClientRequest} request */
+function isLostRequest(event, write, { key, value, node, entry, outcome, invoked }) {
+  if (outcome !== "done" || invoked > event.t || key !== asInLog(write.key)) return false;
+  if (entry && write.entry?.index) return isSameId(entry, write.entry);
+
+  const explained = event.explained?.findLast((one) => isSameWrite(one, write));
+  return explained?.entry.leader === node && asInLog(explained?.value ?? "") === (value ?? "");
 }
 
 /** Finds the entry and the operation of a write that an event names. @param {Recording} recording @returns {LostWrite} */
@@ -47,10 +52,9 @@ function traceLoss(recording, event, write) {
   const known = held[0]?.entry;
   const value = explained ? explained.value : known && (known.value ?? null);
   const entry = known ?? (id?.index && explained ? { ...id, op: value === null ? "delete" : "put", key, value: value ?? "" } : undefined);
-  const [start, version] = [value === null ? `delete ${key} ` : `put ${key}=${value} `, `, version ${id?.index}@${id?.term}:${id?.leader}`];
-  const isIt = ({ text, outcome, invoked }) => outcome === "done" && invoked < event.t && (text.includes(", version ") && id?.index ? text.endsWith(version) : text.startsWith(start));
+  const isIt = (/** @type {Operation} */ one) => isWrite(one) && isLostRequest(event, write, requestOf(one));
   const holders = [event.node, ...held.map((one) => one.node), ...(explained?.discarded ?? []).map((one) => one.node)];
-  return { event, key, value, index: id?.index ?? 0, entry, holders, operation: recording.run.operations.findLast((one) => isWrite(one) && isIt(one)), explained };
+  return { event, key, value, index: id?.index ?? 0, entry, holders, operation: recording.operations.findLast((one) => one.key === asInLog(key) && isIt(one)), explained };
 }
 
 /** Returns the latest writes that are lost at `t`, oldest first. @param {Recording} recording @param {number} t @returns {LostWrite[]} */
@@ -64,4 +68,9 @@ export function lostWrites(recording, t) {
     if (recording.last > event.t + AFTERMATH || traced.every((one) => one.operation)) lostByEvent.set(event, traced);
     return traced.filter((_, at) => !found.some((one) => isSameWrite(one, writes[at])));
   });
+}
+
+/** Turns the brackets at the end of a sentence into a clause, because they may hold brackets themselves. @param {string} text */
+export function unbracketed(text) {
+  return text.replace(/ \((.*)\)$/s, " — $1");
 }

@@ -2,10 +2,10 @@
 
 import { NUMBERS } from "../base/format.js";
 import { firstWhere } from "../base/lists.js";
-import { lossText } from "./lost.js";
+import { asksForPreVotes, upgradeState, upgradeTraffic } from "./earlier.js";
 import { store, Store } from "./store.js";
 
-/** @import { Message } from "./traffic.js" */
+/** @import { Message, Operation } from "./traffic.js" */
 /** @import { Held, NoEffect } from "./values.js" */
 
 /** How much text of the recording the page keeps, in characters. */
@@ -31,9 +31,9 @@ const AROUND = 200;
  * @typedef {{role: string, term: number, leader: string | null, deadline: number | null, votes: string[], asked: string[],
  *   recovering: boolean, commit: number, matched: Record<string, number>, log: {first: number, entries: Entry[]},
  *   vote?: string | null, rank?: number, keys?: number, isPreVote?: boolean, note?: string, data?: StoredData,
- *   used?: Held[], noEffect?: {index: number, reason: NoEffect}[]}} View
+ *   preVote?: boolean, used?: Held[], noEffect?: {index: number, reason: NoEffect}[]}} View
  * @typedef {{name: string, what: string, kind: string, struck: string[], links?: {from: string, to: string}[], cut?: boolean,
- *   delayMs?: number, jitterMs?: number, loss?: number, bytesPerSecond?: number, only?: string[]}} Fault
+ *   delayMs?: number, jitterMs?: number, loss?: number, bytesPerSecond?: number, only?: string[], held?: boolean}} Fault
  * @typedef {{id: string, url: string, state: string, why?: string}} NodeEntry
  * @typedef {{cause?: object, because: string, count: number, first: string, last: string}} Cause
  * @typedef {{nodes: NodeEntry[], faults: Fault[], lost: number, missing: number, causes?: Cause[]}} Cluster
@@ -52,22 +52,6 @@ function applied(view, changes) {
   return next;
 }
 
-/**
- * Returns whether a Raft candidate only asks for pre-votes. A recording has no field for that, but it follows from the
- * views: a real campaign begins with a new term, and with the candidate's vote for itself.
- * @param {string} id
- * @param {View} view
- * @param {View | undefined} before
- */
-function asksForPreVotes(id, view, before) {
-  if (view.role !== "candidate" || !store.isRaft) return false;
-  if (view.vote !== id) return true;
-  if (view.term !== before?.term) return false;
-
-  const isSameCampaign = before.role === "candidate" && before.deadline === view.deadline;
-  return !isSameCampaign || Boolean(before.isPreVote);
-}
-
 /** What all records up to a moment add up to. */
 export class State {
   /** @type {Cluster} */
@@ -76,6 +60,11 @@ export class State {
   entries = new Map();
   /** @type {Map<string, View>} */
   views = new Map();
+
+  /** @param {Store} [recorded] */
+  constructor(recorded = store) {
+    this.store = recorded;
+  }
 
   apply(record) {
     if (record.state) {
@@ -93,7 +82,7 @@ export class State {
   /** @param {string} id @returns {View} */
   nextView(id, base, changes) {
     const view = applied(base, changes);
-    view.isPreVote = asksForPreVotes(id, view, this.views.get(id));
+    view.isPreVote = view.preVote ?? (this.store.isRaft && asksForPreVotes(id, view, this.views.get(id)));
     return view;
   }
 
@@ -104,21 +93,15 @@ export class State {
 
   /** Returns a copy that later records do not change. */
   copy() {
-    const copy = new State();
+    const copy = new State(this.store);
     copy.setCluster(this.cluster);
     copy.views = new Map(this.views);
     return copy;
   }
 
-  /** Returns a copy in which the view of one node has these fields. @param {string} id @param {Partial<View>} fields */
-  with(id, fields) {
-    const copy = this.copy();
-    copy.views.set(id, applied(this.views.get(id), fields));
-    return copy;
-  }
-
   /** Returns `leader`, `follower`, `candidate`, `up` without roles, or why the node takes no part: `killed`, `paused`, `down` or `silent`. */
   condition(id) {
+    const { store } = this;
     const entry = this.entries.get(id);
     if (entry && entry.state !== "up") return entry.state;
     const role = this.views.get(id)?.role;
@@ -170,11 +153,13 @@ export class Recording {
   segments = [];
   size = 0;
   last = 0;
-  latest = new State();
+  store = new Store();
+  latest = new State(this.store);
   /** When each node's condition or term changed. @type {Map<string, {t: number, condition: string, term: number}[]>} */
   lanes = new Map();
+  /** @type {any[]} */
   events = [];
-  /** Those of the events that tell of lost writes, or of writes that were found again. */
+  /** Those of the events that tell of lost writes, or of writes that were found again. @type {any[]} */
   losses = [];
   /** Faults with their beginning and end; the end is null while they last. */
   faults = [];
@@ -182,6 +167,8 @@ export class Recording {
   writes = [];
   /** How many messages and operations the cluster did not record. */
   leftOut = [];
+  /** The messages that faults have delayed or held, and that have not ended yet. @type {Message[]} */
+  waiting = [];
   /** The last state that was read, which later moments continue. @type {any} */
   cursor = null;
   /** Messages and operations, and what a finished run tells besides. @type {any} */
@@ -200,6 +187,12 @@ export class Recording {
     return this.segments[0]?.first ?? 0;
   }
 
+  /** The operations, in the order of their beginnings. @returns {Operation[]} */
+  get operations() {
+    this.order();
+    return this.run.operations;
+  }
+
   /** Returns the time of day, or the time since a finished run began. */
   clock(t, digits = 3) {
     const { startedAt } = this.header;
@@ -213,8 +206,12 @@ export class Recording {
   add(line) {
     const record = JSON.parse(line);
     if (record.format) return this.begin(record);
+
+    upgradeTraffic(record, this.store);
+    const upgraded = upgradeState(record, this.store) ? JSON.stringify(record) : line;
+
     if (this.addToRun(record)) this.last = Math.max(this.last, record.t ?? 0);
-    else if (record.t > this.last) this.addToSegment(line, record);
+    else if (record.t > this.last) this.addToSegment(upgraded, record);
   }
 
   addToSegment(line, record) {
@@ -287,6 +284,28 @@ export class Recording {
     return messages.slice(firstWhere(messages, (one) => one.sent >= from), firstWhere(messages, (one) => one.sent > to));
   }
 
+  /** Like `messagesBetween`, with those that still wait. @param {number} from @param {number} to @param {Message[]} [waiting] */
+  sentBetween(from, to, waiting = this.waiting) {
+    const ended = this.messagesBetween(from, to);
+
+    // A message that has just ended can be in both lists.
+    const hasEnded = (/** @type {Message} */ one) => this.messagesBetween(one.sent, one.sent).some((other) => other.from === one.from && other.to === one.to);
+    const open = waiting.filter((one) => one.sent >= from && one.sent <= to && !hasEnded(one));
+    if (open.length === 0) return ended;
+
+    return [...ended, ...open.map((one) => ({ ...one, arrives: Infinity }))].sort((one, other) => one.sent - other.sent);
+  }
+
+  /** Returns the records after `from` up to `to`, without messages and operations. @param {number} from @param {number} to @returns {any[]} */
+  recordsBetween(from, to) {
+    const segments = this.segments.filter(({ first }, at, all) => first <= to && (all[at + 1]?.first ?? Infinity) > from);
+
+    return segments.flatMap((segment) => {
+      const records = segment.records ?? segment.lines.map((line) => JSON.parse(line));
+      return records.slice(firstWhere(records, (one) => one.t > from), firstWhere(records, (one) => one.t > to));
+    });
+  }
+
   /** Returns the condition of a node at `t`, and since when it has it. @param {string} id @param {number} t */
   spell(id, t) {
     return this.lanes.get(id)?.findLast((one) => one.t <= t);
@@ -301,7 +320,8 @@ export class Recording {
     const isOther = this.header?.startedAt !== header.startedAt;
     if (this.header && isOther) Object.assign(this, new Recording());
     this.header = header;
-    Object.assign(store, new Store(header.store, header.cluster.mode));
+    Object.assign(this.store, new Store(header.store, header.cluster.mode));
+    Object.assign(store, this.store);
   }
 
   beginSegment(t) {
@@ -331,6 +351,7 @@ export class Recording {
     const { t } = record;
     if (record.event) this.indexEvent(t, record.event);
     if (record.cluster || record.state) this.indexFaults(t);
+    if (record.waiting) this.waiting = record.waiting;
     if (record.writes) this.writes.push({ t, ...record.writes });
     if (record.leftOut) this.leftOut.push({ t, ...record.leftOut });
     const changed = record.view ? [record.view.node] : record.event || record.writes || record.leftOut ? [] : this.latest.cluster.nodes.map(({ id }) => id);
@@ -339,8 +360,8 @@ export class Recording {
 
   indexEvent(t, event) {
     // The node's own event tells of this kill already.
-    if (event.event === "fault-set" && !event.until && event.what.endsWith(": killed")) return;
-    this.events.push({ t, ...event, text: event.event === "lost" ? lossText(event) : event.text.replace("👑 ", "") });
+    if (event.event === "fault-set" && !event.until && event.faultKind === "kill") return;
+    this.events.push({ t, ...event });
     if (["lost", "found"].includes(event.event)) this.losses.push(this.events.at(-1));
   }
 
@@ -366,7 +387,7 @@ export class Recording {
     }
   }
 
-  /** Returns the state at `t`. Moving on from the last moment applies only the records between them. */
+  /** Returns the state at `t`. Moving on from the last moment applies only the records between them. @returns {State} */
   at(t) {
     const segment = this.segments[Math.max(0, firstWhere(this.segments, (one) => one.first > t) - 1)];
     if (!segment) return this.latest;
@@ -376,7 +397,7 @@ export class Recording {
       if (known && known.segment !== segment && !this.segments.slice(-PARSED_SEGMENTS).includes(known.segment)) {
         known.segment.records = null;
       }
-      this.cursor = { segment, next: 0, t, state: new State() };
+      this.cursor = { segment, next: 0, t, state: new State(this.store) };
     }
     const cursor = this.cursor;
     cursor.t = t;

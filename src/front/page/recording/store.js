@@ -22,6 +22,8 @@ export class Store {
     /** The nodes of each site, in a store with one leader for each site. @type {string[][]} */
     this.sites = info?.sites ?? [];
     this.hasSites = this.sites.length > 0;
+    /** Whether the nodes record their values. An engine cannot tell them. */
+    this.hasValues = this.isBuiltIn || this.hasSites;
     /** @type {string[]} */
     this.reads = client?.reads ?? ["local", "leader", "linearizable"];
   }
@@ -66,5 +68,5 @@ export class Store {
   }
 }
 
-/** Each header of a recording updates it. */
+/** The store that the page shows. Each header of a recording updates it. */
 export const store = new Store();

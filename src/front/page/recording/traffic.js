@@ -1,133 +1,90 @@
-// Reads the facts of a recorded operation or message. Format 1 keeps them as text, and only this file knows that text.
+// @ts-check
+// The messages and operations of a recording, as `manual/schemas/recording.json` describes them. Their `text` is only for
+// people.
 
-import { store } from "./store.js";
+/** @import { Stamp } from "./values.js" */
 
 /**
- * @typedef {{from: string, to: string, kind: string, sent: number, arrives: number, fate: string, text: string,
- *   writes?: {key: string, value?: string}[]}} Message
- * @typedef {{text: string, outcome: string, invoked: number, ended: number | null, node?: string}} Operation
  * @typedef {{index: number, term: number, leader: string}} EntryId
- * What a client asked, and what came of it. `value` is JSON text: what it wrote, or what it read.
- * @typedef {{call: string, key: string, value?: string, id: EntryId | null, outcome: string, hasAnswer: boolean,
- *   node?: string, level?: string, invoked: number, ended: number}} ClientRequest
+ * @typedef {{key: string, value?: string, stamp?: Stamp}} Write
+ * @typedef {{from: string, to: string, kind: string, sent: number, arrives: number, fate: string, text: string,
+ *   type?: string, term?: number, leader?: string, prev?: number, count?: number, commit?: number,
+ *   stored?: number | null, rejection?: string, lastIndex?: number, lastTerm?: number, forTerm?: number, pre?: boolean,
+ *   granted?: boolean, writes?: Write[]}} Message
+ * `value` is the JSON text that the client wrote or read. `entry` is the one that a write made, and `version` is the one
+ * that the answer names.
+ * @typedef {{text: string, outcome: string, invoked: number, ended: number | null, node?: string, askedNode?: string,
+ *   call: string, key: string, value?: string, values?: string[], paddedValue?: string, condition?: string,
+ *   level?: string, status?: number, version?: EntryId, entry?: EntryId, isLoad?: boolean}} Operation
+ * @typedef {Omit<Operation, "ended" | "text"> & {ended: number, hasAnswer: boolean}} ClientRequest
  */
 
-/** A value may contain the marks, so a write ends at the last of them, and the key of a read at the first. */
-const WRITE_TEXT = /^(put|delete) (.*) (✓|\? |✗ |…$)(.*)$/s;
-const READ_TEXT = /^(?:read|get) (.*?) (→ |\? |✗ )(.*)$/s;
-const VERSION_TEXT = /, version (\d+)@(\d+):(\S+)$/;
-
-/** Returns whether an operation is a write that a node may have taken. @param {{text: string, outcome: string}} operation */
-export function isWrite({ text, outcome }) {
-  return outcome !== "refused" && /^(put|delete) /.test(text);
+/** @param {{call: string}} operation */
+export function isWrite({ call }) {
+  return call === "put" || call === "delete";
 }
 
-/** The clients of a finished run do not record the node that they asked, and a read shows nothing without it. @param {Operation} operation */
-export function isRead({ text, node }) {
-  return node !== undefined && READ_TEXT.test(text);
+/** A read shows nothing without its node, which the clients of some runs do not record. @param {Operation} operation */
+export function isRead({ call, node, askedNode }) {
+  return call === "get" && (node ?? askedNode) !== undefined;
 }
 
 /** @param {Operation} operation @returns {ClientRequest} */
-export function requestOf({ text, outcome, invoked, ended, node }) {
-  const version = VERSION_TEXT.exec(text);
-  const id = version && { index: Number(version[1]), term: Number(version[2]), leader: version[3] };
-  const hasAnswer = ended !== null && !/\? (no answer|pas de réponse)$/.test(text);
-  const common = { id, outcome, hasAnswer, node, invoked, ended: ended ?? invoked };
+export function requestOf(operation) {
+  const { node, askedNode, invoked, ended, outcome, status, entry, version } = operation;
+  const isAcknowledged = isWrite(operation) && outcome === "done";
 
-  const read = READ_TEXT.exec(text.replace(VERSION_TEXT, ""));
-  if (read) {
-    const [, key, mark, result] = read;
-    const hasValue = mark === "→ " && !["nothing", "rien"].includes(result);
-    return { ...common, call: "get", key: cutAsInView(key), value: hasValue ? asInView(result) : undefined };
-  }
-
-  const [, call = "put", conditional = ""] = WRITE_TEXT.exec(text) ?? [];
-  const content = conditional.replace(/ if [^"]*$/, "");
-  const [, key = content, value] = (call === "put" && /^(.*?)=(.*)$/s.exec(content)) || [];
-  return { ...common, call, key: cutAsInView(key), value: value && cutAsInView(value) };
+  return {
+    ...operation,
+    node: node ?? askedNode,
+    ended: ended ?? invoked,
+    hasAnswer: outcome !== "unknown" || status !== undefined,
+    entry: entry ?? (isAcknowledged ? version : undefined),
+  };
 }
 
-/** An operation gives the length of a key or value that it has cut, and a view does not. @param {string} text */
-function cutAsInView(text) {
-  return text.replace(/… \(\d+ bytes\)"?$/, "…");
+/** @param {EntryId | undefined} one @param {EntryId | undefined} other */
+export function isSameId(one, other) {
+  if (!one || !other) return false;
+
+  return one.index === other.index && one.term === other.term && one.leader === other.leader;
 }
 
-/** A read returns siblings as a list, and a view has a bar between them. @param {string} value */
-function asInView(value) {
-  if (!store.hasSites || !value.startsWith('{"siblings":')) return cutAsInView(value);
+/** Returns what an append carries: the entries after `prev` up to `last`. @param {Message} message */
+export function appendOf({ type, prev, count = 0, term = 0, commit = 0 }) {
+  if (type !== "append" || prev === undefined) return null;
 
-  try {
-    return JSON.parse(value).siblings.map((/** @type {unknown} */ one) => JSON.stringify(one)).join(" | ");
-  } catch {
-    // The recording has cut the list.
-    return value;
-  }
+  return { prev, last: prev + count, term, commit };
 }
 
-/** Returns what an append carries: the entries after `prev` up to `last`, and the leader's commit index. @param {Message} message */
-export function appendOf({ text }) {
-  const found = /: append (?:after (\d+)@\S+|at the start): (.*?)(?: and (\d+) more)?, \S+ leads term (\d+)(?:, committed (\d+)@\S+)?$/s.exec(text);
-  if (!found) return null;
-
-  const [prev, more, term, commit] = [1, 3, 4, 5].map((at) => Number(found[at] ?? 0));
-  let listed = 0;
-  while (` ${found[2]}`.includes(` ${prev + listed + 1}@`)) listed += 1;
-
-  return { prev, last: prev + listed + more, term, commit };
-}
-
-/** Returns the commit index that a leader's heartbeat announces; 0 for any other message. @param {Message} message */
-export function announcedCommit({ text }) {
-  return Number(/: heartbeat, .*, committed (\d+)@/.exec(text)?.[1] ?? 0);
-}
-
-/** Returns the term that a message names for its sender; 0 if it names none. @param {Message} message */
-export function senderTerm({ text }) {
-  return Number(/(?:leads|no known leader in) term (\d+)/.exec(text)?.[1] ?? 0);
-}
-
-/** Returns the last entry that an answer to an append confirms; 0 for any other message. @param {Message} message */
-export function confirmedIndex({ text }) {
-  return Number(/: append response: stored up to (\d+)$/.exec(text)?.[1] ?? 0);
+/** Returns the commit index that a leader announces; 0 for any other message. @param {Message} message */
+export function announcedCommit({ type, commit = 0 }) {
+  return type === "heartbeat" || type === "append" ? commit : 0;
 }
 
 /** @param {Message} message */
-export function isRejection({ text }) {
-  return /^\S+ → \S+ append rejected: /.test(text);
+export function isRejection({ type, stored }) {
+  return type === "append-ack" && stored === null;
 }
 
 /** @param {Message} message */
-export function isSnapshot({ text }) {
-  return /^\S+ → \S+ snapshot up to /.test(text);
-}
-
-/** @param {Message} message */
-export function isHeartbeat({ kind, text }) {
-  return kind === "heartbeats" && !text.includes("heartbeat response");
-}
-
-/** @param {Message} message */
-export function asksForReadIndex({ text }) {
-  return text.includes(": read index request");
-}
-
-/** Returns the last entry of the sender's log, if the message names it. @param {Message} message */
-export function lastEntryOf({ text }) {
-  const [, index = 0, term = 0] = (/last entry (\d+)@(\d+)/.exec(text) ?? []).map(Number);
-  return { index, term };
+export function isHeartbeat({ type }) {
+  return type === "heartbeat" || type === "legacy-heartbeat";
 }
 
 /** Returns the part of a message in an election. `kind` is `pre-vote`, `vote` or `ping`. @param {Message} message */
-export function ballotOf({ text }) {
-  const [, word, verb, term] = /^\S+ → \S+ (pre-vote|vote|ping|pong)(?: (request|granted|refused) for term (\d+))?/.exec(text) ?? [];
-  if (!word) return null;
-
-  return {
-    kind: word === "pong" ? "ping" : word,
-    term: Number(term ?? 0),
-    isRequest: word === "ping" || verb === "request",
-    isGranted: verb === "granted",
-    /** The leader that the sender of a refusal knows. */
-    leader: /, (\S+) leads term/.exec(text)?.[1],
-  };
+export function ballotOf({ type, term = 0, forTerm = 0, pre, granted = false }) {
+  switch (type) {
+    case "ping":
+    case "pong":
+      return { kind: "ping", term: 0, isRequest: type === "ping", isGranted: false };
+    case "pre-vote":
+      return { kind: "pre-vote", term, isRequest: true, isGranted: false };
+    case "request-vote":
+      return { kind: "vote", term, isRequest: true, isGranted: false };
+    case "vote-response":
+      return { kind: pre ? "pre-vote" : "vote", term: forTerm, isRequest: false, isGranted: granted };
+    default:
+      return null;
+  }
 }

@@ -12,6 +12,9 @@
  * @typedef {"condition-failed" | "no-such-key" | "repeated"} NoEffect
  */
 
+/** A log, a message and an operation have this many characters of a key or value. */
+export const MAX_LOGGED = 40;
+
 /**
  * Orders keys as the nodes do. JavaScript's own order differs from that of the bytes for emoji.
  * @param {string} one
@@ -59,4 +62,37 @@ export function noEffectAt(view, index) {
   if (!view || index > view.commit) return undefined;
 
   return view.noEffect?.find((one) => one.index === index)?.reason;
+}
+
+/** Returns a key or value as a log has it. A node's value of a key in use is cut later. @param {string} text */
+export function asInLog(text) {
+  const letters = [...text];
+  return letters.length > MAX_LOGGED ? `${letters.slice(0, MAX_LOGGED).join("")}…` : text;
+}
+
+/**
+ * Returns whether a node holds what a write has left, alone or among siblings.
+ * @param {Held | null} held
+ * @param {{value?: string, stamp?: Stamp}} write
+ */
+export function hasWrite(held, { value, stamp }) {
+  if (!held) return false;
+  if (value === undefined) return held.values.length === 0;
+  if (stamp && held.stamps) return held.stamps.some((own) => JSON.stringify(own) === JSON.stringify(stamp));
+
+  return held.values.some((own) => asInLog(own) === asInLog(value));
+}
+
+/** @param {Held | null} one @param {Held | null} other */
+export function hasSameValues(one, other) {
+  return JSON.stringify(one?.values) === JSON.stringify(other?.values);
+}
+
+/** Returns undefined if the text is not JSON, as after a cut. @param {string} text */
+export function parsedJson(text) {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
 }
