@@ -25,7 +25,7 @@ import { lostWrites } from "./recording/lost.js";
 import { Recording } from "./recording/recording.js";
 import { store } from "./recording/store.js";
 import { isRead } from "./recording/traffic.js";
-import { electionSteps, operationStory } from "./story/stories.js";
+import { electionStory, operationStory } from "./story/stories.js";
 
 /** @import { State } from "./recording/recording.js" */
 /** @import { Flight, Focus, ReplayStep, Scene } from "./story/story.js" */
@@ -139,7 +139,7 @@ function nearest(items, time, accepts) {
 function replayElection() {
   endReplay();
   const elected = nearest(recording.events, "t", (one) => one.event === "leader");
-  if (elected) startReplay(say("The election of {node}", { node: elected.node }), electionSteps(recording, elected), null);
+  if (elected) startReplay(say("The election of {node}", { node: elected.node }), electionStory(recording, elected).steps, null);
 }
 
 function nearestOperation() {

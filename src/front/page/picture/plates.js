@@ -4,6 +4,7 @@ import { html, svg } from "../base/dom.js";
 import { labelled, say } from "../base/words.js";
 import { entryAt, lastIndex } from "../recording/recording.js";
 import { heldAt } from "../recording/values.js";
+import { bareValue } from "../story/texts.js";
 import { LEGEND_HEIGHT, MAX_PLATE_KEYS } from "./frame.js";
 import { textWidth } from "./labels.js";
 
@@ -26,11 +27,6 @@ const LARGE_LETTERS = 8;
  * @typedef {{index: number, term: number, text: string, isCommitted: boolean, replaced?: string} | null} PlateEntry
  * @typedef {{rows: PlateRow[], entries: PlateEntry[]}} PlateContent
  */
-
-/** Returns a JSON text without the quotes of a string. @param {string} json */
-function bareValue(json) {
-  return json.replace(/^"(.+?)"?$/s, "$1");
-}
 
 /** @param {View | undefined} view @param {string} key */
 function plateValues(view, key) {

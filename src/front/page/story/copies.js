@@ -8,11 +8,12 @@ import { say } from "../base/words.js";
 import { linkFault } from "../recording/links.js";
 import { entryAt, lastIndex } from "../recording/recording.js";
 import { AFTERMATH, SLACK } from "../recording/times.js";
-import { announcedCommit, appendOf, confirmedIndex, isRejection, isSnapshot, lastEntryOf, senderTerm } from "../recording/traffic.js";
+import { announcedCommit, appendOf, isRejection } from "../recording/traffic.js";
 import { tellFollowers } from "./elections.js";
-import { holds } from "./picture.js";
-import { noteCopies, tellAnswer } from "./requests.js";
-import { failures, flightOf, LISTS, names, sentences, writeText } from "./story.js";
+import { holds } from "./history.js";
+import { effectText, isAnsweredAfterApplying, noteCopies, tellAnswer } from "./requests.js";
+import { failures, flightOf } from "./story.js";
+import { LISTS, names, sentences, writeText } from "./texts.js";
 
 /** @import { Entry, View } from "../recording/recording.js" */
 /** @import { Message } from "../recording/traffic.js" */
@@ -22,12 +23,9 @@ import { failures, flightOf, LISTS, names, sentences, writeText } from "./story.
 /** The copies of one write that leave within this time share a step. */
 export const BROADCAST = 200_000;
 
-/** How far a story looks back for copies that a link has dropped, or still holds. */
-export const LOOKBACK = 600e6;
-
 /**
  * The entries of an append that the story tells. `source` is a view of the leader that has them, up to `index`.
- * @typedef {{message: Message, source: View, index: number, entries: Entry[], term: number, commit: number}} Copy
+ * @typedef {{message: Message, source: View, first: number, index: number, entries: Entry[], term: number, commit: number}} Copy
  */
 
 export class Copies {
@@ -48,13 +46,13 @@ export class Copies {
 
     for (const message of story.messages) {
       const copy = this.copyOf(message);
-      const commit = appendOf(message)?.commit ?? announcedCommit(message);
+      const commit = announcedCommit(message);
 
       if (copy) story.plan(message.sent, () => this.tellDeparture(copy));
       else if (commit > 0 && message.fate === "arrived") story.plan(message.arrives, () => this.tellCommitNotice(message, commit));
-      else if (confirmedIndex(message) > 0) story.plan(message.sent, () => this.tellConfirmation(message));
+      else if (message.stored) story.plan(message.sent, () => this.tellConfirmation(message));
       else if (isRejection(message)) story.plan(message.sent, () => this.tellRejection(message));
-      else if (isSnapshot(message) && message.fate === "arrived") story.plan(message.arrives, () => this.tellSnapshot(message));
+      else if (message.type === "install-snapshot" && message.fate === "arrived") story.plan(message.arrives, () => this.tellSnapshot(message));
     }
   }
 
@@ -63,10 +61,7 @@ export class Copies {
     const { story, picture } = this;
     for (const leader of picture.state.leaders()) story.pending.push(...this.uncommitted(leader));
 
-    const earlier = [...story.recording.messagesBetween(story.from - LOOKBACK, story.from - 1), ...story.longWaiting];
-    const links = Map.groupBy(earlier.filter((one) => one.kind === "entries"), (one) => `${one.from} ${one.to}`);
-
-    for (const messages of links.values()) {
+    for (const messages of story.earlierCopies()) {
       const waiting = messages.find((one) => one.fate !== "lost" && one.arrives > story.from && this.isNews(one));
       const dropped = messages.findLast((one) => one.fate === "lost" && this.isNews(one));
       const isBlocked = dropped && picture.state.condition(dropped.from) === "leader" && linkFault(picture.state.cluster.faults, dropped.from, dropped.to);
@@ -105,7 +100,7 @@ export class Copies {
       const indexes = Array.from({ length: append.last - append.prev }, (_, at) => append.prev + 1 + at);
       const told = indexes.filter((index) => index >= source.log.first && this.isTold(/** @type {Entry} */ (entryAt(source, index)), index));
       const entries = told.map((index) => /** @type {Entry} */ (entryAt(source, index)));
-      if (told.length > 0) this.copies.set(message, { ...append, message, source, index: told[told.length - 1], entries });
+      if (told.length > 0) this.copies.set(message, { ...append, message, source, first: told[0], index: told[told.length - 1], entries });
     }
     return this.copies.get(message);
   }
@@ -158,6 +153,10 @@ export class Copies {
     if (!this.isUntold(first)) return this.tellRepeat(first);
     tellFollowers(story, leader, first.term, sent);
 
+    // The request of this write may have no step, and no node must get an entry before its leader has it.
+    this.picture.store(leader, first.source, first.index);
+    if (!story.store.hasCommits) this.picture.commit(leader, first.index);
+
     const copies = this.broadcastOf(first);
     const flights = [];
     const effects = [];
@@ -207,11 +206,11 @@ export class Copies {
     const node = message.to;
     const entry = /** @type {Entry} */ (entryAt(source, index));
 
-    const wasHeld = story.history.next(node, message.arrives - SLACK, (view) => holds(view, index, entry));
+    const wasHeld = story.history.next(node, message.sent - SLACK, (view) => holds(view, index, entry));
     if (!wasHeld || !["arrived", "unanswered"].includes(message.fate) || this.isRejected(message)) return "";
 
     const struck = picture.struck.length;
-    picture.store(node, source, index);
+    picture.store(node, wasHeld.view, index);
 
     // This copy may have left after a commit that a later step tells.
     const known = Math.min(commit, picture.view(message.from).commit);
@@ -226,10 +225,10 @@ export class Copies {
     const { story, picture } = this;
     const { from: node, to: leader, sent, arrives } = message;
     const isOpen = (/** @type {PendingWrite} */ { index, request }) => picture.view(leader).commit < index || (request && !request.isAnswered);
-    const isConfirmed = (/** @type {PendingWrite} */ write) => write.index <= confirmedIndex(message) && holds(picture.view(node), write.index, write.entry);
+    const isConfirmed = (/** @type {PendingWrite} */ write) => write.index <= (message.stored ?? 0) && holds(picture.view(node), write.index, write.entry);
 
     const writes = story.pending.filter((write) => write.leader === leader && !write.holders.has(node) && isOpen(write) && isConfirmed(write));
-    if (writes.length === 0 || picture.state.condition(leader) !== "leader") return;
+    if (!story.store.hasCommits || writes.length === 0 || picture.state.condition(leader) !== "leader") return;
 
     const { index } = writes[writes.length - 1];
     const attempt = `${node} ${leader} confirms ${index} ${story.isSlow(message) || message.fate}`;
@@ -251,15 +250,15 @@ export class Copies {
 
     const count = story.nodeCount;
     const hasMajority = 2 * holders.size > count;
-    const commits = hasMajority && picture.view(leader).commit < index && story.history.hasCommitted(leader, index, entry);
+    const commits = hasMajority && picture.view(leader).commit < index && story.history.afterApplying(leader, index, entry);
     if (commits) picture.commit(leader, index);
 
     const confirmed = say("{node} confirms entry {index}: {leader} knows that {held} of {count} nodes hold it.", { node, leader, index, held: holders.size, count });
-    story.add(arrives, sentences(confirmed, commits ? say("That is a majority, so {leader} commits it.", { leader }) : ""), flights);
+    story.add(arrives, sentences(confirmed, commits ? say("That is a majority, so {leader} commits it.", { leader }) : "", commits ? effectText(story, leader, index) : ""), flights);
 
     for (const { request, holders } of writes) {
       const hasEnough = story.mode.replication === "sync" ? holders.size === count : commits;
-      if (hasEnough && request?.outcome === "done") tellAnswer(story, request, arrives);
+      if (hasEnough && request && isAnsweredAfterApplying(request)) tellAnswer(story, request, arrives);
     }
   }
 
@@ -269,11 +268,11 @@ export class Copies {
     const leader = first.from;
     const index = Math.min(commit, picture.view(leader).commit);
     const entry = entryAt(picture.view(leader), index);
-    const learns = (/** @type {string} */ node) => entry && picture.view(node).commit < index && holds(picture.view(node), index, entry) && story.history.hasCommitted(node, index, entry);
-    if (!learns(first.to)) return;
+    const learns = (/** @type {string} */ node) => entry && picture.view(node).commit < index && holds(picture.view(node), index, entry) && story.history.afterApplying(node, index, entry);
+    if (!story.store.hasCommits || !learns(first.to)) return;
 
     const end = Math.min(first.arrives + BROADCAST, story.nextBarrier(first.arrives));
-    const isNotice = (/** @type {Message} */ one) => (appendOf(one)?.commit ?? announcedCommit(one)) >= index;
+    const isNotice = (/** @type {Message} */ one) => announcedCommit(one) >= index;
     const isInTime = (/** @type {Message} */ one) => one.fate === "arrived" && one.arrives >= first.arrives && one.arrives <= end;
     const notices = [first, ...story.messages.filter((one) => one.from === leader && isInTime(one) && isNotice(one))];
     const firsts = [...Map.groupBy(notices.filter((one) => learns(one.to)), (one) => one.to).values()].map(([one]) => one);
@@ -286,16 +285,15 @@ export class Copies {
 
   /** @param {Message} message */
   tellRejection(message) {
-    const { from: node, to: leader, sent } = message;
-    const { index, term } = lastEntryOf(message);
-    const attempt = `${node} ${leader} rejects ${index} ${senderTerm(message)}`;
-    const isStale = senderTerm(message) > 0;
+    const { from: node, to: leader, sent, rejection, lastIndex: index = 0, lastTerm: term = 0, term: ownTerm = 0 } = message;
+    const attempt = `${node} ${leader} rejects ${index} ${ownTerm}`;
+    const isStale = rejection === "stale-term";
     const isOutdated = !isStale && lastIndex(this.picture.view(node)) !== index;
-    if (this.attempts.has(attempt) || isOutdated || !this.story.focus.showsLogs) return;
+    if (!rejection || this.attempts.has(attempt) || isOutdated || !this.story.focus.showsLogs) return;
     this.attempts.add(attempt);
 
     const text = isStale
-      ? say("{node} rejects the entries of {leader}, because it is in term {term} already.", { node, leader, term: senderTerm(message) })
+      ? say("{node} rejects the entries of {leader}, because it is in term {term} already.", { node, leader, term: ownTerm })
       : say("{node} tells {leader} that their logs do not match: its own ends with entry {index} of term {term}.", { node, leader, index, term });
     const flight = flightOf(message, say("no"), "no");
     this.story.add(sent, sentences(text, failures([flight])), [flight]);
@@ -305,18 +303,23 @@ export class Copies {
   tellSnapshot(message) {
     const { story, picture } = this;
     const { from: leader, to: node, arrives } = message;
-    tellFollowers(story, leader, senderTerm(message), arrives);
+    tellFollowers(story, leader, message.term ?? 0, arrives);
 
     const before = picture.view(node);
-    const installed = story.history.next(node, arrives - SLACK, (view) => view.log?.first !== before.log?.first);
+    const installed = story.history.next(node, arrives - SLACK, (view) => hasOtherBeginning(view, before));
     if (!installed || installed.t > arrives + AFTERMATH) return;
-    picture.takeView(node, installed.view);
+    picture.takeData(node, installed.view);
 
     const [key] = story.focus.keys;
-    const value = key === undefined ? undefined : picture.value(node, key);
+    const value = key === undefined ? undefined : picture.held(node, key)?.values[0];
     const label = value === undefined ? say("all data") : writeText({ key, value });
     story.add(arrives, say("{leader} sends all its data to {node}, where it replaces the old data.", { leader, node }), [flightOf(message, label, "ask")]);
   }
+}
+
+/** Returns whether a snapshot has replaced a log. The snapshot of a leader without data leaves an empty one. @param {View} view @param {View} before */
+function hasOtherBeginning(view, before) {
+  return view.log?.first !== before.log?.first || lastIndex(view) < lastIndex(before);
 }
 
 /** @param {Entry} entry */
@@ -332,10 +335,9 @@ function copyLabel({ entries }) {
 }
 
 /** @param {Copy} copy @param {Focus} focus */
-function copyText({ entries, index }, { showsLogs }) {
+function copyText({ entries, first, index }, { showsLogs }) {
   const list = LISTS.format(entries.slice(-3).map(copiedEntryText));
   if (!showsLogs) return say("a copy of {writes}", { writes: list });
 
-  const first = index + 1 - entries.length;
   return entries.length > 1 ? say("entries {first} to {index} ({list})", { first, index, list }) : say("entry {index} ({list})", { index, list });
 }

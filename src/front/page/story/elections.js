@@ -2,12 +2,12 @@
 
 import { say } from "../base/words.js";
 import { entryAt } from "../recording/recording.js";
-import { store } from "../recording/store.js";
 import { AFTERMATH, SLACK, VIEW_DELAY } from "../recording/times.js";
-import { appendOf, isHeartbeat, senderTerm } from "../recording/traffic.js";
+import { appendOf, isHeartbeat } from "../recording/traffic.js";
 import { eventsOf } from "./faults.js";
 import { planRounds, tellTimeout } from "./rounds.js";
-import { flightOf, names, sentences } from "./story.js";
+import { flightOf } from "./story.js";
+import { names, sentences } from "./texts.js";
 
 /** @import { View } from "../recording/recording.js" */
 /** @import { Message } from "../recording/traffic.js" */
@@ -33,16 +33,18 @@ export function victoriesOf(story) {
 
 /** @param {Story} story */
 export function planElections(story) {
-  if (store.isBuiltIn) planRounds(story);
+  if (story.store.isBuiltIn) planRounds(story);
   planLostHeartbeats(story);
 
   for (const { node, t, view, before } of roleChanges(story)) {
     if (view.role === "leader") story.plan(firstSign(story, node, view.term, t), () => tellVictory(story, node, view, t));
     else if (before.role === "leader" && view.role) story.plan(t, () => tellStepDown(story, node, view, t));
-    else if (view.role === "candidate" && !store.isBuiltIn) story.plan(t, () => tellTimeout(story, node, t, false));
+    else if (view.role === "candidate" && !story.store.isBuiltIn) story.plan(t, () => tellTimeout(story, node, t, false));
+  }
 
+  for (const { t, view } of roleChanges(story)) {
     const { leader } = view;
-    if (view.role === "follower" && leader) story.plan(t, () => tellFollowers(story, leader, view.term, t));
+    if (view.role === "follower" && leader) story.plan(timeOfNews(story, leader, view.term, t), () => tellFollowers(story, leader, view.term, t));
   }
 
   for (const { t, event, node, text } of eventsOf(story)) {
@@ -50,9 +52,18 @@ export function planElections(story) {
   }
 }
 
+/** A probe may see a follower before it sees the new leader, but the cause comes first. @param {Story} story @param {string} leader @param {number} term @param {number} t */
+function timeOfNews({ history, store }, leader, term, t) {
+  const leads = (/** @type {View} */ view) => view.role === "leader" && view.term === term;
+  const before = history.of(leader).findLast((one) => one.t <= t);
+  if (store.isBuiltIn || (before && leads(before.view))) return t;
+
+  return history.next(leader, t, leads)?.t ?? t;
+}
+
 /** Returns when a leader first acts as one. It may send messages before it records its view. @param {Story} story @param {string} node @param {number} term @param {number} t */
 function firstSign({ messages }, node, term, t) {
-  const isSign = (/** @type {Message} */ one) => one.from === node && senderTerm(one) === term && (isHeartbeat(one) || appendOf(one));
+  const isSign = (/** @type {Message} */ one) => one.from === node && one.term === term && (isHeartbeat(one) || appendOf(one));
   const first = messages.find((one) => one.sent > t - VIEW_DELAY && one.sent < t && isSign(one));
 
   return first ? first.sent - 1 : t;
@@ -101,17 +112,17 @@ function tellVictory(story, node, view, t) {
 }
 
 /** @param {Story} story @param {string} node @param {number} term */
-function victoryText({ mode }, node, term) {
-  const values = { node, leads: store.leads(term) };
-  if (store.hasSites) return say("{node} hears no lower id in its site. Without any vote, it {leads}.", values);
-  if (!store.isBuiltIn) return `${node} ${values.leads}.`;
+function victoryText(story, node, term) {
+  const values = { node, leads: story.store.leads(term) };
+  if (story.store.hasSites) return say("{node} hears no lower id in its site. Without any vote, it {leads}.", values);
+  if (!story.store.isBuiltIn) return `${node} ${values.leads}.`;
 
   const texts = {
     raft: say("{node} has the votes of a majority, so it {leads}.", values),
     bully: say("{node} has the votes of a majority, and no node with a higher id objects, so it {leads}.", values),
     "lowest-id": say("{node} hears no lower id that can lead. Without any vote, it {leads}.", values),
   };
-  return texts[mode.election];
+  return texts[story.mode.election];
 }
 
 /** Tells the nodes that begin to follow a leader around `t`, if the picture does not show that yet. @param {Story} story @param {string} leader @param {number} term @param {number} t */
@@ -128,7 +139,7 @@ export function tellFollowers(story, leader, term, t) {
   if (followers.length === 0) return;
 
   const replaced = followers.filter(({ node }) => picture.view(node).role === "leader").map(({ node }) => say("{node} steps down.", { node }));
-  const label = store.hasTerms ? say("I lead, term {term}", { term }) : say("I lead");
+  const label = story.store.hasTerms ? say("I lead, term {term}", { term }) : say("I lead");
   const flights = followers.flatMap(({ node, t: since }) => {
     const news = story.messages.findLast((one) => one.from === leader && one.to === node && one.fate === "arrived" && one.sent <= since);
     return news ? [flightOf(news, label, "ask")] : [];
@@ -151,7 +162,7 @@ function tellStepDown(story, node, view, t) {
   if (picture.state.condition(node) !== "leader" || view.leader) return;
 
   const hasNewTerm = view.term > picture.view(node).term;
-  const news = story.messages.findLast((one) => one.to === node && one.fate === "arrived" && one.arrives <= t && senderTerm(one) === view.term);
+  const news = story.messages.findLast((one) => one.to === node && one.fate === "arrived" && one.arrives <= t && one.type !== "pre-vote" && one.term === view.term);
   const flights = hasNewTerm && news ? [flightOf(news, say("term {term}", { term: view.term }), "no")] : [];
   const hasNoQuorum = eventsOf(story).some((one) => one.event === "no-quorum" && isNear(one));
 

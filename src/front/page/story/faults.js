@@ -1,15 +1,16 @@
 // The beats of faults: kills, restarts, faults of the network, and the writes that they cost.
 
-import { duration } from "../base/format.js";
 import { say } from "../base/words.js";
 import { linkFault, partsOf } from "../recording/links.js";
 import { lostWrites } from "../recording/lost.js";
 import { AFTERMATH, SLACK, VIEW_DELAY } from "../recording/times.js";
-import { valueIn } from "./picture.js";
-import { names, writeText } from "./story.js";
+import { isWrite } from "../recording/traffic.js";
+import { asInLog, hasWrite, heldAt } from "../recording/values.js";
+import { faultBeginningText } from "./fault_texts.js";
+import { writeText } from "./texts.js";
 
 /** @import { LostWrite } from "../recording/lost.js" */
-/** @import { Cluster, Fault, State } from "../recording/recording.js" */
+/** @import { Cluster, State } from "../recording/recording.js" */
 /** @import { Picture } from "./picture.js" */
 /** @import { Story } from "./story.js" */
 
@@ -19,7 +20,7 @@ const FAULT_EVENTS = ["killed", "crashed", "wiped", "revived", "fault-set", "fau
 export function planFaults(story) {
   for (const event of eventsOf(story)) {
     // A kill has an event of its own besides that of its fault.
-    const isFault = FAULT_EVENTS.includes(event.event) && !event.name?.startsWith("kill-");
+    const isFault = FAULT_EVENTS.includes(event.event) && event.faultKind !== "kill";
     if (isFault) story.planBarrier(event.t, () => tellFault(story, event));
   }
 
@@ -49,26 +50,29 @@ export function eventsOf({ recording, from, until }) {
 }
 
 /** @param {Story} story @param {any} event */
-function tellFault(story, { t, event, node, text, name, what }) {
+function tellFault(story, { t, event, node, name, what }) {
   const { picture, history, recording } = story;
 
-  // The cluster records its new state right after the event. A loss gets a step of its own.
-  const next = history.clusters.find((one) => one.t >= t && one.t < t + AFTERMATH)?.cluster ?? recording.at(t).cluster;
+  // The cluster records its new state just before or after the event. A loss gets a step of its own.
+  const next = [recording.at(t), ...history.clusters.filter((one) => one.t >= t && one.t < t + AFTERMATH)].find((one) => showsEvent(one.cluster, event, name))?.cluster ?? recording.at(t).cluster;
   const cluster = { ...next, nodes: nodesAfter(picture.state, next, event, node) };
   const hadLinkFaults = hasLinkFaults(picture.state.cluster);
   if (event === "fault-undone") noteRepair(story, name, cluster);
   picture.state.setCluster({ ...cluster, lost: picture.state.cluster.lost });
 
   if (event === "revived") restart(story, node, t);
+  if (event === "wiped") picture.takeData(node, recording.at(t).views.get(node) ?? picture.view(node));
   story.forgetDropped(({ from, to }) => from === node || linkFault(cluster.faults, from, to) === "");
 
   const texts = {
     killed: say("{node} is killed, and sends nothing any more.", { node }),
+    crashed: say("{node} crashes.", { node }),
+    wiped: say("The disk of {node} is wiped.", { node }),
     revived: say("{node} starts again, with what its disk holds.", { node }),
-    "fault-set": copyFaultText(cluster.faults.find((fault) => fault.name === name)) ?? say("A fault begins — {what}.", { what }),
+    "fault-set": faultBeginningText(cluster.faults.find((fault) => fault.name === name), cluster.nodes.map(({ id }) => id), what),
     "fault-undone": hadLinkFaults && !hasLinkFaults(cluster) ? say("The network works again.") : say("This fault ends — {what}.", { what }),
   };
-  story.add(t, texts[event] ?? `${node} ${text.replace("✗ ", "")}.`);
+  story.add(t, texts[event]);
 }
 
 /** Marks the nodes that a fault of links has kept from their leader, if they hear it again. @param {Story} story @param {string} name @param {Cluster} next */
@@ -87,20 +91,13 @@ function noteRepair({ picture }, name, next) {
 }
 
 /** @param {Cluster} cluster */
-function hasLinkFaults({ faults }) {
+export function hasLinkFaults({ faults }) {
   return faults.some(({ links = [] }) => links.length > 0);
 }
 
-/** Returns plain words for the usual faults of a lesson, which drop or delay the copies of one node. @param {Fault | undefined} fault */
-function copyFaultText(fault) {
-  const { only = [], links = [], loss, delayMs, cut } = fault ?? {};
-  const senders = new Set(links.map((link) => link.from));
-  if (only.join() !== "replicate" || senders.size !== 1) return null;
-
-  const values = { node: links[0].from, nodes: names(links.map((link) => link.to)), time: duration((delayMs ?? 0) * 1000) };
-  if (cut || loss === 100) return say("From now on, the network drops every copy from {node} to {nodes}.", values);
-  if (delayMs && !loss) return say("From now on, each copy from {node} to {nodes} is {time} late.", values);
-  return loss ? null : say("From now on, the copies from {node} to {nodes} are slow.", values);
+/** @param {Cluster} cluster @param {string} event @param {string} name Of the fault. */
+function showsEvent({ faults }, event, name) {
+  return faults.some((fault) => fault.name === name) === (event === "fault-set");
 }
 
 /**
@@ -111,7 +108,7 @@ function copyFaultText(fault) {
  * @param {string | null} changed
  */
 function nodesAfter(state, next, event, changed) {
-  const newState = { killed: "killed", revived: "up" }[event];
+  const newState = { killed: "killed", crashed: "down", revived: "up" }[event];
 
   return next.nodes.map((node) => {
     if (node.id === changed) return { ...node, state: newState ?? node.state };
@@ -132,18 +129,42 @@ function restart({ picture, history }, node, t) {
 
 /** Plans a step for each loss. It comes after all that happened before the next request or fault. @param {Story} story */
 export function planLosses(story) {
-  for (const write of lostWrites(story.recording, story.until)) {
-    const { t } = write.event;
-    if (!story.focus.keys.includes(write.key)) continue;
+  strikeEarlierLosses(story);
 
-    if (t < story.from) strikeLost(story, write);
-    else story.plan(story.nextBarrier(t) - 1, () => tellLoss(story, write));
+  for (const write of lossesOf(story)) {
+    const { t } = write.event;
+    if (t > story.from) story.plan(Math.max(t, story.nextBarrier(t) - 1), () => tellLoss(story, write));
+  }
+}
+
+/** @param {Story} story */
+function lossesOf({ recording, until, focus }) {
+  const writes = lostWrites(recording, until).map((write) => ({ ...write, key: asInLog(write.key) }));
+  return writes.filter(({ key }) => focus.keys.includes(key));
+}
+
+/** A lost value stays struck out until a client writes its key again. @param {Story} story */
+export function strikeEarlierLosses(story) {
+  const { recording, from } = story;
+
+  for (const write of lossesOf(story)) {
+    const last = recording.operations.findLast((one) => one.key === write.key && one.invoked <= from && one.outcome === "done" && isWrite(one));
+    if (write.event.t <= from && (last?.invoked ?? 0) < write.event.t) strikeLost(story, write);
   }
 }
 
 /** @param {Story} story @param {LostWrite} write */
 function tellLoss(story, write) {
-  const { picture } = story;
+  const { picture, history } = story;
+  const lost = { value: write.value ?? undefined };
+
+  // The message that has replaced the write may have no step.
+  for (const node of write.holders.filter((holder) => hasWrite(picture.held(holder, write.key), lost))) {
+    const since = history.of(node).findLast((one) => one.t <= write.event.t)?.t ?? 0;
+    const after = history.next(node, since, (view) => !hasWrite(heldAt(view, write.key), lost));
+    if (after) picture.takeData(node, after.view);
+  }
+
   strikeLost(story, write);
   picture.state.setCluster({ ...picture.state.cluster, lost: picture.state.cluster.lost + 1, missing: 0 });
 
@@ -155,10 +176,10 @@ function tellLoss(story, write) {
 function strikeLost({ picture, history }, { key, value, holders }) {
   if (typeof value !== "string") return;
 
-  const hadIt = (/** @type {string} */ node) => history.next(node, 0, (view) => valueIn(view, key) === value) !== undefined;
+  const hadIt = (/** @type {string} */ node) => history.next(node, 0, (view) => hasWrite(heldAt(view, key), { value })) !== undefined;
   const nodes = [...holders, ...[...history.views.keys()].filter(hadIt)];
 
   for (const node of nodes) {
-    if (node && picture.value(node, key) !== value) picture.strike(node, key, value);
+    if (node && !hasWrite(picture.held(node, key), { value })) picture.strike(node, key, asInLog(value));
   }
 }

@@ -1,18 +1,18 @@
 // The beats of a client: its request, what the node does with it, and the answer.
 
-import { shortened } from "../base/format.js";
 import { say } from "../base/words.js";
-import { entryAt, lastIndex } from "../recording/recording.js";
-import { store } from "../recording/store.js";
-import { asksForReadIndex, isHeartbeat, senderTerm } from "../recording/traffic.js";
+import { isHeartbeat } from "../recording/traffic.js";
+import { noEffectAt } from "../recording/values.js";
+import { answerOf, refusedEffect } from "./answers.js";
 import { BROADCAST } from "./copies.js";
-import { valueIn } from "./picture.js";
+import { holds } from "./history.js";
+import { findEntry, numberedEntries, showsResult } from "./periods.js";
 import { keepsValue, viewWithWrite } from "./sites.js";
-import { CLIENT, failures, flightOf, MAX_SHOWN, names, plainValue, sentences, writeText } from "./story.js";
+import { CLIENT, failures, flightOf } from "./story.js";
+import { names, noEffectText, plainValue, requestText, sentences, writeText } from "./texts.js";
 
 /** @import { Entry } from "../recording/recording.js" */
 /** @import { ClientRequest, Message } from "../recording/traffic.js" */
-/** @import { NodeHistory } from "./picture.js" */
 /** @import { Story } from "./story.js" */
 
 /**
@@ -33,8 +33,8 @@ export function planRequest(story, request) {
 
   // The confirmation that an acknowledgement has waited for may be recorded after it, and then tells the answer.
   const answer = () => tellAnswer(story, request, ended);
-  const isAcknowledged = request.call !== "get" && request.outcome === "done";
-  story.plan(ended, isAcknowledged ? () => story.plan(Math.min(ended + BROADCAST, story.nextBarrier(ended) - 1), answer) : answer);
+  const isAcknowledged = request.call !== "get" && isAnsweredAfterApplying(request);
+  story.plan(ended, isAcknowledged ? () => story.plan(Math.min(ended + BROADCAST, Math.max(ended, story.nextBarrier(ended) - 1)), answer) : answer);
 }
 
 /** @param {Story} story @param {ToldRequest} request */
@@ -54,12 +54,6 @@ export function noteCopies(story, request) {
   request.lastStep = story.steps.length - 1;
 }
 
-/** Returns a request as in `put color = green`. @param {ClientRequest} request */
-export function requestText({ call, key, value, level }) {
-  const text = call === "put" && value !== undefined ? `put ${writeText({ key, value })}` : `${call} ${shortened(key, MAX_SHOWN)}`;
-  return level && level !== "local" ? `${text} (${level})` : text;
-}
-
 /** @param {Story} story @param {ToldRequest} request */
 function tellRequest(story, request) {
   const { node, invoked } = request;
@@ -67,41 +61,34 @@ function tellRequest(story, request) {
   const isDead = story.picture.state.condition(node) === "killed";
   const flight = { from: CLIENT, to: node, label, tone: "ask", fate: isDead ? "unheard" : "arrived" };
 
-  story.exchanges = [...story.exchanges, { request: label, node, answer: null, tone: "ask" }];
+  story.exchanges = [...story.exchanges, { request: label, node, answer: null, tone: "ask", invoked }];
   story.add(invoked, sentences(say("A client sends {request} to {node}.", { request: label, node }), failures([flight])), [flight]);
 
-  if (request.call === "get" || request.outcome === "refused") return;
-  if (store.hasSites) tellSiteWrite(story, request);
-  else tellAppend(story, request);
+  if (request.call === "get") return;
+  if (!story.store.hasSites) tellAppend(story, request);
+  else if (request.outcome !== "refused") tellSiteWrite(story, request);
 }
 
-/** Returns the first view that has the entry of a write, and its index. @param {NodeHistory} history @param {ClientRequest} request */
-export function findEntry(history, { id, node, call, key, value, invoked }) {
-  if (id) return { leader: id.leader, view: history.ofLeader(id.leader, id.term, id.index), index: id.index };
+/** A leader checks the condition of a write when it applies the entry. @param {ClientRequest} request */
+export function isAnsweredAfterApplying(request) {
+  return request.outcome === "done" || refusedEffect(request) !== undefined;
+}
 
-  // The clients of a simulation pad some values, as in `17-xxx`, and record only the number.
-  const isValue = (/** @type {string} */ other) => plainValue(other).replace(/-x+…?$/, "") === plainValue(value ?? "");
-  const isIt = (/** @type {Entry} */ entry) => entry.op === call && entry.key === key && isValue(entry.value ?? "");
-
-  for (const leader of node ? [node] : history.views.keys()) {
-    const known = lastIndex(history.of(leader).findLast((one) => one.t < invoked)?.view);
-    for (const { t, view } of history.of(leader)) {
-      const at = view.log?.entries.findIndex((entry, at) => view.log.first + at > known && entry.leader === leader && isIt(entry)) ?? -1;
-      if (t >= invoked && at >= 0) return { leader, view, index: view.log.first + at };
-    }
-  }
-  return null;
+/** Returns a sentence if an entry that a node has applied changes nothing. @param {Story} story @param {string} node @param {number} index */
+export function effectText({ picture }, node, index) {
+  const reason = noEffectAt(picture.view(node), index);
+  return reason ? say("The entry has no effect ({reason}).", { reason: noEffectText(reason) }) : "";
 }
 
 /** @param {Story} story @param {ToldRequest} request */
 function tellAppend(story, request) {
   const { picture } = story;
   const { node, invoked } = request;
-  const found = findEntry(story.history, request);
-  if (!found?.view) return;
+  const found = findEntry(story.recording, story.history, request);
+  if (found?.leader !== node || holds(picture.view(node), found.index, found.entry)) return;
 
-  const { view, index } = found;
-  const write = { leader: node, index, entry: /** @type {Entry} */ (entryAt(view, index)), holders: new Set([node]), request };
+  const { view, index, entry } = found;
+  const write = { leader: node, index, entry, holders: new Set([node]), request };
   picture.store(node, view, index);
   story.pending.push(write);
 
@@ -109,21 +96,21 @@ function tellAppend(story, request) {
     return story.add(invoked, say("{node} appends the write to its log as entry {index}, and waits for copies.", { node, index }));
   }
   picture.commit(node, index);
-  story.add(invoked, say("{node} stores the write, and applies it at once.", { node }));
-  if (request.outcome === "done") tellAnswer(story, request, invoked);
+  story.add(invoked, sentences(say("{node} stores the write, and applies it at once.", { node }), effectText(story, node, index)));
+  if (isAnsweredAfterApplying(request)) tellAnswer(story, request, invoked);
 }
 
 /** @param {Story} story @param {ToldRequest} request */
 function tellSiteWrite(story, request) {
   const { node, key, invoked } = request;
   const stored = viewWithWrite(story, node, request, invoked);
-  const own = story.picture.value(node, key);
+  const own = story.picture.held(node, key)?.values ?? [];
 
   if (stored) {
     story.picture.takeValue(node, key, stored);
     story.add(invoked, say("{node} stores the write, and applies it at once.", { node }));
-  } else if (own !== undefined && keepsValue(story, node, key, invoked)) {
-    story.add(invoked, say("{node} keeps {value}.", { node, value: plainValue(own) }));
+  } else if (own.length > 0 && keepsValue(story, node, key, invoked)) {
+    story.add(invoked, say("{node} keeps {value}.", { node, value: plainValue(...own) }));
   }
   if (request.outcome === "done") tellAnswer(story, request, invoked);
 }
@@ -136,74 +123,48 @@ export function tellAnswer(story, request, t) {
 
   // A node acknowledges only what it has committed, also if the recording lacks the confirmations.
   const write = story.pending.find((one) => one.request === request);
-  if (write && request.outcome === "done") story.picture.commit(write.leader, write.index);
+  if (write && isAnsweredAfterApplying(request)) story.picture.commit(write.leader, write.index);
 
   const { node, hasAnswer } = request;
-  const { answer, tone, text } = answerOf(story, request);
-  const asked = story.exchanges.findLast((one) => one.answer === null);
+  const { answer, tone, text } = answerOf(story.recording, request);
+  const asked = story.exchanges.findLast((one) => one.answer === null && one.invoked === request.invoked);
   story.exchanges = story.exchanges.map((one) => (one === asked ? { ...one, answer, tone } : one));
 
-  story.add(t, text, hasAnswer ? [{ from: node, to: CLIENT, label: answer, tone, fate: "arrived" }] : []);
+  const remark = request.outcome === "done" ? unappliedText(story, request, write) : "";
+  story.add(t, sentences(text, remark), hasAnswer ? [{ from: node, to: CLIENT, label: answer, tone, fate: "arrived" }] : []);
   request.lastStep = story.steps.length - 1;
 }
 
-/** Returns the answer as the client sees it, and the sentence of its step. @param {Story} story @param {ToldRequest} request */
-function answerOf(story, request) {
-  const { node, call, outcome, hasAnswer, value } = request;
-  const isRead = call === "get";
+/** Explains an old value beside a new entry: at the holders of a write, or at the node of a read. @param {Story} story @param {ToldRequest} request @param {PendingWrite} [write] */
+function unappliedText({ picture }, { node, key }, write) {
+  const waits = (/** @type {string} */ id) => numberedEntries(picture.view(id)).some((entry) => entry.key === key && entry.index > picture.view(id).commit && entry.index === (write ?? entry).index);
+  const waiting = (write ? [...picture.state.entries.keys()] : [node]).filter(waits);
+  if (waiting.length === 0) return "";
 
-  if (outcome === "done" && isRead) {
-    const answer = value === undefined ? say("no value") : plainValue(value);
-    const text = value === undefined ? say("{node} answers that it has no such key.", { node }) : say("{node} answers: {value}.", { node, value: answer });
-    return { answer, tone: "yes", text };
-  }
-  if (outcome === "done") return { answer: "OK", tone: "yes", text: acknowledgementText(story, node) };
-
-  if (outcome === "refused" && hasAnswer) return { ...refusalOf(story, request), tone: "no" };
-
-  const answer = hasAnswer ? say("outcome unknown") : say("no answer");
-  if (isRead || outcome === "refused") return { answer, tone: "no", text: say("The client gets no result from {node}.", { node }) };
-  return { answer, tone: "no", text: say("The client gets no acknowledgement, so it cannot know whether the write will take effect.") };
+  const nodes = names(waiting);
+  return waiting.length > 1 ? say("{nodes} have stored the write, and not yet applied it.", { nodes }) : say("{nodes} has stored the write, and not yet applied it.", { nodes });
 }
 
-/** @param {Story} story @param {ToldRequest} request */
-function refusalOf({ picture }, { node, call, level }) {
-  const needsLeader = call !== "get" || level === "leader";
-  const isFollower = ["follower", "candidate"].includes(picture.state.condition(node));
-
-  if (needsLeader && isFollower) return { answer: say("not the leader"), text: say("{node} is not the leader, so it refuses the request.", { node }) };
-
-  const text = level === "linearizable" ? say("{node} has no value that is sure to be current, so it refuses the read.", { node }) : say("{node} refuses the request.", { node });
-  return { answer: say("refused"), text };
-}
-
-/** @param {Story} story @param {string} node */
-function acknowledgementText({ mode }, node) {
-  const texts = {
-    async: say("{node} acknowledges the write, and waits for no copy.", { node }),
-    quorum: say("{node} acknowledges the write, because a majority has it.", { node }),
-    sync: say("{node} acknowledges the write, because every node has it.", { node }),
-  };
-  return texts[mode.replication];
-}
-
-/** A busy cluster leaves out messages. The answer to a read still shows what its node had. @param {Story} story @param {ToldRequest} request */
-function catchUpWithRead(story, { node, key, value, invoked }) {
+/** A busy cluster leaves out messages. A view of the node still shows what the read has seen. @param {Story} story @param {ToldRequest} request */
+function catchUpWithRead(story, request) {
   const { picture, history } = story;
-  if (value === undefined || plainValue(picture.value(node, key) ?? "") === plainValue(value)) return;
+  const { node, key, value, invoked } = request;
+  if (showsResult(picture.view(node), request)) return;
 
-  const shown = history.next(node, 0, (view) => valueIn(view, key) === value);
+  const since = history.of(node).findLast((one) => one.t <= invoked)?.t ?? 0;
+  const shown = history.next(node, since, (view) => showsResult(view, request));
   if (!shown) return;
 
-  picture.takeView(node, shown.view);
-  story.add(invoked, say("Meanwhile, {node} has got {write}.", { node, write: writeText({ key, value }) }));
+  const wasKnown = picture.held(node, key) !== null;
+  picture.takeData(node, shown.view);
+  if (wasKnown) story.add(invoked, say("Meanwhile, {node} has got {write}.", { node, write: writeText({ key, value }) }));
 }
 
 /** Plans the messages by which a node makes sure that a linearizable read is current. @param {Story} story @param {ToldRequest} request */
 function planReadChecks(story, { node, level, invoked, ended }) {
   const during = story.messages.filter((one) => one.sent >= invoked && one.sent <= ended);
-  const question = during.find((one) => one.from === node && asksForReadIndex(one));
-  if (!question && level !== "linearizable") return;
+  const question = during.find((one) => one.from === node && one.type === "read-index");
+  if (level ? level !== "linearizable" : !question) return;
 
   const leader = question?.to ?? node;
   const answer = during.find((one) => one.kind === "reads" && one.from === leader && one.to === node);
@@ -233,7 +194,7 @@ function leaderCheck(leader, messages) {
   const isReply = (/** @type {Message} */ one) => asked.some(({ to, sent, fate }) => fate === "arrived" && one.from === to && one.sent > sent);
   const replies = messages.filter((one) => one.kind === "heartbeats" && one.to === leader && one.fate === "arrived" && isReply(one));
 
-  return { asked, confirmed: firstOfEach(replies.filter((one) => senderTerm(one) === senderTerm(asked[0]))) };
+  return { asked, confirmed: firstOfEach(replies.filter((one) => one.term === asked[0].term)) };
 }
 
 /**

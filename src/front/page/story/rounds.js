@@ -2,11 +2,12 @@
 
 import { plural } from "../base/format.js";
 import { say } from "../base/words.js";
-import { entryAt, lastIndex } from "../recording/recording.js";
-import { SLACK, VIEW_DELAY } from "../recording/times.js";
-import { ballotOf, lastEntryOf, senderTerm } from "../recording/traffic.js";
+import { SLACK } from "../recording/times.js";
+import { ballotOf } from "../recording/traffic.js";
 import { victoriesOf } from "./elections.js";
-import { failures, flightOf, names, sentences } from "./story.js";
+import { refusalReason } from "./refusals.js";
+import { failures, flightOf } from "./story.js";
+import { names, sentences } from "./texts.js";
 
 /** @import { Recording } from "../recording/recording.js" */
 /** @import { Message } from "../recording/traffic.js" */
@@ -207,40 +208,4 @@ function grantText({ picture, nodeCount: count }, { candidate, kind }, node) {
   const votes = picture.view(candidate).votes.length;
   const tally = 2 * votes > count ? say("{votes} of {count}, a majority", { votes, count }) : say("{votes} of {count}", { votes, count });
   return kind === "vote" ? say("{node} votes for {candidate}: {tally}.", { node, candidate, tally }) : say("{node} would vote for {candidate}: {tally}.", { node, candidate, tally });
-}
-
-/** Returns why a node refuses its vote, as far as its answer and its view show it. @param {Story} story @param {Round} round @param {Message} answer */
-function refusalReason(story, { candidate, kind, term, requests }, answer) {
-  const { from, sent } = answer;
-  const view = story.recording.at(sent).views.get(from);
-  const leader = ballotOf(answer)?.leader;
-  const ownTerm = senderTerm(answer);
-  const isRaft = story.mode.election === "raft";
-
-  if (leader === from) return say("it leads term {term} itself", { term: ownTerm });
-  if (isRaft && view?.recovering) return say("it lost its disk, and may not vote yet");
-  if (ownTerm > term || (kind === "pre-vote" && ownTerm === term)) return say("it is in term {term} already", { term: ownTerm });
-
-  const vote = voteOf(story, from, term, sent);
-  if (vote === from) return say("it has voted for itself in this term");
-  if (vote && vote !== candidate) return say("it has voted for {node} in this term", { node: vote });
-
-  const own = entryAt(view, lastIndex(view));
-  const theirs = lastEntryOf(requests[0]);
-  const isNewer = own && (own.term - theirs.term || lastIndex(view) - theirs.index) > 0;
-  if (isRaft && own && isNewer) return say("its log is newer, with entry {index} of term {term}", { index: lastIndex(view), term: own.term });
-
-  if (!isRaft && from.localeCompare(candidate, "en", { numeric: true }) > 0) return say("it has a higher id");
-  return leader ? say("it still follows {leader}", { leader }) : say("the recording does not show why");
-}
-
-/** Returns the vote of a node in a term. A view shows it later than the message that grants it. @param {Story} story @param {string} node @param {number} term @param {number} t */
-function voteOf({ recording }, node, term, t) {
-  const grants = (/** @type {Message} */ one) => {
-    const ballot = ballotOf(one);
-    return one.from === node && ballot?.kind === "vote" && ballot.isGranted && ballot.term === term;
-  };
-  const view = recording.at(t).views.get(node);
-
-  return recording.messagesBetween(t - VIEW_DELAY, t).find(grants)?.to ?? (view?.term === term ? view.vote : null);
 }

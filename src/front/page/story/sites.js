@@ -3,40 +3,31 @@
 import { say } from "../base/words.js";
 import { linkFault } from "../recording/links.js";
 import { AFTERMATH, SLACK, VIEW_DELAY } from "../recording/times.js";
-import { BROADCAST, LOOKBACK } from "./copies.js";
-import { valueIn } from "./picture.js";
+import { hasSameValues, hasWrite, heldAt } from "../recording/values.js";
+import { BROADCAST } from "./copies.js";
 import { noteCopies } from "./requests.js";
-import { failures, flightOf, LISTS, names, plainValue, sentences, writeText } from "./story.js";
+import { failures, flightOf } from "./story.js";
+import { LISTS, names, plainValue, sentences, writeText } from "./texts.js";
 
-/** @import { Message } from "../recording/traffic.js" */
+/** @import { Message, Write } from "../recording/traffic.js" */
 /** @import { ToldRequest } from "./requests.js" */
 /** @import { Story } from "./story.js" */
-
-/** Returns whether a stored value is that of a write, or has it among its siblings. @param {string | undefined} stored @param {string | undefined} value */
-function hasValue(stored, value) {
-  return stored === value || (value !== undefined && siblingsOf(stored).includes(value));
-}
-
-/** A view has siblings as one list. @param {string | undefined} stored */
-export function siblingsOf(stored) {
-  return stored?.split(" | ") ?? [];
-}
 
 /**
  * Returns the first view from `t` on in which a node has a write.
  * @param {Story} story
  * @param {string} node
- * @param {{key: string, value?: string}} write
+ * @param {Write} write
  * @param {number} t
  */
-export function viewWithWrite({ history }, node, { key, value }, t) {
-  const found = history.next(node, t - SLACK, (view) => hasValue(valueIn(view, key), value));
+export function viewWithWrite({ history }, node, write, t) {
+  const found = history.next(node, t - SLACK, (view) => hasWrite(heldAt(view, write.key), write));
   return found && found.t <= t + AFTERMATH ? found.view : undefined;
 }
 
 /** Returns whether a node has the same value some time after `t`. @param {Story} story @param {string} node @param {string} key @param {number} t */
 export function keepsValue({ recording, picture }, node, key, t) {
-  return valueIn(recording.at(t + VIEW_DELAY).views.get(node), key) === picture.value(node, key);
+  return hasSameValues(heldAt(recording.at(t + VIEW_DELAY).views.get(node), key), picture.held(node, key));
 }
 
 export class SiteCopies {
@@ -51,17 +42,15 @@ export class SiteCopies {
 
   plan() {
     for (const message of this.story.messages) {
-      if (message.writes?.some(this.isTold)) this.story.plan(message.sent, () => this.tellDeparture(message));
+      if (message.writes?.some((write) => this.isTold(write))) this.story.plan(message.sent, () => this.tellDeparture(message));
     }
   }
 
   /** Puts the copies that a link has dropped, or still holds, into the first picture. */
   resume() {
     const { story } = this;
-    const earlier = [...story.recording.messagesBetween(story.from - LOOKBACK, story.from - 1), ...story.longWaiting];
-    const links = Map.groupBy(earlier.filter((one) => one.writes), (one) => `${one.from} ${one.to}`);
 
-    for (const messages of links.values()) {
+    for (const messages of story.earlierCopies()) {
       const last = /** @type {Message} */ (messages.at(-1));
       const fate = last.fate !== "lost" && last.arrives > story.from ? "waiting" : last.fate;
       const isBlocked = linkFault(story.picture.state.cluster.faults, last.from, last.to) !== "";
@@ -75,7 +64,7 @@ export class SiteCopies {
 
   /** Returns the writes of a message that its receiver lacks in the picture. @param {Message} message */
   news({ to, writes = [] }) {
-    return writes.filter((write) => this.isTold(write) && !hasValue(this.story.picture.value(to, write.key), write.value));
+    return writes.filter((write) => this.isTold(write) && !hasWrite(this.story.picture.held(to, write.key), write));
   }
 
   /** @param {Message} message */
@@ -144,14 +133,14 @@ export class SiteCopies {
     if (message.fate !== "arrived") return [];
 
     return this.news(message).map((write) => {
-      const own = picture.value(node, write.key);
+      const own = picture.held(node, write.key)?.values ?? [];
       const merged = viewWithWrite(this.story, node, write, message.arrives);
       if (merged) picture.takeValue(node, write.key, merged);
-      if (own === undefined) return "";
+      if (own.length === 0) return "";
 
-      const value = plainValue(own);
+      const value = plainValue(...own);
       if (!merged) return keepsValue(this.story, node, write.key, message.arrives) ? say("{node} keeps {value}.", { node, value }) : "";
-      return hasValue(picture.value(node, write.key), own) ? say("{node} keeps both values.", { node }) : say("At {node}, it replaces {value}.", { node, value });
+      return (picture.held(node, write.key)?.values.length ?? 0) > own.length ? say("{node} keeps both values.", { node }) : say("At {node}, it replaces {value}.", { node, value });
     });
   }
 }

@@ -1,57 +1,60 @@
-// The three stories that the page tells: the experiment of a card, one operation, and one election.
+// @ts-check
+// The three stories that the page tells: the experiment of a card, one operation, and one election. Each is a function
+// from a recording to steps, and ends in the state that the nodes have recorded.
 
 import { duration } from "../base/format.js";
 import { say } from "../base/words.js";
 import { entryAt, lastIndex } from "../recording/recording.js";
-import { store } from "../recording/store.js";
-import { AFTERMATH, SLACK } from "../recording/times.js";
-import { requestOf } from "../recording/traffic.js";
+import { AFTERMATH } from "../recording/times.js";
+import { isRead, isWrite, requestOf } from "../recording/traffic.js";
+import { asInLog, hasSameValues, heldAt } from "../recording/values.js";
 import { Copies } from "./copies.js";
 import { planElections } from "./elections.js";
 import { planFaults, planLosses } from "./faults.js";
-import { valueIn } from "./picture.js";
-import { findEntry, planRequest, requestText } from "./requests.js";
+import { holds, NodeHistory } from "./history.js";
+import { endOfRead, endOfWrite, findEntry, periodOfElection } from "./periods.js";
+import { focusAt } from "./present.js";
+import { planRequest } from "./requests.js";
 import { SiteCopies } from "./sites.js";
-import { names, plainValue, Story } from "./story.js";
+import { Story } from "./story.js";
+import { names, requestText } from "./texts.js";
 
-/** @import { Card } from "../lessons/sources.js" */
 /** @import { Recording, View } from "../recording/recording.js" */
-/** @import { ClientRequest, Operation } from "../recording/traffic.js" */
+/** @import { ClientRequest, Message, Operation } from "../recording/traffic.js" */
 /** @import { ToldRequest } from "./requests.js" */
-/** @import { Focus, ReplayStep } from "./story.js" */
+/** @import { Focus } from "./story.js" */
 
-/** How long before an election the replay looks for its cause. */
-const MAX_ELECTION = 10e6;
+/** The replay of a write also tells this many other writes of its key, because one of them may replace it. */
+const MAX_RIVALS = 3;
 
-/** The events that can cause an election, or change its course. */
-const CAUSES = ["killed", "crashed", "handing-over", "fault-set", "fault-undone"];
+/**
+ * A request of a lesson's step.
+ * @typedef {{node: string, call: string, key: string, value: string | null, level: string | null, began: number,
+ *   ended: number}} CardRequest
+ * @typedef {{ended: number, replyDecides?: boolean, waiting?: Message[], requests?: CardRequest[]}} CardPeriod
+ * @typedef {(write: {key?: string}, index?: number) => boolean} WriteFilter
+ */
 
-/** Logs matter where a write is not committed at once. @param {Recording} recording @param {{keys: string[]}} card @returns {Focus} */
-export function focusOf(recording, { keys }) {
-  const waitsForCopies = store.isBuiltIn && recording.header.cluster.mode.replication !== "async";
-  return { keys, showsLogs: waitsForCopies && keys.length > 0 };
+/** In a lesson, logs matter only where entries are committed. @param {Recording} recording @param {{keys: string[]}} card @returns {Focus} */
+export function focusOf({ store }, { keys }) {
+  return { keys: keys.map(asInLog), showsLogs: store.hasCommits && keys.length > 0 };
 }
 
-/** Returns the steps of a card's experiment. One of them decides its question. @param {Recording} recording @param {Card} card @returns {ReplayStep[]} */
+/**
+ * Returns the steps of a card's experiment. One of them decides its question.
+ * @param {Recording} recording
+ * @param {{began: number, keys: string[], recorded: CardPeriod | null}} card
+ */
 export function cardSteps(recording, card) {
-  const { ended = card.began, replyDecides = false, waiting = [], requests: asked = [] } = /** @type {any} */ (card.recorded) ?? {};
+  const { ended = card.began, replyDecides = false, waiting, requests: asked = [] } = card.recorded ?? {};
   const focus = focusOf(recording, card);
   const story = new Story(recording, card.began, Math.max(card.began, ended), focus, waiting);
-  const requests = asked.map((/** @type {any} */ request) => recordedRequest(recording, request));
+  const requests = asked.map((request) => recordedRequest(recording, request));
 
-  planFaults(story);
-  for (const request of requests) planRequest(story, request);
-  planElections(story);
-  planLosses(story);
-
-  const isOfCard = (/** @type {{key?: string}} */ { key }) => (key === undefined ? focus.showsLogs : focus.keys.includes(key));
-  const copies = store.hasSites ? new SiteCopies(story, isOfCard) : new Copies(story, isOfCard);
-  copies.resume();
-  copies.plan();
-
-  story.add(story.from, say("This is the cluster before the experiment."));
-  const steps = story.run();
-  tellEnd(story);
+  planBeats(story, requests, ({ key }) => (key === undefined ? focus.showsLogs : focus.keys.includes(key)));
+  const steps = story.run(say("This is the cluster before the experiment."));
+  if (!tellRest(story)) tellQuiet(story);
+  story.end();
 
   const reply = replyDecides ? requests.at(-1)?.lastStep : undefined;
   steps[reply ?? steps.length - 1].decides = true;
@@ -61,96 +64,156 @@ export function cardSteps(recording, card) {
 /**
  * Returns the recorded operation of a lesson's step. The lesson's checks read the nodes, too, so only the last one counts.
  * @param {Recording} recording
- * @param {{node: string, call: string, key: string, value: string | null, level: string | null, began: number, ended: number}} asked
+ * @param {CardRequest} asked
  * @returns {ToldRequest}
  */
 function recordedRequest(recording, { node, call, key, value, level, began, ended }) {
-  recording.order();
-  const during = recording.run.operations.filter((/** @type {Operation} */ one) => one.node === node && one.invoked >= began && one.invoked <= ended);
-  const recorded = during.map(requestOf).findLast((/** @type {ClientRequest} */ one) => one.call === call && plainValue(one.key) === plainValue(key));
+  const asked = { call, key: asInLog(key), value: value === null ? undefined : asInLog(value) };
+  const during = recording.operations.filter(
+    (one) => one.node === node && one.invoked >= began && one.invoked <= ended,
+  );
+  const recorded = during.findLast((one) => one.call === call && one.key === asked.key);
 
   // A node that is dead or paused records nothing.
-  const unanswered = { call, key, value: value ?? undefined, id: null, outcome: "unknown", hasAnswer: false, invoked: began, ended };
-  const request = recorded ?? unanswered;
+  const request = requestOf(recorded ?? { ...asked, text: "", outcome: "unknown", invoked: began, ended });
 
-  // A node refuses a write before it reads its value.
-  return { ...request, node, value: request.value ?? unanswered.value, level: level ?? undefined };
-}
-
-/** Ends in the recorded state, so that no change stays untold. @param {Story} story */
-function tellEnd(story) {
-  const { picture, recording, focus, until, steps } = story;
-  const recorded = recording.at(until).copy();
-
-  const differs = (/** @type {[string, View]} */ [node, view]) => {
-    const shown = picture.view(node);
-    const hasOtherLog = focus.showsLogs && (lastIndex(shown) !== lastIndex(view) || shown.commit !== view.commit);
-    const hasOtherRole = recorded.entries.get(node)?.state === "up" && ((shown.role === "leader") !== (view.role === "leader") || shown.term !== view.term);
-    return hasOtherLog || hasOtherRole || focus.keys.some((key) => valueIn(shown, key) !== valueIn(view, key));
-  };
-  const changed = [...recorded.views].filter(differs);
-  for (const [node, view] of changed) picture.takeView(node, view);
-
-  const quiet = until - steps[steps.length - 1].t;
-  const isLong = quiet > 2 * recording.header.cluster.electionTimeoutMs * 1000;
-  if (changed.length > 0) story.add(until, say("The picture now shows {nodes} as at the end of the experiment.", { nodes: names(changed.map(([node]) => node)) }));
-  else if (isLong || steps.length === 1) story.add(until, say("For {time}, nothing else changes.", { time: duration(quiet) }));
+  // A node may refuse a write before it reads its value.
+  return { ...request, node, value: request.value ?? asked.value, level: level ?? undefined };
 }
 
 /** Returns the replay of one write, read or refusal. @param {Recording} recording @param {Operation} operation */
 export function operationStory(recording, operation) {
-  const asked = requestOf(operation);
-  const isRead = asked.call === "get";
-  const focus = { keys: [asked.key], showsLogs: store.isBuiltIn };
-  const story = new Story(recording, asked.invoked - 1, isRead ? asked.ended : asked.ended + AFTERMATH, focus);
+  const request = requestOf(operation);
+  const { key, invoked, ended } = request;
+  const writes = isWrite(request);
 
-  const written = isRead ? null : findEntry(story.history, asked);
-  const node = asked.node ?? written?.leader;
+  const history = new NodeHistory(recording, invoked - 1, ended + AFTERMATH);
+  const found = writes ? findEntry(recording, history, request) : undefined;
+  const until = writes ? endOfWrite(recording, request, found) : endOfRead(recording, request);
+  const focus = { keys: [key], showsLogs: recording.store.isBuiltIn };
+  const story = new Story(recording, invoked - 1, until, focus);
 
-  // The text of an operation does not tell where a key with `=` ends, but its entry does.
-  const entry = written && entryAt(written.view, written.index);
-  const request = entry?.key === undefined ? asked : { ...asked, key: entry.key, value: entry.value };
-  focus.keys = [request.key];
+  const node = request.node ?? found?.leader;
+  const requests = node ? [{ ...request, node }, ...rivalsOf(story, request)] : [];
+  if (!node) story.plan(invoked, () => tellUnknownNode(story, request));
 
-  if (node) planRequest(story, { ...request, node });
-  else story.plan(asked.invoked, () => story.add(asked.invoked, say("A client sends {request}. The recording does not show which node got it.", { request: requestText(request) })));
+  // The later writes of a busy key have no steps of their own.
+  const lastTold = Math.max(found?.index ?? Infinity, ...requests.map((one) => one.entry?.index ?? 0));
+  planBeats(story, requests, (write, index = 0) => write.key === undefined || (write.key === key && index <= lastTold));
 
-  if (store.hasSites && !isRead) new SiteCopies(story, ({ key, value }) => key === asked.key && value === asked.value).plan();
-  else if (written) new Copies(story, (entry, index) => index === written.index && entry.leader === written.leader).plan();
+  const steps = story.run(say("This is the cluster before the request."));
+  tellRest(story);
+  story.end();
 
-  story.add(story.from, say("This is the cluster before the request."));
-  const title = isRead ? say("A read") : say("A write with {replication}", { replication: story.mode.replication });
-  return { title, focus, steps: story.run() };
+  const title = writes ? say("A write with {replication}", { replication: story.mode.replication }) : say("A read");
+  return { title, focus, steps };
 }
 
-/** Returns when an election begins: with the death of the last leader, or else with the last fault before its winner stood. */
-function beginningOfElection(/** @type {Recording} */ recording, /** @type {string} */ winner, /** @type {number} */ won) {
-  const last = recording.events.findLast((one) => one.event === "leader" && one.t < won);
-  const since = Math.max(recording.first, last?.t ?? 0, won - MAX_ELECTION);
-  const causes = recording.events.filter((one) => one.t > since && one.t < won && CAUSES.includes(one.event) && !one.name?.startsWith("kill-"));
-
-  const lane = recording.lanes.get(winner) ?? [];
-  const followed = Math.max(since, lane.findLast((one) => one.condition !== "candidate" && one.t < won)?.t ?? since);
-  const stood = lane.find((one) => one.condition === "candidate" && one.t >= followed && one.t <= won)?.t ?? won;
-
-  const cause = causes.findLast((one) => one.node === last?.node) ?? causes.findLast((one) => one.t < stood);
-  return cause ? Math.min(cause.t, stood - SLACK) - 1 : since;
+/** @param {Story} story @param {ClientRequest} request */
+function tellUnknownNode(story, request) {
+  const values = { request: requestText(request) };
+  story.add(request.invoked, say("A client sends {request}. The recording does not show which node got it.", values));
 }
 
-/** Returns the steps of an election, from its cause until the others follow. @param {Recording} recording @param {any} elected The event of the new leader. */
-export function electionSteps(recording, elected) {
-  // An event is recorded a little later than the view that shows it.
-  const spell = recording.spell(elected.node, elected.t + SLACK);
-  const won = spell?.condition === "leader" ? spell.t : elected.t;
+/** Returns the later writes of a key in the period, if they are few. @param {Story} story @param {ClientRequest} request */
+function rivalsOf({ recording, until }, { key, invoked }) {
+  const later = recording.operations.filter((one) => one.key === key && one.invoked > invoked && isWrite(one));
+  const ended = later.map(requestOf).filter((one) => one.ended <= until && one.node !== undefined);
 
-  const timeout = recording.header.cluster.electionTimeoutMs * 1000;
-  const isFollowing = (/** @type {any} */ one) => one.event === "following" && one.leader === elected.node && one.t >= won && one.t <= won + timeout;
-  const until = Math.max(won, recording.events.findLast(isFollowing)?.t ?? 0) + SLACK;
+  return ended.length <= MAX_RIVALS ? /** @type {ToldRequest[]} */ (ended) : [];
+}
 
-  const story = new Story(recording, beginningOfElection(recording, elected.node, won), until, { keys: [], showsLogs: false });
+/** Returns only those steps of an operation in which messages move. @param {Recording} recording @param {Operation} operation */
+export function travelSteps(recording, operation) {
+  const { steps } = operationStory(recording, operation);
+
+  return steps.filter(({ flights }) => flights.some((one) => one.tone !== "faint" && !one.wasUnderWay));
+}
+
+/**
+ * Returns the operation to replay at a moment: the last one, or else the first. One of the load counts only if there is
+ * no other.
+ * @param {Recording} recording
+ * @param {number} t
+ */
+export function operationNear({ operations }, t) {
+  /** @param {(operation: Operation) => boolean} accepts */
+  const near = (accepts) => operations.findLast((one) => one.invoked <= t && accepts(one)) ?? operations.find(accepts);
+  const hasStory = (/** @type {Operation} */ one) => isWrite(one) || isRead(one);
+
+  return near((one) => !one.isLoad && hasStory(one)) ?? near(hasStory);
+}
+
+/** @param {Recording} recording @param {{node: string, t: number}} elected The event of the new leader. */
+export function electionStory(recording, elected) {
+  const { from, until } = periodOfElection(recording, elected);
+  const focus = focusAt(recording, from);
+  const story = new Story(recording, from, until, focus);
+
+  planBeats(story, [], ({ key }) => key === undefined);
+  const steps = story.run(say("This is the cluster before the election."));
+  tellRest(story);
+  story.end();
+
+  return { title: say("The election of {node}", { node: elected.node }), focus, steps };
+}
+
+/** @param {Story} story @param {ToldRequest[]} requests @param {WriteFilter} isTold Chooses the copies. */
+function planBeats(story, requests, isTold) {
   planFaults(story);
+  for (const request of requests) planRequest(story, request);
   planElections(story);
+  planLosses(story);
 
-  story.add(story.from, say("This is the cluster before the election."));
-  return story.run();
+  const copies = story.store.hasSites ? new SiteCopies(story, isTold) : new Copies(story, isTold);
+  copies.resume();
+  copies.plan();
+}
+
+/** Takes the recorded state, and tells the changes that had no step. Returns whether there are any. @param {Story} story */
+function tellRest(story) {
+  const { picture, recording, until } = story;
+  const changed = [];
+
+  for (const [node, view] of recording.at(until).views) {
+    if (looksDifferent(story, node, view)) {
+      changed.push(node);
+      picture.takeView(node, view);
+    } else {
+      picture.takeData(node, view);
+    }
+  }
+  if (changed.length === 0) return false;
+
+  story.add(
+    until,
+    say("More has happened meanwhile. The picture now shows {nodes} as at the end.", { nodes: names(changed) }),
+  );
+  return true;
+}
+
+/** @param {Story} story @param {string} node @param {View} view */
+function looksDifferent({ picture, focus }, node, view) {
+  const shown = picture.view(node);
+  const member = picture.state.entries.get(node);
+  if (!member) return false;
+
+  const last = entryAt(view, lastIndex(view));
+  const hasOtherEnd = lastIndex(shown) !== lastIndex(view) || (last && !holds(shown, lastIndex(view), last));
+  if (focus.showsLogs && (hasOtherEnd || shown.commit !== view.commit)) return true;
+
+  const hasOtherRole = (shown.role === "leader") !== (view.role === "leader") || shown.term !== view.term;
+  if (member.state === "up" && hasOtherRole) return true;
+
+  return focus.keys.some((key) => !hasSameValues(heldAt(shown, key), heldAt(view, key)));
+}
+
+/** An experiment may show that nothing happens. @param {Story} story */
+function tellQuiet(story) {
+  const { recording, until, steps } = story;
+  const quiet = until - steps[steps.length - 1].t;
+  const isLong = quiet > 2 * recording.header.cluster.electionTimeoutMs * 1000;
+
+  if (isLong || steps.length === 1)
+    story.add(until, say("For {time}, nothing else changes.", { time: duration(quiet) }));
 }

@@ -1,31 +1,30 @@
 // Tells a period of the recording step by step. A lesson's card, an operation and an election are such periods.
 //
-// The other `story_` files plan beats: one for each recorded message, event or change of role that may be worth a step.
+// The other modules plan beats: one for each recorded message, event or change of role that may be worth a step.
 // The story runs them in the order of their times. A beat changes the picture and adds a step, or finds that it has
 // nothing new to tell.
 //
 // Steps follow causes, not only the clock: the copies of one write share a step, although they left one after another.
 // But no step moves past a request or a fault. So a read sees in the picture what it saw in the cluster.
 
-import { plural, shortened } from "../base/format.js";
 import { firstWhere } from "../base/lists.js";
-import { LANGUAGE, say } from "../base/words.js";
+import { say } from "../base/words.js";
 import { linkFault } from "../recording/links.js";
-import { store } from "../recording/store.js";
-import { AFTERMATH, VIEW_DELAY } from "../recording/times.js";
+import { VIEW_DELAY } from "../recording/times.js";
 import { isHeartbeat } from "../recording/traffic.js";
-import { NodeHistory, Picture } from "./picture.js";
-import { siblingsOf } from "./sites.js";
+import { NodeHistory } from "./history.js";
+import { Picture } from "./picture.js";
+import { names, sentences } from "./texts.js";
 
 /** @import { Recording, State, View } from "../recording/recording.js" */
 /** @import { Message } from "../recording/traffic.js" */
 /** @import { PendingWrite, ToldRequest } from "./requests.js" */
 
 /**
- * A message in a step. `tone` is `ask`, `yes`, `no` or `faint`. `fate` is that of a recorded message, or `waiting`.
+ * A message in a step. `tone` is `ask`, `yes`, `no`, `stale` or `faint`. `fate` is that of a recorded message, or `waiting`.
  * @typedef {{from: string, to: string, label: string, tone: string, fate: string, wasUnderWay?: boolean}} Flight
  * A request as the client sees it. `answer` is null while the client waits.
- * @typedef {{request: string, node: string, answer: string | null, tone: string}} Exchange
+ * @typedef {{request: string, node: string, answer: string | null, tone: string, invoked?: number}} Exchange
  * A step of a replay: its sentence, and what the picture shows once its flights have arrived.
  * @typedef {{t: number, text: string, state: State, flights: Flight[], struck: Picture["struck"], exchanges: Exchange[],
  *   decides?: boolean}} ReplayStep
@@ -38,28 +37,8 @@ import { siblingsOf } from "./sites.js";
 /** The sender of a request in the ring. No node has this id. */
 export const CLIENT = "a client";
 
-/** The longest key or value in a sentence or a label. */
-export const MAX_SHOWN = 16;
-
-export const LISTS = new Intl.ListFormat(LANGUAGE === "fr" ? "fr" : "en-GB");
-
-/** Lists nodes by name, or counts them if they are many. @param {string[]} ids */
-export function names(ids) {
-  const sorted = [...new Set(ids)].sort((one, other) => one.localeCompare(other, "en", { numeric: true }));
-  return sorted.length > 4 ? plural(sorted.length, say("node"), say("nodes")) : LISTS.format(sorted);
-}
-
-/** Returns JSON text without the quotes of a string. @param {string} value */
-export function plainValue(value) {
-  const values = store.hasSites ? siblingsOf(value) : [value];
-  return values.map((one) => shortened(one.replace(/^"(.*?)"?$/s, "$1"), MAX_SHOWN)).join(" | ");
-}
-
-/** Returns a write as in `color = green`. @param {{key?: string, value?: string}} write */
-export function writeText({ key = "", value }) {
-  const name = shortened(key, MAX_SHOWN);
-  return value === undefined ? say("delete {key}", { key: name }) : `${name} = ${plainValue(value)}`;
-}
+/** How far a story looks back for copies that a link has dropped, or still holds. */
+const LOOKBACK = 600e6;
 
 /** @param {Message} message @param {string} label @param {string} tone @returns {Flight} */
 export function flightOf({ from, to, fate }, label, tone) {
@@ -78,11 +57,6 @@ export function failures(messages) {
   if (waiting.length > 1) parts.push(say("The messages to {nodes} are still on their way.", { nodes: names(waiting) }));
 
   return sentences(...parts);
-}
-
-/** Joins sentences, of which some may be empty. @param {...string} parts */
-export function sentences(...parts) {
-  return parts.filter(Boolean).join(" ");
 }
 
 export class Story {
@@ -104,21 +78,31 @@ export class Story {
   requests = [];
 
   /** @param {Recording} recording @param {number} from @param {number} until @param {Focus} focus @param {Message[]} [waiting] */
-  constructor(recording, from, until, focus, waiting = []) {
+  constructor(recording, from, until, focus, waiting) {
     this.recording = recording;
+    this.store = recording.store;
+    this.waiting = waiting;
     this.from = from;
     this.until = until;
     this.focus = focus;
     this.mode = recording.header.cluster.mode;
-    this.history = new NodeHistory(recording, from, until + AFTERMATH);
-    this.picture = new Picture(recording.at(from), this.history);
-
-    const underWay = waiting.map((message) => ({ ...message, arrives: Infinity }));
-    const recorded = recording.messagesBetween(from, until);
+    this.history = new NodeHistory(recording, from, until);
+    this.picture = new Picture(recording.at(from), this.history, focus.keys);
     /** The messages of the period, in the order in which they left. */
-    this.messages = [...recorded, ...underWay.filter((one) => one.sent >= from)].sort((one, other) => one.sent - other.sent);
-    /** The messages that left before the period, and had not arrived at its end. */
-    this.longWaiting = underWay.filter((one) => one.sent < from);
+    this.messages = recording.sentBetween(from, until, waiting);
+
+    for (const key of focus.keys) {
+      const named = recording.operations.find((one) => one.invoked >= from && one.key === key)?.ended ?? from;
+      for (const node of this.picture.state.views.keys()) this.picture.takeHeld(node, this.history.firstHeld(node, key, named));
+    }
+  }
+
+  /** Returns the copies that left before the period, for each link. */
+  earlierCopies() {
+    const earlier = this.recording.sentBetween(this.from - LOOKBACK, this.from - 1, this.waiting);
+    const copies = earlier.filter((one) => one.type === "append" || one.writes);
+
+    return Map.groupBy(copies, (one) => `${one.from} ${one.to}`).values();
   }
 
   get nodeCount() {
@@ -141,8 +125,10 @@ export class Story {
     return this.barriers.find((barrier) => barrier > t) ?? this.until;
   }
 
-  /** Runs all beats, also those that a beat plans. */
-  run() {
+  /** Runs all beats, also those that a beat plans. @param {string} opening The sentence of the first step. */
+  run(opening) {
+    this.add(this.from, opening);
+
     for (let beat = this.beats.shift(); beat; beat = this.beats.shift()) beat.tell();
     return this.steps;
   }
@@ -152,17 +138,34 @@ export class Story {
     const before = this.steps.at(-1)?.t ?? this.from;
     const time = Math.max(t, before);
 
-    const state = this.picture.state.copy();
-    for (const [node, recorded] of this.recording.at(time).views) {
-      const deadline = this.deadline(node, recorded, time);
-      state.views.set(node, { ...this.picture.view(node), deadline, note: this.picture.notes.get(node) });
-    }
-
-    const resting = [...this.resting.values()].filter((flight) => !flights.includes(flight));
-    const shown = [...flights, ...resting.map((flight) => ({ ...flight, wasUnderWay: true }))];
+    const shown = [...flights, ...this.restingFlights(flights)];
     const heartbeats = this.heartbeats(before, time, shown);
 
-    this.steps.push({ t: time, text, state, flights: [...shown, ...heartbeats], struck: this.picture.struck, exchanges: this.exchanges });
+    this.steps.push({ ...this.pictureAt(time), text, flights: [...shown, ...heartbeats] });
+  }
+
+  /** Lets the last step last until the end of the period, whose state it shows. */
+  end() {
+    Object.assign(this.steps[this.steps.length - 1], this.pictureAt(this.until));
+  }
+
+  /** @param {number} t */
+  pictureAt(t) {
+    const state = this.picture.state.copy();
+    for (const [node, recorded] of this.recording.at(t).views) {
+      // A new member has no view in the first picture.
+      if (!state.views.has(node)) this.picture.takeView(node, this.history.of(node)[0]?.view ?? recorded);
+
+      const deadline = this.deadline(node, recorded, t);
+      state.views.set(node, { ...this.picture.view(node), deadline, note: this.picture.notes.get(node) });
+    }
+    return { t, state, struck: this.picture.stillStruck(), exchanges: this.exchanges };
+  }
+
+  /** Returns the messages that stay on their links. @param {Flight[]} moving @returns {Flight[]} */
+  restingFlights(moving) {
+    const resting = [...this.resting.values()].filter((flight) => !moving.includes(flight));
+    return resting.map((flight) => ({ ...flight, wasUnderWay: true }));
   }
 
   /** Returns when the timeout of a node ends. A node may send in a new term before it records its view. @param {string} node @param {View} recorded @param {number} t */

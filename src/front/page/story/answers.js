@@ -1,0 +1,149 @@
+// @ts-check
+// What a client learns from an answer, and the sentence that explains it.
+
+import { say } from "../base/words.js";
+import { VIEW_DELAY } from "../recording/times.js";
+import { isSameId, isWrite, requestOf } from "../recording/traffic.js";
+import { hasWrite, heldAt, MAX_LOGGED } from "../recording/values.js";
+import { abridged, noEffectText, plainValue, sentences, writeText } from "./texts.js";
+
+/** @import { Recording } from "../recording/recording.js" */
+/** @import { ClientRequest, EntryId } from "../recording/traffic.js" */
+/** @import { Held, NoEffect } from "../recording/values.js" */
+
+/** Why a node refuses a write that it may have in its log, by the status of the answer. @type {Record<number, NoEffect | undefined>} */
+const WITHOUT_EFFECT = { 404: "no-such-key", 412: "condition-failed", 422: "repeated" };
+
+/** @param {ClientRequest} request */
+export function refusedEffect({ outcome, status = 0 }) {
+  return outcome === "refused" ? WITHOUT_EFFECT[status] : undefined;
+}
+
+/** Returns what a read has got, in the form in which a node holds it. @param {ClientRequest} read @returns {Held} */
+export function resultOf({ key, value, values, version }) {
+  return { key, version, values: values ?? (value === undefined ? [] : [value]) };
+}
+
+/**
+ * Returns the answer as the client sees it, and a sentence about it.
+ * @param {Recording} recording
+ * @param {ClientRequest & {node: string}} request
+ * @returns {{answer: string, tone: string, text: string}}
+ */
+export function answerOf(recording, request) {
+  const { node, call, outcome, hasAnswer } = request;
+
+  if (outcome === "done" && call === "get") return readAnswer(recording, request);
+  if (outcome === "done") return { answer: "OK", tone: "yes", text: acknowledgementText(recording, node) };
+  if (outcome === "refused") return { ...refusalOf(recording, request), tone: "no" };
+
+  const answer = hasAnswer && call !== "get" ? say("outcome unknown") : say("no answer");
+  if (call === "get") return { answer, tone: "no", text: say("The client gets no result from {node}.", { node }) };
+
+  const text = say("The client gets no acknowledgement, so it cannot know whether the write will take effect.");
+  return { answer, tone: "no", text };
+}
+
+/** @param {Recording} recording @param {ClientRequest & {node: string}} read */
+function readAnswer(recording, read) {
+  const { node, status } = read;
+  const { values } = resultOf(read);
+
+  // The values of an engine may be secret, so its recording has no field for them.
+  if (values.length === 0 && status === 200)
+    return { answer: "OK", tone: "yes", text: say("{node} answers.", { node }) };
+
+  const answer = values.length > 0 ? plainValue(...values) : say("no value");
+  const found = say("{node} answers: {value}.", { node, value: answer });
+  const text = values.length > 0 ? found : say("{node} answers that it has no such key.", { node });
+
+  const missed = missedWrite(recording, read);
+  if (!missed) return { answer, tone: "yes", text };
+
+  const reason = say("That is stale: {write} was acknowledged before.", { write: writeText(missed) });
+  return { answer, tone: "stale", text: sentences(text, reason) };
+}
+
+/**
+ * Returns the write that makes a read stale: it was acknowledged before the read began, and another node has it.
+ * @param {Recording} recording
+ * @param {ClientRequest} read
+ */
+function missedWrite(recording, read) {
+  const ofKey = recording.operations.filter((one) => one.key === read.key && one.invoked <= read.ended && isWrite(one));
+  const writes = ofKey.map(requestOf).filter(mayHaveEffect);
+  const last = writes.findLast((one) => one.outcome === "done" && one.ended < read.invoked);
+  if (!last || isLaterVersion(read.version, last.entry)) return undefined;
+
+  // Two long keys may look the same, once they are cut.
+  if ([...read.key].length > MAX_LOGGED) return undefined;
+
+  const current = writes.filter((one) => one.outcome === "unknown" || one.ended >= last.invoked);
+  if (current.some((write) => showsWrite(resultOf(read), write))) return undefined;
+
+  const views = [read.ended, read.ended + VIEW_DELAY].flatMap((t) => [...recording.at(t).views.values()]);
+  return views.some((view) => showsWrite(heldAt(view, read.key), last)) ? last : undefined;
+}
+
+/** The answer to a repeated write names the entry of the first one. @param {ClientRequest} write */
+function mayHaveEffect({ outcome, entry, version }) {
+  const isRepeated = entry && version && !isSameId(entry, version);
+  return outcome !== "refused" && !isRepeated;
+}
+
+/** A busy cluster leaves out operations, so a read may show a write that is not recorded. @param {EntryId} [one] @param {EntryId} [other] */
+function isLaterVersion(one, other) {
+  return one && other && one.leader === other.leader && one.term >= other.term && one.index > other.index;
+}
+
+/** Long values may differ only after their cut, so their versions decide. @param {Held | null} held @param {ClientRequest} write */
+function showsWrite(held, write) {
+  const isCut = write.value?.endsWith("…");
+  return isCut && held?.version && write.entry ? isSameId(held.version, write.entry) : hasWrite(held, write);
+}
+
+/** @param {Recording} recording @param {ClientRequest & {node: string}} request */
+function refusalOf(recording, request) {
+  const { node, call, level, ended, status = 503 } = request;
+
+  const effect = refusedEffect(request);
+  if (effect) {
+    const text = say("{node} refuses the request: {reason}.", { node, reason: noEffectReason(effect, request) });
+    return { answer: noEffectText(effect), text };
+  }
+
+  const needsLeader = status === 503 && (call !== "get" || level === "leader");
+  const isFollower = ["follower", "candidate"].includes(recording.spell(node, ended)?.condition ?? "");
+  if (needsLeader && isFollower && recording.store.hasValues) {
+    const text = say("{node} is not the leader, so it refuses the request.", { node });
+    return { answer: say("not the leader"), text };
+  }
+
+  const unsure = say("{node} has no value that is sure to be current, so it refuses the read.", { node });
+  const isUnsure = status === 503 && level === "linearizable";
+  return { answer: say("refused"), text: isUnsure ? unsure : say("{node} refuses the request.", { node }) };
+}
+
+/** @param {NoEffect} effect @param {ClientRequest} request */
+function noEffectReason(effect, { key, condition }) {
+  const values = { key: abridged(key) };
+
+  if (effect === "no-such-key" || (effect === "condition-failed" && condition === "present")) {
+    return say("{key} does not exist", values);
+  }
+  if (effect === "repeated") return noEffectText(effect);
+  if (condition === "absent") return say("{key} exists already", values);
+  if (condition === "version") return say("{key} does not have that version", values);
+  return noEffectText(effect);
+}
+
+/** @param {Recording} recording @param {string} node */
+function acknowledgementText({ header }, node) {
+  /** @type {Record<string, string>} */
+  const texts = {
+    async: say("{node} acknowledges the write, and waits for no copy.", { node }),
+    quorum: say("{node} acknowledges the write, because a majority has it.", { node }),
+    sync: say("{node} acknowledges the write, because every node has it.", { node }),
+  };
+  return texts[header.cluster.mode.replication];
+}

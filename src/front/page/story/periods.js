@@ -1,0 +1,221 @@
+// @ts-check
+// Finds the period of the recording that belongs to one operation or to one election. It ends with the last consequence,
+// so that the replay tells little else.
+
+import { namesWrite } from "../recording/lost.js";
+import { entryAt, lastIndex } from "../recording/recording.js";
+import { AFTERMATH, SLACK, VIEW_DELAY } from "../recording/times.js";
+import { appendOf, isSameId, requestOf } from "../recording/traffic.js";
+import { asInLog, hasWrite, heldAt } from "../recording/values.js";
+import { refusedEffect, resultOf } from "./answers.js";
+import { holds, NodeHistory } from "./history.js";
+
+/** @import { Entry, Recording, View } from "../recording/recording.js" */
+/** @import { ClientRequest, Message, Write } from "../recording/traffic.js" */
+
+/** How long before an election the replay looks for its cause. */
+const MAX_ELECTION = 10e6;
+
+/** How long the replay waits for a late copy, or for the fate of a write whose outcome is unknown. */
+const MAX_FOLLOWED = 60e6;
+
+/** The events that can cause an election, or change its course. */
+const CAUSES = ["killed", "crashed", "handing-over", "fault-set", "fault-undone"];
+
+/** @typedef {{leader: string, index: number, entry: Entry, view: View}} FoundEntry */
+
+/**
+ * Returns the entry of a write, with the first view of its leader that has it.
+ * @param {Recording} recording
+ * @param {NodeHistory} history
+ * @param {ClientRequest} request
+ * @returns {FoundEntry | undefined}
+ */
+export function findEntry(recording, history, request) {
+  const id = request.entry ?? unnamedEntry(recording, history, request);
+  if (!id) return undefined;
+
+  const view = history.ofLeader(id.leader, id.term, id.index);
+  const entry = entryAt(view, id.index);
+  return view && entry && { leader: id.leader, index: id.index, entry, view };
+}
+
+/**
+ * If no answer names the entry of a write, it is the new one with that content which no other answer names.
+ * @param {Recording} recording
+ * @param {NodeHistory} history
+ * @param {ClientRequest} request
+ */
+function unnamedEntry(recording, history, request) {
+  const { node, invoked, ended, outcome } = request;
+  if (outcome === "refused" && !(refusedEffect(request) && recording.store.hasCommits)) return undefined;
+
+  for (const leader of node ? [node] : history.views.keys()) {
+    const known = lastIndex(history.of(leader).findLast((one) => one.t < invoked)?.view);
+    const views = history.of(leader).filter((one) => one.t >= invoked && one.t <= ended + AFTERMATH);
+    const entries = views.flatMap(({ view }) => numberedEntries(view));
+
+    const fitting = entries.filter((one) => one.index > known && one.leader === leader && hasContent(one, request));
+    const found = fitting.find((id) => !recording.operations.some((one) => isSameId(requestOf(one).entry, id)));
+    if (found) return found;
+  }
+  return undefined;
+}
+
+/** @param {View} view */
+export function numberedEntries({ log }) {
+  return log?.entries.map((entry, at) => ({ ...entry, index: log.first + at })) ?? [];
+}
+
+/** @param {Entry} entry @param {ClientRequest} request */
+function hasContent(entry, { call, key, value, paddedValue }) {
+  const hasValue = entry.value === value || (paddedValue && entry.value?.startsWith(paddedValue));
+  return entry.op === call && entry.key === key && hasValue;
+}
+
+/** A busy node records the value that it has answered with a little later. @param {Recording} recording @param {ClientRequest} read */
+export function endOfRead(recording, read) {
+  if (read.outcome !== "done" || !read.node) return read.ended;
+
+  const history = new NodeHistory(recording, read.invoked, read.ended + AFTERMATH);
+  const shown = history.next(read.node, 0, (view) => showsResult(view, read));
+  return Math.max(read.ended, shown?.t ?? 0);
+}
+
+/** @param {View} view @param {ClientRequest} read */
+export function showsResult(view, read) {
+  const held = heldAt(view, read.key);
+  if (held?.version && read.version && view.log) return isSameId(held.version, read.version);
+
+  return held?.values.map(asInLog).join() === resultOf(read).values.map(asInLog).join();
+}
+
+/** @param {Recording} recording @param {ClientRequest} write @param {FoundEntry} [found] */
+export function endOfWrite(recording, write, found) {
+  const loss = recording.losses.find((event) => event.event === "lost" && namesWrite(event, write));
+  if (loss) return Math.max(write.ended, endOfLoss(recording, loss.t, write));
+
+  if (found) {
+    const decided = write.outcome === "unknown" ? timeOfDecision(recording, found, write) : write.ended;
+    return endOfEntry(recording, found, write.invoked, decided);
+  }
+  return recording.store.hasSites && write.outcome !== "refused" ? endOfSiteWrite(recording, write) : write.ended;
+}
+
+/** The cluster may record a loss before the node records its new value. @param {Recording} recording @param {number} t @param {ClientRequest} write */
+function endOfLoss(recording, t, write) {
+  const history = new NodeHistory(recording, t, t + AFTERMATH);
+  const times = firstTimes(history, (view) => !hasWrite(heldAt(view, write.key), write));
+
+  return Math.max(t, ...times) + 1;
+}
+
+/** Returns when the leader of an open entry has applied it or dropped it. @param {Recording} recording @param {FoundEntry} found @param {ClientRequest} write */
+function timeOfDecision(recording, { leader, index, entry }, { ended }) {
+  const history = new NodeHistory(recording, ended, ended + MAX_FOLLOWED);
+
+  return history.next(leader, 0, (view) => view.commit >= index || !holds(view, index, entry))?.t ?? ended;
+}
+
+/**
+ * Returns when the nodes that get an entry have stored it and applied it.
+ * @param {Recording} recording
+ * @param {FoundEntry} found
+ * @param {number} from
+ * @param {number} answered
+ */
+function endOfEntry(recording, { leader, index, entry }, from, answered) {
+  const copied = endOfCopies(recording, from, answered, (message) => {
+    const append = appendOf(message);
+    return append !== null && message.from === leader && append.prev < index && index <= append.last;
+  });
+
+  const history = new NodeHistory(recording, from, copied + aftermathOf(recording));
+  const stored = firstTimes(history, (view) => holds(view, index, entry));
+  const applied = firstTimes(history, (view) => holds(view, index, entry) && view.commit >= index);
+
+  return Math.max(copied, ...stored, ...applied);
+}
+
+/** @param {Recording} recording @param {ClientRequest} write */
+function endOfSiteWrite(recording, write) {
+  const { key, value, invoked, ended } = write;
+  const isIt = (/** @type {Write} */ one) => one.key === key && one.value === value;
+  const copied = endOfCopies(recording, invoked, ended, ({ writes = [] }) => writes.some(isIt));
+
+  const history = new NodeHistory(recording, invoked, copied + aftermathOf(recording));
+  return Math.max(copied, ...firstTimes(history, (view) => hasWrite(heldAt(view, key), write)));
+}
+
+/**
+ * Returns when the first copy of a write to each node has arrived, or has left if it never arrives.
+ * @param {Recording} recording
+ * @param {number} from
+ * @param {number} answered
+ * @param {(message: Message) => boolean} isCopy
+ */
+function endOfCopies(recording, from, answered, isCopy) {
+  const copies = recording.sentBetween(from, answered + aftermathOf(recording)).filter(isCopy);
+  const firsts = [...Map.groupBy(copies, (copy) => copy.to).values()].map(([copy]) => copy);
+
+  const ends = firsts.map(({ sent, arrives, fate }) =>
+    fate !== "lost" && arrives < sent + MAX_FOLLOWED ? arrives : sent,
+  );
+  return Math.max(answered, ...ends);
+}
+
+/** A follower may learn of a commit only from the next heartbeat. @param {Recording} recording */
+function aftermathOf({ header }) {
+  return AFTERMATH + (header.cluster.heartbeatMs ?? 0) * 1000;
+}
+
+/** @param {NodeHistory} history @param {(view: View) => boolean} accepts */
+function firstTimes(history, accepts) {
+  return [...history.views.keys()].flatMap((node) => history.next(node, 0, accepts)?.t ?? []);
+}
+
+/**
+ * Returns the period of an election, from its cause until the others follow.
+ * @param {Recording} recording
+ * @param {{node: string, t: number}} elected The event of the new leader.
+ */
+export function periodOfElection(recording, { node, t }) {
+  // The event and the view that shows it may be recorded in either order.
+  const since = recording.spell(node, t);
+  const next = recording.lanes.get(node)?.find((one) => one.t > t && one.t < t + AFTERMATH);
+  const won = [since, next].find((spell) => spell?.condition === "leader")?.t ?? t;
+
+  const history = new NodeHistory(recording, won, won + recording.header.cluster.electionTimeoutMs * 1000);
+  const view = history.of(node)[0]?.view;
+  const followed = Math.max(won, ...firstTimes(history, (one) => one.leader === node && one.term === view?.term));
+
+  const entry = view && numberedEntries(view).find((one) => one.op === "noop" && one.term === view.term);
+  const found = entry && { leader: node, index: entry.index, entry, view };
+  const until = found ? endOfEntry(recording, found, won - VIEW_DELAY, followed) : followed;
+
+  return { from: beginningOfElection(recording, node, won), until };
+}
+
+/**
+ * An election begins with the death of the last leader, or else with the last fault before its winner became a candidate.
+ * @param {Recording} recording
+ * @param {string} winner
+ * @param {number} won
+ */
+function beginningOfElection(recording, winner, won) {
+  const lane = recording.lanes.get(winner) ?? [];
+  const asked = lane.findLast((one) => one.t < won)?.t ?? 0;
+
+  const last = recording.events.findLast(
+    (one) => one.event === "leader" && one.t < (one.node === winner ? asked : won),
+  );
+  const since = Math.max(recording.first, last?.t ?? 0, won - MAX_ELECTION);
+  const during = recording.events.filter((one) => one.t > since && one.t < won);
+  const causes = during.filter((one) => CAUSES.includes(one.event) && one.faultKind !== "kill");
+
+  const followed = Math.max(since, lane.findLast((one) => one.condition !== "candidate" && one.t < won)?.t ?? since);
+  const stood = lane.find((one) => one.condition === "candidate" && one.t >= followed && one.t <= won)?.t ?? won;
+
+  const cause = causes.findLast((one) => one.node === last?.node) ?? causes.findLast((one) => one.t < stood);
+  return cause ? Math.min(cause.t, stood - SLACK) - 1 : since;
+}

@@ -1,0 +1,100 @@
+// @ts-check
+// What the picture shows at a moment while no replay is open. It is the first step of a story that would begin then, with
+// the last requests of clients.
+
+import { firstWhere } from "../base/lists.js";
+import { AFTERMATH } from "../recording/times.js";
+import { isRead, isWrite, requestOf } from "../recording/traffic.js";
+import { answerOf } from "./answers.js";
+import { Copies } from "./copies.js";
+import { hasLinkFaults, strikeEarlierLosses } from "./faults.js";
+import { SiteCopies } from "./sites.js";
+import { Story } from "./story.js";
+import { requestText } from "./texts.js";
+
+/** @import { Recording } from "../recording/recording.js" */
+/** @import { Operation } from "../recording/traffic.js" */
+/** @import { Exchange, Focus, Scene } from "./story.js" */
+
+const MAX_EXCHANGES = 3;
+
+/** The page draws many frames in this time, and all have the same copies and requests. */
+const SAME_MOMENT = 100_000;
+
+/** @typedef {{t: number, size: number, focus: Focus} & Pick<Scene, "flights" | "struck" | "exchanges">} Surroundings */
+
+/** The last result for each run, by its header. @type {WeakMap<object, Surroundings>} */
+const surroundingsByRun = new WeakMap();
+
+/** @type {WeakMap<Operation, {answer: string, tone: string}>} */
+const answerByOperation = new WeakMap();
+
+/** @param {Recording} recording @param {number} t @returns {{scene: Scene, focus: Focus}} */
+export function presentOf(recording, t) {
+  const known = surroundingsByRun.get(recording.header);
+
+  // In the past, the user may step from one record to the next.
+  const isLive = t > recording.last - AFTERMATH;
+  const isNear = known && (t === known.t || (isLive && t > known.t && t < known.t + SAME_MOMENT));
+  const surroundings = isNear && known.size === recording.run.size ? known : surroundingsAt(recording, t, known);
+  surroundingsByRun.set(recording.header, surroundings);
+
+  const { focus, flights, struck, exchanges } = surroundings;
+  return { focus, scene: { t, state: recording.at(t), flights, progress: 1, struck, exchanges } };
+}
+
+/** @param {Recording} recording @param {number} t @param {Surroundings} [before] @returns {Surroundings} */
+function surroundingsAt(recording, t, before) {
+  const focus = focusAt(recording, t);
+  const exchanges = lastOperations(recording, t, MAX_EXCHANGES).flatMap((one) => exchangeOf(recording, one, t));
+
+  const story = new Story(recording, t, t, focus);
+  strikeEarlierLosses(story);
+  if (hasLinkFaults(story.picture.state.cluster)) {
+    const isShown = (/** @type {{key?: string}} */ { key = "" }) => focus.keys.includes(key);
+    const copies = story.store.hasSites ? new SiteCopies(story, isShown) : new Copies(story, isShown);
+    copies.resume();
+  }
+
+  // The picture places the messages anew for each new list.
+  const resting = story.restingFlights([]);
+  const flights = before && JSON.stringify(before.flights) === JSON.stringify(resting) ? before.flights : resting;
+
+  return { t, size: recording.run.size, focus, flights, struck: story.picture.stillStruck(), exchanges };
+}
+
+/** Returns the last operations up to `t` that are not part of the load. @param {Recording} recording @param {number} t @param {number} most */
+function lastOperations({ operations }, t, most) {
+  const end = firstWhere(operations, (/** @type {Operation} */ one) => one.invoked > t);
+  const found = [];
+
+  for (let at = end - 1; at >= 0 && found.length < most; at--) {
+    const operation = operations[at];
+    if (!operation.isLoad && (isWrite(operation) || isRead(operation))) found.unshift(operation);
+  }
+  return found;
+}
+
+/** The nodes show the key that was last used, or else the first one that they hold. @param {Recording} recording @param {number} t @returns {Focus} */
+export function focusAt(recording, t) {
+  const { store } = recording;
+  const [last] = lastOperations(recording, t, 1);
+  const stored = [...recording.at(t).views.values()].flatMap((view) => view.data?.keys[0] ?? []);
+  const key = (last ?? stored[0])?.key;
+
+  return { keys: store.hasValues && key !== undefined ? [key] : [], showsLogs: store.isBuiltIn };
+}
+
+/** @param {Recording} recording @param {Operation} operation @param {number} t @returns {Exchange[]} */
+function exchangeOf(recording, operation, t) {
+  const request = requestOf(operation);
+  const { invoked, ended, node = request.entry?.leader } = request;
+  if (!node) return [];
+
+  const asked = { request: requestText(request), node, invoked };
+  if (operation.ended === null || ended > t) return [{ ...asked, answer: null, tone: "ask" }];
+
+  const { answer, tone } = answerByOperation.get(operation) ?? answerOf(recording, { ...request, node });
+  if (recording.last > ended + AFTERMATH) answerByOperation.set(operation, { answer, tone });
+  return [{ ...asked, answer, tone }];
+}

@@ -1,0 +1,81 @@
+// @ts-check
+// Why a node refuses its vote. A live node records the reason as a fact. A simulated node, or one of an earlier release,
+// does not, so the story then names an obstacle that its answer and its view show.
+
+import { say } from "../base/words.js";
+import { entryAt, lastIndex } from "../recording/recording.js";
+import { VIEW_DELAY } from "../recording/times.js";
+
+/** @import { Message } from "../recording/traffic.js" */
+/** @import { Round } from "./rounds.js" */
+/** @import { Story } from "./story.js" */
+
+/** @param {Story} story @param {Round} round @param {Message} answer */
+export function refusalReason(story, round, answer) {
+  const { from, sent, leader, term = 0 } = answer;
+  const view = story.recording.at(sent).views.get(from);
+  const vote = voteOf(story, from, round.term, sent);
+  const last = entryAt(view, lastIndex(view));
+
+  switch (recordedRefusal(story, round, answer) ?? shownRefusal(story, round, answer, vote)) {
+    case "leads":
+      return say("it leads term {term} itself", { term });
+    case "lost-disk":
+      return say("it lost its disk, and may not vote yet");
+    case "old-term":
+      return say("it is in term {term} already", { term });
+    case "has-voted":
+      if (vote === from) return say("it has voted for itself in this term");
+      return say("it has voted for {node} in this term", { node: vote ?? say("another node") });
+    case "older-log":
+      if (!last) return say("its log is newer");
+      return say("its log is newer, with entry {index} of term {term}", { index: lastIndex(view), term: last.term });
+    case "higher-id":
+      return say("it has a higher id");
+    case "less-data":
+      return say("{candidate} has restarted, and may lack data", { candidate: round.candidate });
+    case "hears-leader":
+      return leader ? say("it still follows {leader}", { leader }) : say("its own timeout has not run out");
+    default:
+      return say("the recording does not show why");
+  }
+}
+
+/** A node notes its decision before its answer leaves. @param {Story} story @param {Round} round @param {Message} answer */
+function recordedRefusal({ history }, { candidate, kind, term }, { from, sent }) {
+  const own = history.votes.filter((fact) => fact.node === from && fact.candidate === candidate && fact.at <= sent);
+
+  return own.findLast((fact) => fact.term === term && fact.pre === (kind === "pre-vote"))?.refusal;
+}
+
+/** @param {Story} story @param {Round} round @param {Message} answer @param {string | null | undefined} vote */
+function shownRefusal({ recording, store }, round, { from, sent, leader, term = 0 }, vote) {
+  const view = recording.at(sent).views.get(from);
+
+  if (leader === from) return "leads";
+  if (store.isRaft && view?.recovering) return "lost-disk";
+  if (term > round.term || (round.kind === "pre-vote" && term === round.term)) return "old-term";
+  if (vote && vote !== round.candidate) return "has-voted";
+
+  const own = entryAt(view, lastIndex(view));
+  const [{ lastTerm = 0, lastIndex: theirIndex = 0 }] = round.requests;
+  if (store.isRaft && own && (own.term - lastTerm || lastIndex(view) - theirIndex) > 0) return "older-log";
+
+  if (!store.isRaft && from.localeCompare(round.candidate, "en", { numeric: true }) > 0) return "higher-id";
+  return leader ? "hears-leader" : null;
+}
+
+/**
+ * Returns the vote of a node in a term. A view shows it later than the message that grants it.
+ * @param {Story} story
+ * @param {string} node
+ * @param {number} term
+ * @param {number} t
+ */
+function voteOf({ recording }, node, term, t) {
+  const answers = recording.messagesBetween(t - VIEW_DELAY, t).filter((one) => one.from === node);
+  const grant = answers.find((one) => one.granted && !one.pre && one.forTerm === term);
+  const view = recording.at(t).views.get(node);
+
+  return grant?.to ?? (view?.term === term ? view.vote : null);
+}
