@@ -353,7 +353,7 @@ export class Recording {
     if (record.cluster || record.state) this.indexFaults(t);
     if (record.waiting) this.waiting = record.waiting;
     if (record.writes) this.writes.push({ t, ...record.writes });
-    if (record.leftOut) this.leftOut.push({ t, ...record.leftOut });
+    if (record.leftOut?.messages || record.leftOut?.operations) this.leftOut.push({ t, ...record.leftOut });
     const changed = record.view ? [record.view.node] : record.event || record.writes || record.leftOut ? [] : this.latest.cluster.nodes.map(({ id }) => id);
     for (const id of changed) this.indexNode(t, id);
   }

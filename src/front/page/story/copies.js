@@ -3,7 +3,7 @@
 // A leader repeats a copy until it is confirmed. Only the first attempt on a link gets a step, and the first one that
 // has another fate.
 
-import { firstWhere } from "../base/lists.js";
+import { firstOfEach, firstWhere } from "../base/lists.js";
 import { say } from "../base/words.js";
 import { linkFault } from "../recording/links.js";
 import { entryAt, lastIndex } from "../recording/recording.js";
@@ -143,7 +143,7 @@ export class Copies {
     const hasSameEntries = (/** @type {Copy} */ { index, entries }) => index === first.index && entries.length === first.entries.length;
 
     const siblings = [first, ...this.copies.values()].filter((copy) => isInTime(copy) && hasSameEntries(copy) && this.isUntold(copy));
-    return [...Map.groupBy(siblings, (copy) => copy.message.to).values()].map(([copy]) => copy);
+    return firstOfEach(siblings, (copy) => copy.message.to);
   }
 
   /** @param {Copy} first */
@@ -275,7 +275,7 @@ export class Copies {
     const isNotice = (/** @type {Message} */ one) => announcedCommit(one) >= index;
     const isInTime = (/** @type {Message} */ one) => one.fate === "arrived" && one.arrives >= first.arrives && one.arrives <= end;
     const notices = [first, ...story.messages.filter((one) => one.from === leader && isInTime(one) && isNotice(one))];
-    const firsts = [...Map.groupBy(notices.filter((one) => learns(one.to)), (one) => one.to).values()].map(([one]) => one);
+    const firsts = firstOfEach(notices.filter((one) => learns(one.to)), (one) => one.to);
 
     for (const { to } of firsts) picture.commit(to, index);
     const flights = firsts.map((one) => flightOf(one, say("commit {index}", { index }), "ask"));

@@ -2,6 +2,7 @@
 // Finds the period of the recording that belongs to one operation or to one election. It ends with the last consequence,
 // so that the replay tells little else.
 
+import { firstOfEach } from "../base/lists.js";
 import { namesWrite } from "../recording/lost.js";
 import { entryAt, lastIndex } from "../recording/recording.js";
 import { AFTERMATH, SLACK, VIEW_DELAY } from "../recording/times.js";
@@ -156,7 +157,7 @@ function endOfSiteWrite(recording, write) {
  */
 function endOfCopies(recording, from, answered, isCopy) {
   const copies = recording.sentBetween(from, answered + aftermathOf(recording)).filter(isCopy);
-  const firsts = [...Map.groupBy(copies, (copy) => copy.to).values()].map(([copy]) => copy);
+  const firsts = firstOfEach(copies, (copy) => copy.to);
 
   const ends = firsts.map(({ sent, arrives, fate }) =>
     fate !== "lost" && arrives < sent + MAX_FOLLOWED ? arrives : sent,

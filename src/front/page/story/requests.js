@@ -1,5 +1,6 @@
 // The beats of a client: its request, what the node does with it, and the answer.
 
+import { firstOfEach } from "../base/lists.js";
 import { say } from "../base/words.js";
 import { isHeartbeat } from "../recording/traffic.js";
 import { noEffectAt } from "../recording/values.js";
@@ -188,13 +189,12 @@ function planReadChecks(story, { node, level, invoked, ended }) {
 
 /** Returns the heartbeats that show a leader whether it still leads, and the answers that confirm it. @param {string} leader @param {Message[]} messages */
 function leaderCheck(leader, messages) {
-  const firstOfEach = (/** @type {Message[]} */ all) => [...Map.groupBy(all, (one) => one.from + one.to).values()].map(([one]) => one);
-  const asked = firstOfEach(messages.filter((one) => one.from === leader && isHeartbeat(one)));
+  const asked = firstOfEach(messages.filter((one) => one.from === leader && isHeartbeat(one)), (one) => one.to);
 
   const isReply = (/** @type {Message} */ one) => asked.some(({ to, sent, fate }) => fate === "arrived" && one.from === to && one.sent > sent);
   const replies = messages.filter((one) => one.kind === "heartbeats" && one.to === leader && one.fate === "arrived" && isReply(one));
 
-  return { asked, confirmed: firstOfEach(replies.filter((one) => one.term === asked[0].term)) };
+  return { asked, confirmed: firstOfEach(replies.filter((one) => one.term === asked[0].term), (one) => one.from) };
 }
 
 /**

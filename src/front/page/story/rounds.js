@@ -1,6 +1,7 @@
 // The beats of an election's rounds: a timeout, the requests of a candidate, and each answer.
 
 import { plural } from "../base/format.js";
+import { firstOfEach, groupBy } from "../base/lists.js";
 import { say } from "../base/words.js";
 import { SLACK } from "../recording/times.js";
 import { ballotOf } from "../recording/traffic.js";
@@ -84,7 +85,7 @@ export function planRounds(story) {
   // A node that pings and does not win only waits for its leader.
   const failed = rounds.filter((round) => round.kind !== "ping" && !winning.includes(round));
   const hasEnded = (/** @type {Round} */ round) => round.requests.every((one) => one.arrives <= story.until);
-  const firsts = [...Map.groupBy(failed.filter(hasEnded), courseOf).values()].map(([round]) => round);
+  const firsts = firstOfEach(failed.filter(hasEnded), courseOf);
   const hasClient = story.requests.length > 0;
   const told = [...winning, ...firsts.slice(0, hasClient ? 1 : MAX_FAILED_ROUNDS)];
   for (const round of told) planRound(story, round);
@@ -93,7 +94,7 @@ export function planRounds(story) {
   const counted = failed.filter((round) => !told.includes(round) && (round.kind === "vote" || !hasClient));
   const nextTold = (/** @type {Round} */ { requests: [{ sent }] }) =>
     Math.min(story.nextBarrier(sent), ...told.map((round) => round.requests[0].sent).filter((t) => t > sent));
-  for (const [end, untold] of Map.groupBy(counted, nextTold)) {
+  for (const [end, untold] of groupBy(counted, nextTold)) {
     story.plan(end - 1, () => tellFurtherRounds(story, untold, end - 1));
   }
 }
@@ -111,7 +112,7 @@ function planRound(story, round) {
 /** Sums up rounds that get no steps of their own. @param {Story} story @param {Round[]} rounds @param {number} end */
 function tellFurtherRounds(story, rounds, end) {
   const { picture, recording } = story;
-  const lastOfEach = [...Map.groupBy(rounds, (round) => round.candidate).values()].map((own) => own[own.length - 1]);
+  const lastOfEach = [...groupBy(rounds, (round) => round.candidate).values()].map((own) => own[own.length - 1]);
   const latest = lastOfEach.filter(({ candidate }) => picture.state.condition(candidate) === "candidate" || recording.spell(candidate, end)?.condition === "candidate");
   if (latest.length === 0) return;
 

@@ -1,5 +1,6 @@
 // The beats of replication between several leaders. Their nodes have no log, so a copy changes only a value.
 
+import { firstOfEach } from "../base/lists.js";
 import { say } from "../base/words.js";
 import { linkFault } from "../recording/links.js";
 import { AFTERMATH, SLACK, VIEW_DELAY } from "../recording/times.js";
@@ -91,7 +92,7 @@ export class SiteCopies {
 
     const later = this.story.messages.filter((one) => one.from === first.from && one.sent >= first.sent && one.sent <= end);
     const siblings = later.filter((one) => hasSameWrites(one) && this.isUntold(one));
-    return [...Map.groupBy(siblings, (one) => one.to).values()].map(([one]) => one);
+    return firstOfEach(siblings, (one) => one.to);
   }
 
   /** @param {Message} first */
