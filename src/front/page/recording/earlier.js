@@ -23,11 +23,11 @@ const MESSAGE_TYPES = Object.entries({
   append: "append",
   "snapshot up to": "install-snapshot",
   "pre-vote request": "pre-vote",
-  "vote request": "request-vote",
-  "pre-vote": "vote-response",
-  vote: "vote-response",
-  ping: "ping",
-  pong: "pong",
+  "vote request": "vote",
+  "pre-vote": "vote-ack",
+  vote: "vote-ack",
+  ping: "probe",
+  pong: "probe-ack",
   "read index request": "read-index",
 });
 
@@ -64,7 +64,7 @@ function messageFields({ from, to, text }) {
     const listed = content.match(/(?<!after|committed) \d+@\d+/g)?.length ?? 0;
     return { ...common, prev: number(/^append after (\d+)@/), count: listed + number(/ and (\d+) more/) };
   }
-  if (type === "vote-response") {
+  if (type === "vote-ack") {
     const pre = content.startsWith("pre-");
     return { ...common, forTerm: number(/for term (\d+)/), pre, granted: content.includes("vote granted") };
   }

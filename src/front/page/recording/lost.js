@@ -6,7 +6,7 @@ import { isSameId, isWrite, requestOf } from "./traffic.js";
 import { asInLog } from "./values.js";
 
 /** @import { Entry, Recording } from "./recording.js" */
-/** @import { ClientRequest, Operation } from "./traffic.js" */
+/** @import { ClientRequest } from "./traffic.js" */
 
 /** The page follows this many writes of each of this many latest losses. */
 const MAX_LOST = 10;
@@ -25,14 +25,20 @@ function isSameWrite(one, other) {
   return one.key === other.key && (!one.entry || !other.entry || (one.entry.index === other.entry.index && isSameEntry(one.entry, other.entry)));
 }
 
-/** Returns whether a request made one of the writes that an event names. @param {any} event @param {ClientRequest} request */
-export function namesWrite(event, request) {
-  return event.writes.some((write) => isLostRequest(event, write, request));
+/** Returns whether a request made one of the writes that an event names. @param {Recording} recording @param {any} event @param {ClientRequest} request */
+export function namesWrite(recording, event, request) {
+  return event.writes.some((write) => asInLog(write.key) === request.key && lostOperation(recording, event, write)?.invoked === request.invoked);
+}
+
+/** @param {Recording} recording @param {any} event @param {any} write */
+function lostOperation({ operations }, event, write) {
+  const key = asInLog(write.key);
+  return operations.findLast((one) => one.key === key && isWrite(one) && isLostRequest(event, write, requestOf(one)));
 }
 
 /** Without entries, the leader and the value tell the writes of a key apart. @param {any} event @param {any} write @param {ClientRequest} request */
-function isLostRequest(event, write, { key, value, node, entry, outcome, invoked }) {
-  if (outcome !== "done" || invoked > event.t || key !== asInLog(write.key)) return false;
+function isLostRequest(event, write, { value, node, entry, outcome, invoked }) {
+  if (outcome !== "done" || invoked > event.t) return false;
   if (entry && write.entry?.index) return isSameId(entry, write.entry);
 
   const explained = event.explained?.findLast((one) => isSameWrite(one, write));
@@ -52,9 +58,8 @@ function traceLoss(recording, event, write) {
   const known = held[0]?.entry;
   const value = explained ? explained.value : known && (known.value ?? null);
   const entry = known ?? (id?.index && explained ? { ...id, op: value === null ? "delete" : "put", key, value: value ?? "" } : undefined);
-  const isIt = (/** @type {Operation} */ one) => isWrite(one) && isLostRequest(event, write, requestOf(one));
   const holders = [event.node, ...held.map((one) => one.node), ...(explained?.discarded ?? []).map((one) => one.node)];
-  return { event, key, value, index: id?.index ?? 0, entry, holders, operation: recording.operations.findLast((one) => one.key === asInLog(key) && isIt(one)), explained };
+  return { event, key, value, index: id?.index ?? 0, entry, holders, operation: lostOperation(recording, event, write), explained };
 }
 
 /** Returns the latest writes that are lost at `t`, oldest first. @param {Recording} recording @param {number} t @returns {LostWrite[]} */

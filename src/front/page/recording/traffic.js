@@ -69,20 +69,20 @@ export function isRejection({ type, stored }) {
 
 /** @param {Message} message */
 export function isHeartbeat({ type }) {
-  return type === "heartbeat" || type === "legacy-heartbeat";
+  return type === "heartbeat" || type === "bare-heartbeat";
 }
 
 /** Returns the part of a message in an election. `kind` is `pre-vote`, `vote` or `ping`. @param {Message} message */
 export function ballotOf({ type, term = 0, forTerm = 0, pre, granted = false }) {
   switch (type) {
-    case "ping":
-    case "pong":
-      return { kind: "ping", term: 0, isRequest: type === "ping", isGranted: false };
+    case "probe":
+    case "probe-ack":
+      return { kind: "ping", term: 0, isRequest: type === "probe", isGranted: false };
     case "pre-vote":
       return { kind: "pre-vote", term, isRequest: true, isGranted: false };
-    case "request-vote":
+    case "vote":
       return { kind: "vote", term, isRequest: true, isGranted: false };
-    case "vote-response":
+    case "vote-ack":
       return { kind: pre ? "pre-vote" : "vote", term: forTerm, isRequest: false, isGranted: granted };
     default:
       return null;

@@ -13,6 +13,13 @@ export function faultBeginningText(fault, ids, what) {
   return (fault && plainFaultText(fault, ids)) || say("A fault begins — {what}.", { what });
 }
 
+/** @param {Fault | undefined} fault @param {string} what */
+export function faultEndText(fault, what) {
+  if (fault?.kind === "pause" && fault.struck.length === 1) return say("{node} runs again.", { node: fault.struck[0] });
+
+  return say("This fault ends — {what}.", { what });
+}
+
 /** @param {Fault} fault @param {string[]} ids */
 function plainFaultText(fault, ids) {
   const { kind, struck, links = [] } = fault;

@@ -6,7 +6,7 @@ import { lostWrites } from "../recording/lost.js";
 import { AFTERMATH, SLACK, VIEW_DELAY } from "../recording/times.js";
 import { isWrite } from "../recording/traffic.js";
 import { asInLog, hasWrite, heldAt } from "../recording/values.js";
-import { faultBeginningText } from "./fault_texts.js";
+import { faultBeginningText, faultEndText } from "./fault_texts.js";
 import { writeText } from "./texts.js";
 
 /** @import { LostWrite } from "../recording/lost.js" */
@@ -56,6 +56,7 @@ function tellFault(story, { t, event, node, name, what }) {
   // The cluster records its new state just before or after the event. A loss gets a step of its own.
   const next = [recording.at(t), ...history.clusters.filter((one) => one.t >= t && one.t < t + AFTERMATH)].find((one) => showsEvent(one.cluster, event, name))?.cluster ?? recording.at(t).cluster;
   const cluster = { ...next, nodes: nodesAfter(picture.state, next, event, node) };
+  const ended = picture.state.cluster.faults.find((fault) => fault.name === name);
   const hadLinkFaults = hasLinkFaults(picture.state.cluster);
   if (event === "fault-undone") noteRepair(story, name, cluster);
   picture.state.setCluster({ ...cluster, lost: picture.state.cluster.lost });
@@ -70,7 +71,7 @@ function tellFault(story, { t, event, node, name, what }) {
     wiped: say("The disk of {node} is wiped.", { node }),
     revived: say("{node} starts again, with what its disk holds.", { node }),
     "fault-set": faultBeginningText(cluster.faults.find((fault) => fault.name === name), cluster.nodes.map(({ id }) => id), what),
-    "fault-undone": hadLinkFaults && !hasLinkFaults(cluster) ? say("The network works again.") : say("This fault ends — {what}.", { what }),
+    "fault-undone": hadLinkFaults && !hasLinkFaults(cluster) ? say("The network works again.") : faultEndText(ended, what),
   };
   story.add(t, texts[event]);
 }

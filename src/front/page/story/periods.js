@@ -93,7 +93,7 @@ export function showsResult(view, read) {
 
 /** @param {Recording} recording @param {ClientRequest} write @param {FoundEntry} [found] */
 export function endOfWrite(recording, write, found) {
-  const loss = recording.losses.find((event) => event.event === "lost" && namesWrite(event, write));
+  const loss = recording.losses.find((event) => event.event === "lost" && namesWrite(recording, event, write));
   if (loss) return Math.max(write.ended, endOfLoss(recording, loss.t, write));
 
   if (found) {

@@ -46,7 +46,7 @@ function roundsOf({ recording, messages }) {
       if (earlier?.requests.every((one) => one.to !== voter)) earlier.requests.push(message);
     } else if (round && !isNewAttempt(recording, round, message)) {
       if (!round.requests.some((one) => one.to === voter)) round.requests.push(message);
-    } else if (kind !== "ping" || recording.spell(candidate, message.sent + SLACK)?.condition === "candidate") {
+    } else if (kind !== "ping" || [message.sent, message.sent + SLACK].some((t) => recording.spell(candidate, t)?.condition === "candidate")) {
       rounds.push({ candidate, kind, term, requests: [message], answers: [] });
     }
   }

@@ -100,6 +100,8 @@ export class SiteCopies {
     const { story } = this;
     if (!this.isUntold(first)) return;
 
+    for (const write of this.news(first)) this.showAtSender(first, write);
+
     const entries = say("a copy of {writes}", { writes: LISTS.format(this.news(first).map(writeText)) });
     const flights = [];
     const effects = [];
@@ -119,9 +121,20 @@ export class SiteCopies {
     noteCopies(story, story.requests.findLast(isCopied));
   }
 
+  /** The copy that brought a write to its sender may have no step. @param {Message} message @param {Write} write */
+  showAtSender({ from, sent }, write) {
+    const { picture, history } = this.story;
+    if (hasWrite(picture.held(from, write.key), write)) return;
+
+    const found = history.next(from, this.story.from + 1, (view) => hasWrite(heldAt(view, write.key), write));
+    if (found && found.t <= sent + VIEW_DELAY) picture.takeValue(from, write.key, found.view);
+  }
+
   /** @param {Message} message */
   tellArrival(message) {
     const flights = this.story.finish(message);
+    if (this.news(message).length === 0) return;
+
     const text = message.fate === "arrived" ? say("The late copy reaches {nodes}.", { nodes: message.to }) : failures(flights);
 
     this.story.add(message.arrives, sentences(text, ...this.deliver(message)), flights);

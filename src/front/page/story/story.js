@@ -91,6 +91,11 @@ export class Story {
     /** The messages of the period, in the order in which they left. */
     this.messages = recording.sentBetween(from, until, waiting);
 
+    // A recording begins a moment before the cluster lists its nodes.
+    const [listed] = this.history.clusters;
+    if (this.nodeCount === 0 && listed) this.picture.state.setCluster(listed.cluster);
+    for (const [node, [{ view }]] of this.history.views) this.picture.takeView(node, view);
+
     for (const key of focus.keys) {
       const named = recording.operations.find((one) => one.invoked >= from && one.key === key)?.ended ?? from;
       for (const node of this.picture.state.views.keys()) this.picture.takeHeld(node, this.history.firstHeld(node, key, named));
@@ -153,9 +158,6 @@ export class Story {
   pictureAt(t) {
     const state = this.picture.state.copy();
     for (const [node, recorded] of this.recording.at(t).views) {
-      // A new member has no view in the first picture.
-      if (!state.views.has(node)) this.picture.takeView(node, this.history.of(node)[0]?.view ?? recorded);
-
       const deadline = this.deadline(node, recorded, t);
       state.views.set(node, { ...this.picture.view(node), deadline, note: this.picture.notes.get(node) });
     }
