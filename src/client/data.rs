@@ -8,7 +8,8 @@ use reqwest::{Client, Method, RequestBuilder, Response, StatusCode};
 use crate::base::types::Role;
 use crate::base::value::{Key, Value};
 use crate::model::wire::data::{
-    Consistency, ENTRY_HEADER, FailedResponse, NodeStatus, NotLeaderResponse, OBSERVER_HEADER,
+    Consistency, ENTRY_HEADER, FailedResponse, LOAD_HEADER, NodeStatus, NotLeaderResponse,
+    OBSERVER_HEADER,
 };
 use crate::model::wire::outcome::Outcome;
 use crate::model::wire::siblings::{CONTEXT_HEADER, SiblingsResponse};
@@ -16,6 +17,19 @@ use crate::model::wire::store::REFUSED_HEADER;
 
 /// The longest time for reading a value. Without any data, the read timeout ends the request much earlier.
 const MAX_READ_TIME: Duration = Duration::from_secs(3600);
+
+tokio::task_local! {
+    static IS_LOAD: bool;
+}
+
+/// Says whether the requests of `work` belong to our own load. The mark also passes through the client of any store.
+pub(crate) fn with_load_mark<F: Future>(is_load: bool, work: F) -> impl Future<Output = F::Output> {
+    IS_LOAD.scope(is_load, work)
+}
+
+pub(crate) fn has_load_mark() -> bool {
+    IS_LOAD.try_with(|is_load| *is_load).unwrap_or(false)
+}
 
 /// A client for all nodes.
 #[derive(Debug, Clone)]
@@ -172,7 +186,11 @@ impl DataClient {
 
     pub(crate) fn request(&self, method: Method, url: &str, path: &str) -> RequestBuilder {
         let (url, token) = split_token(url);
-        let request = self.0.request(method, format!("{url}{path}"));
+        let mut request = self.0.request(method, format!("{url}{path}"));
+        if has_load_mark() {
+            request = request.header(LOAD_HEADER, HeaderValue::from_static("yes"));
+        }
+
         match token {
             Some(token) => request.bearer_auth(token),
             None => request,

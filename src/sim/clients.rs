@@ -468,7 +468,7 @@ impl World {
 }
 
 /// The value that an operation writes: its number, followed by at most `most` bytes of padding.
-fn written(operation: usize, most: usize) -> String {
+pub(crate) fn written(operation: usize, most: usize) -> String {
     match padding(operation, most) {
         0 => operation.to_string(),
         length => format!("\"{operation}-{}\"", "x".repeat(length)),

@@ -74,6 +74,7 @@ pub mod words;
 mod world;
 
 pub use crate::model::plan::{self, Expect, FaultKind, Plan, history_check};
+pub(crate) use clients::written;
 pub use generate::{Options, generate_plan};
 pub use invariants::Violation;
 pub use runner::{RunResult, SeedViolation, Tally, is_liveness_violation, run, run_seeds};

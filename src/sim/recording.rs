@@ -7,10 +7,11 @@ use std::time::Duration;
 use crate::base::event::Event;
 use crate::base::sync::Mutex;
 use crate::base::types::{NodeId, Time};
+use crate::base::value::Key;
 use crate::model::faults::{self, Fault, fault_text};
 use crate::model::plan::{NodeIndex, Plan, node_id};
 use crate::model::recording::{
-    ClusterView, NodeData, NodeEntry, RecordedMessage, Recording, SentMessage,
+    ClusterView, NodeEntry, NodeSample, NodeView, RecordedMessage, Recording, SentMessage,
 };
 use crate::model::wire::control::{ClusterInfo, EventRecord, ModeInfo, NodeAddress, NodeState};
 use crate::model::wire::faults::ActiveFault;
@@ -25,7 +26,7 @@ use crate::sim::world::World;
 const LIMIT: usize = 128 << 20;
 
 /// Holds the data of the node whose view is the next event. The event itself is public, so it cannot gain a field.
-pub(crate) type DataSlot = Arc<Mutex<Option<NodeData>>>;
+pub(crate) type DataSlot = Arc<Mutex<Option<NodeSample>>>;
 
 /// Plays a plan, and returns the text of its recording, with the messages between nodes if it `has_messages`. `words`
 /// puts events into words.
@@ -142,11 +143,9 @@ impl RunRecorder {
         let time = Time::after_nanos(at);
         self.end = time;
         match what {
-            TraceEventKind::Viewed(view) => {
-                let data = self.data_slot.lock().take();
-                let id = node_id(node);
-                return self.recording.add_view_with_data(time, &id, *view, data);
-            }
+            TraceEventKind::Viewed(view) => return self.add_view(time, &node_id(node), *view),
+            TraceEventKind::Invoked { key, .. } => return self.use_key(time, &key),
+            TraceEventKind::DiskLost => return self.recording.clear_data(time, &node_id(node)),
             TraceEventKind::Sent {
                 to,
                 nth,
@@ -182,6 +181,18 @@ impl RunRecorder {
             _ => return,
         }
         self.recording.set_cluster(time, self.cluster());
+    }
+
+    fn add_view(&mut self, at: Time, node: &NodeId, view: NodeView) {
+        let Some(sample) = self.data_slot.lock().take() else {
+            return self.recording.add_view(at, node, view);
+        };
+
+        self.recording.add_sampled_view(at, node, view, sample, &[]);
+    }
+
+    pub(crate) fn use_key(&mut self, at: Time, key: &Key) {
+        self.recording.use_key(at, key);
     }
 
     fn send(

@@ -10,7 +10,7 @@ use crate::base::rng::mix;
 use crate::base::types::{Config, DiskId, NodeId, Time};
 use crate::model::faults::{Delivery, DeliveryRules};
 use crate::model::plan::{MAX_NODES, MessageDelivery, Micros, NodeIndex, Plan};
-use crate::model::recording::{NodeData, NodeView};
+use crate::model::recording::{NodeSample, NodeView};
 use crate::replica::protocol::{Message, MessageKind, Output, Reply};
 use crate::sim::clients::{ClientResponse, Clients, Request, Requester};
 use crate::sim::disk::SimDisk;
@@ -304,7 +304,7 @@ impl World {
         {
             if let Some(slot) = &self.data_slot {
                 let node = self.replica(node_index).node.as_ref();
-                *slot.lock() = node.map(|node| NodeData::of(node.store()));
+                *slot.lock() = node.map(NodeSample::of);
             }
             self.trace(node_index, || TraceEventKind::Viewed(Box::new(view)));
         }

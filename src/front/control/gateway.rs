@@ -16,7 +16,7 @@ use crate::base::server::{ClientConnection, READ_TIMEOUT};
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::client::cluster_status;
-use crate::client::data::{RequestError, WriteOptions, WriteOutcome};
+use crate::client::data::{RequestError, WriteOptions, WriteOutcome, with_load_mark};
 use crate::front::control::if_match::AllowedVersions;
 use crate::front::control::{
     ControlState, NODE_TIMEOUT, Shared, auth, json, query_text, unknown_node,
@@ -25,7 +25,7 @@ use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::tasks::http::{key, response};
 use crate::model::engine::{DesiredState, Engine};
 use crate::model::wire::control::{NodeRow, NodeState};
-use crate::model::wire::data::{Consistency, OBSERVER_HEADER};
+use crate::model::wire::data::{Consistency, LOAD_HEADER, OBSERVER_HEADER};
 use crate::model::wire::siblings::{
     CONTEXT_HEADER, NO_COMPARE_AND_SET, NO_LINEARIZABLE_READS, SiblingsResponse,
 };
@@ -120,6 +120,7 @@ pub(super) async fn serve<E: Engine>(State(shared): Shared<E>, request: Request)
         key,
         has_sites,
     };
+    let is_load = request.headers().contains_key(LOAD_HEADER);
     let answer = async {
         match *request.method() {
             _ if path == "/status" => call.status(uri.query()).await,
@@ -127,7 +128,7 @@ pub(super) async fn serve<E: Engine>(State(shared): Shared<E>, request: Request)
             _ => call.read(uri.query()).await,
         }
     };
-    within(REQUEST_TIMEOUT, answer)
+    within(REQUEST_TIMEOUT, with_load_mark(is_load, answer))
         .await
         .unwrap_or_else(|error| failure(&call.key, error))
 }

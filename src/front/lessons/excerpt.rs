@@ -113,9 +113,12 @@ impl Kind {
             changes.is_some_and(|changes| changes.keys().all(|name| name == "deadline"));
         let is_heartbeat = record["message"]["kind"] == "heartbeats";
 
+        // An empty list always stays, so that no message seems to wait for ever.
+        let lists_messages = record["waiting"].get(0).is_some();
+
         if is_heartbeat || is_new_deadline || has("state") || has("operation") {
             Kind::Routine
-        } else if has("message") {
+        } else if has("message") || lists_messages {
             Kind::Message
         } else if has("cluster") {
             Kind::Fault

@@ -290,7 +290,7 @@ impl Shared {
         let role = answer.map(|answer| answer.role);
         self.core.net.roles().report(node, began, role);
         if let Some(recorder) = &self.core.recorder {
-            recorder.add_probed_view(node, ProbedView::of(answer, &self.capabilities), None);
+            recorder.add_probed_view(node, ProbedView::of(answer, &self.capabilities));
         }
         let now = SystemTime::now();
         for event in state

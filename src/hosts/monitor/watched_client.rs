@@ -9,8 +9,9 @@ use http::{HeaderMap, Method, StatusCode};
 
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
-use crate::client::data::{RequestError, WriteOptions, WriteOutcome};
+use crate::client::data::{RequestError, WriteOptions, WriteOutcome, has_load_mark};
 use crate::hosts::monitor::Shared;
+use crate::model::recording::fields::PortFacts;
 use crate::model::recording::{EndedOperation, WriteCounters};
 use crate::model::wire::data::{Consistency, NodeStatus};
 use crate::model::wire::outcome::Outcome;
@@ -36,6 +37,7 @@ struct Operation<'a> {
     value: Option<Value>,
     began: Instant,
     status: Option<StatusCode>,
+    level: Option<Consistency>,
 }
 
 impl Drop for Operation<'_> {
@@ -59,7 +61,12 @@ impl Drop for Operation<'_> {
             value: self.value.as_ref().filter(|_| !self.shared.is_attached),
             answer: self.status.map(|status| (status, &headers)),
         };
-        recorder.add_operation(self.began, &ended);
+        let facts = PortFacts {
+            is_load: has_load_mark(),
+            level: self.level,
+            ..PortFacts::default()
+        };
+        recorder.add_operation_with(facts, self.began, &ended);
     }
 }
 
@@ -85,6 +92,7 @@ impl WatchedClient {
             value: None,
             began: Instant::now(),
             status: None,
+            level: None,
         }
     }
 
@@ -166,6 +174,7 @@ impl StoreClient for WatchedClient {
             .then(|| self.begin(Method::GET, node, key));
         let result = self.inner.get(node, key, consistency).await;
         if let Some(mut operation) = operation {
+            operation.level = Some(consistency);
             (operation.status, operation.value) = match &result {
                 Ok(Some((value, _))) => (Some(StatusCode::OK), Some(value.clone())),
                 Ok(None) => (Some(StatusCode::NOT_FOUND), None),

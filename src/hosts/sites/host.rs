@@ -106,6 +106,7 @@ pub(crate) async fn boot(
         addresses,
         connections: Connections::new(budget.accepted_connections()),
         losses: SyncMutex::new(Losses::new(&stored, topology.leaders)),
+        states: SyncMutex::default(),
         true_clock: Clock::start(),
         epoch: UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64,
         options,
@@ -260,11 +261,11 @@ impl SitesHost {
             core: self.core.clone(),
             clock: slot.clock.clone(),
             disk_faults: slot.disk_faults.clone(),
-            state: SyncMutex::new(State {
+            state: Arc::new(SyncMutex::new(State {
                 replica,
                 waiting: Vec::new(),
                 disk_error: None,
-            }),
+            })),
             pause: Default::default(),
             writes: Default::default(),
             wake_saver: Default::default(),
@@ -324,6 +325,7 @@ impl SitesHost {
         if remains.disk.take().is_none() {
             return Ok(false);
         }
+        self.shared.states.lock().remove(&slot.id);
         self.core.report(Some(slot.id.clone()), Event::Wiped);
         self.shared.losses.lock().replace_disk(
             &self.core.events,

@@ -15,6 +15,7 @@ use tokio::time::timeout;
 use crate::base::encoding::without_byte_order_mark;
 use crate::base::event::Event;
 use crate::base::server::{ClientConnection, WRITE_TIMEOUT};
+use crate::base::types::EntryId;
 use crate::base::value::{Key, Value};
 use crate::hosts::sites::link::{HEARTBEAT_PATH, REPLICATE_PATH};
 use crate::hosts::sites::node::{Node, role};
@@ -25,8 +26,10 @@ use crate::hosts::tasks::http::{
     triggers,
 };
 use crate::model::recording::EndedOperation;
-use crate::model::recording::fields::Origin;
-use crate::model::wire::data::{Consistency, NotLeaderResponse, Redirection, WriteResponse};
+use crate::model::recording::fields::PortFacts;
+use crate::model::wire::data::{
+    Consistency, LOAD_HEADER, NotLeaderResponse, Redirection, WriteResponse,
+};
 use crate::model::wire::siblings::{
     self, CONTEXT_HEADER, NO_COMPARE_AND_SET, NO_LINEARIZABLE_READS, SiblingsResponse,
 };
@@ -121,7 +124,7 @@ async fn answer(node: &Node, request: Request, client: &ClientConnection) -> Res
         Method::GET | Method::HEAD | Method::PUT | Method::DELETE if path.starts_with("/key/") => {
             match key::decode(path) {
                 Ok(key) => {
-                    Operation::begin(node, request.method(), key)
+                    Operation::begin(node, &request, key)
                         .execute(request, client)
                         .await
                 }
@@ -198,6 +201,10 @@ struct Operation<'a> {
     value: Option<Value>,
     began: Instant,
     status: Option<StatusCode>,
+    is_load: bool,
+    level: Option<Consistency>,
+    entry: Option<EntryId>,
+    siblings: Vec<Value>,
 }
 
 impl Drop for Operation<'_> {
@@ -217,19 +224,36 @@ impl Drop for Operation<'_> {
             value: self.value.as_ref(),
             answer: self.status.map(|status| (status, &headers)),
         };
-        recorder.add_operation_of(Origin::BuiltIn { condition: None }, self.began, &ended);
+        let facts = PortFacts {
+            is_built_in: true,
+            is_load: self.is_load,
+            condition: None,
+            level: self.level,
+            entry: self.entry.as_ref(),
+            siblings: &self.siblings,
+        };
+        recorder.add_operation_with(facts, self.began, &ended);
     }
 }
 
 impl<'a> Operation<'a> {
-    fn begin(node: &'a Node, method: &Method, key: Key) -> Operation<'a> {
+    fn begin(node: &'a Node, request: &Request, key: Key) -> Operation<'a> {
+        let is_load = request.headers().contains_key(LOAD_HEADER);
+        if !is_load {
+            node.use_key(&key);
+        }
+
         Operation {
             node,
-            method: method.clone(),
+            method: request.method().clone(),
             key,
             value: None,
             began: Instant::now(),
             status: None,
+            is_load,
+            level: None,
+            entry: None,
+            siblings: Vec::new(),
         }
     }
 
@@ -266,7 +290,10 @@ impl<'a> Operation<'a> {
         let (node, key) = (self.node, &self.key);
         let state = node.state();
         let read = |name| Consistency::of_query(name, Consistency::Leader);
-        match parameter(request, "consistency").map(read) {
+        let level = parameter(request, "consistency").map(read);
+        self.level = level.map_or(Some(Consistency::Local), Result::ok);
+
+        match level {
             Some(Err(())) => {
                 return Err(self.failed(
                     StatusCode::BAD_REQUEST,
@@ -294,7 +321,8 @@ impl<'a> Operation<'a> {
             Some(body) => response::json(StatusCode::OK, body),
             None => response::no_such_key(key),
         };
-        self.value = siblings::as_one_value(&Vec::from_iter(register.values().cloned()));
+        self.siblings = register.values().cloned().collect();
+        self.value = siblings::as_one_value(&self.siblings);
         Ok(match register.latest() {
             Some(latest) => self.with_tag(response, latest, || register.context()),
             None => response,
@@ -309,10 +337,13 @@ impl<'a> Operation<'a> {
         let (node, options) = (self.node, &self.node.cluster.options);
         let context = self.context(request.headers());
         let body = body::read(request, options.max_value, client).await?;
-        let context = context?;
         if self.method == Method::PUT {
-            let invalid = |_| response::invalid_json(&body);
-            self.value = Some(Value::parse(without_byte_order_mark(&body)).map_err(invalid)?);
+            self.value = Value::parse(without_byte_order_mark(&body)).ok();
+        }
+
+        let context = context?;
+        if self.method == Method::PUT && self.value.is_none() {
+            return Err(response::invalid_json(&body).into());
         }
         // The client may have given up while the node was paused.
         if client.has_left() {
@@ -338,6 +369,8 @@ impl<'a> Operation<'a> {
             written
         };
         node.wake_saver.notify_one();
+        self.entry = Some(written.version.entry());
+
         let unknown = |why| response::outcome_unknown(&self.key, why);
         let saved = timeout(options.write_timeout, saved).await;
         saved

@@ -16,6 +16,7 @@ use crate::base::event::Event;
 use crate::base::server::Connections;
 use crate::base::sync::Mutex;
 use crate::base::types::{NodeId, Role};
+use crate::base::value::Key;
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::clock::Clock;
 use crate::hosts::cluster::core::ClusterCore;
@@ -25,7 +26,7 @@ use crate::hosts::sites::losses::Losses;
 use crate::hosts::sites::views::{self, ViewBudget};
 use crate::hosts::sites::{node_id, notes};
 use crate::hosts::tasks::pause::NodePause;
-use crate::model::recording::{NodeData, ProbedView, WriteCounters};
+use crate::model::recording::{ProbedView, WriteCounters};
 use crate::model::wire::data::NodeStatus;
 use crate::replica::disk::DiskError;
 use crate::replica::disk::disk_faults::DiskFaults;
@@ -46,6 +47,8 @@ pub(super) struct Shared {
     pub(super) addresses: Vec<SocketAddr>,
     pub(super) connections: Connections,
     pub(super) losses: Mutex<Losses>,
+    /// The last state of each node, also of a dead one, for the recording. A wiped node has none.
+    pub(super) states: Mutex<BTreeMap<NodeId, Arc<Mutex<State>>>>,
     /// No fault changes this clock.
     pub(super) true_clock: Clock,
     /// When the clocks started, in Unix microseconds.
@@ -77,7 +80,7 @@ pub(super) struct Node {
     pub(super) core: Arc<ClusterCore>,
     pub(super) clock: Clock,
     pub(super) disk_faults: DiskFaults,
-    pub(super) state: Mutex<State>,
+    pub(super) state: Arc<Mutex<State>>,
     pub(super) pause: NodePause,
     pub(super) writes: WriteCounters,
     pub(super) wake_saver: Notify,
@@ -95,6 +98,11 @@ impl Node {
 
     /// Starts the tasks. Without a `log`, the saved state of the replica is the disk.
     pub(super) fn start(self: &Arc<Self>, log: Option<LogFile>) {
+        if self.core.recorder.is_some() {
+            let mut states = self.cluster.states.lock();
+            states.insert(self.id.clone(), self.state.clone());
+        }
+
         self.tasks.spawn(self.clone().save_changes(log));
         let node = self.clone();
         self.spawn(async move { node.pause.task.run(node.send_messages()).await });
@@ -187,6 +195,17 @@ impl Node {
         self.record(|replica| Some(self.status_of(replica)));
     }
 
+    /// Records what each node holds for `key`, if it comes into use.
+    pub(super) fn use_key(&self, key: &Key) {
+        if let Some(recorder) = &self.core.recorder
+            && recorder.use_key(key, Instant::now())
+        {
+            for (id, state) in self.cluster.states.lock().iter() {
+                recorder.add_site_view(id, None, &state.lock().replica);
+            }
+        }
+    }
+
     pub(super) fn record_death(&self) {
         self.record(|_| None);
     }
@@ -217,8 +236,7 @@ impl Node {
         // Several tasks record views. The lock keeps an older view from following a newer one.
         let state = self.state();
         let view = ProbedView::of(status(&state.replica).as_ref(), &capabilities());
-        let data = NodeData::of_replica(&state.replica);
-        recorder.add_probed_view(&self.id, view, Some(data));
+        recorder.add_site_view(&self.id, Some(view), &state.replica);
         drop(state);
 
         if let Some(counts) = self.writes.take() {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
@@ -16,7 +16,9 @@ use tokio_util::task::TaskTracker;
 use crate::base::event::{EntryRange, Event, Loss};
 use crate::base::rng::Rng;
 use crate::base::task;
-use crate::base::types::{ClusterId, DiskId, Election, Index, Members, NodeId, Role, Time, sooner};
+use crate::base::types::{
+    ClusterId, DiskId, Election, EntryId, Index, Members, NodeId, Role, Time, sooner,
+};
 use crate::base::value::Key;
 use crate::hosts::cluster::acknowledged::LogChange;
 use crate::hosts::cluster::events::EventLog;
@@ -329,8 +331,12 @@ pub(super) struct ClientWrite {
     pub(super) preconditions: Option<Arc<Preconditions>>,
     /// Present if a trigger may inject a fault during this request.
     pub(super) watched: Option<Arc<WatchedRequest>>,
+    pub(super) entry: Option<EntrySlot>,
     pub(super) reply_to: oneshot::Sender<Reply>,
 }
+
+/// Tells the recording which entry a write has made. Most replies do not name it.
+pub(super) type EntrySlot = Arc<OnceLock<EntryId>>;
 
 /// The response to a peer's message.
 pub(super) enum PeerReply {
@@ -607,6 +613,10 @@ impl NodeTask {
         for write in batch.logged {
             stop.run_until_cancelled(write.reach(Moment::Logged)).await;
             if stop.is_cancelled() {
+                // The disk has the batch, so the last view shows it.
+                if let Some(recorder) = &mut self.recorder {
+                    recorder.observe(&self.node, now);
+                }
                 return;
             }
         }
@@ -812,10 +822,15 @@ impl NodeTask {
         self.step(now, input, None, batch);
 
         // A refused write adds no entry, so it never reaches `Moment::Logged`.
-        if let Some(watched) = write.watched
-            && self.node.log().last_index() > last_before
+        if self.node.log().last_index() <= last_before {
+            return;
+        }
+
+        batch.logged.extend(write.watched);
+        if let Some(slot) = write.entry
+            && let Some(entry) = self.node.log().last()
         {
-            batch.logged.push(watched);
+            slot.get_or_init(|| entry);
         }
     }
 

@@ -8,8 +8,10 @@ use serde::Serialize;
 use crate::base::event::fact::{ConditionKind, Fact};
 use crate::base::memory::{block, list_block};
 use crate::base::types::{EntryId, Index, NodeId, Term, index_of};
-use crate::model::recording::EntryView;
+use crate::base::value::Value;
+use crate::model::recording::node_view::RecordedEntry;
 use crate::model::recording::traffic::MAX_ENTRIES;
+use crate::model::wire::data::Consistency;
 use crate::replica::protocol::message::AppendOutcome;
 use crate::replica::protocol::{Body, Message, MessageKind};
 
@@ -22,21 +24,25 @@ pub(crate) struct Typed<V, F> {
 }
 
 #[derive(Serialize)]
-pub(super) struct TimedFact {
+pub(crate) struct TimedFact {
     /// In microseconds since the start of the recording.
     pub(super) at: u64,
     #[serde(flatten)]
     pub(super) fact: Fact,
 }
 
-/// The store that served an operation.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Origin {
-    BuiltIn {
-        condition: Option<ConditionKind>,
-    },
-    /// Its values may be secret, so no field has them.
-    OtherStore,
+/// What a port knows of an operation besides the released `EndedOperation`.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct PortFacts<'a> {
+    /// The values of other stores may be secret, so no field has them.
+    pub(crate) is_built_in: bool,
+    pub(crate) is_load: bool,
+    pub(crate) condition: Option<ConditionKind>,
+    pub(crate) level: Option<Consistency>,
+    /// The entry that the write has made.
+    pub(crate) entry: Option<&'a EntryId>,
+    /// All values that a read has returned, in a cluster with several leaders.
+    pub(crate) siblings: &'a [Value],
 }
 
 #[derive(Debug, Clone, Copy, Serialize)]
@@ -50,6 +56,7 @@ pub(crate) enum CallKind {
 }
 
 #[derive(Debug, Clone, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub(crate) struct OperationFields {
     pub(crate) call: CallKind,
     pub(crate) key: String,
@@ -64,6 +71,19 @@ pub(crate) struct OperationFields {
     /// The entry that the answer names.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) version: Option<EntryId>,
+    /// The entry that this write has made, also if it had no effect.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) entry: Option<EntryId>,
+    /// The siblings that a read has returned.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) values: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) level: Option<Consistency>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_load: bool,
+    /// The node that got the request, if a client has recorded the operation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) asked_node: Option<NodeId>,
 }
 
 /// One of the first entries of an append.
@@ -71,9 +91,7 @@ pub(crate) struct OperationFields {
 struct SentEntry {
     index: Index,
     #[serde(flatten)]
-    entry: EntryView,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    condition: Option<ConditionKind>,
+    entry: RecordedEntry,
 }
 
 /// The beginning of the entries in a message.
@@ -88,8 +106,7 @@ impl SentEntries {
 
         let first = entries.iter().take(MAX_ENTRIES).map(|entry| SentEntry {
             index: entry.id.index,
-            entry: EntryView::of(entry),
-            condition: entry.command.condition_kind(),
+            entry: RecordedEntry::of(entry),
         });
         SentEntries(first.collect())
     }
@@ -98,7 +115,7 @@ impl SentEntries {
         let texts = self
             .0
             .iter()
-            .flat_map(|sent| [&sent.entry.key, &sent.entry.value]);
+            .flat_map(|sent| [&sent.entry.view.key, &sent.entry.view.value]);
         let of_texts: usize = texts.flatten().map(|text| block(text.capacity())).sum();
 
         list_block(&self.0) + of_texts
@@ -129,7 +146,13 @@ enum BodyFields {
         commit: Index,
     },
     Stored {
-        stored: Option<Index>,
+        stored: Index,
+    },
+    Rejected {
+        /// Always null.
+        stored: (),
+        #[serde(flatten)]
+        rejection: Rejection,
     },
     LastEntry {
         last_index: Index,
@@ -141,6 +164,18 @@ enum BodyFields {
         granted: bool,
     },
     Nothing {},
+}
+
+/// Why a node rejects an append.
+#[derive(Debug, Clone, Serialize)]
+#[serde(
+    tag = "rejection",
+    rename_all = "kebab-case",
+    rename_all_fields = "camelCase"
+)]
+enum Rejection {
+    StaleTerm,
+    Mismatch { last_index: Index, last_term: Term },
 }
 
 impl MessageFields {
@@ -176,10 +211,7 @@ impl BodyFields {
                 entries: first,
                 commit: index_of(commit.as_ref()),
             },
-            Body::AppendAck(AppendOutcome::Stored(index)) => BodyFields::Stored {
-                stored: Some(*index),
-            },
-            Body::AppendAck(_) => BodyFields::Stored { stored: None },
+            Body::AppendAck(outcome) => BodyFields::of_ack(outcome),
 
             Body::Heartbeat { commit }
             | Body::ReadIndexResponse { commit }
@@ -208,6 +240,22 @@ impl BodyFields {
             | Body::LegacyHeartbeat
             | Body::LegacyMap { .. }
             | Body::LegacyAck { .. } => BodyFields::Nothing {},
+        }
+    }
+
+    fn of_ack(outcome: &AppendOutcome) -> BodyFields {
+        let rejection = match outcome {
+            AppendOutcome::Stored(index) => return BodyFields::Stored { stored: *index },
+            AppendOutcome::Stale => Rejection::StaleTerm,
+            AppendOutcome::Mismatch { last, .. } => Rejection::Mismatch {
+                last_index: index_of(last.as_ref()),
+                last_term: last.as_ref().map_or(0, |entry| entry.term),
+            },
+        };
+
+        BodyFields::Rejected {
+            stored: (),
+            rejection,
         }
     }
 

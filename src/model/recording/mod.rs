@@ -4,8 +4,8 @@
 //! # How a recording comes about
 //!
 //! - A live node's task passes each input to a [`NodeRecorder`], and after each batch its state. The [`NodeRecorder`]
-//!   decides whether to record a [`NodeView`], with the node's first keys (`node_data.rs`). The control server records
-//!   the [`ClusterView`] and the events.
+//!   decides whether to record a [`NodeView`], with the node's first keys and the keys in use (`node_details.rs`,
+//!   `used_keys.rs`). The control server records the [`ClusterView`] and the events.
 //! - Both write to the [`Recorder`] of the cluster. It holds a [`Recording`], which writes only what has changed, as
 //!   lines of JSON on a `Tape` of limited size. The simulator fills a [`Recording`] itself. At the end of a run,
 //!   [`append`] adds what the clients saw and the verdict (`run.rs`).
@@ -25,12 +25,14 @@
 //! `manual/schemas/recording.json` describes the lines that a reader gets. Inputs are not among them.
 
 mod cluster_view;
+mod fault_kinds;
 pub(crate) mod fields;
 mod french;
 pub(crate) mod http_messages;
 mod inputs;
 pub(crate) mod message_list;
 mod node_data;
+mod node_details;
 mod node_recorder;
 mod node_view;
 mod probed_view;
@@ -39,6 +41,7 @@ mod run;
 mod site_messages;
 mod tape;
 mod traffic;
+mod used_keys;
 mod waiting;
 mod writes;
 
@@ -59,12 +62,14 @@ use crate::model::wire::lost::ExplainedLoss;
 use crate::model::wire::messages::DeliveryStatus;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::visible::WithStore;
+use crate::replica::kv::Store;
+use crate::replica::multi_leader::Replica;
 use crate::replica::protocol::{Message, Node};
 
 pub use cluster_view::{ClusterView, NodeEntry};
 pub(crate) use french::French;
 pub use inputs::{Batch, Replay, Segment, Step};
-pub(crate) use node_data::NodeData;
+pub(crate) use node_details::NodeSample;
 pub use node_recorder::NodeRecorder;
 pub(crate) use node_view::shorten;
 pub use node_view::{EntryView, LogTail, NodeView, Operation};
@@ -81,11 +86,15 @@ pub use traffic::{COLLECTION_INTERVAL, EndedOperation, RecordedMessage, SentMess
 pub(crate) use waiting::WaitingMessage;
 pub use writes::{WriteCounters, WriteCounts};
 
-use fields::{Origin, TimedFact};
+use fault_kinds::{ClusterRecord, FaultKinds};
+use fields::{PortFacts, TimedFact};
 use inputs::Inputs;
+use node_data::NodeData;
+use node_details::NodeDetails;
 use node_view::{Changes, micros};
 use tape::{Excerpt, Tape};
 use traffic::{AnyMessage, Batches, Inbox, Layer, PortOperation, TrafficRecord};
+use used_keys::{KeyGate, UsedKeys};
 use waiting::{AnySent, Ticket, WaitingList};
 
 /// The version of the format. Fields may be added under the same version.
@@ -106,8 +115,14 @@ pub struct Recording {
     nodes: BTreeMap<NodeId, NodeView>,
     /// The same for the nodes of an engine.
     probed: BTreeMap<NodeId, ProbedView>,
-    /// The last recorded data of each node. The nodes of an engine have none.
-    data: BTreeMap<NodeId, NodeData>,
+    /// The last recorded details of each node. The nodes of an engine have none.
+    details: BTreeMap<NodeId, NodeDetails>,
+    /// The store of each node at its last view. With several leaders, only a wiped node has one.
+    stores: BTreeMap<NodeId, Store>,
+    used: UsedKeys,
+    fault_kinds: FaultKinds,
+    /// The last recorded list of the messages that wait.
+    waiting: Vec<WaitingMessage>,
     cluster: ClusterView,
     /// The language of operations, faults and the causes of losses.
     lang: Lang,
@@ -117,8 +132,8 @@ pub struct Recording {
 struct NewView<'a> {
     #[serde(flatten)]
     fields: ViewFields<'a>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    data: Option<&'a NodeData>,
+    #[serde(flatten)]
+    details: Option<&'a NodeDetails>,
 }
 
 #[derive(Serialize)]
@@ -134,11 +149,11 @@ enum ViewFields<'a> {
 enum NewContent<'a> {
     /// The full state: the cluster, and a view of each node.
     State {
-        cluster: &'a ClusterView,
+        cluster: ClusterRecord<'a>,
         nodes: BTreeMap<&'a NodeId, NewView<'a>>,
     },
     /// The cluster's state has changed.
-    Cluster(&'a ClusterView),
+    Cluster(ClusterRecord<'a>),
     /// The view of a node has changed.
     View {
         node: &'a NodeId,
@@ -158,6 +173,8 @@ enum NewContent<'a> {
         record: &'a EventRecord,
         #[serde(skip_serializing_if = "<[_]>::is_empty")]
         explained: &'a [ExplainedLoss],
+        #[serde(rename = "faultKind", skip_serializing_if = "Option::is_none")]
+        fault_kind: Option<&'a serde_json::Value>,
         text: String,
     },
     /// How much there was besides what is recorded, since the last such record.
@@ -165,6 +182,15 @@ enum NewContent<'a> {
     /// A message or an operation.
     #[serde(untagged)]
     Traffic(&'a TrafficRecord),
+}
+
+/// A record that also lists the messages that wait. Released readers would refuse a new kind of record.
+#[derive(Serialize)]
+struct WithWaiting<'a> {
+    #[serde(flatten)]
+    content: NewContent<'a>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    waiting: Option<&'a [WaitingMessage]>,
 }
 
 impl Recording {
@@ -180,44 +206,54 @@ impl Recording {
             inputs: Inputs::default(),
             nodes: BTreeMap::new(),
             probed: BTreeMap::new(),
-            data: BTreeMap::new(),
+            details: BTreeMap::new(),
+            stores: BTreeMap::new(),
+            used: UsedKeys::default(),
+            fault_kinds: FaultKinds::default(),
+            waiting: Vec::new(),
             cluster: ClusterView::default(),
             lang: Lang::En,
         }
     }
 
     pub fn add_view(&mut self, at: Time, node: &NodeId, view: NodeView) {
-        self.add_view_with_data(at, node, view, None);
+        self.add_view_with_facts(at, node, view, None, &[]);
     }
 
-    /// Without `data`, the node keeps the data that it has.
-    pub(crate) fn add_view_with_data(
+    /// Returns the store of the view before, so that the caller can free it later.
+    pub(crate) fn add_sampled_view(
         &mut self,
         at: Time,
         node: &NodeId,
         view: NodeView,
-        data: Option<NodeData>,
-    ) {
-        self.add_view_with_facts(at, node, view, data, &[]);
+        sample: NodeSample,
+        facts: &[TimedFact],
+    ) -> Option<Store> {
+        let NodeSample { store, mut details } = sample;
+        details.look_up(&store, &self.used);
+
+        self.add_view_with_facts(at, node, view, Some(details), facts);
+        self.stores.insert(node.clone(), store)
     }
 
+    /// Without `details`, the node keeps those that it has.
     fn add_view_with_facts(
         &mut self,
         at: Time,
         node: &NodeId,
         view: NodeView,
-        data: Option<NodeData>,
+        details: Option<NodeDetails>,
         facts: &[TimedFact],
     ) {
-        let has_new_data = self.set_data(node, data);
+        let details = self.set_details(node, details);
         let fields = view.changes(self.nodes.get(node));
-        if fields.is_empty() && !has_new_data && facts.is_empty() {
+        if fields.is_empty() && details.is_none() && facts.is_empty() {
             return;
         }
 
         let changes = NewView {
             fields: ViewFields::BuiltIn(fields),
-            data: self.data.get(node).filter(|_| has_new_data),
+            details: details.as_ref(),
         };
         let at = self.tape.time(micros(at));
         let content = NewContent::View {
@@ -235,16 +271,16 @@ impl Recording {
         at: Time,
         node: &NodeId,
         view: ProbedView,
-        data: Option<NodeData>,
+        details: Option<NodeDetails>,
     ) {
-        let has_new_data = self.set_data(node, data);
-        if self.probed.get(node) == Some(&view) && !has_new_data {
+        let details = self.set_details(node, details);
+        if self.probed.get(node) == Some(&view) && details.is_none() {
             return;
         }
 
         let changes = NewView {
             fields: ViewFields::Probed(&view),
-            data: self.data.get(node).filter(|_| has_new_data),
+            details: details.as_ref(),
         };
         let at = self.tape.time(micros(at));
         let content = NewContent::View {
@@ -257,36 +293,67 @@ impl Recording {
         self.add_state_if_due(at);
     }
 
-    /// Returns whether the data of the node has changed.
-    fn set_data(&mut self, node: &NodeId, data: Option<NodeData>) -> bool {
-        let Some(new) = data.filter(|data| self.data.get(node) != Some(data)) else {
-            return false;
-        };
+    /// Returns the details that have changed.
+    fn set_details(&mut self, node: &NodeId, details: Option<NodeDetails>) -> Option<NodeDetails> {
+        let new = details?;
+        self.details.entry(node.clone()).or_default().update(new)
+    }
 
-        self.data.insert(node.clone(), new);
-        true
+    /// Records new details with the last view of a node.
+    fn add_details(&mut self, at: Time, node: &NodeId, details: NodeDetails) {
+        if let Some(view) = self.nodes.get(node).cloned() {
+            self.add_view_with_facts(at, node, view, Some(details), &[]);
+        } else if let Some(view) = self.probed.get(node).cloned() {
+            self.add_probed_view(at, node, view, Some(details));
+        }
     }
 
     /// Records that the disk of a node is empty. The node is dead, so it cannot record that itself.
-    fn clear_data(&mut self, at: Time, node: &NodeId) {
-        let empty = self.data.get(node).map(|_| NodeData::default());
+    pub(crate) fn clear_data(&mut self, at: Time, node: &NodeId) {
+        let Some(details) = self.details.get(node) else {
+            return;
+        };
+        let wiped = details.wiped(&self.used);
+        self.stores.insert(node.clone(), Store::default());
 
-        if let Some(view) = self.nodes.get(node).cloned() {
-            self.add_view_with_data(at, node, view, empty);
-        } else if let Some(view) = self.probed.get(node).cloned() {
-            self.add_probed_view(at, node, view, empty);
+        match self.nodes.get(node).map(NodeView::without_log) {
+            Some(view) => self.add_view_with_facts(at, node, view, Some(wiped), &[]),
+            None => self.add_details(at, node, wiped),
         }
     }
 
     pub fn set_cluster(&mut self, at: Time, cluster: ClusterView) {
         if self.cluster != cluster {
-            let at = self.tape.time(micros(at));
-            push(&mut self.tape, at, &NewContent::Cluster(&cluster));
             self.nodes.retain(|id, _| cluster.contains(id));
-            self.data.retain(|id, _| cluster.contains(id));
+            self.details.retain(|id, _| cluster.contains(id));
+            self.stores.retain(|id, _| cluster.contains(id));
             self.cluster = cluster;
-            self.add_state_if_due(at);
+            self.add_cluster(at);
         }
+    }
+
+    fn add_cluster(&mut self, at: Time) {
+        let at = self.tape.time(micros(at));
+        let cluster = self.fault_kinds.record_of(&self.cluster);
+
+        push(&mut self.tape, at, &NewContent::Cluster(cluster));
+        self.add_state_if_due(at);
+    }
+
+    fn set_waiting(&mut self, at: Time, waiting: Vec<WaitingMessage>) {
+        let at = self.tape.time(micros(at));
+        let content = NewContent::LeftOut {
+            messages: 0,
+            operations: 0,
+        };
+        let record = WithWaiting {
+            content,
+            waiting: Some(&waiting),
+        };
+
+        self.tape.push(at, &line(at, &record));
+        self.waiting = waiting;
+        self.add_state_if_due(at);
     }
 
     pub fn add_event(&mut self, at: Time, record: &EventRecord, text: String) {
@@ -311,6 +378,7 @@ impl Recording {
             &NewContent::Event {
                 record,
                 explained,
+                fault_kind: self.fault_kinds.of_event(&record.event),
                 text,
             },
         );
@@ -459,15 +527,16 @@ impl Recording {
         let nodes = nodes.map(|(id, view)| (id, ViewFields::BuiltIn(view.changes(None))));
         let probed = probed.map(|(id, view)| (id, ViewFields::Probed(view)));
         let views = nodes.chain(probed).map(|(id, fields)| {
-            let data = self.data.get(id);
-            (id, NewView { fields, data })
+            let details = self.details.get(id);
+            (id, NewView { fields, details })
         });
-        let state = NewContent::State {
-            cluster: &self.cluster,
+        let content = NewContent::State {
+            cluster: self.fault_kinds.record_of(&self.cluster),
             nodes: views.collect(),
         };
         let at = self.tape.time(at);
-        let line = line(at, &state);
+        let waiting = (!self.waiting.is_empty()).then_some(&self.waiting[..]);
+        let line = line(at, &WithWaiting { content, waiting });
         self.tape.push_full_state(at, &line);
         self.inputs.shrink_to(self.room_for_inputs());
     }
@@ -554,7 +623,7 @@ fn push(tape: &mut Tape, at: u64, content: &NewContent) {
 }
 
 /// Returns a record with the time `t`, in microseconds since the start of the recording.
-fn line(t: u64, content: &NewContent) -> Vec<u8> {
+fn line(t: u64, content: &impl Serialize) -> Vec<u8> {
     // `#[serde(flatten)]` would build a tree of the whole content first.
     let mut line = format!("{{\"t\":{t}").into_bytes();
     let brace = line.len();
@@ -580,6 +649,9 @@ struct Shared {
     /// Messages and operations that are not in `recording` yet.
     messages: Inbox<AnyMessage>,
     operations: Inbox<PortOperation>,
+    /// Our own load has another inbox, so that it leaves room for the operations of people.
+    load_operations: Inbox<PortOperation>,
+    key_gate: KeyGate,
     /// Whoever needs both locks takes this one first.
     waiting: Mutex<WaitingList>,
     recording: Mutex<Recording>,
@@ -649,6 +721,8 @@ impl Recorder {
             keeps_inputs,
             messages: Inbox::default(),
             operations: Inbox::default(),
+            load_operations: Inbox::default(),
+            key_gate: KeyGate::default(),
             waiting: Mutex::default(),
             recording: Mutex::new(Recording::new(limit)),
         }))
@@ -699,20 +773,38 @@ impl Recorder {
         self.0.recording.lock().add_view(self.now(), node, view);
     }
 
-    fn add_view_with_facts(
+    fn add_sampled_view(
         &self,
         node: &NodeId,
         view: NodeView,
-        data: NodeData,
+        sample: NodeSample,
         facts: &[TimedFact],
     ) {
         let mut recording = self.0.recording.lock();
-        recording.add_view_with_facts(self.now(), node, view, Some(data), facts);
+        let former_store = recording.add_sampled_view(self.now(), node, view, sample, facts);
+
+        // Other nodes need not wait while old values are freed.
+        drop(recording);
+        drop(former_store);
     }
 
-    pub(crate) fn add_probed_view(&self, node: &NodeId, view: ProbedView, data: Option<NodeData>) {
+    pub(crate) fn add_probed_view(&self, node: &NodeId, view: ProbedView) {
         let mut recording = self.0.recording.lock();
-        recording.add_probed_view(self.now(), node, view, data);
+        recording.add_probed_view(self.now(), node, view, None);
+    }
+
+    /// Records a node of a cluster with several leaders. Without a `view`, it keeps its last one.
+    pub(crate) fn add_site_view(&self, node: &NodeId, view: Option<ProbedView>, replica: &Replica) {
+        let data = NodeData::of_replica(replica);
+
+        let mut recording = self.0.recording.lock();
+        let details = NodeDetails::of_site(data, replica.saved(), &recording.used);
+        recording.stores.remove(node);
+
+        match view {
+            Some(view) => recording.add_probed_view(self.now(), node, view, Some(details)),
+            None => recording.add_details(self.now(), node, details),
+        }
     }
 
     pub fn add_writes(&self, node: &NodeId, counts: WriteCounts) {
@@ -742,25 +834,65 @@ impl Recorder {
 
     /// Records an operation that ends now, unless there are too many.
     pub fn add_operation(&self, began: Instant, ended: &EndedOperation) {
-        self.add_operation_of(Origin::OtherStore, began, ended);
+        self.add_operation_with(PortFacts::default(), began, ended);
     }
 
-    pub(crate) fn add_operation_of(&self, origin: Origin, began: Instant, ended: &EndedOperation) {
+    pub(crate) fn add_operation_with(
+        &self,
+        facts: PortFacts,
+        began: Instant,
+        ended: &EndedOperation,
+    ) {
         let status = ended.answer.map(|(status, _)| status);
         let is_routine = status == Some(StatusCode::OK);
-        if self.0.operations.has_room(is_routine) {
+
+        let inbox = self.operation_inbox(facts.is_load);
+        if inbox.has_room(is_routine) {
             let times = [self.time(began), self.now()].map(micros);
-            let operation = PortOperation::new(origin, ended, times);
-            self.0.operations.push(operation);
+            inbox.push(PortOperation::new(facts, ended, times));
+        }
+    }
+
+    /// Returns whether operations that succeed are only counted at the moment.
+    pub(crate) fn is_busy(&self, is_load: bool) -> bool {
+        self.operation_inbox(is_load).is_full(true)
+    }
+
+    fn operation_inbox(&self, is_load: bool) -> &Inbox<PortOperation> {
+        if is_load {
+            &self.0.load_operations
+        } else {
+            &self.0.operations
         }
     }
 
     /// Adds the messages and operations to the recording that ended since the last call.
     pub fn collect(&self) {
+        self.collect_with(&mut self.0.waiting.lock());
+    }
+
+    fn collect_with(&self, list: &mut WaitingList) {
+        let waiting = list.take_change(self.now());
+
         // The lock comes first. Otherwise this call could return while another one still carries earlier messages.
         let mut recording = self.0.recording.lock();
-        let (messages, operations) = (self.0.messages.take(), self.0.operations.take());
+        let (messages, operations) = (self.0.messages.take(), self.take_operations());
         recording.add_traffic(self.now(), messages, operations);
+
+        if let Some(waiting) = waiting {
+            recording.set_waiting(self.now(), waiting);
+        }
+    }
+
+    /// Empties both inboxes of operations. Also returns how many were left out.
+    fn take_operations(&self) -> (Vec<PortOperation>, u64) {
+        let (mut operations, left_out) = self.0.operations.take();
+        let (of_load, left_out_of_load) = self.0.load_operations.take();
+
+        operations.reserve_exact(of_load.len());
+        operations.extend(of_load);
+        operations.sort_by_key(|operation| operation.ended);
+        (operations, left_out + left_out_of_load)
     }
 
     pub fn set_cluster(&self, cluster: ClusterView) {

@@ -7,7 +7,7 @@ use crate::base::event::fact::Fact;
 use crate::base::types::{EntryId, NodeId, Role, Term, Time};
 use crate::model::recording::fields::TimedFact;
 use crate::model::recording::node_view::micros;
-use crate::model::recording::{NodeData, NodeView, Recorder, Step, WriteCounters};
+use crate::model::recording::{NodeSample, NodeView, Recorder, Step, WriteCounters};
 use crate::replica::protocol::{Input, Node};
 
 /// The interval between two views, unless something important changes.
@@ -42,6 +42,7 @@ struct Landmarks {
     term: Term,
     leader: Option<NodeId>,
     votes: usize,
+    asks_for_pre_votes: bool,
     unanswered_pings: usize,
 }
 
@@ -126,6 +127,7 @@ impl NodeRecorder {
             term: node.term(),
             leader: node.leader().cloned(),
             votes: node.votes().len(),
+            asks_for_pre_votes: node.asks_for_pre_votes(),
             unanswered_pings: node.unanswered_pings().len(),
         });
         let has_truncated = !node.log().contains(self.last_entry.as_ref());
@@ -150,9 +152,9 @@ impl NodeRecorder {
         if has_changed {
             self.recorded = Some(view.clone());
         }
-        let data = NodeData::of(node.store());
+        let sample = NodeSample::of(node);
         self.recorder
-            .add_view_with_facts(id, view, data, &self.facts);
+            .add_sampled_view(id, view, sample, &self.facts);
         self.facts.clear();
         if let Some(counts) = self.writes.take() {
             self.recorder.add_writes(id, counts);

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::ser::{SerializeMap, Serializer};
 use serde::{Deserialize, Serialize};
 
+use crate::base::event::fact::ConditionKind;
 use crate::base::types::{Incarnation, Index, NodeId, Role, Term, Time, index_of};
 use crate::replica::kv::Command;
 use crate::replica::protocol::{Entry, Node};
@@ -73,6 +74,18 @@ impl NodeView {
                 .filter_map(|follower| Some((follower.id, follower.match_index?)))
                 .collect(),
             log: LogTail::of(node),
+        }
+    }
+
+    pub(super) fn without_log(&self) -> NodeView {
+        NodeView {
+            commit: 0,
+            applied: 0,
+            log: LogTail {
+                first: 1,
+                entries: Vec::new(),
+            },
+            ..self.clone()
         }
     }
 
@@ -158,19 +171,19 @@ pub(super) fn micros(time: Time) -> u64 {
 
 /// How to turn the earlier tail into the present one: keep the entries from `first` to `after`, and append `entries`.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct LogChange {
+pub(super) struct LogChange<E = EntryView> {
     pub(super) first: Index,
     pub(super) after: Index,
-    pub(super) entries: Vec<EntryView>,
+    pub(super) entries: Vec<E>,
 }
 
-impl LogChange {
-    fn new(log: &LogTail, after: Index) -> LogChange {
+impl LogChange<RecordedEntry> {
+    fn new(log: &LogTail, after: Index) -> Self {
         let new = log.entries.iter().filter(|entry| entry.id.index > after);
         LogChange {
             first: log.first,
             after,
-            entries: new.map(EntryView::of).collect(),
+            entries: new.map(RecordedEntry::of).collect(),
         }
     }
 }
@@ -189,6 +202,24 @@ pub struct EntryView {
     /// The number of members, if the operation changes them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
+}
+
+/// An entry as views and messages have it.
+#[derive(Debug, Clone, Serialize)]
+pub(super) struct RecordedEntry {
+    #[serde(flatten)]
+    pub(super) view: EntryView,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    condition: Option<ConditionKind>,
+}
+
+impl RecordedEntry {
+    pub(super) fn of(entry: &Entry) -> RecordedEntry {
+        RecordedEntry {
+            view: EntryView::of(entry),
+            condition: entry.command.condition_kind(),
+        }
+    }
 }
 
 /// What an entry does.
@@ -227,7 +258,11 @@ impl EntryView {
 
 /// Returns the beginning of a long text, with an ellipsis.
 pub(crate) fn shorten(text: &str) -> String {
-    match text.char_indices().nth(MAX_TEXT) {
+    shorten_to(text, MAX_TEXT)
+}
+
+pub(super) fn shorten_to(text: &str, characters: usize) -> String {
+    match text.char_indices().nth(characters) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text.to_owned(),
     }

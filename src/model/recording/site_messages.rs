@@ -12,6 +12,7 @@ use crate::base::memory::{arc_block, block, list_block};
 use crate::base::text::{cut, join};
 use crate::base::types::{NodeId, Time};
 use crate::model::recording::fields::MessageFields;
+use crate::model::recording::node_data::StampView;
 use crate::model::recording::node_view::micros;
 use crate::model::recording::traffic::{AnyMessage, MAX_ENTRIES, message_text};
 use crate::model::recording::waiting::{AnySent, Ticket};
@@ -43,6 +44,10 @@ pub(super) struct SentView {
     /// With several leaders: the first three writes of a copy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) writes: Option<Vec<CopiedWrite>>,
+    /// With several leaders: the message of one leader that has the same job.
+    #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(skip))]
+    pub(super) site_type: Option<MessageKind>,
     /// With one leader: the fields that the schema of a recording describes.
     #[serde(flatten)]
     #[cfg_attr(test, schemars(skip))]
@@ -66,6 +71,8 @@ pub(super) struct CopiedWrite {
     /// The value as JSON text; absent for a delete.
     #[serde(skip_serializing_if = "Option::is_none")]
     value: Option<String>,
+    #[cfg_attr(test, schemars(skip))]
+    stamp: StampView,
 }
 
 impl CopiedWrite {
@@ -113,6 +120,7 @@ impl Content {
         let first = Vec::from_iter(first.map(|(key, version)| CopiedWrite {
             key: shorten(key.as_str()),
             value: version.value.as_ref().map(|value| shorten(value.as_str())),
+            stamp: StampView::of(version),
         }));
         if first.is_empty() {
             return Content::Heartbeat;
@@ -183,6 +191,7 @@ impl SiteMessage {
             text: message_text([&self.from, &self.to], &self.describe(), self.is_duplicate),
             label: self.label().filter(|_| !self.is_duplicate),
             writes: self.writes().cloned(),
+            site_type: Some(self.kind()),
             fields: None,
         }
     }

@@ -20,13 +20,14 @@ use crate::base::sync::Mutex;
 use crate::base::types::{EntryId, NodeId, Time};
 use crate::base::value::{Key, Value};
 use crate::model::recording::fields::{
-    CallKind, MessageFields, OperationFields, Origin, SentEntries, Typed,
+    CallKind, MessageFields, OperationFields, PortFacts, SentEntries, Typed,
 };
 use crate::model::recording::http_messages::{HttpRecord, HttpView};
+use crate::model::recording::node_data::MAX_SIBLINGS;
 use crate::model::recording::node_view::micros;
 use crate::model::recording::site_messages::{SiteRecord, SiteView};
 use crate::model::recording::{MessageView, OperationView, Topic, shorten};
-use crate::model::wire::data::ENTRY_HEADER;
+use crate::model::wire::data::{Consistency, ENTRY_HEADER};
 use crate::model::wire::messages::{DeliveryStatus, describe_excerpt, label};
 use crate::model::wire::outcome::Outcome;
 use crate::replica::kv::Command;
@@ -67,14 +68,19 @@ impl<T> Default for Inbox<T> {
 }
 
 impl<T> Inbox<T> {
-    /// Returns whether there is room for another item, and counts it as left out if there is none. Half of the room is
-    /// kept for items that are not `routine`.
-    pub(super) fn has_room(&self, is_routine: bool) -> bool {
-        let room = match is_routine {
-            true => MAX_WAITING / 2,
-            false => MAX_WAITING,
+    /// Half of the room is kept for items that are not routine.
+    pub(super) fn is_full(&self, is_routine: bool) -> bool {
+        let room = if is_routine {
+            MAX_WAITING / 2
+        } else {
+            MAX_WAITING
         };
-        let has_room = self.waiting.load(Ordering::Relaxed) < room;
+        self.waiting.load(Ordering::Relaxed) >= room
+    }
+
+    /// Returns whether there is room for another item, and counts it as left out if there is none.
+    pub(super) fn has_room(&self, is_routine: bool) -> bool {
+        let has_room = !self.is_full(is_routine);
         if !has_room {
             self.left_out.fetch_add(1, Ordering::Relaxed);
         }
@@ -371,12 +377,17 @@ pub struct PortOperation {
     /// The same for the typed field, which is cut in another way.
     short_value: Option<Box<str>>,
     condition: Option<ConditionKind>,
+    level: Option<Consistency>,
+    is_load: bool,
+    entry: Option<EntryId>,
+    /// Empty unless a read has returned several values.
+    siblings: Vec<String>,
     /// The entry that wrote or deleted the key, as an ETag.
     version: Option<Box<str>>,
     /// `None`: there was no answer.
     status: Option<StatusCode>,
     invoked: u64,
-    ended: u64,
+    pub(super) ended: u64,
 }
 
 /// A write of a client. A long key or value is cut.
@@ -403,12 +414,13 @@ pub struct EndedOperation<'a> {
 }
 
 impl PortOperation {
-    pub(super) fn new(origin: Origin, ended: &EndedOperation, times: [u64; 2]) -> PortOperation {
+    pub(super) fn new(facts: PortFacts, ended: &EndedOperation, times: [u64; 2]) -> PortOperation {
         let headers = ended.answer.map(|(_, headers)| headers);
         let version = headers.and_then(|all| all.get(header::ETAG).or(all.get(ENTRY_HEADER)));
-        let (shown_value, condition) = match origin {
-            Origin::BuiltIn { condition } => (ended.value, condition),
-            Origin::OtherStore => (None, None),
+        let shown_value = ended.value.filter(|_| facts.is_built_in);
+        let siblings = match facts.siblings {
+            [_] => &[],
+            all => &all[..all.len().min(MAX_SIBLINGS)],
         };
 
         PortOperation {
@@ -417,7 +429,14 @@ impl PortOperation {
             key: excerpt_of_key(ended.key),
             value: ended.value.map(excerpt_of_value),
             short_value: shown_value.map(|value| shorten(value.as_str()).into()),
-            condition,
+            condition: facts.condition,
+            level: facts.level,
+            is_load: facts.is_load,
+            entry: facts.entry.cloned(),
+            siblings: siblings
+                .iter()
+                .map(|value| shorten(value.as_str()))
+                .collect(),
             version: version.and_then(|tag| tag.to_str().ok()).map(Box::from),
             status: ended.answer.map(|(status, _)| status),
             invoked: times[0],
@@ -440,6 +459,12 @@ impl PortOperation {
         EntryId::from_etag(self.version.as_deref()?.trim_matches('"'))
     }
 
+    /// Under heavy traffic, only the answer names the entry of a write without preconditions.
+    fn entry(&self) -> Option<EntryId> {
+        let answered = || self.acknowledged_write().and(self.version());
+        self.entry.clone().or_else(answered)
+    }
+
     fn fields(&self) -> OperationFields {
         let call = match self.method {
             Method::PUT => CallKind::Put,
@@ -454,6 +479,11 @@ impl PortOperation {
             condition: self.condition,
             status: self.status.map(|status| status.as_u16()),
             version: self.version(),
+            entry: self.entry(),
+            values: self.siblings.clone(),
+            level: self.level,
+            is_load: self.is_load,
+            asked_node: None,
         }
     }
 
@@ -500,7 +530,10 @@ impl Item for PortOperation {
             .short_value
             .as_ref()
             .map_or(0, |text| block(text.len()));
-        arc_block(self.key.as_str().len()) + value + short_value + version
+        let texts = self.siblings.iter().map(|text| block(text.capacity()));
+        let siblings = list_block(&self.siblings) + texts.sum::<usize>();
+
+        arc_block(self.key.as_str().len()) + value + short_value + version + siblings
     }
 
     fn to_record(&self, lang: Lang) -> TrafficRecord {

@@ -1,13 +1,15 @@
-//! The messages that a fault delays or holds at this moment. The recording gets a message only when it ends.
+//! The messages that a fault delays or holds at this moment. A collection records their list if it has changed.
 //!
 //! Whoever carries such a message keeps a [`Ticket`] with it. The message is listed until its ticket is dropped, so the
 //! list is never longer than the queues of the links. Heartbeats, and messages that no fault delays, get no ticket.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::Serialize;
 
+use crate::base::types::Time;
 use crate::model::recording::node_view::micros;
 use crate::model::recording::site_messages::{Kind, SentView, SiteMessage};
 use crate::model::recording::{Recorder, SentMessage, Topic};
@@ -15,14 +17,46 @@ use crate::model::recording::{Recorder, SentMessage, Topic};
 /// The most messages that a reader gets.
 const MAX_LISTED: usize = 50;
 
+/// After a longer list than this, the next one waits [`PAUSE`] for each further message. So a load cannot fill the tape.
+const SHORT_LIST: usize = 10;
+const PAUSE: Duration = Duration::from_millis(25);
+
 /// The waiting messages by the numbers of their tickets, so the oldest comes first.
 #[derive(Default)]
 pub(super) struct WaitingList {
     messages: BTreeMap<u64, AnySent>,
     next: u64,
+    /// The tickets in the last recorded list.
+    recorded: Vec<u64>,
+    paused_until: Option<Time>,
 }
 
-#[derive(Clone)]
+impl WaitingList {
+    fn oldest(&self) -> Vec<WaitingMessage> {
+        let oldest = self.messages.values().take(MAX_LISTED);
+
+        Vec::from_iter(oldest.map(|message| WaitingMessage {
+            message: message.view(),
+            arrives: None,
+            fate: "waiting",
+        }))
+    }
+
+    /// Returns the list if it is to be recorded now.
+    pub(super) fn take_change(&mut self, now: Time) -> Option<Vec<WaitingMessage>> {
+        let tickets = Vec::from_iter(self.messages.keys().take(MAX_LISTED).copied());
+        let excess = tickets.len().saturating_sub(SHORT_LIST);
+        let is_early = excess > 0 && self.paused_until.is_some_and(|end| now < end);
+        if is_early || tickets == self.recorded {
+            return None;
+        }
+
+        self.recorded = tickets;
+        self.paused_until = Some(now + PAUSE * excess as u32);
+        Some(self.oldest())
+    }
+}
+
 pub(super) enum AnySent {
     BuiltIn {
         sent: Arc<SentMessage>,
@@ -43,6 +77,7 @@ impl AnySent {
                 text: sent.text(*is_copy),
                 label: sent.label(*is_copy),
                 writes: None,
+                site_type: None,
                 fields: Some(sent.fields()),
             },
         }
@@ -99,20 +134,13 @@ impl Recorder {
     /// Collects the messages that have ended, and lists those that still wait. A message can be among both.
     pub(crate) fn cutoff(&self) -> Cutoff {
         // While the list is locked, no message leaves it. So none can end unseen between these steps.
-        let list = self.0.waiting.lock();
-        self.collect();
+        let mut list = self.0.waiting.lock();
+        self.collect_with(&mut list);
         let (_, last) = self.read(|recording| recording.reach());
-        let oldest = Vec::from_iter(list.messages.values().take(MAX_LISTED).cloned());
-        drop(list);
 
-        let waiting = oldest.iter().map(|message| WaitingMessage {
-            message: message.view(),
-            arrives: None,
-            fate: "waiting",
-        });
         Cutoff {
             last,
-            waiting: waiting.collect(),
+            waiting: list.oldest(),
         }
     }
 }

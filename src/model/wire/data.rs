@@ -9,6 +9,9 @@ use crate::base::value::{Key, Value};
 /// Marks requests of tools that only observe the cluster. Faults between clients and nodes do not affect them.
 pub const OBSERVER_HEADER: &str = "x-cluster-observer";
 
+/// Marks the requests of our own load, so that a recording can tell them from those of people.
+pub(crate) const LOAD_HEADER: &str = "x-cluster-load";
+
 /// On the answer to a DELETE: the log entry that removed the key. A PUT has it in its `ETag`.
 pub const ENTRY_HEADER: &str = "x-cluster-entry";
 

@@ -92,6 +92,13 @@ impl Register {
             .filter_map(|version| version.value.as_ref())
     }
 
+    /// Returns the versions that have a value, by rising timestamp.
+    pub(crate) fn puts(&self) -> impl Iterator<Item = &Version> {
+        self.versions
+            .iter()
+            .filter(|version| version.value.is_some())
+    }
+
     pub(crate) fn has_value(&self) -> bool {
         self.values().next().is_some()
     }

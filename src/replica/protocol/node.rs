@@ -34,10 +34,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::base::event::Event;
+use crate::base::event::fact::NoEffect;
 use crate::base::rng::{Rng, mix};
 use crate::base::types::{
-    ClusterId, Config, Election, Incarnation, Index, LeaderTerm, Members, NodeId, TERM_LIMIT, Term,
-    Time, index_of, sooner,
+    ClusterId, Config, Election, EntryId, Incarnation, Index, LeaderTerm, Members, NodeId,
+    TERM_LIMIT, Term, Time, index_of, sooner,
 };
 use crate::replica::kv::Store;
 use crate::replica::protocol::api::{Input, Output, Reply, RequestId};
@@ -103,6 +104,8 @@ pub struct Node {
     pub(crate) out: Output,
     /// `None` unless the host has asked for notes.
     pub(crate) notes: Option<Vec<Note>>,
+    /// The last entries that the node has applied without effect. Only people look at them.
+    pub(crate) without_effect: Vec<(EntryId, NoEffect)>,
 }
 
 #[derive(Debug, Clone)]
@@ -179,6 +182,7 @@ impl Node {
             forwarded_reads: ForwardedReads::default(),
             out: Output::default(),
             notes: None,
+            without_effect: Vec::new(),
         };
 
         // The log has the newest members (§4.1), and the committed entries that the snapshot lacks.

@@ -10,6 +10,9 @@ use crate::replica::kv::{Applied, Command, Outcome};
 use crate::replica::protocol::log::Entry;
 use crate::replica::protocol::node::Node;
 
+/// A view shows no more entries than these.
+const MAX_WITHOUT_EFFECT: usize = 20;
+
 #[derive(Debug, Clone)]
 pub(crate) enum Note {
     /// Here the node reported the next event of its output. So a host can keep the order of events and facts.
@@ -69,6 +72,11 @@ impl Node {
     /// Notes the entry that the node has just applied.
     #[inline]
     pub(super) fn note_applied(&mut self, result: &Applied) {
+        let no_effect = no_effect(self.applied, result);
+        if let Some(reason) = no_effect {
+            self.remember_no_effect(reason);
+        }
+
         if self.notes.is_none() {
             return;
         }
@@ -80,10 +88,32 @@ impl Node {
             (true, false) => WriteStage::Applied,
         };
         if let Some(entry) = self.log.entry(self.applied)
-            && let Some(write) = self.write_note(stage, entry, no_effect(entry, result))
+            && let Some(write) = self.write_note(stage, entry, no_effect)
         {
             self.add_note(Note::Write(write));
         }
+    }
+
+    fn remember_no_effect(&mut self, reason: NoEffect) {
+        let Some(entry) = self.log.entry(self.applied) else {
+            return;
+        };
+
+        // The node may have gone back to an earlier state.
+        self.without_effect
+            .retain(|(id, _)| id.index < entry.id.index);
+        if self.without_effect.len() == MAX_WITHOUT_EFFECT {
+            self.without_effect.remove(0);
+        }
+        self.without_effect.push((entry.id.clone(), reason));
+    }
+
+    /// Returns the last entries of the log that the node has applied without effect.
+    pub(crate) fn entries_without_effect(&self) -> impl Iterator<Item = (Index, NoEffect)> {
+        self.without_effect.iter().filter_map(|(id, reason)| {
+            let entry = self.log.entry(id.index)?;
+            (entry.id == *id && id.index <= self.applied).then_some((id.index, *reason))
+        })
     }
 
     /// Notes the leader's answer to the write at `index`.
@@ -122,8 +152,8 @@ impl Node {
     }
 }
 
-fn no_effect(entry: &Entry, result: &Applied) -> Option<NoEffect> {
-    if result.by.index != entry.id.index {
+fn no_effect(index: Index, result: &Applied) -> Option<NoEffect> {
+    if result.by.index != index {
         return Some(NoEffect::Repeated);
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::base::types::{
     ClusterId, EntryId, Incarnation, Index, Members, Mode, NodeId, Role, Term, Time,
 };
-use crate::replica::protocol::election::CandidateState;
+use crate::replica::protocol::election::{CandidateState, Stage};
 use crate::replica::protocol::log::{Entry, LeaderEpoch};
 use crate::replica::protocol::node::{Node, RoleState};
 use crate::replica::protocol::progress::{Progress, ReplicationState};
@@ -194,6 +194,15 @@ impl Node {
         match &self.state {
             RoleState::Candidate(CandidateState::Campaign(campaign)) => campaign.granted.iter(),
             _ => NONE.iter(),
+        }
+    }
+
+    pub(crate) fn asks_for_pre_votes(&self) -> bool {
+        match &self.state {
+            RoleState::Candidate(CandidateState::Campaign(campaign)) => {
+                campaign.stage == Stage::PreVote
+            }
+            _ => false,
         }
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::base::event::Event;
 use crate::base::sync::Mutex;
-use crate::base::types::{EntryId, NodeId, Role};
+use crate::base::types::{EntryId, NodeId, Role, Time};
 use crate::base::value::{Key, Value};
 use crate::model::faults::{DiskDamage, Fault, fault_text, of_links};
 use crate::model::plan::{
@@ -296,6 +296,12 @@ impl ClusterDriver for SimulatedDriver {
             ),
             OperationKind::Delete => ManualRequest::Write(WriteOp::Delete, None),
         };
+
+        let now = Time::after_nanos(self.now() * 1000);
+        if let Some(views) = &mut self.log.lock().views {
+            views.use_key(now, key);
+        }
+
         let is_read = matches!(operation, OperationKind::Read(_));
         match self.stepper().ask(index, key, request, self.timeout) {
             Some(response) => {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::Shared;
 use super::keys::OwnKey;
+use crate::client::data::with_load_mark;
 
 /// The node at `written_at` has acknowledged a write. The others take turns, and a single node reads its own write.
 pub(super) async fn check(shared: Arc<Shared>, key: Arc<OwnKey>, written_at: usize, turn: usize) {
@@ -24,7 +25,7 @@ async fn read(shared: &Shared, key: &OwnKey, position: usize) -> Option<bool> {
     let answer = shared
         .client
         .get_siblings(&node.url, &key.name, destination.reads);
-    let (siblings, _) = answer.await.ok()?;
+    let (siblings, _) = with_load_mark(true, answer).await.ok()?;
 
     let mut newest = 0;
     for value in siblings {

@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use super::tally::{Detail, Failure};
 use super::{Shared, leader, reader};
 use crate::base::value::{Key, Value};
-use crate::client::data::DataClient;
+use crate::client::data::{DataClient, with_load_mark};
 use crate::model::wire::control::NodeAddress;
 use crate::model::wire::outcome::Outcome;
 use crate::stores::etcd;
@@ -140,7 +140,10 @@ async fn send(
     operation: &OperationKind,
 ) -> OperationResult {
     match node {
-        Some(node) => live::send(client, &node.url, key, operation, None).await,
+        Some(node) => {
+            let answer = live::send(client, &node.url, key, operation, None);
+            with_load_mark(true, answer).await
+        }
         None => OperationResult::Unreachable,
     }
 }

@@ -8,13 +8,14 @@ use crate::front::views::spacetime::marks;
 use crate::front::views::spacetime::message_arrows::{Arrow, Arrows};
 use crate::front::views::story::operation_log::OperationRecord;
 use crate::front::views::story::{Narration, SentenceKind};
-use crate::model::plan::Plan;
+use crate::model::plan::{Plan, ReadConsistency};
 use crate::model::recording::fields::{CallKind, OperationFields, Typed};
 use crate::model::recording::{
     MarkView, OperationView, RunRecord, SentenceView, Topic, TypedRecord, shorten,
 };
+use crate::model::wire::data::Consistency;
 use crate::model::wire::messages::DeliveryStatus;
-use crate::sim::{TraceEvent, TraceEventKind};
+use crate::sim::{TraceEvent, TraceEventKind, written};
 use crate::trials::harness::recorded_run::RecordedRun;
 
 /// Only the last messages are drawn if there are more than these.
@@ -27,6 +28,8 @@ pub(super) struct Chart {
     arrows: Vec<Arrow>,
     /// Heartbeats while nothing else happens.
     idle: Vec<Arrow>,
+    /// The longest padding of the simulator's values. A history has only their numbers.
+    value_bytes: usize,
     /// The time and name of the violation.
     pub(super) broken: Option<(u64, &'static str)>,
 }
@@ -48,6 +51,7 @@ impl Chart {
             marks,
             arrows: arrows.finish(),
             idle: Vec::new(),
+            value_bytes: plan.scale.value_bytes,
             broken,
         };
         chart.leave_out_the_first();
@@ -65,6 +69,7 @@ impl Chart {
             // The recording of the cluster has the messages.
             arrows: Vec::new(),
             idle: Vec::new(),
+            value_bytes: 0,
             broken: None,
         }
     }
@@ -85,7 +90,7 @@ impl Chart {
                 outcome,
                 is_marked: marked.contains(&position),
             };
-            let fields = fields(&record);
+            let fields = fields(&record, self.value_bytes);
             records.push(TypedRecord::Operation(Typed { view, fields }));
         }
         for sentence in self.narration.sentences {
@@ -180,7 +185,7 @@ fn outcome(record: &OperationRecord) -> (&'static str, String) {
     (outcome, result.to_owned())
 }
 
-fn fields(record: &OperationRecord) -> OperationFields {
+fn fields(record: &OperationRecord, value_bytes: usize) -> OperationFields {
     // In a history, `null` stands for an absent key.
     let read = match &record.end {
         Some(Completion::Ok(Some(seen))) if &**seen != "null" => Some(seen),
@@ -203,10 +208,31 @@ fn fields(record: &OperationRecord) -> OperationFields {
     OperationFields {
         call,
         key: shorten(record.key.as_str()),
-        value: value.map(|value| shorten(value)),
+        value: value.map(|value| logged_value(value, value_bytes)),
         condition,
         status: None,
-        version: None,
+        version: record.version.clone(),
+        entry: record.version.clone().filter(|_| record.call != Call::Read),
+        values: Vec::new(),
+        level: record.reading.map(level),
+        is_load: false,
+        asked_node: record.asked_node.clone(),
+    }
+}
+
+/// Returns a value of the history as the logs of the nodes have it.
+fn logged_value(value: &str, value_bytes: usize) -> String {
+    match value.parse() {
+        Ok(operation) => shorten(&written(operation, value_bytes)),
+        Err(_) => shorten(value),
+    }
+}
+
+fn level(reading: ReadConsistency) -> Consistency {
+    match reading {
+        ReadConsistency::Local(_) => Consistency::Local,
+        ReadConsistency::Leader => Consistency::Leader,
+        ReadConsistency::Linearizable(_) => Consistency::Linearizable,
     }
 }
 

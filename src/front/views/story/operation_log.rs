@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::types::EntryId;
+use crate::base::types::{EntryId, NodeId};
 use crate::base::value::Key;
 use crate::check::history::{self, Call, Completion, History, JsonText};
 use crate::front::views::story::names::{node, nodes};
@@ -19,10 +19,14 @@ pub(in crate::front::views) struct OperationRecord {
     pub(super) client: u16,
     pub(in crate::front::views) key: Key,
     pub(in crate::front::views) call: Call,
-    pub(super) reading: Option<ReadConsistency>,
+    pub(in crate::front::views) reading: Option<ReadConsistency>,
     pub(in crate::front::views) invoked: When,
     /// The nodes that received the request, in order.
     pub(in crate::front::views) requested_nodes: Vec<NodeIndex>,
+    /// The node that has served the request, or else the last one that received it.
+    pub(in crate::front::views) asked_node: Option<NodeId>,
+    /// The entry that an answer has named.
+    pub(in crate::front::views) version: Option<EntryId>,
     /// The node that answered last.
     pub(super) answered_by: Option<NodeIndex>,
     /// The last reason why the operation was not done, and its node. "Not the leader" only if there is no better
@@ -156,6 +160,8 @@ impl OperationRecord {
             invoked,
             requested_nodes: Vec::new(),
             answered_by: None,
+            asked_node: None,
+            version: None,
             reason: None,
             is_stale: false,
             acknowledged: None,

@@ -6,7 +6,7 @@ use crate::front::views::story::digest::About;
 use crate::front::views::story::names::node;
 use crate::front::views::story::operation_log::{FinalRead, OperationRecord};
 use crate::front::views::story::{Narrator, SentenceKind, stamp};
-use crate::model::plan::NodeIndex;
+use crate::model::plan::{NodeIndex, node_id};
 use crate::sim::TraceEventKind;
 use crate::sim::words::NOT_LEADER;
 
@@ -65,6 +65,7 @@ impl Narrator<'_> {
         if let Some(record) = self.operations.all.get_mut(&number) {
             record.requested_nodes.push(index);
             if record.ended.is_none() && record.acknowledged.is_none() {
+                record.asked_node = Some(node_id(index));
                 self.story_events[record.story_event].text = format!("{}.", record.question());
             }
         }
@@ -81,6 +82,10 @@ impl Narrator<'_> {
             return;
         };
         record.answered_by = Some(index);
+        if entry.is_some() && record.ended.is_none() && record.acknowledged.is_none() {
+            record.asked_node = Some(node_id(index));
+            record.version = entry.cloned();
+        }
         if record.reason.is_none() || !what.starts_with(NOT_LEADER) {
             record.reason = Some((index, what.to_owned()));
         }

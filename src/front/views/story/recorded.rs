@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 
 use crate::base::event::Event;
 use crate::base::text::cut;
+use crate::base::types::NodeId;
 use crate::base::value::Key;
 use crate::check::history::Completion;
 use crate::front::views::intervals::describe_call;
 use crate::front::views::story::operation_log::{FINAL_READER, OperationRecord, Operations};
 use crate::front::views::story::{Narration, Sentence, SentenceKind};
-use crate::model::plan::Micros;
+use crate::model::plan::{Micros, ReadConsistency, node_id};
 use crate::sim::words;
 use crate::trials::chaos::clients::PROCESS_STRIDE;
 use crate::trials::harness::recorded_run::{RecordedOperation, RecordedRun};
@@ -45,12 +46,30 @@ fn record(run: &RecordedRun, operation: &RecordedOperation) -> OperationRecord {
     let key = Key::new(&run.keys[operation.key]);
     let invoked = (operation.invoked, operation.invoked_at * 1000);
     let ended = operation.returned.zip(Some(operation.returned_at * 1000));
+
     OperationRecord {
+        asked_node: asked_node(run, operation),
+        version: operation.entry.clone().filter(|entry| entry.index > 0),
         reading: operation.reading,
         ended,
         end: (ended.is_some() && !operation.is_rejected).then(|| operation.end.clone()),
         ..OperationRecord::new(client, key, operation.call.clone(), invoked)
     }
+}
+
+fn asked_node(run: &RecordedRun, operation: &RecordedOperation) -> Option<NodeId> {
+    // An entry with the index 0 only names the node of an engine that answered.
+    if let Some(entry) = &operation.entry
+        && (entry.index == 0 || operation.is_write())
+    {
+        return Some(entry.leader.clone());
+    }
+
+    let index = match operation.reading? {
+        ReadConsistency::Local(index) | ReadConsistency::Linearizable(index) => index,
+        ReadConsistency::Leader => return None,
+    };
+    Some(node_id(index)).filter(|node| operation.asked_one_node && run.nodes.contains(node))
 }
 
 fn sentences(run: &RecordedRun, marked: &BTreeSet<usize>) -> Vec<Sentence> {

@@ -344,6 +344,9 @@ impl ClusterCore {
             self.inject_on_nodes(fault, &context).await?
         };
         for fault in &injected {
+            if let Some(recorder) = &self.recorder {
+                recorder.describe_fault(fault, context.extras.hold.is_some());
+            }
             self.report_injected(fault);
         }
         if let Some(time) = context.duration {

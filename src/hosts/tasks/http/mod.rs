@@ -193,7 +193,7 @@ async fn answer(service: &Service, request: Request, client: &ClientConnection) 
             Box::pin(listing::keys(service, request)).await
         }
         Method::GET | Method::HEAD | Method::PUT | Method::DELETE if path.starts_with("/key/") => {
-            let mut operation = Operation::begin(service, request.method());
+            let mut operation = Operation::begin(service, &request);
             let response = match *request.method() {
                 Method::PUT => writes::put(service, request, client, &mut operation).await,
                 Method::DELETE => writes::delete(service, request, client, &mut operation).await,

@@ -2,14 +2,17 @@
 
 use std::time::Instant;
 
+use axum::extract::Request;
 use axum::response::Response;
 use http::{Method, StatusCode};
 
 use crate::base::event::fact::ConditionKind;
 use crate::base::value::{Key, Value};
 use crate::hosts::tasks::http::Service;
+use crate::hosts::tasks::node_task::EntrySlot;
 use crate::model::recording::EndedOperation;
-use crate::model::recording::fields::Origin;
+use crate::model::recording::fields::PortFacts;
+use crate::model::wire::data::{Consistency, LOAD_HEADER};
 
 /// A request for a key. It is recorded when it is answered, or dropped because the client has left.
 pub(super) struct Operation<'a> {
@@ -17,22 +20,50 @@ pub(super) struct Operation<'a> {
     method: Method,
     began: Instant,
     /// `None` until the request has turned out to be valid, and after the answer.
-    pub(super) key: Option<Key>,
+    key: Option<Key>,
     /// The value that was written or read.
     pub(super) value: Option<Value>,
     pub(super) condition: Option<ConditionKind>,
+    pub(super) level: Option<Consistency>,
+    is_load: bool,
+    entry: Option<EntrySlot>,
 }
 
 impl<'a> Operation<'a> {
-    pub(super) fn begin(service: &'a Service, method: &Method) -> Operation<'a> {
+    pub(super) fn begin(service: &'a Service, request: &Request) -> Operation<'a> {
         Operation {
             service,
-            method: method.clone(),
+            method: request.method().clone(),
             began: Instant::now(),
             key: None,
             value: None,
             condition: None,
+            level: None,
+            is_load: request.headers().contains_key(LOAD_HEADER),
+            entry: None,
         }
+    }
+
+    pub(super) fn set_key(&mut self, key: &Key) {
+        self.key = Some(key.clone());
+
+        if let Some(recorder) = &self.service.context.recorder
+            && !self.is_load
+            && recorder.use_key(key, self.began)
+        {
+            // The views with the old value come before the operation.
+            self.began = Instant::now();
+        }
+    }
+
+    /// Returns where the node's task notes the entry of this write. Plain writes under heavy traffic save that cost.
+    pub(super) fn entry_slot(&mut self, has_preconditions: bool) -> Option<EntrySlot> {
+        let recorder = self.service.context.recorder.as_ref()?;
+
+        if has_preconditions || !recorder.is_busy(self.is_load) {
+            self.entry = Some(EntrySlot::default());
+        }
+        self.entry.clone()
     }
 
     pub(super) fn answer(mut self, response: &Response) {
@@ -58,10 +89,15 @@ impl<'a> Operation<'a> {
             value: self.value.as_ref(),
             answer: response.map(|response| (response.status(), response.headers())),
         };
-        let origin = Origin::BuiltIn {
+        let facts = PortFacts {
+            is_built_in: true,
+            is_load: self.is_load,
             condition: self.condition,
+            level: self.level,
+            entry: self.entry.as_ref().and_then(|slot| slot.get()),
+            siblings: &[],
         };
-        recorder.add_operation_of(origin, self.began, &ended);
+        recorder.add_operation_with(facts, self.began, &ended);
     }
 }
 

@@ -102,10 +102,13 @@ pub(super) async fn get(
         Ok(key) => key,
         Err(invalid) => return invalid_key_response(invalid),
     };
-    operation.key = Some(key.clone());
+    operation.set_key(&key);
     let name = query(&request, "consistency").unwrap_or("local");
     let strongest = service.strongest_read();
-    let refusal = match Consistency::of_query(name, strongest) {
+    let level = Consistency::of_query(name, strongest);
+    operation.level = level.ok();
+
+    let refusal = match level {
         Ok(Consistency::Linearizable) if name == "strong" && strongest == Consistency::Leader => {
             let why = format!(
                 "strong means linearizable, which {} cannot promise; for such reads: cluster up --raft",

@@ -33,7 +33,7 @@ pub(super) async fn put(
         Ok(head) => head,
         Err(response) => return *response,
     };
-    operation.key = Some(key.clone());
+    operation.set_key(&key);
     operation.condition = preconditions
         .as_deref()
         .and_then(Preconditions::condition_kind);
@@ -43,7 +43,9 @@ pub(super) async fn put(
     // again.
     let limit = service.context.max_value;
     if let Some(response) = reject_unless_leader(service) {
-        body::discard(request, limit, client).await;
+        if let Ok(body) = body::read(request, limit, client).await {
+            operation.value = Value::parse(without_byte_order_mark(&body)).ok();
+        }
         return response;
     }
 
@@ -60,7 +62,14 @@ pub(super) async fn put(
         None => WriteOp::Invalid,
     };
     let reply = service
-        .write(key.clone(), change, preconditions, watched, client)
+        .write(
+            key.clone(),
+            change,
+            preconditions,
+            watched,
+            client,
+            operation,
+        )
         .await;
 
     let is_applied = matches!(reply, Reply::Applied { .. });
@@ -87,7 +96,7 @@ pub(super) async fn delete(
         Ok(head) => head,
         Err(response) => return *response,
     };
-    operation.key = Some(key.clone());
+    operation.set_key(&key);
     operation.condition = preconditions
         .as_deref()
         .and_then(Preconditions::condition_kind);
@@ -95,7 +104,14 @@ pub(super) async fn delete(
     body::discard(request, service.context.max_value, client).await;
     let change = WriteOp::Delete;
     let reply = service
-        .write(key.clone(), change, preconditions, watched, client)
+        .write(
+            key.clone(),
+            change,
+            preconditions,
+            watched,
+            client,
+            operation,
+        )
         .await;
     let existed = matches!(reply, Reply::Applied { .. });
     if service.context.log_requests && (existed || reply == Reply::NoSuchKey) {
@@ -116,6 +132,7 @@ impl Service {
         preconditions: Option<Arc<Preconditions>>,
         watched: Option<Arc<WatchedRequest>>,
         client: &ClientConnection,
+        operation: &mut Operation<'_>,
     ) -> Reply {
         // The client may have given up while this process was suspended.
         if client.has_left() {
@@ -125,12 +142,14 @@ impl Service {
             };
         }
 
+        let entry = operation.entry_slot(preconditions.is_some());
         let input = |reply_to| {
             TaskInput::Write(ClientWrite {
                 key,
                 change,
                 preconditions,
                 watched,
+                entry,
                 reply_to,
             })
         };

@@ -62,6 +62,7 @@ impl Node {
             forwarded_reads,
             out: _,
             notes: _,
+            without_effect: _,
         } = self;
         sketch.id(&config.id);
         sketch.number(*incarnation);
