@@ -27,6 +27,31 @@ fn contains(whole: &Value, part: &Value) -> bool {
     }
 }
 
+/// Waits for a record with each of these parts. The released reader must understand all records.
+fn await_records(up: &Up, parts: &[Value]) {
+    for part in parts {
+        await_that(part, || {
+            records(up).iter().any(|record| contains(record, part))
+        });
+    }
+
+    for record in &records(up)[1..] {
+        let released = serde_json::from_value::<cluster::recording::Record>(record.clone());
+        released.unwrap_or_else(|error| panic!("{error}: {record}"));
+    }
+}
+
+/// Returns what the last view of a node says about a key; `None` if the key is not in use.
+fn used_values(up: &Up, node: &str, key: &str) -> Option<Value> {
+    let records = records(up);
+    let views = records.iter().map(|record| &record["view"]);
+    let mut latest_first = views.filter(|view| view["node"] == node).rev();
+
+    let used = latest_first.find_map(|view| view["changes"]["used"].as_array())?;
+    let held = used.iter().find(|held| held["key"] == key)?;
+    Some(held["values"].clone())
+}
+
 #[test]
 fn operations_and_messages_have_typed_fields_whatever_their_text_looks_like() {
     let up = Up::start(&[CALM, "--replication=sync"]);
@@ -40,24 +65,72 @@ fn operations_and_messages_have_typed_fields_whatever_their_text_looks_like() {
     let value = "\"meet 6@noon ✓\"";
     let refused =
         json!({"index": 3, "op": "put", "key": "a=b", "value": "2", "condition": "absent"});
-    for expected in [
-        json!({"operation": {"call": "put", "key": "a=b", "value": value, "outcome": "done", "version": {"index": 2}}}),
-        json!({"operation": {"call": "put", "value": "2", "condition": "absent", "outcome": "refused", "status": 412}}),
-        json!({"operation": {"call": "get", "key": "a=b", "value": value}}),
-        json!({"message": {"type": "append", "term": 1, "prev": 2, "count": 1, "commit": 2, "entries": [refused]}}),
-        json!({"message": {"type": "append-ack", "from": "node-3", "stored": 3}}),
-        json!({"view": {"node": "node-1", "facts": [{"stage": "committed", "noEffect": "condition-failed"}]}}),
-    ] {
-        await_that(&expected, || {
-            records(&up)
-                .iter()
-                .any(|record| contains(record, &expected))
-        });
-    }
+    await_records(
+        &up,
+        &[
+            json!({"operation": {"call": "put", "key": "a=b", "value": value, "outcome": "done", "version": {"index": 2}}}),
+            json!({"operation": {"call": "put", "value": "2", "condition": "absent", "outcome": "refused", "status": 412}}),
+            json!({"operation": {"call": "get", "key": "a=b", "value": value}}),
+            json!({"message": {"type": "append", "term": 1, "prev": 2, "count": 1, "commit": 2, "entries": [refused]}}),
+            json!({"message": {"type": "append-ack", "from": "node-3", "stored": 3}}),
+            json!({"view": {"node": "node-1", "facts": [{"stage": "committed", "noEffect": "condition-failed"}]}}),
+            json!({"operation": {"status": 412, "entry": {"index": 3}, "version": {"index": 2}}}),
+            json!({"operation": {"call": "get", "level": "local"}}),
+            json!({"view": {"node": "node-3", "changes": {"log": {"entries": [{"condition": "absent"}]}}}}),
+            json!({"view": {"node": "node-1", "changes": {"noEffect": [{"index": 3, "reason": "condition-failed"}]}}}),
+        ],
+    );
+}
 
-    for record in &records(&up)[1..] {
-        let released = serde_json::from_value::<cluster::recording::Record>(record.clone());
-        released.unwrap_or_else(|error| panic!("{error}: {record}"));
+#[test]
+fn dead_node_shows_its_value_of_a_key_that_comes_into_use() {
+    for mode in ["--replication=async", "--leaders=2"] {
+        let up = Up::start(&[CALM, "--nodes=4", mode]);
+        play(&up, "put old 7; put a 1; put b 1; put c 1; put d 1");
+        let has_all = json!({"view": {"node": "node-4", "changes": {"data": {"count": 5}}}});
+        await_records(&up, &[has_all]);
+        assert_eq!(used_values(&up, "node-4", "old"), None, "{mode}");
+
+        play(&up, "kill node-4; put old 8");
+        assert_eq!(
+            used_values(&up, "node-4", "old"),
+            Some(json!(["7"])),
+            "{mode}"
+        );
+    }
+}
+
+#[test]
+fn held_copy_is_listed_until_its_fault_ends() {
+    let up = Up::start(&[CALM]);
+    play(&up, "link node-1 node-3 --only replicate --hold; put a 1");
+    await_records(
+        &up,
+        &[
+            json!({"cluster": {"faults": [{"held": true}]}}),
+            json!({"event": {"event": "fault-set", "faultKind": "links"}}),
+            json!({"waiting": [{"to": "node-3", "type": "append"}]}),
+        ],
+    );
+
+    play(&up, "heal");
+    await_that("an empty list", || {
+        records(&up)
+            .iter()
+            .any(|record| record["waiting"] == json!([]))
+    });
+}
+
+#[test]
+fn load_marks_its_requests_and_brings_no_key_into_use() {
+    for mode in ["--replication=async", "--leaders=2"] {
+        let up = Up::start(&[CALM, "--nodes=4", mode]);
+        play(&up, "load --for 1s");
+        await_records(&up, &[json!({"operation": {"isLoad": true}})]);
+
+        for record in records(&up) {
+            assert_eq!(record["view"]["changes"]["used"].get(0), None, "{mode}");
+        }
     }
 }
 
@@ -74,6 +147,10 @@ fn page_of_a_simulated_run_has_the_fields_too() {
         r#""call":"put","key":"#,
         r#""type":"append","term":"#,
         r#""granted":true"#,
+        r#""used":[{"key":"#,
+        r#""preVote":true"#,
+        r#""askedNode":"node-"#,
+        r#""entry":{"index":"#,
     ] {
         assert!(page.contains(field), "{field}");
     }
