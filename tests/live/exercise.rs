@@ -102,23 +102,23 @@ fn exercise_1_runs_in_any_mode() {
 fn exercise_2_shows_a_stale_read_only_with_async_replication() {
     let lines = [
         "--only replicate --loss 100%",
-        "$ cluster put color blue",
-        "get color --from node-",
-        "red",
+        "$ cluster put fruit kiwi",
+        "get fruit --from node-",
+        "apple",
         "--only replicate --bandwidth 1B/s",
         "--replication sync",
         "--raft",
         "--consistency linearizable",
-        "blue",
+        "kiwi",
         "--consistency linearizable",
-        "green",
+        "mango",
     ];
     let printed = run_exercise(&["2"], "", 0);
     in_order(&printed, &lines);
-    in_order(&printed, &["red", "blue", "(after ", "eventual"]);
+    in_order(&printed, &["apple", "kiwi", "(after ", "eventual"]);
     let printed = run_exercise(&["2", "--lang", "fr"], "", 0);
     in_order(&printed, &lines);
-    in_order(&printed, &["red", "blue", "(après ", "événementielle"]);
+    in_order(&printed, &["apple", "kiwi", "(après ", "événementielle"]);
 }
 
 #[test]
@@ -212,22 +212,22 @@ fn exercise_of_a_teacher_waits_until_the_student_has_acted() {
 
 #[test]
 fn prompt_runs_cluster_commands_and_refuses_others() {
-    let typed = "cluster get color\nls\ncluster down\ncluster get 'x\n7\n1\n\n3\n";
+    let typed = "cluster get fruit\nls\ncluster down\ncluster get 'x\n7\n1\n\n3\n";
     let printed = run_exercise(&["2", "--step"], typed, 0);
     let lines = [
-        "? Does the leader acknowledge blue?",
+        "? Does the leader acknowledge kiwi?",
         "1. No: it waits for that follower",
         "[press Enter to continue",
-        "red",
+        "apple",
         "only cluster commands",
         "not here",
         "a closing quote is missing",
         "the choices are 1 to 3",
-        "$ cluster put color blue",
+        "$ cluster put fruit kiwi",
         "✗ You predicted: No: it waits for that follower",
         "What happened: Yes, although one follower has no copy",
         "== Read from that follower",
-        "✓ You were right: red, the old value",
+        "✓ You were right: apple, the old value",
     ];
     in_order(&printed, &lines);
 }
@@ -461,11 +461,11 @@ fn commands_name_the_exercise_while_another_cluster_runs() {
         &printed,
         &[
             "watch --cluster exercise",
-            "cluster --cluster exercise put demo-color blue",
+            "cluster --cluster exercise put demo-fruit kiwi",
         ],
     );
     assert_eq!(
-        up.json(&["keys", "--json"]).to_string().find("demo-color"),
+        up.json(&["keys", "--json"]).to_string().find("demo-fruit"),
         None
     );
 }
@@ -646,7 +646,7 @@ fn input_after_the_menu_choice_goes_to_the_exercise() {
 
     in_order(
         &printed,
-        &["[press Enter to continue", "color", "only cluster commands"],
+        &["[press Enter to continue", "fruit", "only cluster commands"],
     );
 }
 

@@ -53,14 +53,14 @@ fn minority_refuses_under_raft_and_answers_with_two_leaders() {
     let under_raft = [
         "Yes, when node-2 has a copy",
         "An error, and no value",
-        "It refuses green",
-        "blue on all three",
+        "It refuses mango",
+        "kiwi on all three",
     ];
     let with_two_leaders = [
         "Yes, without waiting for a copy",
-        "red, from its own copy",
-        "It acknowledges green",
-        "green, the later write",
+        "apple, from its own copy",
+        "It acknowledges mango",
+        "mango, the later write",
     ];
 
     let expected = [under_raft, with_two_leaders].concat();
@@ -70,11 +70,11 @@ fn minority_refuses_under_raft_and_answers_with_two_leaders() {
 #[test]
 fn only_a_linearizable_read_never_misses_the_own_write() {
     let expected = [
-        "No: node-3 answers red",
-        "An error, then blue",
-        "blue, once the copy has arrived",
+        "No: node-3 answers apple",
+        "An error, then kiwi",
+        "kiwi, once the copy has arrived",
         "node-1 and a new leader",
-        "No: node-1 answers red",
+        "No: node-1 answers apple",
         "An error, after a wait",
         "An error: it does not lead",
     ];
@@ -85,12 +85,12 @@ fn only_a_linearizable_read_never_misses_the_own_write() {
 #[test]
 fn committed_entry_survives_and_uncommitted_entry_is_removed() {
     let expected = [
-        "It stores blue, but does not acknowledge it",
-        "red",
+        "It stores kiwi, but does not acknowledge it",
+        "apple",
         "Yes: two of three nodes have it",
         "node-2, even if node-3 asks first",
         "They elect a leader for a higher term",
-        "It stores blue, but cannot commit it",
+        "It stores kiwi, but cannot commit it",
         "Yes, when its follower has a copy",
         "node-1 removes it from its log",
     ];
@@ -103,7 +103,7 @@ fn lesson_in_the_terminal_speaks_french_and_names_the_next_one() {
     let printed = exercise(&["cap", "--lang", "fr"]);
 
     let next = "cluster exercise consistency --lang fr";
-    for text in ["Il refuse green", "théorème CAP", next] {
+    for text in ["Il refuse mango", "théorème CAP", next] {
         assert!(printed.contains(text), "{text}: {printed}");
     }
 }
