@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use crate::base::types::{Election, Mode};
-use crate::model::faults::{Fault, LinkExtras, LinkFault, MessageClass, Permille};
+use crate::model::faults::{Fault, LinkExtras, LinkFault, MessageClass, Permille, fault_text};
 
 /// The approximate size of a heartbeat.
 const HEARTBEAT_BYTES: f64 = 250.0;
@@ -29,9 +29,12 @@ pub(crate) struct ElectionRules {
 }
 
 impl ElectionRules {
-    /// Describes the change of leader that `fault` probably causes. Returns `None` if it probably causes none, or if
-    /// the general description of the fault predicts it.
+    /// Describes what `fault` probably causes with these settings. Returns `None` if its general description says that.
     pub(crate) fn expected_effect(&self, fault: &Fault, extras: &LinkExtras) -> Option<String> {
+        if let Some(effect) = fault_text::expected_mode_effect(fault, self.mode) {
+            return Some(effect.to_owned());
+        }
+
         let Fault::Links { fault, only, .. } = fault else {
             return None;
         };

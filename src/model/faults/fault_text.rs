@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use crate::base::shell::CommandLine;
-use crate::base::types::NodeId;
+use crate::base::types::{Election, Mode, NodeId, Replication};
 use crate::model::faults::target::{Target, join};
 use crate::model::faults::{
     Direction, DiskDamage, Fault, LinkFault, MessageClass, Permille, of_links, of_nodes,
@@ -301,7 +301,82 @@ pub fn expected_effect(fault: &Fault) -> &'static str {
     }
 }
 
-/// The same for a cluster with several leaders, which either `keeps_siblings` or compares timestamps.
+/// The same for a cluster in `mode`. Returns `None` if the effect is the same in every mode.
+pub(super) fn expected_mode_effect(fault: &Fault, mode: Mode) -> Option<&'static str> {
+    let needs_votes = mode.election != Election::LowestId;
+    let needs_majority = needs_votes || mode.waits_for_commit();
+
+    Some(match fault {
+        Fault::Links { fault, .. } if !fault.cut => return None,
+        Fault::Links { only, .. } if has_own_effect(only) => return None,
+        Fault::Links { .. } if needs_votes => {
+            "a follower that does not hear the leader tries to replace it, and needs the votes of a majority"
+        }
+        Fault::Links { .. } => {
+            "a follower that does not hear the leader starts an election, and needs no votes to lead"
+        }
+        Fault::Partition { .. } | Fault::Split { .. } if needs_votes => {
+            "only a side with a majority can elect a leader"
+        }
+        Fault::Partition { .. } | Fault::Split { .. } if mode.waits_for_commit() => {
+            "each side has a leader, but a leader that reaches too few nodes acknowledges no write"
+        }
+        Fault::Partition { .. } | Fault::Split { .. } => {
+            "each side has a leader, and all but one lose their writes when it heals"
+        }
+        Fault::Bridge { .. } | Fault::Ring if needs_votes => {
+            "nodes disagree about which nodes are alive, but a new leader needs the votes of a majority"
+        }
+        Fault::Bridge { .. } | Fault::Ring => {
+            "nodes disagree about which nodes are alive, so several nodes can lead"
+        }
+        Fault::Isolate { nodes, .. } if nodes.contains(&Target::All) && needs_votes => {
+            "every node is alone, so none can win an election"
+        }
+        Fault::Isolate { nodes, .. } if nodes.contains(&Target::All) => {
+            "every node is alone, so every node leads"
+        }
+        Fault::Isolate {
+            direction: Direction::In,
+            ..
+        } if mode.election == Election::Raft => {
+            "if it leads, it hears no majority; once it steps down, the others elect another leader"
+        }
+        Fault::Isolate {
+            direction: Direction::In,
+            ..
+        } => {
+            "if it leads, the others soon elect another leader; it leads on, \
+            and loses what it writes meanwhile when it is healed"
+        }
+        Fault::Isolate { .. } | Fault::Kill { .. } if mode.replication == Replication::Sync => {
+            "a write needs every node, so none is acknowledged until this node is back"
+        }
+        Fault::Isolate { .. } if needs_majority => {
+            "the others continue without it if they are a majority; compare what it reports meanwhile"
+        }
+        Fault::Isolate { .. } => {
+            "the others continue without it; compare what it reports meanwhile"
+        }
+        Fault::Kill { .. } if needs_majority => {
+            "the others continue if they are a majority; when it is revived it copies what it missed"
+        }
+        Fault::Kill { .. } => "the others continue; when it is revived it copies what it missed",
+        _ => return None,
+    })
+}
+
+/// Whether [`expected_effect`] has one sentence for every fault of these messages.
+fn has_own_effect(only: &[MessageClass]) -> bool {
+    let classes = [
+        MessageClass::Votes,
+        MessageClass::Reads,
+        MessageClass::Heartbeats,
+    ];
+    classes.into_iter().any(|class| is_only(only, &[class]))
+}
+
+/// Like [`expected_effect`], for a cluster with several leaders, which either `keeps_siblings` or compares timestamps.
 pub(crate) fn expected_site_effect(fault: &Fault, keeps_siblings: bool) -> &'static str {
     match fault {
         Fault::Client { .. } => "only clients notice: the nodes hear each other as before",

@@ -1,4 +1,4 @@
-//! The effect of a fault in French, for the recording of a French lesson. `fault_text.rs` has the English.
+//! The effect of a fault in French, for a French recording. `fault_text.rs` has the English.
 
 use crate::model::faults::fault_text::{bytes_in, list_nodes, percent, time};
 use crate::model::faults::target::Target;
