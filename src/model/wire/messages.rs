@@ -138,15 +138,23 @@ pub fn entry_label(entry: &Entry) -> String {
 }
 
 pub fn describe_message(message: &Message) -> String {
-    describe_excerpt(message, 0)
+    describe(message, 0, "committed")
 }
 
 /// Describes a message from which this many entries, items or keys were left out.
-pub fn describe_excerpt(Message { header, body }: &Message, omitted: usize) -> String {
+pub fn describe_excerpt(message: &Message, omitted: usize) -> String {
+    // For a student, "committed" means final. A message does not tell whether its mode promises that.
+    describe(message, omitted, "commit index")
+}
+
+fn describe(Message { header, body }: &Message, omitted: usize, commit_label: &str) -> String {
     let (term, leads, data) = (header.term, describe_term(header), describe_data(header));
     match body {
         Body::Heartbeat { commit } => {
-            format!("heartbeat, {leads}{}{data}", describe_commit(commit))
+            format!(
+                "heartbeat, {leads}{}{data}",
+                describe_commit(commit_label, commit)
+            )
         }
         Body::HeartbeatAck { last, .. } => {
             let is_recovering = header.data.is_some_and(|data| data.is_recovering());
@@ -167,7 +175,7 @@ pub fn describe_excerpt(Message { header, body }: &Message, omitted: usize) -> S
                 0 => String::new(),
                 omitted => format!(" and {omitted} more"),
             };
-            let commit = describe_commit(commit);
+            let commit = describe_commit(commit_label, commit);
             let place = match prev {
                 Some(prev) => format!("after {prev:?}"),
                 None => "at the start".to_owned(),
@@ -272,10 +280,10 @@ pub(crate) fn describe_position(id: &Option<EntryId>) -> String {
         .map_or("nothing".to_owned(), |id| format!("{id:?}"))
 }
 
-fn describe_commit(commit: &Option<EntryId>) -> String {
+fn describe_commit(label: &str, commit: &Option<EntryId>) -> String {
     commit
         .as_ref()
-        .map_or(String::new(), |id| format!(", committed {id:?}"))
+        .map_or(String::new(), |id| format!(", {label} {id:?}"))
 }
 
 pub(crate) fn describe_entry(entry: &Entry) -> String {

@@ -8,7 +8,7 @@ use crate::front::views::story::operation_log::OperationRecord;
 use crate::model::plan::{NodeIndex, Plan};
 use crate::model::recording::fields::{MessageFields, Typed};
 use crate::model::recording::{MessageView, Topic};
-use crate::model::wire::messages::{DeliveryStatus, describe_message, label};
+use crate::model::wire::messages::{DeliveryStatus, describe_excerpt, label};
 use crate::sim::{TraceEvent, TraceEventKind};
 
 /// The sender, receiver and number of a message, and the time at which a copy of it arrives.
@@ -58,7 +58,7 @@ impl Arrows {
             } => {
                 let usual = at + self.latency + self.mean_jitter;
                 let times = (at, arrival.arrives.unwrap_or(usual));
-                let mut first = arrow(node(index), node(*to), times, &describe_message(message));
+                let mut first = arrow(node(index), node(*to), times, &describe_excerpt(message, 0));
                 first.kind = Topic::of(message.kind());
                 let duplicate = arrival.again.map(|arrives| MessageView {
                     arrives,
