@@ -1,6 +1,7 @@
 // Where a lesson comes from: the control server, or a saved file. Both give the panel the same state, and take the same requests.
 
-import { authorization, mayChange, post, TOKEN } from "../panels/access.js";
+import { authorization, earlierRun, mayChange, post, TOKEN } from "../panels/access.js";
+import { report } from "../panels/controls.js";
 
 /** @import { Recording } from "../recording/recording.js" */
 
@@ -47,7 +48,13 @@ export class LiveLesson {
   async read() {
     const token = sessionStorage.getItem(TOKEN);
     const response = await fetch("/api/lesson", { headers: authorization() });
-    if (response.status === 401) this.refusedToken = token;
+
+    // No other request carries the token before the user clicks.
+    if (response.status === 401) {
+      this.refusedToken = token;
+      report(earlierRun().message, true);
+    }
+
     if (!response.ok) throw new Error(response.statusText);
     return response.json();
   }

@@ -33,6 +33,11 @@ function outcomeUnknown(why) {
   return new Error(say("outcome unknown: {why}; the change may have taken effect, or may still do so", { why }));
 }
 
+/** Returns the error for a token that the server no longer accepts. */
+export function earlierRun() {
+  return new Refusal(say("this page belongs to an earlier run of the cluster; open it again: cluster open"));
+}
+
 /** Takes the secret out of the address, where it would be seen on a projector and stay in the browser's history. */
 export async function adoptToken() {
   const given = new URLSearchParams(location.hash.slice(1));
@@ -87,7 +92,7 @@ export async function post(path, body) {
   if (outcomeOf(response.status) === "done") return answer;
   if (response.status === 401) {
     sessionStorage.removeItem(TOKEN);
-    throw new Refusal(say("this page belongs to an earlier run of the cluster"), say("open it again: cluster open"));
+    throw earlierRun();
   }
   throw new Refusal(answer.error.message, answer.error.hint);
 }
@@ -95,8 +100,8 @@ export async function post(path, body) {
 /** Sends a request of a client to a node, on the node's own port or through the gateway. Fails if the outcome of a write is unknown. */
 export async function ask(node, method, key, query, body) {
   // Browsers take these for directories, even if they are encoded.
-  if (key === "." || key === "..") throw new Refusal(`${key} cannot be a key: in a URL it means a directory`);
-  if (!store.isBuiltIn && !mayChange()) throw new Refusal("this page may only look; to read and write, open it with: cluster open");
+  if (key === "." || key === "..") throw new Refusal(say("{key} cannot be a key: in a URL it means a directory", { key }));
+  if (!store.isBuiltIn && !mayChange()) throw new Refusal(say("this page may only look; to read and write, open it with: cluster open"));
   // A node that listens on every address is reached where this page is.
   const url = !store.isBuiltIn ? `/api/nodes/${encodeURIComponent(node.id)}` : node.url.replace("//0.0.0.0:", `//${location.hostname}:`);
   const path = `${url}/key/${encodeURIComponent(key)}${query}`;
@@ -104,16 +109,16 @@ export async function ask(node, method, key, query, body) {
   // A browser does not tell a refused connection from a broken one. So no write is sent to a node that is dead.
   if (isWrite && store.isBuiltIn && ["killed", "down"].includes(node.state)) {
     await exchange(`${url}/status?keys=no`, "GET").catch(() => {
-      throw new Refusal(`not written: ${node.id} is dead`);
+      throw new Refusal(say("not written: {id} is dead", node));
     });
   }
   const answer = await exchange(path, method, body).catch((error) => {
-    const why = error.name === "TimeoutError" ? `${node.id} did not answer within 5 s` : `the connection to ${node.id} failed`;
+    const why = error.name === "TimeoutError" ? say("{id} did not answer within 5 s", node) : say("the connection to {id} failed", node);
     throw isWrite ? outcomeUnknown(why) : new Error(why);
   });
-  if (answer.status === 401) throw new Refusal("this page belongs to an earlier run of the cluster; open it again: cluster open");
+  if (answer.status === 401) throw earlierRun();
   if (isWrite && outcomeOf(answer.status) === "unknown") {
-    throw outcomeUnknown(`${node.id} answered: ${fieldsOf(answer.text).reason ?? answer.text}`);
+    throw outcomeUnknown(say("{id} answered: {reason}", { id: node.id, reason: fieldsOf(answer.text).reason ?? answer.text }));
   }
   return answer;
 }

@@ -2,9 +2,10 @@
 
 import { byId, html, setText } from "../base/dom.js";
 import { plural } from "../base/format.js";
-import { labelled, LANGUAGE, say } from "../base/words.js";
-import { lostWrites, unbracketed } from "../recording/lost.js";
+import { labelled, say } from "../base/words.js";
+import { lostWrites } from "../recording/lost.js";
 import { store } from "../recording/store.js";
+import { heldAt } from "../recording/values.js";
 import { commandLine } from "./controls.js";
 
 /** @import { LostWrite } from "../recording/lost.js" */
@@ -14,14 +15,13 @@ import { commandLine } from "./controls.js";
 const MAX_STORIES = 3;
 
 /** Says what the key held in place of a lost write; nothing if the recording does not show it. @param {Recording} recording @param {LostWrite} write */
-function replacement(recording, { event, key, operation }) {
+function replacement(recording, { event, key }) {
   const node = event.to;
-  const log = recording.at(event.t).views.get(node)?.log;
-  const entry = log?.entries.findLast((one) => one.key === key);
-  if (entry) return entry.op === "put" ? say("{node} had {key} = {value}", { node, key, value: entry.value ?? "" }) : say("{node} had deleted {key}", { node, key });
-  if (log?.first === 1) return say("{node} had no key {key}", { node, key });
-  const other = recording.run.operations.findLast((one) => one !== operation && one.node === event.to && one.outcome === "done" && one.invoked < event.t && one.text.startsWith(`put ${key}=`));
-  return other ? say("{node} had acknowledged {write}", { node, write: other.text.replace(/ ✓[^✓]*$/, "") }) : "";
+  const held = heldAt(recording.at(event.t).views.get(node), key);
+  if (!held) return "";
+
+  if (held.values.length === 0) return say("{node} had no key {key}", { node, key });
+  return say("{node} had {key} = {value}", { node, key, value: held.values.join(", ") });
 }
 
 /** @param {string} key @param {string | null | undefined} value */
@@ -37,26 +37,6 @@ function discardText({ node, leader }) {
   if (store.hasSites) return say("{node}, the last node that held it, discarded it for the data of {leader}", { node, leader });
   if (store.isBuiltIn) return say("{node} discarded it for the log of {leader}", { node, leader });
   return say("{node} discarded it for the data of {leader}", { node, leader });
-}
-
-/**
- * Says why a write was lost. The server's sentence has more details, but it is always English.
- * @param {any} cause As `GET /api/lost` has it.
- * @param {string} because
- */
-function causeText(cause, because) {
-  if (LANGUAGE === "en" || !cause) return unbracketed(because);
-  if (cause.kind === "disk-wiped") return say("only wiped disks held the writes: {nodes}", { nodes: cause.nodes.join(", ") });
-  if (store.hasSites && cause.kind === "fault") return say("an older write won, because the clock of another node was ahead of the clock of {node}", cause);
-  if (store.hasSites) return say("a concurrent write at {leader} had a later timestamp", cause);
-
-  const sentences = {
-    fault: say("{name} kept the writes of {node} from the next leader", cause),
-    "leader-stopped": say("{node} stopped before another node had copied its writes", cause),
-    "stale-leader": say("{leader} became leader without writes that other nodes held, and they copied its log", cause),
-    "not-copied": say("{leader} became leader before it had copied the writes of the earlier leader", cause),
-  };
-  return sentences[cause.kind] ?? unbracketed(because);
 }
 
 /** Draws the answer to "Why?". */
@@ -90,10 +70,10 @@ export class Losses {
 
   /** Groups the lost writes by cause, as `cluster lost` does. @param {number} lost @param {Cause[]} causes */
   causes(lost, causes) {
-    const rows = causes.map(({ count, cause, because, first, last }) => {
+    const rows = causes.map(({ count, because, first, last }) => {
       const [from, to] = [first, last].map((time) => this.clock(time, 0));
       const period = from === to ? from : say("{from} to {to}", { from, to });
-      return html("li", {}, html("b", {}, plural(count, say("write"), say("writes"))), `, ${labelled(period, causeText(cause, because))}`);
+      return html("li", {}, html("b", {}, plural(count, say("write"), say("writes"))), `, ${labelled(period, because)}`);
     });
     const rest = causes.reduce((left, { count }) => left - count, lost);
     return rest > 0 ? [...rows, html("li", {}, say("{writes} for other or unknown causes", { writes: plural(rest, say("write"), say("writes")) }))] : rows;
@@ -109,7 +89,7 @@ export class Losses {
       [explained ? this.clock(explained.acknowledgedAt) : say("before"), writer && acknowledged],
       ...discards,
       [say("in its place"), replacement(this.recording, write)],
-      [say("because"), causeText(explained?.cause, explained?.because ?? event.because ?? "")],
+      [say("because"), explained?.because ?? event.because],
       [say("prevented by"), explained?.prevention && html("code", {}, `cluster up ${explained.prevention}`)],
     ];
     const terms = lines.filter(([, text]) => text).flatMap(([label, text]) => [html("dt", {}, label), html("dd", {}, text)]);
