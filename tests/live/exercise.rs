@@ -658,3 +658,28 @@ fn exercise_refuses_json() {
     assert!(printed.contains("for people"), "{printed}");
     assert!(printed.contains("cluster chaos"), "{printed}");
 }
+
+#[test]
+fn lesson_is_saved_while_another_one_runs() {
+    let (up, _) = Up::exercise(Home::new(), &[]);
+    let directory = TempDir::new().expect("a directory");
+    let file = directory.path().join("lesson.html");
+
+    let mut saving = up.run(&["exercise", "stale-read", "--html"]);
+    saving.arg(&file).timeout(TOUR).assert().success();
+
+    assert!(file.exists());
+    up.says(&["status", "--cluster", "exercise"]);
+}
+
+#[test]
+fn exercise_2_begins_with_the_rule_for_writes_and_ends_with_whole_labels() {
+    let printed = run_exercise(&["2", "--step"], &"\n".repeat(100), 0);
+    let lines = [
+        "The rule of lowest-id + async: The leader acknowledges a write",
+        "Compared:",
+        "acknowledged write)\n        lowest-id + async: fruit = apple",
+    ];
+
+    in_order(&printed, &lines);
+}

@@ -2,7 +2,7 @@
 
 use crate::base::event::{Event, Loss, LostWrite};
 use crate::base::text::format_count;
-use crate::base::types::NodeId;
+use crate::base::types::{Election, Mode, NodeId, RaftOptions};
 use crate::base::value::Key;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
@@ -23,11 +23,36 @@ impl Lang {
         }
     }
 
+    /// Reads the field `lang` of a cluster.
+    pub(crate) fn named(name: &str) -> Lang {
+        clap::ValueEnum::from_str(name, false).unwrap_or_default()
+    }
+
+    /// Returns the function that puts the events of a recording into words.
+    pub(crate) fn recorded_words(self, mode: Mode, raft: RaftOptions) -> fn(&Event) -> String {
+        let has_pre_vote = mode.election == Election::Raft && raft.pre_vote;
+
+        match (self, has_pre_vote) {
+            (Lang::En, false) => |event| Lang::En.recorded_sentence(event),
+            (Lang::Fr, false) => |event| Lang::Fr.recorded_sentence(event),
+            (Lang::En, true) => |event| Lang::En.sentence_with_pre_vote(event),
+            (Lang::Fr, true) => |event| Lang::Fr.sentence_with_pre_vote(event),
+        }
+    }
+
+    /// Like [`Lang::sentence`], but puts no brackets around the cause of a loss, which may have brackets itself.
+    pub(crate) fn recorded_sentence(self, event: &Event) -> String {
+        match (self, event) {
+            (Lang::En, Event::Lost(loss)) => format!("{}; {}", what_is_lost(loss), why_lost(loss)),
+            _ => self.sentence(event),
+        }
+    }
+
     /// The same for a node that uses pre-vote. After its timeout, it only asks whether it could win an election. The
     /// event does not say so, because it is the same in every mode.
-    pub(crate) fn sentence_with_pre_vote(self, event: &Event) -> String {
+    fn sentence_with_pre_vote(self, event: &Event) -> String {
         let Event::ElectionStarted { term } = event else {
-            return self.sentence(event);
+            return self.recorded_sentence(event);
         };
 
         match self {
@@ -79,29 +104,7 @@ fn english(event: &Event) -> String {
             format!("installs a snapshot from {from}: {keys} keys, up to entry {index}")
         }
         Event::Merged { from, keys } => format!("merges the whole map of {from}: {keys} keys"),
-        Event::Lost(loss) => {
-            let (writes, them) = match loss.count {
-                1 => ("write", "it"),
-                _ => ("writes", "them"),
-            };
-            let why = match &loss.to {
-                // The monitor of an engine sees no log.
-                Some(to) if loss.entries.is_empty() && loss.because.is_some() => {
-                    format!("the data of {to} replaced {them}")
-                }
-                Some(to) => format!("the log of {to} replaced {them}"),
-                None => format!("only this disk held {them}"),
-            };
-            let why = match &loss.because {
-                Some(because) => format!("{why}; {because}"),
-                None => why,
-            };
-            format!(
-                "LOST {} acknowledged {writes}: {} ({why})",
-                loss.count,
-                lost_keys_of(loss)
-            )
-        }
+        Event::Lost(loss) => format!("{} ({})", what_is_lost(loss), why_lost(loss)),
         Event::Found { count, writes, .. } => {
             let (noun, verb) = match count {
                 1 => ("write", "was"),
@@ -173,6 +176,30 @@ fn english(event: &Event) -> String {
             format!("{request} (its client left before the answer): {outcome}")
         }
         Event::Stopping => "the cluster stops".to_owned(),
+    }
+}
+
+fn what_is_lost(loss: &Loss) -> String {
+    let writes = if loss.count == 1 { "write" } else { "writes" };
+    let keys = lost_keys_of(loss);
+
+    format!("LOST {} acknowledged {writes}: {keys}", loss.count)
+}
+
+fn why_lost(loss: &Loss) -> String {
+    let them = if loss.count == 1 { "it" } else { "them" };
+    let how = match &loss.to {
+        // The monitor of an engine sees no log.
+        Some(to) if loss.entries.is_empty() && loss.because.is_some() => {
+            format!("the data of {to} replaced {them}")
+        }
+        Some(to) => format!("the log of {to} replaced {them}"),
+        None => format!("only this disk held {them}"),
+    };
+
+    match &loss.because {
+        Some(because) => format!("{how}; {because}"),
+        None => how,
     }
 }
 
@@ -262,7 +289,7 @@ Event::SteppedDown { term: 0, .. } => "se retire".to_owned(),
 format!("a planté : {why} ; son port refuse les connexions")
         }
         Event::Revived => "a été ranimé".to_owned(),
-        // `what` and `by` are English, so the name stands for the fault.
+        // `what` and `by` may be English, so the name stands for the fault.
         Event::FaultInjected { name, until, .. } => {
             let until = until.as_deref().map(|at| format!(", et dure jusqu'à {at}"));
             format!("la panne {name} commence{}", until.unwrap_or_default())

@@ -120,11 +120,13 @@ impl Mode {
                 before they are copied: a leader's death can lose them"
             }
             (Election::Raft, Replication::Quorum) => {
-                "linearizable: no acknowledged write is lost while a majority \
+                "reads are linearizable only with --consistency linearizable; \
+                no acknowledged write is lost while a majority \
                 of the disks survives; without a majority no write is accepted"
             }
             (Election::Raft, Replication::Sync) => {
-                "linearizable; a write is acknowledged when every node has it, so a dead node blocks all writes"
+                "reads are linearizable only with --consistency linearizable; \
+                a write is acknowledged when every node has it, so a dead node blocks all writes"
             }
         }
     }

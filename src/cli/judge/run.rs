@@ -8,7 +8,6 @@ use clap::Args;
 use clap::builder::Resettable;
 use serde_json::json;
 
-use crate::base::event::Event;
 use crate::base::event::event_text::Lang;
 use crate::base::text::clean;
 use crate::check::history::Call;
@@ -203,7 +202,7 @@ impl<'a> Attempt<'a> {
         } = *self;
         let log = |line: &str| out::note(global, line);
         let ((played, findings), recorded, store) = if args.sim {
-            let words = |event: &Event| Lang::En.sentence(event);
+            let words = Lang::En.recorded_words(plan.mode, plan.raft_options);
             let (played, recorded) = scenario::record_with_findings(scenario, seed, &log, words);
             (played, Some(recorded), None)
         } else {
@@ -391,7 +390,8 @@ async fn play_live(
     let interrupted = ShutdownSignal::new()?.into_token_with_message(remove);
     let mut launch = temporary_cluster::launch(nodes, Some(&scenario.setup), global);
     launch.options.data_dir = path;
-    launch.options.recorder = temporary_cluster::recorder(is_drawn || scenario.reads_logs());
+    launch.options.recorder =
+        temporary_cluster::recorder(&launch.options, is_drawn || scenario.reads_logs());
     let booted = TemporaryCluster::boot(launch)
         .await
         .map_err(CliError::from)?;

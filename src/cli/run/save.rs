@@ -30,7 +30,7 @@ pub(crate) async fn run(args: &Save, global: &GlobalArgs) -> Result<(), CliError
     let recording = running
         .ask(running.control.recorded_text(Duration::MAX))
         .await?;
-    let page = page::saved(&recording);
+    let page = page::saved_in_its_language(&recording);
 
     // Ctrl-C would leave half a page in place of the old file, so the command finishes. A pipe may block for ever.
     let is_pipe_or_device = args.file.exists() && !args.file.is_file();

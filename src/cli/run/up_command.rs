@@ -51,7 +51,7 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     let recording = cluster.recording(up.html.is_some()).await;
     cluster.stop_gently().await;
     let saved = up.html.as_ref().map(|file| match &recording {
-        Some(recording) => out::write(file, &page::saved(recording)),
+        Some(recording) => out::write(file, &page::saved_in_its_language(recording)),
         None => Err(
             CliError::new("no-recording", "the cluster has no recording for --html")
                 .hint("leave out --record 0"),

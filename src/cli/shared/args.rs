@@ -183,7 +183,7 @@ pub(crate) struct Timing {
     /// Use the timing (2s and 6s) and the exact log lines of the course chapter
     #[arg(long)]
     pub(crate) course: bool,
-    /// Language of the log lines
+    /// Language of the log lines and the page
     #[arg(long, value_enum, default_value_t)]
     pub(crate) lang: Lang,
 }

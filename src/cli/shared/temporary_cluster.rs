@@ -78,8 +78,9 @@ pub(crate) async fn in_private_networks(nodes: &Nodes, global: &GlobalArgs) -> O
 }
 
 /// Returns a recorder for a cluster whose run is drawn.
-pub(crate) fn recorder(is_drawn: bool) -> Option<Recorder> {
-    is_drawn.then(|| Recorder::new(RECORDING_SIZE, |event| Lang::En.sentence(event)))
+pub(crate) fn recorder(options: &ClusterOptions, is_drawn: bool) -> Option<Recorder> {
+    let words = Lang::En.recorded_words(options.mode, options.raft);
+    is_drawn.then(|| Recorder::new(RECORDING_SIZE, words))
 }
 
 /// Reserves a name that no other cluster has.

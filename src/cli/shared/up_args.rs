@@ -15,7 +15,7 @@ use crate::cli::shared::site_args::SiteArgs;
 use crate::cli::shared::subject_args::{SubjectArgs, with_needs};
 use crate::cli::shared::{CliError, GlobalArgs, kept_data, out};
 use crate::compose;
-use crate::front::views::lines::event_line;
+use crate::front::views::lines::with_sign;
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::descriptors::{self, ClientLimit};
 use crate::hosts::launch::{Launch, Nodes};
@@ -302,11 +302,15 @@ impl Up {
         if let Nodes::Processes(spec) = &mut launch.nodes {
             spec.may_lack_status = self.subject.store.contract.is_none();
         }
-        let words = move |event: &Event| event_line(lang, event);
-        launch.options.recorder = (self.record > 0).then(|| match self.record_inputs {
+
+        let sentence = lang.recorded_words(launch.options.mode, launch.options.raft);
+        let words = move |event: &Event| with_sign(event, &sentence(event));
+        let recorder = (self.record > 0).then(|| match self.record_inputs {
             true => Recorder::with_inputs(self.record, words),
             false => Recorder::new(self.record, words),
         });
+
+        launch.options.recorder = recorder.map(|recorder| recorder.in_language(lang));
         Ok(launch)
     }
 

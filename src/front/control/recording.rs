@@ -148,6 +148,7 @@ async fn record(engine: &impl Engine, recorder: &Recorder, french: Option<French
 
     let mut seq = 0;
     let mut failed_disks = BTreeMap::new();
+    let mut french_faults = BTreeMap::new();
     let mut cluster = ClusterView::default();
     loop {
         cluster = view(engine, &failed_disks, cluster);
@@ -176,6 +177,8 @@ async fn record(engine: &impl Engine, recorder: &Recorder, french: Option<French
                     set_cluster(&cluster);
                 }
                 if let Some(french) = french {
+                    let present = || view(engine, &failed_disks, cluster.clone());
+                    french.translate_fault(&mut record.event, &mut french_faults, present);
                     french.translate_loss(&mut record.event, &mut explained);
                 }
                 // Views show replicated entries, and there are many such events.

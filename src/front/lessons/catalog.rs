@@ -54,6 +54,8 @@ pub(crate) struct Part {
     pub(crate) script: Script,
     pub(crate) sites: Option<Topology>,
     pub(crate) origin: Origin,
+    /// Whether the rule on its first card must say who may lead.
+    pub(super) needs_election_rule: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -88,6 +90,7 @@ impl Part {
             script,
             sites,
             origin: Origin::Exercise,
+            needs_election_rule: true,
         })
     }
 
@@ -102,6 +105,7 @@ impl Part {
             script,
             sites: None,
             origin: Origin::ForeignRepeat,
+            needs_election_rule: true,
         })
     }
 
@@ -172,7 +176,7 @@ fn built_in_groups(name: &str, mode: Mode) -> Result<Vec<Vec<Part>>, ParseError>
             file_text!("exercise-1-fault-tolerance"),
             mode,
         )?],
-        "2" => vec![as_written(&[
+        "2" => vec![without_elections(&[
             file_text!("exercise-2-replication-delay"),
             file_text!("exercise-2-synchronous-replication"),
             file_text!("exercise-2-linearizable-reads"),
@@ -215,6 +219,15 @@ fn built_in_groups(name: &str, mode: Mode) -> Result<Vec<Vec<Part>>, ParseError>
 
 fn as_written(texts: &[&str]) -> Result<Vec<Part>, ParseError> {
     texts.iter().map(|text| Part::read(text, None)).collect()
+}
+
+fn without_elections(texts: &[&str]) -> Result<Vec<Part>, ParseError> {
+    let mut parts = as_written(texts)?;
+    for part in &mut parts {
+        part.needs_election_rule = false;
+    }
+
+    Ok(parts)
 }
 
 fn in_mode_and_under_raft(text: &str, mode: Mode) -> Result<Vec<Part>, ParseError> {

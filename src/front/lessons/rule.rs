@@ -1,6 +1,7 @@
 //! Puts the mode of a part into words: its name, and the rule from which a student can reason.
 //!
-//! The rule is one sentence of up to three clauses: who may lead, when a write is acknowledged, and what is special.
+//! The rule is one sentence of up to three clauses: who may lead, when a write is acknowledged, and what is special. In a
+//! lesson without elections, it speaks only of writes and reads.
 
 use crate::base::event::event_text::Lang;
 use crate::base::types::{Election, Mode, RaftOptions, Replication};
@@ -25,8 +26,14 @@ pub(crate) fn mode_name(part: &Part, lang: Lang) -> String {
 pub(super) fn of_part(part: &Part, safeguards: Option<RaftOptions>, lang: Lang) -> String {
     match part.sites {
         Some(sites) => of_sites(sites.conflicts, lang),
-        None => of_mode(part.script.setup.mode, safeguards, lang),
+        None if part.needs_election_rule => of_mode(part.script.setup.mode, safeguards, lang),
+        None => of_replication(part.script.setup.mode.replication, lang),
     }
+}
+
+fn of_replication(replication: Replication, lang: Lang) -> String {
+    let rule = "The leader {acknowledges}, and each node answers a normal read from its own data.";
+    say_with(lang, rule, acknowledgement(replication, lang))
 }
 
 fn of_sites(conflicts: Conflicts, lang: Lang) -> String {

@@ -14,6 +14,7 @@ use crate::client::control::{ControlClient, ControlError};
 use crate::front::lessons::catalog::{Ending, Lesson, Part, TOURS, tour_text};
 use crate::front::lessons::desk::{Desk, MenuItem};
 use crate::front::lessons::play::{LessonError, Stage, Staged};
+use crate::front::words::{say, say_with};
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::wire::faults::HealRequest;
 
@@ -30,7 +31,8 @@ pub(in crate::front) fn desk_for(host: Option<&dyn NodeHost>) -> Desk {
     });
     let tours: &[_] = if has_tours { &TOURS } else { &[] };
 
-    Desk::new(MenuItem::list(tours, Lang::En), false, Lang::En)
+    let lang = host.map_or(Lang::En, |host| Lang::named(&host.info().lang));
+    Desk::new(MenuItem::list(tours, lang), false, lang)
 }
 
 /// Plays the tours that the page begins, until `stop`. A lesson cannot move between threads, so it gets one of its own.
@@ -47,7 +49,7 @@ pub(in crate::front) fn serve_in_thread(
     let stage = OwnCluster { host, control };
 
     let serve = move || {
-        let find = |name: &str| tour(name, mode);
+        let find = |name: &str| tour(name, mode, desk.lang);
         runtime.block_on(stop.run_until_cancelled(desk.serve(&stage, &find)));
     };
     std::thread::Builder::new()
@@ -56,16 +58,19 @@ pub(in crate::front) fn serve_in_thread(
         .map(drop)
 }
 
-fn tour(name: &str, mode: Mode) -> Option<Lesson> {
+fn tour(name: &str, mode: Mode, lang: Lang) -> Option<Lesson> {
     let (_, title) = TOURS.iter().find(|(known, _)| *known == name)?;
     let part = Part::read(tour_text(name)?, Some(mode)).ok()?;
 
     Some(Lesson {
-        title: (*title).to_owned(),
+        title: say(lang, title),
         groups: vec![vec![part]],
         ending: Some(Ending {
-            text: "This command shows the same experiment with and without Raft, on clusters of its own:".to_owned(),
-            commands: vec![format!("cluster exercise {name} --open")],
+            text: say(
+                lang,
+                "This command shows the same experiment with and without Raft, on clusters of its own:",
+            ),
+            commands: vec![say_with(lang, "cluster exercise {name} --open", name)],
         }),
     })
 }

@@ -23,6 +23,7 @@ use serde_json::json;
 use crate::base::event::event_text::Lang;
 use crate::base::text::name_of;
 use crate::front::words::FRENCH;
+use crate::model::recording::Header;
 use crate::model::wire::control::NodeAddress;
 use crate::model::wire::outcome::Outcome;
 
@@ -57,8 +58,21 @@ fn outcomes() -> String {
 
 /// Returns the page with a recording inside it. It works from disk, and may request nothing.
 pub fn saved(recording: &str) -> String {
+    saved_in(Lang::En, recording)
+}
+
+/// The same in the language of the recorded cluster.
+pub(crate) fn saved_in_its_language(recording: &str) -> String {
+    let first_line = recording.lines().next().unwrap_or_default();
+    let header = serde_json::from_str::<Header>(first_line);
+    let lang = header.map_or(Lang::En, |header| Lang::named(&header.cluster.lang));
+
+    saved_in(lang, recording)
+}
+
+fn saved_in(lang: Lang, recording: &str) -> String {
     let recording = embedded("recording", "application/x-ndjson", recording);
-    html(Lang::En, &offline_policy(), &recording)
+    html(lang, &offline_policy(), &recording)
 }
 
 /// Returns the page with a lesson inside it, which has a recording for each of its parts.

@@ -13,8 +13,17 @@ use crate::model::wire::store::OutputLine;
 
 /// Returns a line for an event, without its node and time. A sign marks good news, bad news and faults.
 pub fn event_line(lang: Lang, event: &Event) -> String {
+    let line = with_sign(event, &lang.sentence(event));
+
+    match event {
+        Event::Leader { .. } => format!("👑 {line}"),
+        _ => line,
+    }
+}
+
+/// Puts the sign of an event before its sentence. It gives a leader no crown, because a browser may lack the emoji.
+pub(crate) fn with_sign(event: &Event, sentence: &str) -> String {
     let sign = match event {
-        Event::Leader { .. } => "👑 ",
         Event::Found { .. } | Event::FaultHealed { .. } => "✓ ",
         Event::FaultInjected { .. } => "⚡ ",
         Event::Lost(_)
@@ -25,7 +34,7 @@ pub fn event_line(lang: Lang, event: &Event) -> String {
         | Event::Crashed { .. } => "✗ ",
         _ => "",
     };
-    clean(&format!("{sign}{}", lang.sentence(event)))
+    clean(&format!("{sign}{sentence}"))
 }
 
 /// Formats events in the words of this program, or in those of the chapter's programs.

@@ -161,11 +161,7 @@ pub(crate) struct LogStyle {
 impl LogStyle {
     pub(crate) fn of(cluster: &ClusterInfo, is_verbose: bool) -> LogStyle {
         LogStyle {
-            lang: if cluster.lang == "fr" {
-                Lang::Fr
-            } else {
-                Lang::En
-            },
+            lang: Lang::named(&cluster.lang),
             is_bully: cluster.mode.mode().election == Election::Bully,
             shares_lines: cluster.nodes.len() > FEW_NODES,
             is_verbose,

@@ -3,6 +3,8 @@
 //! A cluster describes them in English. The French comes from their types, so it lacks what only the English sentence
 //! has, such as the distance between two timestamps.
 
+use std::collections::BTreeMap;
+
 use crate::base::event::Event;
 use crate::base::types::NodeId;
 use crate::model::faults::french_text;
@@ -22,6 +24,31 @@ impl French {
         }
         for summary in &mut cluster.causes {
             summary.because = self.cause(&summary.cause);
+        }
+    }
+
+    /// Translates the beginning or the end of a fault that lasts. The event has only its name, so `cluster` returns the
+    /// active faults, and `known` keeps each description until the end.
+    pub(crate) fn translate_fault(
+        self,
+        event: &mut Event,
+        known: &mut BTreeMap<String, String>,
+        cluster: impl FnOnce() -> ClusterView,
+    ) {
+        match event {
+            Event::FaultInjected { name, what, .. } => {
+                let cluster = cluster();
+                if let Some(active) = cluster.faults.iter().find(|active| active.name == *name) {
+                    *what = french_text::describe(&active.fault, cluster.nodes.len());
+                    known.insert(name.clone(), what.clone());
+                }
+            }
+            Event::FaultHealed { name, what, .. } => {
+                if let Some(description) = known.remove(name) {
+                    *what = description;
+                }
+            }
+            _ => {}
         }
     }
 
@@ -162,7 +189,7 @@ mod tests {
             (Lang::En, Method::GET, 404, "read k → nothing"),
             (Lang::En, Method::PUT, 503, "put k ✗ refused (503)"),
         ] {
-            let recorder = Recorder::in_language(1 << 20, lang, Lang::sentence);
+            let recorder = Recorder::new(1 << 20, |_| String::new()).in_language(lang);
             let status = StatusCode::from_u16(status).expect("a status");
             let ended = EndedOperation {
                 node: &NodeId::nth(1),

@@ -224,8 +224,8 @@ impl<'a> Grader<'a> {
     ) -> Result<TemporaryCluster, StartError> {
         let setup = &check.script.scenario.setup;
         let recorder = match self.setup.lang {
-            Lang::En => Recorder::new(RECORDING_BYTES, |event| Lang::En.sentence(event)),
-            Lang::Fr => Recorder::new(RECORDING_BYTES, |event| Lang::Fr.sentence(event)),
+            Lang::En => Recorder::new(RECORDING_BYTES, |event| Lang::En.recorded_sentence(event)),
+            Lang::Fr => Recorder::new(RECORDING_BYTES, |event| Lang::Fr.recorded_sentence(event)),
         };
         let level = check.table.level.max(self.setup.level);
         let mut engine = under_contract(program, level);

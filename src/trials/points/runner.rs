@@ -192,7 +192,8 @@ impl<'a> Runner<'a> {
         limit: Duration,
     ) -> Result<Option<Run>, RunError> {
         let (mut launch, stop) = (self.setup.launch.clone(), &self.interrupted);
-        launch.options.recorder = Some(Recorder::new(RECORDING_BYTES, |it| Lang::En.sentence(it)));
+        let words = Lang::En.recorded_words(launch.options.mode, launch.options.raft);
+        launch.options.recorder = Some(Recorder::new(RECORDING_BYTES, words));
         let booting = (self.setup.boot)(launch);
         let Some(cluster) = stop.run_until_cancelled(booting).await.transpose()? else {
             return Ok(None);

@@ -3,6 +3,7 @@
 mod elections;
 mod fields;
 mod seeded;
+mod words;
 mod writes;
 
 use crate::support::{Up, await_that};

@@ -66,7 +66,7 @@ pub(super) async fn run(
     let boot = |setup: &Setup| {
         let nodes = private.get().unwrap_or(&launch.nodes);
         let mut launch = temporary_cluster::launch(nodes.clone(), Some(setup), global);
-        launch.options.recorder = temporary_cluster::recorder(true);
+        launch.options.recorder = temporary_cluster::recorder(&launch.options, true);
         TemporaryCluster::boot(launch).boxed_local()
     };
     let hunt = Hunt {

@@ -280,8 +280,8 @@ async fn run_chaos(args: &Chaos, global: &GlobalArgs, ending: &Ending<'_>) -> Re
     let planned = config.map(|config| PlannedRun::announce(args, global, config));
     let (planned, result, recorded) = match planned.transpose()? {
         Some(planned) if args.sim => {
-            let record =
-                |_| sim::recording::record(&planned.plan, |it| Lang::En.sentence(it), true);
+            let words = Lang::En.recorded_words(planned.plan.mode, planned.plan.raft_options);
+            let record = |_| sim::recording::record(&planned.plan, words, true);
             let (result, recorded) = (planned.simulate(), args.html.as_ref().map(record));
             (planned, result, recorded)
         }
@@ -371,7 +371,8 @@ async fn live(
 
     let booted = match launch.clone() {
         Some(mut launch) => {
-            launch.options.recorder = temporary_cluster::recorder(args.html.is_some());
+            launch.options.recorder =
+                temporary_cluster::recorder(&launch.options, args.html.is_some());
             Some(match command {
                 Some(_) => TemporaryCluster::boot_unique(launch, interrupted.clone()).await?,
                 None => TemporaryCluster::boot(launch).await?,

@@ -87,7 +87,8 @@ impl InspectedRun {
 
     /// Returns the recording of the run, with its story and its messages.
     fn record(&self, heading: &spacetime::Heading) -> String {
-        let mut text = recording::record(&self.plan, |event| Lang::En.sentence(event), false);
+        let words = Lang::En.recorded_words(self.plan.mode, self.plan.raft_options);
+        let mut text = recording::record(&self.plan, words, false);
         append_lines(
             &mut text,
             &spacetime::typed_records(heading, &self.plan, &self.trace),

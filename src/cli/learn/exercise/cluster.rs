@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::Lang;
-use crate::base::types::{Config, Election, Mode, RaftOptions};
+use crate::base::types::{Config, Mode, RaftOptions};
 use crate::cli::shared::command_line::{CommandLine, format_duration};
 use crate::cli::shared::mode_args::ModeFlags;
 use crate::cli::shared::serving::ControlPort;
@@ -31,7 +31,8 @@ use crate::trials::scenario::Setup;
 pub(super) const NAME: &str = "exercise";
 
 pub(super) struct ExerciseCluster {
-    name_lock: Arc<StateFileLock>,
+    /// `None` if other commands cannot find the cluster.
+    name_lock: Option<Arc<StateFileLock>>,
     port: ControlPort,
     lang: Lang,
     /// Cancelled when `cluster down` stops the cluster from another terminal.
@@ -54,7 +55,19 @@ impl ExerciseCluster {
         })?;
 
         Ok(ExerciseCluster {
-            name_lock: Arc::new(name_lock),
+            name_lock: Some(Arc::new(name_lock)),
+            ..ExerciseCluster::unlisted(lang, desk, down)?
+        })
+    }
+
+    /// Reserves no name, so the clusters can run beside those of another lesson.
+    pub(super) fn unlisted(
+        lang: Lang,
+        desk: Arc<Desk>,
+        down: CancellationToken,
+    ) -> Result<ExerciseCluster, CliError> {
+        Ok(ExerciseCluster {
+            name_lock: None,
             port: ControlPort::open(reserve_control_port()?, Some(desk))?,
             lang,
             down,
@@ -71,20 +84,16 @@ impl ExerciseCluster {
 
     async fn boot(&self, mut launch: Launch) -> Result<Staged, LessonError> {
         let options = &mut launch.options;
-        let has_pre_vote = options.mode.election == Election::Raft && options.raft.pre_vote;
-        let words = if has_pre_vote {
-            Lang::sentence_with_pre_vote
-        } else {
-            Lang::sentence
-        };
-        options.recorder = Some(Recorder::in_language(RECORDING_SIZE, self.lang, words));
+        let words = self.lang.recorded_words(options.mode, options.raft);
+        options.recorder = Some(Recorder::new(RECORDING_SIZE, words).in_language(self.lang));
 
-        let name_lock = self.name_lock.clone();
-        let booting =
-            TemporaryCluster::boot_named(launch, name_lock, &self.port, self.down.clone());
-        let booted = booting
-            .await
-            .map_err(|error| LessonError::Start(Box::new(error)))?;
+        let booted = match self.name_lock.clone() {
+            Some(lock) => {
+                TemporaryCluster::boot_named(launch, lock, &self.port, self.down.clone()).await
+            }
+            None => TemporaryCluster::boot(launch).await,
+        };
+        let booted = booted.map_err(|error| LessonError::Start(Box::new(error)))?;
 
         let staged = Staged {
             control: booted.control.clone(),

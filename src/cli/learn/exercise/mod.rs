@@ -221,20 +221,14 @@ async fn run_chosen(
     }
 
     if let (Some(selection), Some(lesson)) = (&args.exercise, lesson) {
+        if let Some(file) = &args.html {
+            let cluster = ExerciseCluster::unlisted(args.lang, desk.clone(), down.clone())?;
+            return save(&lesson, args.lang, &cluster, file).await;
+        }
+
         let cluster = new_cluster()?;
-        return match &args.html {
-            Some(file) => save(&lesson, args.lang, &cluster, file).await,
-            None => {
-                play(
-                    selection,
-                    lesson,
-                    args.lang,
-                    &cluster,
-                    args.step.then(Prompt::new),
-                )
-                .await
-            }
-        };
+        let prompt = args.step.then(Prompt::new);
+        return play(selection, lesson, args.lang, &cluster, prompt).await;
     }
 
     let Some((selection, prompt)) = choose(args.lang).await? else {

@@ -217,7 +217,7 @@ impl Terminal {
         {
             print_output(&say(self.lang, "Compared:"))?;
             match self.prompt {
-                Some(_) => print_table(table)?,
+                Some(_) => print_table(table, self.lang)?,
                 None => self.print_outcomes(outcomes)?,
             }
         }
@@ -249,15 +249,14 @@ impl Terminal {
     }
 }
 
-/// Prints the columns one below the other, because they do not fit a terminal side by side.
-fn print_table(table: &Table) -> Result<(), CliError> {
-    let width = table.rows.iter().map(|row| row[0].chars().count()).max();
-    let width = width.unwrap_or_default();
+/// Prints each label above its cells, because they do not fit a terminal side by side.
+fn print_table(table: &Table, lang: Lang) -> Result<(), CliError> {
+    let colon = if lang == Lang::Fr { " :" } else { ":" };
 
-    for (column, mode) in (1..).zip(&table.columns) {
-        print_output(&format!("  {mode}"))?;
-        for row in &table.rows {
-            print_output(&format!("    {:width$}  {}", row[0], row[column]))?;
+    for row in &table.rows {
+        print_output(&format!("  {}", row[0]))?;
+        for (mode, cell) in table.columns.iter().zip(&row[1..]) {
+            print_output(&format!("    {mode}{colon} {cell}"))?;
         }
     }
     Ok(())

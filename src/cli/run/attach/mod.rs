@@ -22,7 +22,7 @@ use crate::cli::shared::report::INTERRUPTED;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::client::registry::{self, ClusterName, NewLog, StateFile};
-use crate::front::views::lines::{EventFormatter, event_line};
+use crate::front::views::lines::{EventFormatter, with_sign};
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::processes::EngineSpec;
@@ -98,8 +98,11 @@ async fn boot(args: &Attach, global: &GlobalArgs) -> Result<Arc<dyn NodeHost>, C
     }
     let options = ClusterOptions {
         name: global.new_cluster_name(),
-        recorder: (args.record > 0)
-            .then(|| Recorder::new(args.record, |event| event_line(Lang::En, event))),
+        recorder: (args.record > 0).then(|| {
+            Recorder::new(args.record, |event| {
+                with_sign(event, &Lang::En.recorded_sentence(event))
+            })
+        }),
         ..ClusterOptions::default()
     };
     let nodes = remote
