@@ -693,15 +693,10 @@ impl Recorder {
         Recorder::start(limit, true, words)
     }
 
-    /// Starts a recording whose events, faults, causes of losses and operations are in `lang`.
-    pub(crate) fn in_language(
-        limit: usize,
-        lang: Lang,
-        words: fn(Lang, &Event) -> String,
-    ) -> Recorder {
-        let recorder = Recorder::new(limit, move |event| words(lang, event));
-        recorder.0.recording.lock().lang = lang;
-        recorder
+    /// Sets the language of faults, causes of losses and operations.
+    pub(crate) fn in_language(self, lang: Lang) -> Recorder {
+        self.0.recording.lock().lang = lang;
+        self
     }
 
     pub(crate) fn lang(&self) -> Lang {
