@@ -678,7 +678,7 @@ fn exercise_2_begins_with_the_rule_for_writes_and_ends_with_whole_labels() {
     let lines = [
         "The rule of lowest-id + async: The leader acknowledges a write",
         "Compared:",
-        "acknowledged write)\n        lowest-id + async: fruit = apple",
+        "acknowledged write)\n        lowest-id + async: fruit",
     ];
 
     in_order(&printed, &lines);

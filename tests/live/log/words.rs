@@ -64,7 +64,10 @@ fn french_cluster_has_a_french_page_and_recording() {
         "{}/",
         up.state()["control"].as_str().expect("a URL")
     ));
-    let saved = up.says(&["save", "/dev/stdout"]);
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    up.run(&["save"]).arg(file.path()).assert().success();
+    let saved = std::fs::read_to_string(file.path()).expect("a page");
+
     for page in [live, saved] {
         assert!(page.contains("<html lang=fr>"));
     }
