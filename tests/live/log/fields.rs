@@ -138,8 +138,10 @@ fn load_marks_its_requests_and_brings_no_key_into_use() {
 fn page_of_a_simulated_run_has_the_fields_too() {
     let home = crate::support::Home::new();
     let file = home.path().join("run.html");
-    let mut sim =
-        crate::support::cluster_in(home.path(), &["sim", "--raft", "--seed", "1", "--html"]);
+    let mut sim = crate::support::cluster_in(
+        home.path(),
+        &["sim", "--raft", "--seed", "1", "--time=3s", "--html"],
+    );
     sim.arg(&file).assert().success();
 
     let page = std::fs::read_to_string(file).expect("a page");

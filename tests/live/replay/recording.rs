@@ -156,6 +156,10 @@ fn assert_views_are_identical(recording: &Recording) {
         let Content::View { node, .. } = record.content else {
             continue;
         };
+        if only_adds_used_key(line) {
+            continue;
+        }
+
         let (replay, later) = replays.entry(node.clone()).or_insert_with(|| {
             let mut segments = recording.segments(&node).cloned().peekable();
             let first = segments.next().expect("the node was copied at its start");
@@ -169,6 +173,14 @@ fn assert_views_are_identical(recording: &Recording) {
         compared += 1;
     }
     assert!(compared > 5, "only {compared} views");
+}
+
+/// Such a record adds to the last view of a node, which may have taken further steps since.
+fn only_adds_used_key(line: &[u8]) -> bool {
+    let record: serde_json::Value = serde_json::from_slice(line).expect("JSON");
+    let changes = record["view"]["changes"].as_object().expect("a view");
+
+    changes.keys().eq(["used"])
 }
 
 /// Returns what a reader gets of a view.
