@@ -74,8 +74,3 @@ export function lostWrites(recording, t) {
     return traced.filter((_, at) => !found.some((one) => isSameWrite(one, writes[at])));
   });
 }
-
-/** Turns the brackets at the end of a sentence into a clause, because they may hold brackets themselves. @param {string} text */
-export function unbracketed(text) {
-  return text.replace(/ \((.*)\)$/s, " — $1");
-}

@@ -351,7 +351,7 @@ export class Recording {
     const { t } = record;
     if (record.event) this.indexEvent(t, record.event);
     if (record.cluster || record.state) this.indexFaults(t);
-    if (record.waiting) this.waiting = record.waiting;
+    if (record.waiting || record.state) this.waiting = record.waiting ?? [];
     if (record.writes) this.writes.push({ t, ...record.writes });
     if (record.leftOut?.messages || record.leftOut?.operations) this.leftOut.push({ t, ...record.leftOut });
     const changed = record.view ? [record.view.node] : record.event || record.writes || record.leftOut ? [] : this.latest.cluster.nodes.map(({ id }) => id);

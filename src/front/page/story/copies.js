@@ -293,7 +293,7 @@ export class Copies {
     this.attempts.add(attempt);
 
     const text = isStale
-      ? say("{node} rejects the entries of {leader}, because it is in term {term} already.", { node, leader, term: ownTerm })
+      ? say("{node} rejects the entries of {leader}, which it does not accept as the leader in term {term}.", { node, leader, term: ownTerm })
       : say("{node} tells {leader} that their logs do not match: its own ends with entry {index} of term {term}.", { node, leader, index, term });
     const flight = flightOf(message, say("no"), "no");
     this.story.add(sent, sentences(text, failures([flight])), [flight]);
