@@ -50,11 +50,24 @@ pub(super) struct NodeDetails {
     #[serde(skip_serializing_if = "Option::is_none")]
     data: Option<NodeData>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    used: Option<Vec<HeldKey>>,
+    used: Option<Vec<PlacedKey>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     no_effect: Option<Vec<EntryWithoutEffect>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pre_vote: Option<bool>,
+}
+
+/// A record has only the places of the list that have changed.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+struct PlacedKey {
+    #[serde(flatten)]
+    held: HeldKey,
+    place: usize,
+}
+
+fn with_places(keys: impl Iterator<Item = HeldKey>) -> Vec<PlacedKey> {
+    let numbered = keys.enumerate();
+    Vec::from_iter(numbered.map(|(place, held)| PlacedKey { held, place }))
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -69,14 +82,14 @@ impl NodeDetails {
 
         NodeDetails {
             data: Some(data),
-            used: Some(used.collect()),
+            used: Some(with_places(used)),
             ..NodeDetails::default()
         }
     }
 
     pub(super) fn look_up(&mut self, store: &Store, keys: &UsedKeys) {
         let used = keys.iter().map(|key| HeldKey::in_store(store, key));
-        self.used = Some(used.collect());
+        self.used = Some(with_places(used));
     }
 
     /// Returns the details of the same node with an empty disk.
@@ -96,12 +109,21 @@ impl NodeDetails {
     pub(super) fn update(&mut self, new: NodeDetails) -> Option<NodeDetails> {
         let changes = NodeDetails {
             data: update(&mut self.data, new.data),
-            used: update(&mut self.used, new.used),
+            used: new.used.and_then(|keys| self.update_used(keys)),
             no_effect: update(&mut self.no_effect, new.no_effect),
             pre_vote: update(&mut self.pre_vote, new.pre_vote),
         };
 
         (changes != NodeDetails::default()).then_some(changes)
+    }
+
+    fn update_used(&mut self, keys: Vec<PlacedKey>) -> Option<Vec<PlacedKey>> {
+        let known = self.used.take().unwrap_or_default();
+        let is_new = |key: &&PlacedKey| known.get(key.place) != Some(key);
+        let changed = Vec::from_iter(keys.iter().filter(is_new).cloned());
+
+        self.used = Some(keys);
+        (!changed.is_empty()).then_some(changed)
     }
 }
 

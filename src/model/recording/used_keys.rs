@@ -13,7 +13,8 @@ use crate::base::value::Key;
 use crate::model::recording::node_view::micros;
 use crate::model::recording::{Recorder, Recording, shorten};
 
-const MAX_USED: usize = 4;
+/// A replay follows a write until it is copied or lost, and clients may use other keys meanwhile.
+const MAX_USED: usize = 32;
 
 /// A new key takes this many microseconds from the budget, for each [`NODES_PER_COST`] nodes.
 const COST: u64 = 50_000;

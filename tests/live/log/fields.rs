@@ -45,10 +45,15 @@ fn await_records(up: &Up, parts: &[Value]) {
 fn used_values(up: &Up, node: &str, key: &str) -> Option<Value> {
     let records = records(up);
     let views = records.iter().map(|record| &record["view"]);
-    let mut latest_first = views.filter(|view| view["node"] == node).rev();
+    let own = views.filter(|view| view["node"] == node);
+    let changes = own.filter_map(|view| view["changes"]["used"].as_array());
 
-    let used = latest_first.find_map(|view| view["changes"]["used"].as_array())?;
-    let held = used.iter().find(|held| held["key"] == key)?;
+    let mut places = std::collections::BTreeMap::new();
+    for held in changes.flatten() {
+        places.insert(held["place"].as_u64(), held);
+    }
+
+    let held = places.values().find(|held| held["key"] == key)?;
     Some(held["values"].clone())
 }
 
@@ -86,8 +91,12 @@ fn operations_and_messages_have_typed_fields_whatever_their_text_looks_like() {
 fn dead_node_shows_its_value_of_a_key_that_comes_into_use() {
     for mode in ["--replication=async", "--leaders=2"] {
         let up = Up::start(&[CALM, "--nodes=4", mode]);
-        play(&up, "put old 7; put a 1; put b 1; put c 1; put d 1");
-        let has_all = json!({"view": {"node": "node-4", "changes": {"data": {"count": 5}}}});
+        play(&up, "put old 7");
+        for number in 0..32 {
+            play(&up, &format!("put k{number} 1"));
+        }
+
+        let has_all = json!({"view": {"node": "node-4", "changes": {"data": {"count": 33}}}});
         await_records(&up, &[has_all]);
         assert_eq!(used_values(&up, "node-4", "old"), None, "{mode}");
 

@@ -49,6 +49,10 @@ function applied(view, changes) {
     const kept = known.entries.slice(from, Math.max(from, change.after + 1 - known.first));
     next.log = { first: change.first, entries: kept.concat(change.entries) };
   }
+  if (changes.used) {
+    next.used = [...(view.used ?? [])];
+    for (const held of changes.used) next.used[held.place] = held;
+  }
   return next;
 }
 
