@@ -27,22 +27,25 @@ function isSameWrite(one, other) {
 
 /** Returns whether a request made one of the writes that an event names. @param {Recording} recording @param {any} event @param {ClientRequest} request */
 export function namesWrite(recording, event, request) {
-  return event.writes.some((write) => asInLog(write.key) === request.key && lostOperation(recording, event, write)?.invoked === request.invoked);
+  return event.writes.some((write) => asInLog(write.key) === request.key && isLostRequest(recording, event, write, request) && lostOperation(recording, event, write)?.invoked === request.invoked);
 }
 
 /** @param {Recording} recording @param {any} event @param {any} write */
-function lostOperation({ operations }, event, write) {
+function lostOperation(recording, event, write) {
   const key = asInLog(write.key);
-  return operations.findLast((one) => one.key === key && isWrite(one) && isLostRequest(event, write, requestOf(one)));
+  return recording.operations.findLast((one) => one.key === key && isWrite(one) && isLostRequest(recording, event, write, requestOf(one)));
 }
 
-/** Without entries, the leader and the value tell the writes of a key apart. @param {any} event @param {any} write @param {ClientRequest} request */
-function isLostRequest(event, write, { value, node, entry, outcome, invoked }) {
+/** Without entries, the leader and the time tell the writes of a key apart. @param {Recording} recording @param {any} event @param {any} write @param {ClientRequest} request */
+function isLostRequest({ header }, event, write, { node, entry, outcome, invoked }) {
   if (outcome !== "done" || invoked > event.t) return false;
   if (entry && write.entry?.index) return isSameId(entry, write.entry);
 
   const explained = event.explained?.findLast((one) => isSameWrite(one, write));
-  return explained?.entry.leader === node && asInLog(explained?.value ?? "") === (value ?? "");
+  if (!explained || explained.entry.leader !== node) return false;
+
+  // Both times are rounded to milliseconds.
+  return invoked <= (Date.parse(explained.acknowledgedAt) - header.startedAt + 1) * 1000;
 }
 
 /** Finds the entry and the operation of a write that an event names. @param {Recording} recording @returns {LostWrite} */

@@ -41,9 +41,10 @@ export function storedValue(data, key) {
 export function heldAt(view, key) {
   const used = view?.used?.find((one) => one.key === key);
   if (used) return used;
-  if (!view?.data) return null;
 
-  // Long keys are cut, so several may look the same.
+  // A cut key among the first ones may be another key with the same beginning.
+  if (!view?.data || (view.used && [...key].length > MAX_LOGGED)) return null;
+
   const { count, keys } = view.data;
   const [first, second] = keys.filter((one) => one.key === key);
   if (second) return null;

@@ -35,10 +35,13 @@ export function answerOf(recording, request) {
 
   if (outcome === "done" && call === "get") return readAnswer(recording, request);
   if (outcome === "done") return { answer: "OK", tone: "yes", text: acknowledgementText(recording, node) };
-  if (outcome === "refused") return { ...refusalOf(recording, request), tone: "no" };
+  // The gateway of an engine refuses a request in the place of a dead node.
+  const isDead = !recording.store.hasValues && recording.spell(node, request.ended)?.condition === "killed";
+  if (outcome === "refused" && !isDead) return { ...refusalOf(recording, request), tone: "no" };
 
-  const answer = hasAnswer && call !== "get" ? say("outcome unknown") : say("no answer");
-  if (call === "get") return { answer, tone: "no", text: say("The client gets no result from {node}.", { node }) };
+  const mayTakeEffect = call !== "get" && outcome === "unknown";
+  const answer = hasAnswer && mayTakeEffect ? say("outcome unknown") : say("no answer");
+  if (!mayTakeEffect) return { answer, tone: "no", text: say("The client gets no result from {node}.", { node }) };
 
   const text = say("The client gets no acknowledgement, so it cannot know whether the write will take effect.");
   return { answer, tone: "no", text };
@@ -120,7 +123,7 @@ function refusalOf(recording, request) {
   }
 
   const unsure = say("{node} has no value that is sure to be current, so it refuses the read.", { node });
-  const isUnsure = status === 503 && level === "linearizable";
+  const isUnsure = recording.store.isBuiltIn && status === 503 && level === "linearizable";
   return { answer: say("refused"), text: isUnsure ? unsure : say("{node} refuses the request.", { node }) };
 }
 
@@ -131,14 +134,16 @@ function noEffectReason(effect, { key, condition }) {
   if (effect === "no-such-key" || (effect === "condition-failed" && condition === "present")) {
     return say("{key} does not exist", values);
   }
-  if (effect === "repeated") return noEffectText(effect);
+  if (effect === "repeated") return say("another write has used its idempotency key");
   if (condition === "absent") return say("{key} exists already", values);
   if (condition === "version") return say("{key} does not have that version", values);
   return noEffectText(effect);
 }
 
 /** @param {Recording} recording @param {string} node */
-function acknowledgementText({ header }, node) {
+function acknowledgementText({ header, store }, node) {
+  if (!store.hasValues) return say("{node} acknowledges the write.", { node });
+
   /** @type {Record<string, string>} */
   const texts = {
     async: say("{node} acknowledges the write, and waits for no copy.", { node }),

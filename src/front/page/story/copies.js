@@ -243,14 +243,18 @@ export class Copies {
   }
 
   /** @param {Message} message @param {PendingWrite[]} writes @param {Flight[]} flights */
-  countConfirmation({ from: node, to: leader, arrives }, writes, flights) {
+  countConfirmation({ from: node, to: leader, arrives, fate, term }, writes, flights) {
     const { story, picture } = this;
+    if (fate !== "arrived") return story.add(arrives, failures(flights), flights);
+    if (picture.state.condition(leader) !== "leader") return;
+
     const { index, entry, holders } = writes[writes.length - 1];
     for (const write of writes) write.holders.add(node);
 
     const count = story.nodeCount;
     const hasMajority = 2 * holders.size > count;
-    const commits = hasMajority && picture.view(leader).commit < index && story.history.afterApplying(leader, index, entry);
+    const applied = story.history.afterApplying(leader, index, entry)?.view;
+    const commits = hasMajority && picture.view(leader).commit < index && applied?.term === (term || picture.view(leader).term);
     if (commits) picture.commit(leader, index);
 
     const confirmed = say("{node} confirms entry {index}: {leader} knows that {held} of {count} nodes hold it.", { node, leader, index, held: holders.size, count });

@@ -4,13 +4,14 @@ import { say } from "../base/words.js";
 import { linkFault, partsOf } from "../recording/links.js";
 import { lostWrites } from "../recording/lost.js";
 import { AFTERMATH, SLACK, VIEW_DELAY } from "../recording/times.js";
-import { isWrite } from "../recording/traffic.js";
+import { isSameId, isWrite } from "../recording/traffic.js";
 import { asInLog, hasWrite, heldAt } from "../recording/values.js";
 import { faultBeginningText, faultEndText } from "./fault_texts.js";
+import { holds } from "./history.js";
 import { writeText } from "./texts.js";
 
 /** @import { LostWrite } from "../recording/lost.js" */
-/** @import { Cluster, State } from "../recording/recording.js" */
+/** @import { Cluster, State, View } from "../recording/recording.js" */
 /** @import { Picture } from "./picture.js" */
 /** @import { Story } from "./story.js" */
 
@@ -21,7 +22,7 @@ export function planFaults(story) {
   for (const event of eventsOf(story)) {
     // A kill has an event of its own besides that of its fault.
     const isFault = FAULT_EVENTS.includes(event.event) && event.faultKind !== "kill";
-    if (isFault) story.planBarrier(event.t, () => tellFault(story, event));
+    if (isFault) story.planBarrier(event.event === "killed" ? timeOfKill(story, event) : event.t, () => tellFault(story, event));
   }
 
   // A new or removed member changes what a majority is.
@@ -36,6 +37,15 @@ export function planFaults(story) {
       story.plan(t + SLACK, () => story.picture.state.condition(node) === "killed" && tellFault(story, { t, event: "revived", node }));
     }
   }
+}
+
+/** A kill is recorded when the node has ended, so after the first messages and clients that miss it. @param {Story} story @param {{node: string, t: number}} event */
+function timeOfKill({ messages, recording }, { node, t }) {
+  const unheard = messages.filter((one) => one.to === node && one.fate === "unheard").map((one) => one.arrives);
+  const unanswered = recording.operations.filter((one) => one.node === node && one.status === undefined && one.outcome === "unknown").map((one) => one.ended ?? t);
+
+  const since = Math.max(t - VIEW_DELAY, recording.spell(node, t - 1)?.t ?? 0);
+  return Math.min(t, ...[...unheard, ...unanswered].filter((time) => time > since));
 }
 
 /** @param {Picture} picture @param {Cluster} cluster */
@@ -57,6 +67,10 @@ function tellFault(story, { t, event, node, name, what }) {
   const next = [recording.at(t), ...history.clusters.filter((one) => one.t >= t && one.t < t + AFTERMATH)].find((one) => showsEvent(one.cluster, event, name))?.cluster ?? recording.at(t).cluster;
   const cluster = { ...next, nodes: nodesAfter(picture.state, next, event, node) };
   const ended = picture.state.cluster.faults.find((fault) => fault.name === name);
+
+  // One command may heal several faults, and the step of the first one then shows the end of all.
+  if (event === "fault-undone" && !ended) return;
+
   const hadLinkFaults = hasLinkFaults(picture.state.cluster);
   if (event === "fault-undone") noteRepair(story, name, cluster);
   picture.state.setCluster({ ...cluster, lost: picture.state.cluster.lost });
@@ -157,12 +171,11 @@ export function strikeEarlierLosses(story) {
 /** @param {Story} story @param {LostWrite} write */
 function tellLoss(story, write) {
   const { picture, history } = story;
-  const lost = { value: write.value ?? undefined };
 
   // The message that has replaced the write may have no step.
-  for (const node of write.holders.filter((holder) => hasWrite(picture.held(holder, write.key), lost))) {
+  for (const node of write.holders.filter((holder) => hasLostWrite(picture.view(holder), write))) {
     const since = history.of(node).findLast((one) => one.t <= write.event.t)?.t ?? 0;
-    const after = history.next(node, since, (view) => !hasWrite(heldAt(view, write.key), lost));
+    const after = history.next(node, since, (view) => !hasLostWrite(view, write));
     if (after) picture.takeData(node, after.view);
   }
 
@@ -174,13 +187,23 @@ function tellLoss(story, write) {
 }
 
 /** Strikes out a lost write at each node that had it. @param {Story} story @param {LostWrite} write */
-function strikeLost({ picture, history }, { key, value, holders }) {
+function strikeLost({ picture, history }, write) {
+  const { key, value, holders } = write;
   if (typeof value !== "string") return;
 
-  const hadIt = (/** @type {string} */ node) => history.next(node, 0, (view) => hasWrite(heldAt(view, key), { value })) !== undefined;
+  const hadIt = (/** @type {string} */ node) => history.next(node, 0, (view) => hasLostWrite(view, write)) !== undefined;
   const nodes = [...holders, ...[...history.views.keys()].filter(hadIt)];
 
   for (const node of nodes) {
     if (node && !hasWrite(picture.held(node, key), { value })) picture.strike(node, key, asInLog(value));
   }
+}
+
+/** Another write may have the same value, so the entry decides wherever a view names it. @param {View} view @param {LostWrite} write */
+function hasLostWrite(view, { key, value, index, entry }) {
+  const held = heldAt(view, key);
+  if (entry && held?.version && isSameId(held.version, { ...entry, index })) return true;
+  if (entry && (view.log || held?.version)) return holds(view, index, entry);
+
+  return hasWrite(held, { value: value ?? undefined });
 }

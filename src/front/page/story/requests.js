@@ -62,6 +62,8 @@ function tellRequest(story, request) {
   const isDead = story.picture.state.condition(node) === "killed";
   const flight = { from: CLIENT, to: node, label, tone: "ask", fate: isDead ? "unheard" : "arrived" };
 
+  if (isDead && request.outcome === "refused") request.hasAnswer = false;
+
   story.exchanges = [...story.exchanges, { request: label, node, answer: null, tone: "ask", invoked }];
   story.add(invoked, sentences(say("A client sends {request} to {node}.", { request: label, node }), failures([flight])), [flight]);
 

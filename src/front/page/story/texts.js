@@ -101,7 +101,7 @@ export function noEffectText(reason) {
   const texts = {
     "condition-failed": say("condition failed"),
     "no-such-key": say("no such key"),
-    repeated: say("repeated write"),
+    repeated: say("idempotency key used"),
   };
   return texts[reason];
 }
