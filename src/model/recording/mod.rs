@@ -229,11 +229,19 @@ impl Recording {
         sample: NodeSample,
         facts: &[TimedFact],
     ) -> Option<Store> {
-        let NodeSample { store, mut details } = sample;
+        let NodeSample {
+            store,
+            is_busy,
+            mut details,
+        } = sample;
         details.look_up(&store, &self.used);
 
         self.add_view_with_facts(at, node, view, Some(details), facts);
-        self.stores.insert(node.clone(), store)
+        if is_busy {
+            self.stores.remove(node)
+        } else {
+            self.stores.insert(node.clone(), store)
+        }
     }
 
     /// Without `details`, the node keeps those that it has.

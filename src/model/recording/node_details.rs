@@ -18,6 +18,9 @@ use crate::replica::protocol::Node;
 pub(crate) struct NodeSample {
     /// It shares its memory with the store of the node.
     pub(super) store: Store,
+    /// A write copies each part of a shared store that it changes. So the recording does not keep the store of a busy
+    /// node, whose next view comes soon.
+    pub(super) is_busy: bool,
     /// All but the keys in use, which only the recording knows.
     pub(super) details: NodeDetails,
 }
@@ -38,6 +41,7 @@ impl NodeSample {
         };
         NodeSample {
             store: node.store().clone(),
+            is_busy: false,
             details,
         }
     }

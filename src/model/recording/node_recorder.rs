@@ -13,6 +13,9 @@ use crate::replica::protocol::{Input, Node};
 /// The interval between two views, unless something important changes.
 const INTERVAL: Duration = Duration::from_millis(20);
 
+/// A node that applies more entries between two views is busy.
+const FEW_ENTRIES: u64 = 8;
+
 /// Records the inputs and the views of one node. A view is recorded at once if the node's role, term or leader changes,
 /// a vote arrives, it truncates its log or it has facts, and otherwise at most once in an interval.
 pub struct NodeRecorder {
@@ -114,7 +117,9 @@ impl NodeRecorder {
 
     /// Records the view that waits for its interval, so that a dead node shows its last write.
     pub(crate) fn finish(&mut self, node: &Node) {
-        if self.is_behind && !self.is_saving {
+        if !self.is_saving {
+            // No later view can add a key that comes into use, so the node must not count as busy.
+            self.recorded = None;
             self.observe(node, self.next);
         }
     }
@@ -149,10 +154,17 @@ impl NodeRecorder {
         }
         (self.last, self.next) = (landmarks, now + INTERVAL);
         let id = &node.config().id;
+        let applied_before = self.recorded.as_ref().map(|before| before.applied);
+        let is_busy = applied_before.is_some_and(|before| view.applied > before + FEW_ENTRIES);
         if has_changed {
             self.recorded = Some(view.clone());
         }
-        let sample = NodeSample::of(node);
+
+        self.is_behind = is_busy;
+        let sample = NodeSample {
+            is_busy,
+            ..NodeSample::of(node)
+        };
         self.recorder
             .add_sampled_view(id, view, sample, &self.facts);
         self.facts.clear();
