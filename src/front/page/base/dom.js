@@ -54,6 +54,11 @@ export function byId(id) {
   return document.getElementById(id);
 }
 
+/** @param {string} id @param {() => unknown} action */
+export function onClick(id, action) {
+  byId(id).addEventListener("click", action);
+}
+
 /** Knows the inner size of an element. To read it in each frame would make the browser lay out the page each time. */
 export class Size {
   width = 0;

@@ -2,12 +2,11 @@
 // runs at full speed, and then its replay. The card may tell the result once the replay has reached the deciding step.
 
 import { say } from "../base/words.js";
-import { endReplay, startReplay } from "../main.js";
 import { cardSteps, focusOf } from "../story/stories.js";
 
-/** @import { Replay } from "../panels/replay.js" */
-/** @import { Recording } from "../recording/recording.js" */
-/** @import { Focus, ReplayStep } from "../story/story.js" */
+/** @import { OwnRequest } from "../panels/own_request.js" */
+/** @import { Viewpoint } from "../panels/viewpoint.js" */
+/** @import { Focus, ReplayStep, Scene } from "../story/story.js" */
 /** @import { Card, LessonState } from "./sources.js" */
 
 export class CardPlayback {
@@ -26,10 +25,11 @@ export class CardPlayback {
   /** @type {Focus | null} */
   focus = null;
 
-  /** @param {Recording} recording @param {Replay} replay */
-  constructor(recording, replay) {
-    this.recording = recording;
-    this.replay = replay;
+  /** @param {Viewpoint} viewpoint */
+  constructor(viewpoint) {
+    this.viewpoint = viewpoint;
+    this.recording = viewpoint.recording;
+    this.replay = viewpoint.replay;
   }
 
   /** The moment at which the picture stands still; null if it does not. */
@@ -49,20 +49,33 @@ export class CardPlayback {
     this.card = card;
     if (key === this.key) return;
 
-    if (this.steps) endReplay();
+    if (this.steps) this.viewpoint.endReplay();
     if (!hasBegun) this.clicked = 0;
     [this.key, this.steps, this.isHeld] = [key, null, hasBegun];
     this.phase = hasBegun ? "running" : "before";
   }
 
-  /** Stops the picture, because the student begins the experiment. @param {number} now */
-  hold(now) {
-    [this.clicked, this.isHeld] = [now, true];
+  /** Stops the picture, because the student begins the experiment. */
+  hold() {
+    [this.clicked, this.isHeld] = [this.viewpoint.present(), true];
   }
 
   /** Returns to the present, because the student changes the cluster. */
   release() {
     this.isHeld = false;
+  }
+
+  /**
+   * Limits a picture to the keys of the card, and to the student's own requests: the checks of a lesson read the nodes, too.
+   * @param {{scene: Scene, focus: Focus}} picture
+   * @param {OwnRequest[]} own
+   */
+  narrow({ scene, focus }, own) {
+    if (!this.focus) return { scene, focus };
+
+    const exchanges = scene.exchanges.filter(({ invoked }) => own.some(({ operation }) => operation?.invoked === invoked));
+    const keys = new Set([...own.slice(-1).map(({ request }) => request.key), ...this.focus.keys]);
+    return { scene: { ...scene, exchanges }, focus: { ...this.focus, keys: [...keys] } };
   }
 
   /** Runs in each frame. @param {number} received The recording is complete up to this time. */
@@ -90,8 +103,8 @@ export class CardPlayback {
 
   /** Plays the steps from their beginning. */
   play() {
-    endReplay();
-    if (this.steps) startReplay(say("The experiment in slow motion"), this.steps, this.focus);
+    this.viewpoint.endReplay();
+    if (this.steps && this.focus) this.viewpoint.startReplay({ title: say("The experiment in slow motion"), steps: this.steps, focus: this.focus });
   }
 
   /** Goes to the deciding step. If the recording has not come, the card tells its result without a replay. */

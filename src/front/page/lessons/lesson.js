@@ -3,7 +3,6 @@
 
 import { byId, html, setText } from "../base/dom.js";
 import { labelled, say } from "../base/words.js";
-import { present } from "../main.js";
 
 /** @import { CardPlayback } from "./card_playback.js" */
 /** @import { Card, LessonRequest, LessonState, LiveLesson, SavedLesson, StepResult } from "./sources.js" */
@@ -61,7 +60,7 @@ export class LessonPanel {
     this.hasActed = true;
     this.isWaiting = true;
     this.showPresent();
-    if (request.do === "act") this.playback.hold(present());
+    if (request.do === "act") this.playback.hold();
     this.source?.send(request);
   }
 

@@ -2,15 +2,24 @@
 // keep the order of events, but not the scale of time: a busy millisecond is tall, and quiet time is folded.
 
 import { byId, html, set, setText, svg } from "../base/dom.js";
-import { duration, plural, shortened } from "../base/format.js";
+import { duration, NUMBERS, shortened } from "../base/format.js";
 import { firstWhere } from "../base/lists.js";
+import { conditionText, say } from "../base/words.js";
+import { distinctEnd } from "../picture/labels.js";
 import { store } from "../recording/store.js";
-import { COLOURS } from "./logs.js";
 import { shapeOf } from "./timeline.js";
 
 /** @import { Recording } from "../recording/recording.js" */
 
-const MESSAGE_KINDS = ["heartbeats", "entries", "elections", "snapshots", "reads", "others", "clients"];
+const MESSAGE_KINDS = {
+  heartbeats: say("heartbeats"),
+  entries: say("entries"),
+  elections: say("elections"),
+  snapshots: say("snapshots"),
+  reads: say("reads"),
+  others: say("others"),
+  clients: say("clients"),
+};
 
 /** The width of the time axis, of the texts of operations, and of a lane. */
 const AXIS_WIDTH = 92;
@@ -127,12 +136,12 @@ function drawnOperations({ operations, messages }) {
 
 /**
  * Returns the first message of each form on each link, so that the author of a node can read its heartbeats.
- * @param {{from: string, to: string, fate: string, text: string, label?: string}[]} messages
+ * @param {{from: string, to: string, fate: string, kind: string, type?: string, label?: string}[]} messages
  */
 function examples(messages) {
   const forms = new Map();
   for (const one of messages) {
-    const form = [one.from, one.to, one.fate, one.label, one.text.replace(/[\d.]+/g, "")].join();
+    const form = [one.from, one.to, one.fate, one.kind, one.type, one.label].join();
     if (!forms.has(form)) forms.set(form, one);
   }
   return [...forms.values()];
@@ -166,14 +175,15 @@ function usualDelay(messages) {
 }
 
 function foldText(passed, sent, lost) {
-  if (sent === 0) return `${duration(passed)} in which nothing happens`;
-  const inVain = lost > 0 ? `${lost.toLocaleString("en")} of them in vain, ` : "";
-  return `${duration(passed)}: ${plural(sent, "heartbeat or answer", "heartbeats and answers")}, ${inVain}nothing else`;
+  const values = { time: duration(passed), sent: NUMBERS.format(sent), lost: NUMBERS.format(lost) };
+  if (sent === 0) return say("{time} in which nothing happens", values);
+  if (lost === 0) return say("{time}: only heartbeats and their answers ({sent})", values);
+  return say("{time}: only heartbeats and their answers ({sent}, of which {lost} did not arrive)", values);
 }
 
-/** Returns `c5` for `client 5`, and `@2` for the port of `node-2`. */
+/** Shortens each word of a name to its first letter, and keeps numbers: `c5` for `client 5`. */
 function briefly(name) {
-  return name.replace(/^client /, "c").replace(/^at (node-)?/, "@").replace("final reads", "end");
+  return name.replace(/(\p{L})\p{L}*[ -]?/gu, "$1");
 }
 
 /** Finds room for short texts. */
@@ -200,6 +210,8 @@ export class Diagram {
   run = { key: null };
   /** The middle of each lane. @type {Map<string, any>} */
   lanes = new Map();
+  /** The node that each lane of clients has asked. @type {Map<string, string | undefined>} */
+  ports = new Map();
   firstNode = 0;
   width = 0;
   end = 0;
@@ -217,12 +229,12 @@ export class Diagram {
     this.now = svg("path", { class: "now" });
     this.drawing = svg("svg", { "aria-hidden": "true" }, this.back, this.front, this.now);
     this.heads = html("div", { class: "heads", "aria-hidden": "true" });
-    this.story = html("ol", { "aria-label": "The story" });
-    this.area = html("div", { class: "area", tabindex: 0, role: "group", "aria-label": "Messages. Up and down arrows go from message to message" }, this.heads, this.drawing, this.story);
-    this.said = html("output", {}, "Point at a message to read it, or choose one with the arrow keys.");
+    this.story = html("ol", { "aria-label": say("The story") });
+    this.area = html("div", { class: "area", tabindex: 0, role: "group", "aria-label": say("Messages. Up and down arrows go from message to message") }, this.heads, this.drawing, this.story);
+    this.said = html("output", {}, say("Point at a message to read it, or choose one with the arrow keys."));
     this.missing = html("span");
-    this.filter = html("fieldset", {}, html("legend", { class: "hidden" }, "Show messages"));
-    parent.append(html("div", { class: "title" }, html("h2", { id: "messages-title" }, "Messages"), this.missing, this.filter, legend()), this.said, this.area);
+    this.filter = html("fieldset", {}, html("legend", { class: "hidden" }, say("Show messages")));
+    parent.append(html("div", { class: "title" }, html("h2", { id: "messages-title" }, say("Messages")), this.missing, this.filter, legend()), this.said, this.area);
     this.hidden = new Set();
     /** @type {string[]} */
     this.selected = [];
@@ -270,15 +282,16 @@ export class Diagram {
 
   build(run) {
     this.run = run;
-    setText(byId("messages-title"), run.messages.length > 0 ? "Messages" : "Operations");
+    setText(byId("messages-title"), run.messages.length > 0 ? say("Messages") : say("Operations"));
     this.said.hidden = run.messages.length === 0;
     this.said.classList.toggle("bodies", !store.isBuiltIn);
     const missing = run.leftOut.reduce((sum, one) => sum + one.messages + one.operations, 0);
-    setText(this.missing, missing > 0 ? `the cluster was too busy to record ${missing.toLocaleString("en")} more` : "");
+    setText(this.missing, missing > 0 ? say("the cluster was too busy to record {count} more", { count: NUMBERS.format(missing) }) : "");
     this.end = run.to;
     this.scale = new TimeScale(run, this.recording);
     const operations = drawnOperations(run);
     const nodes = this.recording.latest.cluster.nodes.map((node) => node.id);
+    this.ports = new Map(operations.map(({ client, node }) => [client, this.recording.verdict ? undefined : node]));
     const ends = [...run.messages.flatMap((one) => [one.from, one.to]), ...operations.map((one) => one.client)];
     const clients = [...new Set(ends)].filter((name) => !nodes.includes(name));
     clients.sort((a, b) => a.localeCompare(b, "en", { numeric: true }));
@@ -308,8 +321,15 @@ export class Diagram {
     this.range = "";
   }
 
+  /** The requests to the port of a node have a lane of their own, with `@` before the node. @param {string} lane */
+  shortName(lane) {
+    const node = this.ports.get(lane);
+    return node ? `@${briefly(distinctEnd(node, [node, ...this.recording.latest.entries.keys()]))}` : briefly(lane);
+  }
+
   head(name, x) {
-    const head = html("b", { class: this.lanes.get(name) < this.firstNode ? "client" : "" }, this.isNarrow ? briefly(name).replace(/^node-/, "") : briefly(name));
+    const isClient = x < this.firstNode;
+    const head = html("b", { class: isClient && "client", title: name }, isClient || this.isNarrow ? this.shortName(name) : name);
     head.style.left = `${x}px`;
     return head;
   }
@@ -340,9 +360,9 @@ export class Diagram {
     if (to < this.run.from || t > this.end) return;
     const [x, top, bottom] = [this.lanes.get(id), this.scale.y(t), this.scale.y(to)];
     const half = { leader: 7, follower: 2, candidate: 4, paused: 4, down: 4, killed: 1 }[shapeOf(condition)];
-    const says = `${id}: ${condition}${condition === "leader" || condition === "follower" ? store.inTerm(term) : ""}, for ${duration(to - t)}`;
+    const says = `${id}: ${conditionText(condition)}${condition === "leader" || condition === "follower" ? store.inTerm(term) : ""} (${duration(to - t)})`;
     this.add(top, bottom, () =>
-      svg("rect", { class: `band ${shapeOf(condition)} b${term % COLOURS}`, x: x - half, y: top, width: 2 * half, height: Math.max(1, bottom - top), "data-says": says }),
+      svg("rect", { class: `band ${shapeOf(condition)}`, x: x - half, y: top, width: 2 * half, height: Math.max(1, bottom - top), "data-says": says }),
     );
   }
 
@@ -386,8 +406,8 @@ export class Diagram {
     const part = fate === "lost" ? 0.55 : 1;
     const [x, y] = [left + (end - left) * part, y1 + (y2 - y1) * part];
     const place = label ? this.room.place((left + end) / 2 - (label.length * LETTER) / 2, (y1 + y2) / 2 - 4, label) : null;
-    const why = { lost: " — lost on the way", unheard: " — the receiver was dead", unanswered: " — no answer came in time" }[fate] ?? "";
-    const says = `${this.recording.clock(sent)} ${text}${why}`;
+    const why = { lost: say("dropped"), unheard: say("the receiver was dead"), unanswered: say("no answer came in time") }[fate] ?? "";
+    const says = `${this.recording.clock(sent)} ${text}${why && ` — ${why}`}`;
     message.says = says;
     const angle = (Math.atan2(y2 - y1, end - left) * 180) / Math.PI;
     this.add(
@@ -413,14 +433,14 @@ export class Diagram {
       const bottom = Math.max(top + 4, this.scale.y(ended ?? this.end));
       const y = Math.max(top, free);
       free = y + CALL_HEIGHT;
-      const says = `${client}: ${text}${ended === null ? "" : `, after ${duration(ended - invoked)}`}`;
+      const says = `${client}: ${text}${ended === null ? "" : ` (${duration(ended - invoked)})`}`;
       this.add(
         Math.min(top, y) - 8,
         Math.max(bottom, y + 8),
         () =>
           svg("g", { class: `call ${isMarked ? "marked" : outcome}`, "data-says": says },
             svg("rect", { x: x - 2, y: top, width: 4, height: bottom - top }),
-            ...(this.isNarrow ? [] : [svg("text", { x: AXIS_WIDTH + CALL_WIDTH - 4, y: y + 4 }, `${briefly(client)} ${shortened(text, 24)}`)])),
+            ...(this.isNarrow ? [] : [svg("text", { x: AXIS_WIDTH + CALL_WIDTH - 4, y: y + 4 }, `${this.shortName(client)} ${shortened(text, 24)}`)])),
         "clients",
       );
     }
@@ -428,7 +448,7 @@ export class Diagram {
 
   addStory(sentences) {
     const rows = sentences.map(({ t, event, text }, number) => {
-      const row = html("li", { class: event }, html("button", { type: "button", title: "Show this moment", click: () => this.choose(t) }, html("time", {}, this.recording.clock(t)), " ", text));
+      const row = html("li", { class: event }, html("button", { type: "button", title: say("Show this moment"), click: () => this.choose(t) }, html("time", {}, this.recording.clock(t)), " ", text));
       row.style.top = `${this.scale.sentences[number] - 11}px`;
       return row;
     });
@@ -444,10 +464,10 @@ export class Diagram {
   }
 
   addFilter(messages) {
-    const kinds = MESSAGE_KINDS.filter((kind) => messages.some((one) => one.kind === kind));
+    const kinds = Object.keys(MESSAGE_KINDS).filter((kind) => messages.some((one) => one.kind === kind));
     const boxes = kinds.map((kind) => {
       const box = html("input", { type: "checkbox", checked: !this.hidden.has(kind) && "", change: () => this.toggle(kind) });
-      return html("label", { class: kind }, box, kind);
+      return html("label", { class: kind }, box, MESSAGE_KINDS[kind]);
     });
     this.filter.replaceChildren(this.filter.firstChild, ...boxes);
   }
@@ -494,18 +514,18 @@ export class Diagram {
 /** Explains the signs. */
 function legend() {
   const signs = [
-    ["leads (a colour for each term)", svg("rect", { class: "band b1", x: 2, y: 1, width: 14, height: 12 })],
-    ["follows", svg("rect", { class: "band b1", x: 7, width: 4, height: 14 })],
-    ["stands for election", svg("rect", { class: "band candidate", x: 5, y: 1, width: 8, height: 12 })],
-    ["paused", svg("rect", { class: "band paused", x: 5, y: 1, width: 8, height: 12 })],
-    ["down or silent", svg("rect", { class: "band down", x: 5, y: 1, width: 8, height: 12 })],
-    ["dead", svg("rect", { class: "band killed", x: 8, width: 2, height: 14 })],
-    ["hears few others (left), is heard by few (right)", svg("path", { class: "apart", d: "M9 0V14" })],
-    ["lost", svg("g", { class: "message lost" }, svg("path", { class: "tip", d: "M4 2L14 12M14 2L4 12" }))],
-    ["on disk", svg("g", { class: "mark stored" }, svg("path", { d: "M6 4H12V10H6Z" }))],
+    [say("leader"), svg("rect", { class: "band leader", x: 2, y: 1, width: 14, height: 12 })],
+    [say("follower"), svg("rect", { class: "band", x: 7, width: 4, height: 14 })],
+    [say("candidate"), svg("rect", { class: "band candidate", x: 5, y: 1, width: 8, height: 12 })],
+    [say("paused"), svg("rect", { class: "band paused", x: 5, y: 1, width: 8, height: 12 })],
+    [say("down or silent"), svg("rect", { class: "band down", x: 5, y: 1, width: 8, height: 12 })],
+    [say("killed"), svg("rect", { class: "band killed", x: 8, width: 2, height: 14 })],
+    [say("hears few others (left), is heard by few (right)"), svg("path", { class: "apart", d: "M9 0V14" })],
+    [say("dropped"), svg("g", { class: "message lost" }, svg("path", { class: "tip", d: "M4 2L14 12M14 2L4 12" }))],
+    [say("on disk"), svg("g", { class: "mark stored" }, svg("path", { d: "M6 4H12V10H6Z" }))],
   ];
   const items = signs.map(([text, sign]) => html("li", {}, svg("svg", { width: 18, height: 14, "aria-hidden": "true" }, sign), text));
-  return html("details", {}, html("summary", {}, "Signs"), html("ul", { class: "signs" }, ...items));
+  return html("details", {}, html("summary", {}, say("Signs")), html("ul", { class: "signs" }, ...items));
 }
 
 /** Returns the sides of a lane on which a cut is drawn: -1 if the node hears few others, 1 if few others hear it. */

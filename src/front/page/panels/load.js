@@ -2,9 +2,10 @@
 
 import { setText } from "../base/dom.js";
 import { say } from "../base/words.js";
-import { isConnected } from "../main.js";
 import { post } from "./access.js";
-import { perform } from "./controls.js";
+
+/** @import { Connection } from "./connection.js" */
+/** @import { Controls } from "./controls.js" */
 
 /** How often the page asks whether the load runs, in milliseconds. */
 const LOAD_POLL = 1000;
@@ -14,18 +15,18 @@ export class LoadButton {
   /** Counts the answers to clicks, so that an older poll cannot undo one. */
   changes = 0;
 
-  /** @param {HTMLElement} button */
-  constructor(button) {
+  /** @param {HTMLElement} button @param {Controls} controls */
+  constructor(button, controls) {
     this.button = button;
-    button.addEventListener("click", () => perform(button.textContent ?? "", () => this.toggle()));
+    button.addEventListener("click", () => controls.perform(button.textContent ?? "", () => this.toggle()));
   }
 
-  /** Keeps the button up to date, because another page or a board may start the load. */
-  async follow() {
+  /** Keeps the button up to date, because another page or a board may start the load. @param {Connection} connection */
+  async follow(connection) {
     for (;;) {
-      await new Promise((resolve) => setTimeout(resolve, isConnected ? LOAD_POLL : LOAD_POLL / 10));
+      await new Promise((resolve) => setTimeout(resolve, connection.isOpen ? LOAD_POLL : LOAD_POLL / 10));
       // A lesson hides the controls, and replaces its cluster often.
-      if (isConnected && !document.hidden && !document.body.classList.contains("in-lesson")) await this.poll();
+      if (connection.isOpen && !document.hidden && !document.body.classList.contains("in-lesson")) await this.poll();
     }
   }
 

@@ -1,13 +1,15 @@
 // The ends of the logs, one below the other, aligned by index.
 
 import { html, set, setText, Size } from "../base/dom.js";
+import { labelled, say } from "../base/words.js";
+import { textWidth } from "../picture/labels.js";
+import { entryStage, entryWord, stageText } from "../picture/plates.js";
 import { entryAt, isSameEntry, lastIndex } from "../recording/recording.js";
+import { noEffectAt } from "../recording/values.js";
+import { noEffectText } from "../story/texts.js";
 
 /** @import { LostWrite } from "../recording/lost.js" */
 /** @import { State, View } from "../recording/recording.js" */
-
-/** Entries of different leader terms differ in colour: this many colours take turns. */
-export const COLOURS = 6;
 
 /** The height of a row with two lines. In less room, the rows have one line. */
 const HIGH_ROW = 42;
@@ -29,15 +31,12 @@ const TAIL = 20;
 function entryText(entry) {
   const { op, key, value } = entry;
   if (op === "put") return `${key} = ${value}`;
-  if (op === "delete") return `− ${key}`;
-  return op === "noop" ? "new leader" : `${value} members`;
+  return op === "delete" ? say("delete {key}", { key }) : entryWord(entry);
 }
 
-/** Returns the two lines of a cell: the key, and its value without the quotes of a string. */
-function cellText({ op, key = "", value = "" }) {
-  if (op === "put") return [key, value.replace(/^"(.*?)"?$/s, "$1")];
-  if (op === "delete") return [key, "deleted"];
-  return op === "noop" ? ["new", "leader"] : [value, "members"];
+/** Returns the two lines of a cell. */
+function cellText(entry) {
+  return [entry.key ?? "", entryWord(entry)];
 }
 
 /** Cuts a key that does not fit. Long keys often share their beginning, so the end stays. @param {string} key @param {number} most */
@@ -48,10 +47,10 @@ export function keyEnd(key, most) {
 
 export class Logs {
   constructor(parent) {
-    this.head = html("tr", {}, html("th", { scope: "col", class: "corner" }, "index"));
+    this.head = html("tr", {}, html("th", { scope: "col", class: "corner" }, say("index")));
     this.body = html("tbody");
     this.size = new Size(parent);
-    this.table = html("table", {}, html("caption", { class: "hidden" }, "The latest log entries of each node"), html("thead", {}, this.head), this.body);
+    this.table = html("table", {}, html("caption", { class: "hidden" }, say("The latest log entries of each node")), html("thead", {}, this.head), this.body);
     parent.append(this.table);
     this.key = "";
   }
@@ -96,7 +95,8 @@ export class Logs {
       const entries = [...views.map((view) => entryAt(view, index)), ...lost.filter((one) => one.index === index).map((one) => one.entry)];
       const texts = entries.flatMap((entry) => (entry ? [cellText(entry)] : []));
       const [keys, values] = [0, 1].map((part) => Math.max(1, ...texts.map((text) => text[part].length)));
-      const width = Math.min(widest, Math.max(72, Math.ceil(CELL_FRAME + CELL_LETTER * (isCompact ? keys + values + 2 : Math.max(keys, values)))));
+      const mark = views.some((view) => noEffectAt(view, index)) ? textWidth(say("no effect"), 11) : 0;
+      const width = Math.min(widest, Math.max(72, Math.ceil(CELL_FRAME + mark + CELL_LETTER * (isCompact ? keys + values + 2 : Math.max(keys, values)))));
       room -= width + 3;
       if (room < 0 && columns.length >= MIN_COLUMNS) break;
       columns.unshift({ index, width, letters: Math.floor((width - CELL_FRAME) / CELL_LETTER) - (isCompact ? Math.min(values, 4) : 0) });
@@ -122,9 +122,9 @@ export class Logs {
       return {
         text: [keyEnd(key, letters), value],
         term: entry.term,
-        title: `entry ${index}, term ${entry.term}, written by ${entry.leader}: ${entryText(entry)}`,
-        colour: entry.term % COLOURS,
-        isCommitted: index <= view.commit,
+        title: labelled(say("entry {index}, term {term}, written by {leader}", { index, term: entry.term, leader: entry.leader }), entryText(entry)),
+        stage: entryStage(view, index),
+        noEffect: noEffectAt(view, index),
         isMatched: index === matched,
         isOther,
       };
@@ -158,7 +158,7 @@ function createCell() {
 /** Shows an entry; none if `cell` is null. `gone` is the lost entry that stood here. */
 function fillCell(element, cell, gone) {
   const [box, struck] = element.children;
-  set(struck, { hidden: !gone && "", title: gone && `acknowledged, then lost: ${entryText(gone)}` });
+  set(struck, { hidden: !gone && "", title: gone && labelled(say("acknowledged, then lost"), entryText(gone)) });
   setText(struck, gone ? cellText(gone).join(" ") : "");
   set(box, { hidden: Boolean(gone) && !cell?.text && "" });
   const fill = (className, title, ...texts) => {
@@ -167,13 +167,14 @@ function fillCell(element, cell, gone) {
     for (const [at, part] of [...box.children].entries()) setText(part, texts[at] ?? "");
   };
   if (!cell) return fill(false, false);
-  if (cell.isOld) return fill("old", "in the snapshot, or before the recorded end of the log", "", "kept in", "snapshot");
-  const classes = ["entry", `c${cell.colour}`];
-  if (!cell.isCommitted) classes.push("open");
+  if (cell.isOld) return fill("old", say("in the snapshot, or before the recorded end of the log"), "", say("kept in"), say("snapshot"));
+  const classes = ["entry", cell.stage];
+  if (cell.noEffect) classes.push("void");
   if (cell.isOther) classes.push("other");
   if (cell.isMatched) classes.push("matched");
-  const notes = [cell.isCommitted ? "committed" : "not committed"];
-  if (cell.isOther) notes.push("not in the leader's log");
-  if (cell.isMatched) notes.push("the leader knows that the log matches up to here");
-  fill(classes.join(" "), `${cell.title}; ${notes.join("; ")}`, `${cell.isOther ? "≠ " : ""}t${cell.term}`, ...cell.text);
+  const notes = [stageText(cell.stage)];
+  if (cell.noEffect) notes.push(labelled(say("no effect"), noEffectText(cell.noEffect)));
+  if (cell.isOther) notes.push(say("not in the leader's log"));
+  if (cell.isMatched) notes.push(say("the leader knows that the log matches up to here"));
+  fill(classes.join(" "), `${cell.title}; ${notes.join("; ")}`, `${cell.isOther ? "≠ " : ""}t${cell.term}${cell.noEffect ? ` ${say("no effect")}` : ""}`, ...cell.text);
 }

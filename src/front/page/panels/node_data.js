@@ -12,7 +12,7 @@ import { keyEnd } from "./logs.js";
 /** A view has this many of a node's first keys. So among as many first keys of all nodes, one that a view lacks is absent. */
 const MAX_DATA_KEYS = 12;
 
-const MAX_DATA_NODES = 7;
+const MAX_DATA_NODES = 25;
 
 /**
  * `value` is JSON text, or undefined if the node lacks the key. `cells` is null if the data of the node is not recorded.

@@ -15,7 +15,7 @@ const FLIGHT_TIME = 1200;
 /** A sentence with more letters needs a third line below the picture of a lesson. */
 const LONG_SENTENCE = 165;
 
-const REDUCED_MOTION = matchMedia("(prefers-reduced-motion: reduce)");
+export const REDUCED_MOTION = matchMedia("(prefers-reduced-motion: reduce)");
 
 export class Replay {
   /** None while no replay is open. @type {ReplayStep[]} */
@@ -26,8 +26,8 @@ export class Replay {
   isPlaying = false;
   /** The time of the last frame. */
   time = 0;
-  /** @type {Focus | null} */
-  focus = null;
+  /** @type {Focus} */
+  focus = { keys: [], showsLogs: false };
   /** Whether the messages of the deciding step have arrived. */
   hasDecided = false;
 
@@ -46,7 +46,7 @@ export class Replay {
     return this.steps.length > 0;
   }
 
-  /** @param {string} title @param {ReplayStep[]} steps @param {Focus | null} focus */
+  /** @param {string} title @param {ReplayStep[]} steps @param {Focus} focus */
   open(title, steps, focus) {
     [this.steps, this.focus, this.hasDecided] = [steps, focus, false];
     this.time = performance.now();

@@ -1,15 +1,17 @@
 // A lane for each node. Dragging chooses the moment that the whole page shows.
 
 import { html, set, Size } from "../base/dom.js";
-import { duration, NUMBERS, plural } from "../base/format.js";
+import { duration, NUMBERS } from "../base/format.js";
 import { firstWhere } from "../base/lists.js";
-import { conditionText, say } from "../base/words.js";
+import { conditionText, labelled, say } from "../base/words.js";
+import { textWidth } from "../picture/labels.js";
 import { lostWrites } from "../recording/lost.js";
 import { store } from "../recording/store.js";
 
 /** @import { Recording } from "../recording/recording.js" */
 
-const GUTTER = 84;
+/** The least width of the names of the lanes. */
+const GUTTER = 64;
 const AXIS = 20;
 
 /** Steps between two labels of the time axis, in seconds. */
@@ -46,6 +48,7 @@ export class Timeline {
   /** The right end while a past moment is shown. */
   end = 0;
   font = "";
+  gutter = GUTTER;
   /** What is known of the latencies in each part of the time. */
   latencies = { part: 0, bins: new Map() };
 
@@ -73,7 +76,7 @@ export class Timeline {
 
   drag(event) {
     const x = event.clientX - this.canvas.getBoundingClientRect().left;
-    this.choose(this.timeAt(Math.max(GUTTER, x)));
+    this.choose(this.timeAt(Math.max(this.gutter, x)));
   }
 
   /** Zooms with a key held, so that the wheel alone still scrolls the page. */
@@ -97,11 +100,11 @@ export class Timeline {
   }
 
   timeAt(x) {
-    return this.end - this.span + ((x - GUTTER) / (this.width - GUTTER)) * this.span;
+    return this.end - this.span + ((x - this.gutter) / (this.width - this.gutter)) * this.span;
   }
 
   xOf(t) {
-    return GUTTER + ((t - this.end + this.span) / this.span) * (this.width - GUTTER);
+    return this.gutter + ((t - this.end + this.span) / this.span) * (this.width - this.gutter);
   }
 
   /** Draws the time before `now`, or around `moment` if it is not null. */
@@ -109,6 +112,7 @@ export class Timeline {
     if (moment === null) this.end = now;
     else if (moment > this.end || moment < this.end - this.span) this.end = Math.min(now, Math.max(moment + this.span / 2, this.recording.first + this.span));
     const ids = this.recording.latest.cluster.nodes.map((node) => node.id);
+    this.gutter = Math.max(GUTTER, Math.min(this.size.width / 2, Math.max(...ids.map((id) => textWidth(id, 11))) + 14));
     const lane = Math.max(1.2, Math.min(20, 80 / Math.max(1, ids.length)));
     const { clients } = this.recording.run;
     const below = AXIS + 18 + lane * ids.length + 4;
@@ -143,15 +147,15 @@ export class Timeline {
     const start = Math.max(recording.first, end - this.span);
     const periods = [];
     for (const [id, lane] of recording.lanes) {
-      for (const [at, { t, condition, term }] of lane.entries()) periods.push([id, t, lane[at + 1]?.t ?? end, condition + store.inTerm(term)]);
+      for (const [at, { t, condition, term }] of lane.entries()) periods.push([id, t, lane[at + 1]?.t ?? end, conditionText(condition) + store.inTerm(term)]);
     }
-    for (const { name, what, from, to } of recording.faults) periods.push(["faults", from, to ?? end, `${name}: ${what}`]);
-    for (const { t, event, text } of recording.events) if (event === "lost") periods.push(["losses", t, t, text]);
+    for (const { name, what, from, to } of recording.faults) periods.push([say("faults"), from, to ?? end, `${name}: ${what}`]);
+    for (const { t, event, text } of recording.events) if (event === "lost") periods.push([say("losses"), t, t, text]);
     const operations = recording.run.operations.filter(({ invoked }) => invoked >= start && invoked <= end);
-    for (const outcome of ["done", "refused", "unknown"]) {
+    for (const [outcome, word] of Object.entries({ done: say("done"), refused: say("refused"), unknown: say("outcome unknown") })) {
       const times = operations.filter((one) => one.outcome === outcome).map(({ invoked, ended }) => (ended ?? end) - invoked);
       const slowest = duration(times.reduce((one, other) => Math.max(one, other), 0));
-      if (times.length > 0) periods.push(["clients", start, end, `${plural(times.length, "recorded operation")} ${outcome}, slowest ${slowest}`]);
+      if (times.length > 0) periods.push([say("clients"), start, end, labelled(word, say("{count} recorded, slowest {slowest}", { count: NUMBERS.format(times.length), slowest }))]);
     }
     const visible = periods.filter(([, from, to]) => to >= start && from <= end);
     return visible.map(([lane, from, to, what]) => {
@@ -179,12 +183,12 @@ export class Timeline {
     if (this.font !== font) pen.font = this.font = font;
     pen.fillStyle = colour;
     pen.textAlign = align;
-    pen.fillText(text, x, y);
+    pen.fillText(text, x, y, align === "right" ? x : undefined);
   }
 
   drawAxis() {
     const { pen, colours, recording } = this;
-    const fits = (this.width - GUTTER) / 90;
+    const fits = (this.width - this.gutter) / 90;
     const step = (STEPS.find((one) => this.span / 1e6 / one <= fits) ?? 7200) * 1e6;
     // Labels stand at whole steps of the clock that they show.
     const zero = recording.verdict ? -recording.verdict.began : recording.header.startedAt * 1000;
@@ -201,12 +205,12 @@ export class Timeline {
     const { pen, colours } = this;
     const lane = this.recording.lanes.get(id) ?? [];
     const middle = y + height / 2;
-    if (height >= 11) this.text(id, GUTTER - 10, middle, colours.ink, "12px system-ui, sans-serif", "right");
+    if (height >= 11) this.text(id, this.gutter - 10, middle, colours.ink, "12px system-ui, sans-serif", "right");
     const start = this.end - this.span;
     for (let at = Math.max(0, firstWhere(lane, (one) => one.t > start) - 1); at < lane.length; at++) {
       const { t, condition, term } = lane[at];
       if (t > this.end) break;
-      const from = Math.max(GUTTER, this.xOf(t));
+      const from = Math.max(this.gutter, this.xOf(t));
       const to = Math.min(this.width, this.xOf(lane[at + 1]?.t ?? this.end));
       const thick = Math.max(1, height - (height > 10 ? 3 : 1));
       this.drawSpan(shapeOf(condition), from, middle, Math.max(1, to - from), thick);
@@ -241,11 +245,11 @@ export class Timeline {
 
   drawFaults(ids, lane) {
     const { pen, colours } = this;
-    this.text(say("faults"), GUTTER - 10, AXIS + 8, colours.soft, undefined, "right");
-    let free = GUTTER;
+    this.text(say("faults"), this.gutter - 10, AXIS + 8, colours.soft, undefined, "right");
+    let free = this.gutter;
     for (const { name, struck, from, to } of this.recording.faults) {
-      const [left, right] = [Math.max(GUTTER, this.xOf(from)), Math.min(this.width, this.xOf(to ?? this.end))];
-      if (right <= GUTTER || left >= this.width) continue;
+      const [left, right] = [Math.max(this.gutter, this.xOf(from)), Math.min(this.width, this.xOf(to ?? this.end))];
+      if (right <= this.gutter || left >= this.width) continue;
       const width = Math.max(2, right - left);
       pen.fillStyle = colours.fault;
       pen.globalAlpha = 0.16;
@@ -286,7 +290,7 @@ export class Timeline {
     const usual = Math.max(1, Math.min(operations.length > 500 ? 2 : 6, height));
     /** @type {Map<number, number[]>} */
     const bins = new Map();
-    this.text("clients", GUTTER - 10, y + 8, colours.soft, undefined, "right");
+    this.text(say("clients"), this.gutter - 10, y + 8, colours.soft, undefined, "right");
     for (let at = firstWhere(operations, (one) => one.invoked > start); at < operations.length; at++) {
       const { client, invoked, ended, outcome, isMarked } = operations[at];
       if (invoked > this.end) break;
@@ -297,7 +301,7 @@ export class Timeline {
       if (lane && !lost.has(operations[at]) && lane.drawn !== 3 * x + colour) {
         lane.drawn = 3 * x + colour;
         const size = isMarked ? 4 : usual;
-        pen.fillStyle = [colours.candidate, colours.write, colours.bad][colour];
+        pen.fillStyle = [colours.soft, colours.write, colours.bad][colour];
         pen.fillRect(x, lane.y + (height - size) / 2, size, size);
       }
       if (outcome !== "done") continue;
@@ -313,13 +317,13 @@ export class Timeline {
     if (!isLoaded) return;
     const top = y + 22;
     const tall = (micros) => top + LATENCY - (Math.log10(Math.max(100, Math.min(1e7, micros)) / 100) / 5) * LATENCY;
-    this.text("≤ 10 s", GUTTER - 10, top + 4, colours.soft, "9px system-ui, sans-serif", "right");
-    this.text(say("latency"), GUTTER - 10, top + LATENCY / 2 + 2, colours.soft, undefined, "right");
+    this.text("≤ 10 s", this.gutter - 10, top + 4, colours.soft, "9px system-ui, sans-serif", "right");
+    this.text(say("latency"), this.gutter - 10, top + LATENCY / 2 + 2, colours.soft, undefined, "right");
     if (this.latencies.part !== part) this.latencies = { part, bins: new Map() };
     for (const [bin, all] of bins) {
       const sorted = this.latencies.bins.get(bin);
       const { middle, slow } = sorted?.count === all.length ? sorted : this.sortLatencies(bin, all);
-      const [x, width] = [Math.max(GUTTER, this.xOf(bin * part)), Math.max(1, this.xOf(part) - this.xOf(0))];
+      const [x, width] = [Math.max(this.gutter, this.xOf(bin * part)), Math.max(1, this.xOf(part) - this.xOf(0))];
       pen.fillStyle = colours.follow;
       const [half, most] = [tall(middle), tall(slow)];
       // From the median to the 99th percentile.
@@ -349,9 +353,9 @@ export class Timeline {
       bin[1] += one.refused + one.unknown;
     }
     const most = Math.max(...bins.map(([good, bad]) => good + bad), 1);
-    this.text(say("writes"), GUTTER - 10, y + height - 6, colours.soft, undefined, "right");
+    this.text(say("writes"), this.gutter - 10, y + height - 6, colours.soft, undefined, "right");
     for (const [at, [good, bad]] of bins.entries()) {
-      const [left, right] = [Math.max(GUTTER, this.xOf((first + at) * part)), Math.min(this.width, this.xOf((first + at + 1) * part))];
+      const [left, right] = [Math.max(this.gutter, this.xOf((first + at) * part)), Math.min(this.width, this.xOf((first + at + 1) * part))];
       const width = Math.max(1, right - left - 1);
       const tall = (count) => count && Math.max(2, (count / most) * height);
       if (right <= left) continue;
@@ -361,7 +365,7 @@ export class Timeline {
       pen.fillRect(left, y + height - tall(good) - tall(bad), width, tall(bad));
     }
     const rate = NUMBERS.format(Math.round((most / part) * 1e6));
-    if (isLoaded) this.text(`≤ ${rate}/s`, GUTTER - 10, y + 2, colours.soft, "9px system-ui, sans-serif", "right");
+    if (isLoaded) this.text(`≤ ${rate}/s`, this.gutter - 10, y + 2, colours.soft, "9px system-ui, sans-serif", "right");
   }
 }
 

@@ -1,50 +1,66 @@
-// Draws the client below the nodes, with its last requests and their answers.
+// @ts-check
+// Draws the client. Its figure is the lowest part of the drawing, and stands on the box with its last requests.
 
-import { html, svg } from "../base/dom.js";
+import { byId, html, svg } from "../base/dom.js";
 import { say } from "../base/words.js";
-import { CLIENT_HEIGHT, EXCHANGE_HEIGHT, EXCHANGES_FRAME } from "./frame.js";
+import { store } from "../recording/store.js";
 import { boxAround } from "./labels.js";
 
 /** @import { Exchange } from "../story/story.js" */
 /** @import { Frame } from "./frame.js" */
-/** @import { Box, Places } from "./places.js" */
+/** @import { Box } from "./places.js" */
 
-const FIGURE_WIDTH = 116;
+const FIGURE = { width: 116, height: 30 };
 
 /** A head and shoulders. */
 const PERSON = "M-42 -11a5 5 0 0 1 0 10a5 5 0 0 1 0 -10M-51 11a9 9 0 0 1 18 0Z";
 
-/** Returns the place of the client's figure. It stands below the line of a partition, because it reaches both sides. @param {Frame} frame @param {Places["borders"]} borders @returns {Box} */
-export function clientBox({ width, height, strip }, borders) {
-  const x = borders.length === 1 ? borders[0][0][0] : width / 2;
-  return boxAround([x, height - strip + CLIENT_HEIGHT / 2], { width: FIGURE_WIDTH, height: CLIENT_HEIGHT });
+/** @param {Frame} frame @returns {Box} */
+export function clientBox({ width, height }) {
+  return boxAround([width / 2, height - FIGURE.height / 2], FIGURE);
+}
+
+/** @param {Box} box @returns {SVGElement} */
+export function clientFigure({ x, y, width, height }) {
+  // The edge of the drawing cuts off the lower corners.
+  const body = svg("rect", { x: -width / 2, y: -height / 2, width, height: height + 8, rx: 8 });
+  const transform = `translate(${x + width / 2} ${y + height / 2})`;
+
+  return svg(
+    "g",
+    { class: "writer", transform },
+    body,
+    svg("path", { d: PERSON }),
+    svg("text", { x: 12, y: 7 }, say("client")),
+  );
 }
 
 /** @param {Exchange} exchange */
 function exchangeRow({ request, node, answer, tone }) {
   const reply = answer === null ? html("i", {}, say("waits …")) : html("b", { class: tone }, answer);
-  return html("div", { class: "exchange" }, html("span", { class: "request" }, request), html("span", {}, `→ ${node}`), reply);
+  const mark = answer !== null && tone === "stale" ? [" ", html("mark", {}, `⚠ ${say("stale")}`)] : [];
+  const cells = [
+    html("span", { class: "request" }, request),
+    html("span", {}, `→ ${node}`),
+    html("span", {}, reply, ...mark),
+  ];
+
+  return html("div", { class: "exchange" }, ...cells);
 }
 
-export class ClientFigure {
-  group = svg("g", { class: "client" });
+export class ExchangeList {
   key = "";
 
-  /** @param {Frame} frame @param {Box | undefined} box @param {Exchange[]} exchanges */
-  draw(frame, box, exchanges) {
-    const key = JSON.stringify([frame, box, exchanges]);
+  /** @param {Exchange[]} exchanges @param {number} rows The list keeps this height, so that the picture does not jump. */
+  draw(exchanges, rows) {
+    const shown = exchanges.slice(-rows);
+    const key = JSON.stringify([shown, rows, store.hasClient]);
     if (key === this.key) return;
     this.key = key;
-    if (!box) return this.group.replaceChildren();
 
-    const { x, y, width, height } = box;
-    const body = svg("rect", { x: -width / 2, y: -height / 2, width, height, rx: 8 });
-    const place = `translate(${x + width / 2} ${y + height / 2})`;
-    const figure = svg("g", { class: "writer", transform: place }, body, svg("path", { d: PERSON }), svg("text", { x: 12, y: 7 }, "client"));
-
-    const rows = html("div", { class: "exchanges" }, ...exchanges.slice(-frame.exchanges).map(exchangeRow));
-    const reach = Math.min(x + width / 2, frame.width - x - width / 2);
-    const list = svg("foreignObject", { x: x + width / 2 - reach, y: y + height - 1, width: 2 * reach, height: frame.exchanges * EXCHANGE_HEIGHT + EXCHANGES_FRAME }, rows);
-    this.group.replaceChildren(list, figure);
+    const content = shown.length > 0 ? shown.map(exchangeRow) : [html("p", {}, say("no request"))];
+    byId("client").hidden = !store.hasClient;
+    byId("exchanges").style.height = `${rows}lh`;
+    byId("exchanges").replaceChildren(...content);
   }
 }

@@ -1,9 +1,9 @@
-// Draws the messages of a replay's step. Each is an arrow that grows along its link, and a token with its label.
+// Draws the messages of a scene. Each is an arrow that grows along its link, and a token with its label.
 
 import { set, svg } from "../base/dom.js";
 import { shortened } from "../base/format.js";
 import { say } from "../base/words.js";
-import { labelSizes } from "./frame.js";
+import { CLIENT } from "../story/story.js";
 import { boxAround, Labels, textWidth } from "./labels.js";
 import { degrees, MAX_CAPTIONED, wayBetween } from "./places.js";
 
@@ -22,6 +22,8 @@ const ARROW_HEAD = 15;
 
 /** The room for the cross or the clock before a label. */
 const TOKEN_SIGN = 22;
+
+const TOKEN_SIZE = 18;
 
 const MAX_TOKEN_LETTERS = 26;
 
@@ -51,7 +53,7 @@ function createToken({ from, tone, fate }, label, size) {
     return { token: svg("g", {}, dot, ...(sign ? [svg("path", { class: "sign", d: sign })] : [])), extent: { width: 14, height: 14 } };
   }
 
-  const note = { lost: say("from {node}: dropped", { node: from }), waiting: say("delayed") }[fate] ?? "";
+  const note = { lost: say("from {node}: dropped", { node: from }), waiting: say("delayed") }[fate] ?? (tone === "stale" ? `⚠ ${say("stale")}` : "");
   const indent = sign ? TOKEN_SIGN : 0;
   const width = Math.max(textWidth(label, size), textWidth(note, size - 4)) + indent + 20;
   const height = size + 12 + (note ? size - 3 : 0);
@@ -85,7 +87,7 @@ function routeOf(flight, flights, places, extent) {
 
   const middle = stopOnLink(way, places);
   const isOpposed = staysOnLink(flight) && flights.some((other) => staysOnLink(other) && other.from === to && other.to === from);
-  if (!isOpposed || !places.plate) return { way, middle };
+  if (!isOpposed) return { way, middle };
 
   // If the link is long enough for both tokens, each stops on the side of its sender.
   const reach = way.exit(extent) + 4;
@@ -128,8 +130,8 @@ export class Flights {
   /** @param {Flight} flight @param {Places} places @param {Labels} labels */
   create(flight, places, labels) {
     // Labels of many messages would cover each other.
-    const isCrowded = places.centres.size > MAX_CAPTIONED && this.flights.length > 1;
-    const { token, extent } = createToken(flight, isCrowded ? "" : shortened(flight.label ?? "", MAX_TOKEN_LETTERS), labelSizes(places.plate).message);
+    const isCrowded = places.centres.size > MAX_CAPTIONED && this.flights.length > 3 && ![flight.from, flight.to].includes(CLIENT);
+    const { token, extent } = createToken(flight, isCrowded ? "" : shortened(flight.label ?? "", MAX_TOKEN_LETTERS), TOKEN_SIZE);
 
     const route = routeOf(flight, this.flights, places, extent);
     if (!route) return [];

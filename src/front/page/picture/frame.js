@@ -1,89 +1,96 @@
-// How a drawing with a focus divides its room. Each node is then a plate with its values, and the client has a strip at
-// the bottom. The sizes here are those of a projector of 1280 × 720; `zoom` scales the whole drawing for other windows.
+// @ts-check
+// Chooses how much the box of a node shows. It shrinks in steps until all nodes fit: it loses its log, then it becomes
+// one line, and at last a mark. The sizes are those of a projector of 1280 × 720, and `zoom` scales the whole drawing.
 
 import { store } from "../recording/store.js";
-import { MAX_CAPTIONED, siteColumns } from "./places.js";
+import { textWidth } from "./labels.js";
+import { groupRows, neededExtent } from "./places.js";
 
 /** @import { Focus } from "../story/story.js" */
 
-/** The width of a plate, in a wide drawing and on a phone. */
-const PLATE_WIDTH = { wide: 224, narrow: 184 };
-
-/** The heights of the parts of a plate. */
-export const PLATE_HEAD = 50;
+/** The heights of the parts of a box. `picture.css` repeats them. */
+export const PLATE_HEAD = 48;
 const PLATE_VALUE = 36;
-const PLATE_LOG = 48;
+const PLATE_STAMP = 20;
+const PLATE_LOG = 52;
 
-/** A plate shows at most so many keys. */
-export const MAX_PLATE_KEYS = 3;
+/** A box shows at most so many keys. */
+const MAX_PLATE_KEYS = 3;
 
-/** The heights in the strip: the client, one of its requests, the frame around those, and the legend of the logs. */
-export const CLIENT_HEIGHT = 32;
-export const EXCHANGE_HEIGHT = 27;
-export const EXCHANGES_FRAME = 11;
-export const LEGEND_HEIGHT = 24;
+export const NAME_SIZE = 20;
+
+/** A longer name widens all boxes, up to the second width. After that, its font shrinks. */
+const NAME_ROOM = { usual: 110, most: 260 };
+
+/** The height below the nodes for the figure of the client, and for the legend of the logs. */
+export const CLIENT_STRIP = 36;
 
 /** A drawing below this width is on a phone. */
-const NARROW_DRAWING = 480;
+export const NARROW_DRAWING = 480;
 
-/** The gaps between plates shrink first, and only then do names get smaller than 18 px, or 14 px on a phone. */
-const READABLE_ZOOM = { wide: 0.9, narrow: 0.7 };
+/** The gaps between the boxes shrink first. Only then do names and values get smaller than 18 px. */
+const READABLE_ZOOM = 0.91;
+
+/** Below this zoom, the next smaller box is easier to read. */
+const LEAST_ZOOM = { wide: 0.72, narrow: 0.55 };
+
+/** The room that a drawing would like to leave for messages. */
+const MESSAGE_ROOM = { width: 200, height: 110 };
 
 /**
- * `strip` is the height that the nodes leave to the client, and `exchanges` is how many requests it shows.
  * @typedef {{width: number, height: number}} Extent
- * @typedef {Extent & {zoom: number, plate: Extent | null, strip: number, exchanges: number}} Frame
+ * The box of a node. It shows so many `keys` and `entries`, and needs the height `below` for its note.
+ * @typedef {Extent & {kind: "full" | "line" | "dot", keys: number, entries: number, below: number}} Plate
+ * @typedef {Extent & {zoom: number, plate: Plate}} Frame
  */
 
-/** Returns how many plates of a ring stand side by side, and how many above each other. @param {number} count */
-export function ringGrid(count) {
-  if (count <= 2) return { columns: 1, rows: count };
-  if (count === 3) return { columns: 2, rows: 2 };
-  if (count <= 5) return { columns: 3, rows: 3 };
-  return { columns: count <= 7 ? 4 : 5, rows: count <= 7 ? 4 : 5 };
+/** Returns the boxes to try, the largest first. @param {string[]} ids @param {Focus} focus @param {boolean} isNarrow */
+function plateSteps(ids, focus, isNarrow) {
+  const longest = Math.max(NAME_ROOM.usual, ...ids.map((id) => textWidth(id, NAME_SIZE)));
+  const extra = Math.ceil(Math.min(longest, NAME_ROOM.most)) - NAME_ROOM.usual;
+  const keys = Math.min(focus.keys.length, MAX_PLATE_KEYS);
+  const height = PLATE_HEAD + keys * (PLATE_VALUE + (store.hasSites ? PLATE_STAMP : 0)) + 4;
+  const isRoomy = ids.length <= 3 && !isNarrow;
+
+  /** @type {Plate} */
+  const plain = { kind: "full", width: 248 + extra, height, keys, entries: 0, below: 22 };
+  const withLog = { ...plain, height: height + PLATE_LOG, entries: 3 };
+  const withLongLog = { ...withLog, width: 304 + extra, entries: 4 };
+
+  /** @type {Plate} */
+  const line = { kind: "line", width: 210 + extra, height: 30, keys: Math.min(keys, 1), entries: 0, below: 5 };
+
+  if (!focus.showsLogs) return [plain, line];
+  return isRoomy ? [withLongLog, withLog, plain, line] : [withLog, plain, line];
 }
 
-/** @param {string[]} ids */
-function plateGrid(ids) {
-  if (!store.hasSites) return ringGrid(Math.max(3, ids.length));
+/** @param {Extent} size @param {string[][]} groups @returns {Plate} */
+function markPlate({ width, height }, groups) {
+  const diameter = Math.min(width / groupRows(groups)[0].length, height - CLIENT_STRIP);
+  const count = Math.max(...groups.map((group) => group.length));
+  const side = Math.max(6, Math.min(32, Math.floor((2 * diameter) / (count + 4))));
 
-  const sites = store.sitesOf(ids);
-  const { columns, rows } = ringGrid(Math.max(...sites.map((site) => site.length)));
-  const across = siteColumns(sites.length);
-  return { columns: columns * across, rows: rows * Math.ceil(sites.length / across) };
+  return { kind: "dot", width: side, height: side, keys: 0, entries: 0, below: 4 };
 }
 
-/** @param {Focus} focus @param {boolean} isNarrow @returns {Extent} */
-function plateExtent({ keys, showsLogs }, isNarrow) {
-  const values = Math.min(keys.length, MAX_PLATE_KEYS) * PLATE_VALUE;
-  return { width: isNarrow ? PLATE_WIDTH.narrow : PLATE_WIDTH.wide, height: PLATE_HEAD + values + (showsLogs ? PLATE_LOG : 0) + 4 };
-}
-
-/** Returns the font sizes of the labels of messages and faults. `picture.css` repeats those of faults. @param {Extent | null} plate */
-export function labelSizes(plate) {
-  if (!plate) return { message: 14, fault: 12.5 };
-  return isNarrowPlate(plate) ? { message: 16, fault: 14 } : { message: 18, fault: 17 };
-}
-
-/** @param {Extent} plate */
-export function isNarrowPlate(plate) {
-  return plate.width === PLATE_WIDTH.narrow;
-}
-
-/** @param {Extent} size Of the drawing, in pixels. @param {string[]} ids @param {Focus | null} focus @returns {Frame} */
-export function frameOf({ width, height }, ids, focus) {
-  if (!focus) return { width, height, zoom: 1, plate: null, strip: 0, exchanges: 0 };
-
+/**
+ * @param {Extent} size Of the drawing, in pixels.
+ * @param {string[][]} groups The nodes that stand together.
+ * @param {Focus} focus
+ * @returns {Frame}
+ */
+export function frameOf({ width, height }, groups, focus) {
   const isNarrow = width < NARROW_DRAWING;
-  const exchanges = focus.keys.length === 0 ? 0 : isNarrow || focus.showsLogs || ids.length > 4 ? 2 : 3;
-  const strip = (exchanges > 0 ? exchanges * EXCHANGE_HEIGHT + EXCHANGES_FRAME + CLIENT_HEIGHT : 0) + (focus.showsLogs ? LEGEND_HEIGHT : 0);
-  if (ids.length > MAX_CAPTIONED) return { width, height, zoom: 1, plate: null, strip, exchanges };
 
-  const plate = plateExtent(focus, isNarrow);
-  const { columns, rows } = plateGrid(ids);
-  const least = { width: columns * (plate.width + 50), height: rows * (plate.height + 16) + strip + (store.hasSites ? 90 : 18) };
-  const roomy = Math.min(width / (least.width + 230), height / (least.height + 90));
-  const readable = isNarrow ? READABLE_ZOOM.narrow : READABLE_ZOOM.wide;
-  const zoom = Math.min(width / least.width, height / least.height, Math.max(readable, roomy));
-  return { width: width / zoom, height: height / zoom, zoom, plate, strip, exchanges };
+  for (const plate of plateSteps(groups.flat(), focus, isNarrow)) {
+    const least = neededExtent(groups, plate);
+    const most = Math.min(width / least.width, height / least.height);
+    if (most < (isNarrow ? LEAST_ZOOM.narrow : LEAST_ZOOM.wide)) continue;
+
+    const roomy = Math.min(width / (least.width + MESSAGE_ROOM.width), height / (least.height + MESSAGE_ROOM.height));
+    const zoom = Math.min(most, Math.max(READABLE_ZOOM, roomy));
+    return { width: width / zoom, height: height / zoom, zoom, plate };
+  }
+
+  return { width, height, zoom: 1, plate: markPlate({ width, height }, groups) };
 }

@@ -18,6 +18,14 @@ export function textWidth(text, size) {
   return RULER.measureText(text).width;
 }
 
+/** Returns a name without the beginning that all names share. @param {string} name @param {string[]} all */
+export function distinctEnd(name, all) {
+  let shared = 0;
+  while (all.every((other) => other.length > shared + 1 && other[shared] === name[shared])) shared += 1;
+
+  return name.slice(shared);
+}
+
 /** @param {Point} centre @param {Extent} extent @returns {Box} */
 export function boxAround([x, y], { width, height }) {
   return { x: x - width / 2, y: y - height / 2, width, height };

@@ -1,74 +1,37 @@
-// Where the nodes stand: in one ring, in the parts of a partition, or in their sites.
+// @ts-check
+// Where the nodes stand. Each group has an area with a ring of its own: the whole cluster, a site, or a part of a
+// partition. A ring of boxes has at most two in each row, so they cannot cover each other.
 
 import { store } from "../recording/store.js";
 import { CLIENT } from "../story/story.js";
 import { clientBox } from "./client.js";
-import { ringGrid } from "./frame.js";
+import { CLIENT_STRIP } from "./frame.js";
 import { boxAround, Way } from "./labels.js";
 
-/** @import { Extent, Frame } from "./frame.js" */
+/** @import { Extent, Frame, Plate } from "./frame.js" */
 
-/** With more nodes, each is drawn small and without a caption. */
+/** With more nodes, the picture leaves out idle links and the labels of most messages. */
 export const MAX_CAPTIONED = 9;
 
-/** The height of a crown, the height of the two lines below a node, and half of their width. */
-const CROWN = 32;
-const CAPTION = 46;
-export const CAPTION_SIDE = 72;
+/** The space beside a box, and above the first row. */
+const PLATE_MARGIN = 12;
 
-/** How far a partition moves each group outwards, as a part of the ring's radius. */
-const PUSH = { circles: 0.17, plates: 0.4 };
+/** The height of the label of a site. */
+const SITE_LABEL = 26;
 
-/** The space between a plate and the edge of its drawing or site. A line of text stands below it, so it moves up a little. */
-const PLATE_MARGIN = 16;
-
-/** The space around a site, and the height of its label. */
-const SITE_GAP = 10;
-const SITE_LABEL = 22;
+/** The lowest two nodes leave this part of the ring's width to the requests of the client. */
+const LEAST_SPREAD = 0.8;
 
 /**
  * @typedef {[number, number]} Point
  * @typedef {{x: number, y: number, width: number, height: number}} Box
- * A node is a plate if there is one, and otherwise a circle.
- * @typedef {{radius: number, isCaptioned: boolean, plate: Extent | null}} Shape
- * @typedef {Shape & {centres: Map<string, Point>, borders: [Point, Point][], sites: Box[], client?: Box}} Places
+ * @typedef {[Point, Point]} Border
+ * @typedef {{plate: Plate, centres: Map<string, Point>, borders: Border[], sites: Box[], client: Box}} Places
  */
 
-/** Returns the radius of a node in a ring of `count`. @param {number} count @param {Box} box @param {boolean} isCaptioned */
-function nodeRadius(count, { width, height }, isCaptioned) {
-  const side = Math.min(width, height);
-  if (isCaptioned) return Math.max(28, Math.min(64, side / (count <= 5 ? 12.5 : 17)));
-  return Math.max(3, Math.min(26, (0.9 * side) / (count + 3)));
-}
-
-/** Returns the room that a node needs above its centre, below it, and on each side. @param {Shape} shape */
-function roomAround({ radius, isCaptioned, plate }) {
-  if (plate) return [plate.height / 2 + PLATE_MARGIN - 4, plate.height / 2 + PLATE_MARGIN + 8, plate.width / 2 + PLATE_MARGIN];
-  return isCaptioned ? [radius + CROWN, radius + CAPTION, Math.max(radius + 16, CAPTION_SIDE)] : [radius + 28, radius + 14, radius + 14];
-}
-
-/**
- * Returns the function that scales points to fill a box. A ring of circles stays round. Plates need all the room.
- * @param {Point[]} points
- * @param {Box} box
- * @param {Shape} shape
- * @returns {(point: Point) => Point}
- */
-function fitting(points, box, shape) {
-  const [above, below, side] = roomAround(shape);
-  const range = (axis) => [Math.min(...points.map((point) => point[axis])), Math.max(...points.map((point) => point[axis]))];
-  const [[left, right], [top, bottom]] = [range(0), range(1)];
-  // Two nodes span only one direction.
-  const most = (room, extent) => (extent > 0.01 ? Math.max(0, room) / extent : box.width + box.height);
-  const stretched = [most(box.width - 2 * side, right - left), most(box.height - above - below, bottom - top)];
-  const [scaleX, scaleY] = shape.plate ? stretched : stretched.map(() => Math.min(...stretched));
-  const [middleX, middleY] = [box.x + box.width / 2, box.y + (box.height + above - below) / 2];
-  return ([x, y]) => [middleX + scaleX * (x - (left + right) / 2), middleY + scaleY * (y - (top + bottom) / 2)];
-}
-
-/** @param {number} angle @param {number} length @returns {Point} */
-export function polar(angle, length = 1) {
-  return [length * Math.cos(angle), length * Math.sin(angle)];
+/** @param {number} angle @returns {Point} */
+export function polar(angle) {
+  return [Math.cos(angle), Math.sin(angle)];
 }
 
 /** @param {number} angle */
@@ -76,115 +39,179 @@ export function degrees(angle) {
   return (angle * 180) / Math.PI;
 }
 
-/**
- * Places the nodes in a ring. Several groups each get a piece of it, the first one on the left, and move outwards.
- * @param {string[][]} groups
- * @param {Box} box
- * @param {Shape} shape
- * @returns {Places}
- */
-function ringPlaces(groups, box, shape) {
-  const push = shape.plate ? PUSH.plates : PUSH.circles;
-  const step = (2 * Math.PI) / groups.flat().length;
-  const isWhole = groups.length === 1;
-  let angle = isWhole ? -Math.PI / 2 : Math.PI - (step * (groups[0].length - 1)) / 2;
-  const gaps = [];
-  const points = groups.map((group) => {
-    const [dx, dy] = polar(angle + (step * (group.length - 1)) / 2, isWhole ? 0 : push);
-    const own = group.map((_, at) => polar(angle + at * step));
-    gaps.push(angle - step / 2);
-    angle += step * group.length;
+/** @param {number[]} numbers */
+function sumOf(numbers) {
+  return numbers.reduce((sum, number) => sum + number, 0);
+}
 
-    // Plates on each side of a partition use the whole height, which leaves room for their messages.
-    const stretch = shape.plate && groups.length === 2 && group.length > 1 ? 1 / Math.max(...own.map(([, y]) => y)) : 1;
-    return own.map(([x, y]) => /** @type {Point} */ ([x + dx, stretch * y + dy]));
-  });
-  const fit = fitting(points.flat(), box, shape);
-  const fitted = points.flat().map(fit);
-  const centres = new Map(groups.flat().map((id, at) => [id, fitted[at]]));
-  /** @type {[Point, Point][]} */
-  let borders = isWhole ? [] : gaps.map((gap) => [fit([0, 0]), fit(polar(gap, 1.4))]);
-  if (groups.length === 2) {
-    const [left, right] = points.map((own) => own.map((point) => fit(point)[0]));
-    borders = [upright((Math.max(...left) + Math.min(...right)) / 2, box)];
+/** @param {number} count */
+function ringRows(count) {
+  return count <= 2 ? count : Math.ceil(count / 2);
+}
+
+/** Returns the places of a ring, clockwise from the top. Both axes run from -1 to 1. @param {number} count @returns {Point[]} */
+function ringPoints(count) {
+  if (count <= 2) return Array.from({ length: count }, (_, at) => [0, 2 * at + 1 - count]);
+
+  const rows = ringRows(count);
+  const heights = Array.from({ length: rows }, (_, row) => (2 * row) / (rows - 1) - 1);
+  const hasTop = count % 2 === 1;
+
+  /** @type {Point[]} */
+  const right = heights.slice(hasTop ? 1 : 0).map((y) => [rows === 2 ? 1 : 1 - (1 - LEAST_SPREAD) * y * y, y]);
+  /** @type {Point[]} */
+  const left = right.toReversed().map(([x, y]) => [-x, y]);
+
+  return hasTop ? [[0, -1], ...right, ...left] : [...left.slice(-1), ...right, ...left.slice(0, -1)];
+}
+
+/** Returns where each node stands without a partition. @param {string[]} ids */
+function homesOf(ids) {
+  const points = ringPoints(ids.length);
+  return (/** @type {string} */ id) => points[ids.indexOf(id)];
+}
+
+/** Orders a part so that its nodes stay above and beside each other as before. @param {string[]} part @param {(id: string) => Point} home */
+function inHomeOrder(part, home) {
+  const points = ringPoints(part.length);
+  const waiting = part.toSorted((one, other) => home(one)[1] - home(other)[1]);
+  const fromTop = points.toSorted((one, other) => one[1] - other[1] || one[0] - other[0]);
+  const ordered = [...part];
+
+  for (const row of Map.groupBy(fromTop, ([, y]) => y).values()) {
+    const ids = waiting.splice(0, row.length).sort((one, other) => home(one)[0] - home(other)[0]);
+    for (const [at, point] of row.entries()) ordered[points.indexOf(point)] = ids[at];
   }
-  return { ...shape, centres, borders, sites: [] };
+  return ordered;
 }
 
-/** @param {number} x @param {Box} box @returns {[Point, Point]} */
-function upright(x, { y, height }) {
-  return [[x, y + 24], [x, y + height - 10]];
+/** Returns the groups from left to right. Each part goes to the side on which most of it stood. @param {string[]} ids @param {string[][]} parts */
+export function groupsOf(ids, parts) {
+  if (store.hasSites) return store.sitesOf(ids);
+
+  // A node at the top of a triangle has no side. A level line cuts it off, and no node moves.
+  const isTopAlone = ids.length === 3 && parts.length === 2 && parts[0].length === 1;
+  if (parts.length === 1 || isTopAlone) return [ids];
+
+  const home = homesOf(ids);
+  const side = (/** @type {string[]} */ part) => Math.round((100 * sumOf(part.map((id) => home(id)[0]))) / part.length);
+  return parts.toSorted((one, other) => side(one) - side(other)).map((part) => inHomeOrder(part, home));
 }
 
-/** Returns how many sites stand side by side. @param {number} count */
-export function siteColumns(count) {
-  return count <= 3 ? count : Math.ceil(Math.sqrt(count));
+/** Up to three groups stand side by side. @param {string[][]} groups */
+export function groupRows(groups) {
+  const columns = groups.length <= 3 ? groups.length : Math.ceil(Math.sqrt(groups.length));
+  return [...Map.groupBy(groups, (_, at) => Math.floor(at / columns)).values()];
 }
 
-/** Sites with plates are only as wide as their nodes, which leaves room for the messages between them. @param {string[][]} sites @param {Box} box @param {Extent | null} plate */
-function siteBoxes(sites, box, plate) {
-  const columns = siteColumns(sites.length);
-  const across = ringGrid(Math.max(...sites.map((site) => site.length))).columns;
-  const needed = plate ? across * (plate.width + 2 * (PLATE_MARGIN + SITE_GAP)) : Infinity;
-  const [width, height] = [Math.min(needed, box.width / columns), box.height / Math.ceil(sites.length / columns)];
-  const stride = (box.width - width) / Math.max(1, columns - 1);
-
-  return sites.map((_, at) => ({ x: (at % columns) * stride + SITE_GAP, y: Math.floor(at / columns) * height + SITE_GAP, width: width - 2 * SITE_GAP, height: height - 2 * SITE_GAP }));
+/** @param {string[]} group @param {Plate} plate */
+function groupWidth(group, plate) {
+  const apart = group.length <= 2 ? 0 : (plate.width + PLATE_MARGIN) / (group.length <= 4 ? 1 : LEAST_SPREAD);
+  return apart + plate.width + 2 * PLATE_MARGIN;
 }
 
-/**
- * Gives each site a box. A partition gets a line only if it runs between sites that stand side by side.
- * @param {string[][]} sites
- * @param {string[][]} parts
- * @param {Box} box
- * @param {Shape} wanted
- * @returns {Places}
- */
-function sitePlaces(sites, parts, box, wanted) {
-  const columns = siteColumns(sites.length);
-  const boxes = siteBoxes(sites, box, wanted.plate);
-  const shape = wanted.isCaptioned ? wanted : { ...wanted, radius: nodeRadius(Math.max(...sites.map((site) => site.length)), boxes[0], false) };
-  const centres = sites.flatMap((site, at) => {
-    const inner = { ...boxes[at], y: boxes[at].y + SITE_LABEL, height: boxes[at].height - SITE_LABEL };
-    return site.length > 0 ? [...ringPlaces([site], inner, shape).centres] : [];
+/** Returns the size of the smallest drawing that holds these groups. @param {string[][]} groups @param {Plate} plate @returns {Extent} */
+export function neededExtent(groups, plate) {
+  const rows = groupRows(groups);
+  const widths = rows.map((row) => sumOf(row.map((group) => groupWidth(group, plate))));
+  const boxes = Math.max(...groups.map((group) => ringRows(group.length)));
+  const height = boxes * (plate.height + plate.below) + PLATE_MARGIN + (store.hasSites ? SITE_LABEL : 0);
+
+  return { width: Math.max(...widths), height: rows.length * height + CLIENT_STRIP };
+}
+
+/** Groups of boxes leave the free width to the messages between them. @param {string[][]} groups @param {Frame} frame @returns {Box[]} */
+function groupAreas(groups, frame) {
+  const rows = groupRows(groups);
+  const height = (frame.height - CLIENT_STRIP) / rows.length;
+
+  return rows.flatMap((row, number) => {
+    const fills = row.length === 1 || frame.plate.kind === "dot";
+    const widths = row.map((group) => (fills ? frame.width / row.length : groupWidth(group, frame.plate)));
+    const gap = (frame.width - sumOf(widths)) / Math.max(1, row.length - 1);
+
+    return widths.map((width, at) => ({ x: sumOf(widths.slice(0, at)) + at * gap, y: number * height, width, height }));
   });
+}
 
-  const partOf = sites.map((site) => parts.findIndex((part) => site.every((id) => part.includes(id))));
+/** @param {string[]} group @param {Box} area @param {Plate} plate @returns {[string, Point][]} */
+function groupCentres(group, area, plate) {
+  const above = PLATE_MARGIN + (store.hasSites ? SITE_LABEL : 0);
+  const reachX = (area.width - plate.width) / 2 - PLATE_MARGIN;
+  const reachY = (area.height - above - plate.below - plate.height) / 2;
+  const top = area.y + above + plate.height / 2;
+
+  const isRound = plate.kind === "dot" && group.length > 2;
+  const points = isRound
+    ? group.map((_, at) => polar(2 * Math.PI * (at / group.length - 0.25)))
+    : ringPoints(group.length);
+
+  return points.map(([x, y], at) => [group[at], [area.x + area.width / 2 + x * reachX, top + (y + 1) * reachY]]);
+}
+
+/** @param {number} y @param {Frame} frame @returns {Border} */
+function levelBorder(y, frame) {
+  return [
+    [PLATE_MARGIN, y],
+    [frame.width - PLATE_MARGIN, y],
+  ];
+}
+
+/** Returns the line between an area and the one before it. @param {Box} before @param {Box} area @param {Frame} frame @returns {Border} */
+function borderBetween(before, area, frame) {
+  if (before.y !== area.y) return levelBorder(area.y, frame);
+
+  const x = (before.x + before.width + area.x) / 2;
+  return [
+    [x, area.y + 6],
+    [x, area.y + area.height - 6],
+  ];
+}
+
+/** @param {string[][]} groups @param {string[][]} parts @param {Box[]} areas @param {Frame} frame */
+function bordersOf(groups, parts, areas, frame) {
+  if (parts.length === 1) return [];
+  if (groups.length === 1 && !store.hasSites) return [levelBorder(areas[0].height / 2, frame)];
+
+  const partOf = groups.map((group) => parts.findIndex((part) => group.every((id) => part.includes(id))));
   const changes = partOf.flatMap((part, at) => (at > 0 && part !== partOf[at - 1] ? [at] : []));
-  const isBetween = columns === sites.length && !partOf.includes(-1) && changes.length === parts.length - 1;
-  const borderBefore = (/** @type {number} */ at) => upright((boxes[at - 1].x + boxes[at - 1].width + boxes[at].x) / 2, box);
-  return { ...shape, centres: new Map(centres), borders: isBetween ? changes.map(borderBefore) : [], sites: boxes };
+
+  // Sites do not move, so a line cannot show each partition of them.
+  const isBetween = groups.length <= 3 && !partOf.includes(-1) && changes.length === parts.length - 1;
+  if (store.hasSites && !isBetween) return [];
+
+  return changes.map((at) => borderBetween(areas[at - 1], areas[at], frame));
 }
 
 /**
  * Returns where everything stands in a drawing.
- * @param {string[][]} parts The groups of a partition, or all nodes as one group.
+ * @param {string[][]} groups As `groupsOf` returns them.
+ * @param {string[][]} parts Those of a partition, or all nodes as one part.
  * @param {Frame} frame
  * @returns {Places}
  */
-export function places(parts, frame) {
-  const [ids, box] = [parts.flat(), { x: 0, y: 0, width: frame.width, height: frame.height - frame.strip }];
-  const isCaptioned = ids.length <= MAX_CAPTIONED;
-  const shape = { radius: nodeRadius(ids.length, box, isCaptioned), isCaptioned, plate: frame.plate };
-
-  const placed = store.hasSites ? sitePlaces(store.sitesOf(ids), parts, box, shape) : ringPlaces(parts, box, shape);
-  return { ...placed, client: frame.exchanges > 0 ? clientBox(frame, placed.borders) : undefined };
-}
-
-/** Returns what the nodes and their captions cover. @param {Places} places @returns {Box[]} */
-export function nodeBoxes({ centres, radius, isCaptioned, plate }) {
-  return [...centres.values()].flatMap(([x, y]) => {
-    if (plate) return [boxAround([x, y], plate), boxAround([x, y + plate.height / 2 + 12], { width: plate.width - 20, height: 18 })];
-
-    const circle = boxAround([x, y], { width: 2 * radius + 12, height: 2 * radius + 12 });
-    const caption = { x: x - CAPTION_SIDE * 0.8, y: y + radius, width: CAPTION_SIDE * 1.6, height: CAPTION };
-    return isCaptioned ? [circle, caption] : [circle];
+export function places(groups, parts, frame) {
+  const areas = groupAreas(groups, frame);
+  const inset = (/** @type {Box} */ { x, y, width, height }) => ({
+    x: x + 5,
+    y: y + 5,
+    width: width - 10,
+    height: height - 5,
   });
+
+  return {
+    plate: frame.plate,
+    centres: new Map(groups.flatMap((group, at) => groupCentres(group, areas[at], frame.plate))),
+    borders: bordersOf(groups, parts, areas, frame),
+    sites: store.hasSites ? areas.map(inset) : [],
+    client: clientBox(frame),
+  };
 }
 
-/** Returns the room for a long note below each plate. @param {Places["centres"]} centres @param {Extent} plate @returns {Box[]} */
-export function noteBoxes(centres, { width, height }) {
-  return [...centres.values()].map(([x, y]) => boxAround([x, y + height / 2 + 12], { width: width + 60, height: 24 }));
+/** Returns what the nodes and their notes cover. @param {Places} places @returns {Box[]} */
+export function nodeBoxes({ centres, plate }) {
+  const extent = { width: plate.width, height: plate.height + plate.below };
+  return [...centres.values()].map(([x, y]) => boxAround([x, y + plate.below / 2], extent));
 }
 
 /**
@@ -194,16 +221,16 @@ export function noteBoxes(centres, { width, height }) {
  * @param {string} to
  * @param {number} [beside] How far the way keeps to the right.
  */
-export function wayBetween({ centres, radius, plate, client }, from, to, beside = 0) {
-  /** @type {Point | undefined} */
-  const clientCentre = client && [client.x + client.width / 2, client.y + client.height / 2];
+export function wayBetween({ centres, plate, client }, from, to, beside = 0) {
+  /** @type {Point} */
+  const clientCentre = [client.x + client.width / 2, client.y + client.height / 2];
   const [start, end] = [from, to].map((id) => (id === CLIENT ? clientCentre : centres.get(id)));
   if (!start || !end) return null;
 
   const whole = new Way(start, end);
   const [first, last] = [from, to].map((id) => {
-    const extent = id === CLIENT ? client : plate;
-    return extent ? whole.exit({ width: extent.width + 10, height: extent.height + 10 }) : radius + 11;
+    const { width, height } = id === CLIENT ? client : plate;
+    return whole.exit({ width: width + 10, height: height + 10 });
   });
   return new Way(whole.point(first, beside), whole.point(Math.max(first + 1, whole.length - last), beside));
 }

@@ -1,66 +1,109 @@
-// What a node shows on its plate: the value of each key of the focus, the writes that it dropped, and the end of its log.
+// @ts-check
+// The data in the box of a node: the value of each key of the focus, the writes that it dropped, and the end of its log.
 
 import { html, svg } from "../base/dom.js";
 import { labelled, say } from "../base/words.js";
 import { entryAt, lastIndex } from "../recording/recording.js";
-import { heldAt } from "../recording/values.js";
-import { bareValue } from "../story/texts.js";
-import { LEGEND_HEIGHT, MAX_PLATE_KEYS } from "./frame.js";
+import { store } from "../recording/store.js";
+import { heldAt, noEffectAt } from "../recording/values.js";
+import { bareValue, distinctPart, noEffectText } from "../story/texts.js";
+import { CLIENT_STRIP } from "./frame.js";
 import { textWidth } from "./labels.js";
 
-/** @import { State, View } from "../recording/recording.js" */
+/** @import { Entry, State, View } from "../recording/recording.js" */
+/** @import { NoEffect, Stamp } from "../recording/values.js" */
 /** @import { Focus, Scene } from "../story/story.js" */
-/** @import { Frame } from "./frame.js" */
+/** @import { Frame, Plate } from "./frame.js" */
 
-/** How many entries of a log a plate shows. */
-const PLATE_ENTRIES = 4;
+/** The font sizes in a row, as in `picture.css`. A value gets the smaller one before it is cut. */
+const ROW_SIZES = { key: 16, value: 24, long: 20 };
 
-/** The width that the text of an entry may take in the usual font. */
-const SLOT_TEXT = 50;
+/** The width that the text of an entry may take. */
+const SLOT_TEXT = 72;
 
-/** The values of a row get a smaller font if they have more letters. */
-const LARGE_LETTERS = 8;
+const STAMP_TIMES = new Intl.DateTimeFormat("en-GB", {
+  hour: "2-digit",
+  minute: "2-digit",
+  second: "2-digit",
+  fractionalSecondDigits: 3,
+});
 
 /**
- * `values` has several items for siblings, and is null if the recording lacks the key.
- * @typedef {{key: string, values: string[] | null, struck: string[]}} PlateRow
- * @typedef {{index: number, term: number, text: string, isCommitted: boolean, replaced?: string} | null} PlateEntry
- * @typedef {{rows: PlateRow[], entries: PlateEntry[]}} PlateContent
+ * `values` has several items for siblings, and is null if the recording lacks the key. `rivals` are those of all nodes.
+ * @typedef {{key: string, values: string[] | null, rivals: string[], stamps: Stamp[], struck: string[]}} PlateRow
+ * @typedef {"committed" | "uncommitted" | "stored"} EntryStage
+ * @typedef {{index: number, term: number, text: string, stage: EntryStage, noEffect?: NoEffect, replaced?: string}} PlateEntry
+ * @typedef {{rows: PlateRow[], entries: (PlateEntry | null)[]}} PlateContent
  */
 
-/** @param {View | undefined} view @param {string} key */
-function plateValues(view, key) {
-  return heldAt(view, key)?.values.map(bareValue) ?? null;
+/** @param {View} view @param {number} index @returns {EntryStage} */
+export function entryStage(view, index) {
+  if (!store.hasCommits) return "stored";
+  return index <= view.commit ? "committed" : "uncommitted";
 }
 
-/** Equal indexes stand in the same column on all plates, unless a log is too short for that. @param {State} state @param {View | undefined} view @param {Scene["struck"]} struck @returns {PlateEntry[]} */
-function plateEntries(state, view, struck) {
-  const longest = Math.max(...[...state.views.values()].map(lastIndex));
-  const last = lastIndex(view) > longest - PLATE_ENTRIES ? longest : lastIndex(view);
-  const first = Math.max(1, last + 1 - PLATE_ENTRIES);
+/** @param {EntryStage} stage */
+export function stageText(stage) {
+  return { committed: say("committed"), uncommitted: say("not known here as committed"), stored: say("stored") }[stage];
+}
 
-  return Array.from({ length: PLATE_ENTRIES }, (_, at) => {
+/** Returns the value of an entry, or the word for what else it does. @param {Entry} entry */
+export function entryWord({ op, value = "" }) {
+  if (op === "put") return bareValue(value);
+  if (op === "delete") return say("delete");
+  return op === "noop" ? "no-op" : `${value} ${say("nodes")}`;
+}
+
+/**
+ * Equal indexes stand in the same column of all boxes, unless a log is too short for that.
+ * @param {State} state
+ * @param {View | undefined} view
+ * @param {Scene["struck"]} struck
+ * @param {number} count
+ */
+function plateEntries(state, view, struck, count) {
+  const longest = Math.max(...[...state.views.values()].map(lastIndex));
+  const last = lastIndex(view) > longest - count ? longest : lastIndex(view);
+  const first = Math.max(1, last + 1 - count);
+
+  return Array.from({ length: count }, (_, at) => {
     const index = first + at;
     const entry = entryAt(view, index);
     if (!view || !entry) return null;
 
-    const text = { put: bareValue(entry.value ?? ""), delete: say("delete"), noop: "no-op" }[entry.op] ?? say("nodes");
     const replaced = struck.find((one) => one.index === index)?.value;
-    return { index, term: entry.term, text, isCommitted: index <= view.commit, replaced: replaced && bareValue(replaced) };
+    return {
+      index,
+      term: entry.term,
+      text: entryWord(entry),
+      stage: entryStage(view, index),
+      noEffect: noEffectAt(view, index),
+      replaced: replaced && bareValue(replaced),
+    };
   });
 }
 
-/** @param {State} state @param {string} id @param {Focus} focus @param {Scene["struck"]} struck @returns {PlateContent} */
-export function plateContent(state, id, { keys, showsLogs }, struck) {
+/** @param {Scene} scene @param {string} id @param {Focus} focus @param {Plate} plate @returns {PlateContent} */
+export function plateContent({ state, struck }, id, { keys }, plate) {
   const view = state.views.get(id);
   const own = struck.filter((one) => one.node === id);
 
-  const rows = keys.slice(0, MAX_PLATE_KEYS).map((key) => {
+  const rows = keys.slice(0, plate.keys).map((key) => {
+    const held = heldAt(view, key);
+    const everywhere = new Set([...state.views.values()].flatMap((other) => heldAt(other, key)?.values ?? []));
+
     // A write that the node never applied was no value of the key, so it is struck out in the log.
     const dropped = own.filter((one) => one.key === key && one.index === undefined);
-    return { key, values: plateValues(view, key), struck: dropped.map((one) => bareValue(one.value ?? say("delete"))) };
+
+    return {
+      key,
+      values: held?.values.map(bareValue) ?? null,
+      rivals: [...everywhere].map(bareValue),
+      stamps: held?.stamps ?? [],
+      struck: dropped.map((one) => (one.value ? bareValue(one.value) : say("delete"))),
+    };
   });
-  return { rows, entries: showsLogs ? plateEntries(state, view, own) : [] };
+  return { rows, entries: plate.entries > 0 ? plateEntries(state, view, own, plate.entries) : [] };
 }
 
 /** @param {PlateRow["values"]} values */
@@ -68,52 +111,95 @@ function absenceText(values) {
   return values ? say("no value") : say("not recorded");
 }
 
-/** Returns what a screen reader says about a plate. @param {PlateContent} content */
+/** Returns what a screen reader says about the data. @param {PlateContent} content */
 export function plateTexts({ rows, entries }) {
-  const values = rows.flatMap(({ key, values, struck }) => [
+  const values = rows.flatMap(({ key, values, struck, stamps }) => [
     values?.length ? `${key} = ${values.join(" | ")}` : labelled(key, absenceText(values)),
+    stampsText(stamps),
     ...struck.map((value) => say("{key} = {value} is lost", { key, value })),
   ]);
 
-  const log = entries.filter((entry) => entry !== null).map(({ index, term, text, isCommitted }) => {
-    const status = isCommitted ? say("committed") : say("not known here as committed");
-    return labelled(say("entry {index}, from term {term}", { index, term }), `${text} (${status})`);
-  });
+  const log = entries
+    .filter((entry) => entry !== null)
+    .map(({ index, term, text, stage, noEffect }) => {
+      const status = noEffect
+        ? `${stageText(stage)}; ${labelled(say("no effect"), noEffectText(noEffect))}`
+        : stageText(stage);
+      return labelled(say("entry {index}, from term {term}", { index, term }), `${text} (${status})`);
+    });
   return [...values, ...log];
 }
 
-/** @param {PlateRow} row */
-function plateRow({ key, values, struck }) {
-  const letters = [...(values ?? []), ...struck].join(" ").length;
-  const held = values?.length ? values.map((value) => html("b", { class: "value" }, value)) : [html("i", {}, absenceText(values))];
-  const dropped = struck.map((value) => html("s", {}, value));
-
-  return html("div", { class: letters > LARGE_LETTERS ? "held long" : "held" }, html("span", { class: "key" }, key), ...dropped, ...held);
+/** @param {Stamp[]} stamps */
+function stampsText(stamps) {
+  const times = stamps.map(({ ms, counter }) => STAMP_TIMES.format(ms) + (counter > 0 ? `+${counter}` : ""));
+  return times.length === 1 ? say("timestamp {time}", { time: times[0] }) : times.join(" | ");
 }
 
-/** @param {PlateEntry} entry */
-function plateEntry(entry) {
+/** Cuts a text to a width, and keeps the part in which it differs from its rivals. @param {string} text @param {string[]} rivals @param {number} width */
+function fittedPart(text, rivals, width) {
+  const others = rivals.filter((rival) => rival !== text);
+  let part = text;
+
+  for (let most = text.length - 1; most >= 4 && textWidth(part, ROW_SIZES.long) > width; most--) {
+    part = distinctPart(text, others, most);
+  }
+  return part;
+}
+
+/** @param {PlateRow} row @param {number} width */
+function plateRow({ key, values, rivals, struck }, width) {
+  const lost = struck.slice(-1);
+  const texts = [...lost, ...(values ?? [])];
+  const room = width - Math.min(0.4 * width, textWidth(key, ROW_SIZES.key)) - 8 * texts.length;
+  const fits = (/** @type {number} */ size) => textWidth(texts.join(""), size) <= room;
+  const cut = (/** @type {string} */ text) =>
+    fits(ROW_SIZES.long) ? text : fittedPart(text, [...rivals, ...lost], room / texts.length);
+
+  const held = values?.length
+    ? values.map((value) => html("b", { class: "value" }, cut(value)))
+    : [html("i", {}, absenceText(values))];
+  const dropped = lost.map((value) => html("s", {}, cut(value)));
+
+  return html(
+    "div",
+    { class: fits(ROW_SIZES.value) ? "held" : "held long" },
+    html("span", { class: "key" }, key),
+    ...dropped,
+    ...held,
+  );
+}
+
+/** @param {PlateEntry | null} entry @param {string[]} rivals */
+function plateEntry(entry, rivals) {
   if (!entry) return html("div", { class: "slot" });
 
-  const { index, term, text, isCommitted, replaced } = entry;
-  const position = html("small", {}, `#${index} t${term}`);
-  const value = html("b", { class: textWidth(text, 15) > SLOT_TEXT && "long" }, text);
-  const dropped = replaced ? [html("s", {}, replaced)] : [];
+  const { index, term, text, stage, noEffect, replaced } = entry;
+  const parts = [html("small", {}, `#${index} t${term}`), html("b", {}, fittedPart(text, rivals, SLOT_TEXT))];
+  if (noEffect) parts.push(html("em", {}, say("no effect")));
+  else if (replaced) parts.push(html("s", {}, replaced));
 
-  return html("div", { class: `slot ${isCommitted ? "committed" : "uncommitted"}` }, position, value, ...dropped);
+  return html("div", { class: `slot ${stage}${noEffect ? " void" : ""}` }, ...parts);
 }
 
-/** @param {PlateContent} content */
-export function plateElements({ rows, entries }) {
-  const log = entries.length > 0 ? [html("div", { class: "slots" }, ...entries.map(plateEntry))] : [];
-  return [...rows.map(plateRow), ...log];
+/** @param {PlateContent} content @param {number} width Of the texts in a row. @returns {HTMLElement[]} */
+export function plateElements({ rows, entries }, width) {
+  const stamp = (/** @type {PlateRow} */ row) =>
+    store.hasSites ? [html("div", { class: "stamp" }, stampsText(row.stamps))] : [];
+  const values = rows.flatMap((row) => [plateRow(row, width), ...stamp(row)]);
+  if (entries.length === 0) return values;
+
+  const texts = entries.flatMap((entry) => entry?.text ?? []);
+  return [...values, html("div", { class: "slots" }, ...entries.map((entry) => plateEntry(entry, texts)))];
 }
 
-/** @param {Frame} frame */
+/** The legend stands on both sides of the client's figure. @param {Frame} frame */
 export function logLegend({ width, height }) {
-  const sample = (/** @type {string} */ kind, /** @type {string} */ text) => html("span", {}, html("span", { class: `slot ${kind}` }), text);
+  const sample = (/** @type {EntryStage} */ stage) =>
+    html("span", {}, html("span", { class: `slot ${stage}` }), stageText(stage));
   const example = html("span", {}, labelled("#2 t1", say("entry {index}, from term {term}", { index: 2, term: 1 })));
-  const line = html("div", { class: "log-legend" }, example, sample("committed", say("committed")), sample("uncommitted", say("not known here as committed")));
+  const samples = store.hasCommits ? [sample("committed"), sample("uncommitted")] : [];
+  const line = html("div", { class: "log-legend" }, example, html("div", {}, ...samples));
 
-  return svg("foreignObject", { y: height - LEGEND_HEIGHT, width, height: LEGEND_HEIGHT }, line);
+  return svg("foreignObject", { y: height - CLIENT_STRIP, width, height: CLIENT_STRIP }, line);
 }

@@ -1,0 +1,208 @@
+// @ts-check
+// The form of the client in the picture. It reads and writes on a chosen node, and shows the command that does the same.
+
+import { byId, onClick, set, setText } from "../base/dom.js";
+import { conditionText, labelled, say } from "../base/words.js";
+import { roleWord } from "../picture/node_box.js";
+import { store } from "../recording/store.js";
+import { bareValue } from "../story/texts.js";
+import { ask, fieldsOf, outcomeOf, Refusal } from "./access.js";
+import { commandLine, copy, report, reportFailure } from "./controls.js";
+import { OwnRequest } from "./own_request.js";
+
+/** @import { NodeEntry, State } from "../recording/recording.js" */
+/** @import { Viewpoint } from "./viewpoint.js" */
+
+/** @typedef {{call: "put" | "get" | "delete", key: string, value?: string, level?: string}} FormRequest */
+
+/** Returns JSON text: the given text if it is JSON, otherwise a string, as `cluster put` does. @param {string} text */
+function jsonText(text) {
+  try {
+    JSON.parse(text);
+    return text;
+  } catch {
+    return JSON.stringify(text);
+  }
+}
+
+/**
+ * Splits a JSON array into its items, or a JSON object into its names and values. Each part keeps its text, whereas
+ * `JSON.parse` would round numbers, reorder fields and drop repeated ones.
+ * @param {string} json
+ */
+function jsonParts(json) {
+  const parts = [];
+  let depth = 0;
+  let start = 0;
+  for (const { 0: token, index } of json.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|[[\]{},:]/g)) {
+    if (token.startsWith('"')) continue;
+    if (depth === 1 && ",:]}".includes(token)) parts.push(json.slice(start, index).trim());
+    if ("[{".includes(token)) depth += 1;
+    if (depth === 1 && ",:[{".includes(token)) start = index + 1;
+    if ("]}".includes(token)) depth -= 1;
+  }
+  return parts;
+}
+
+/**
+ * Returns a field of a JSON object as it is written.
+ * @param {string} json
+ * @param {string} name
+ */
+function fieldText(json, name) {
+  const parts = jsonParts(json);
+  return parts.find((_, at) => at % 2 === 1 && parts[at - 1] === `"${name}"`);
+}
+
+/**
+ * Returns an answer as a sentence, and in short for the picture.
+ * @param {FormRequest} request
+ * @param {string} node
+ * @param {{status: number, text: string}} response
+ * @param {State} state
+ */
+function describeResponse({ call, key, value = "" }, node, { status, text }, state) {
+  const fields = fieldsOf(text);
+  if (status === 404)
+    return { short: say("no value"), sentence: say("{node}: the key {key} does not exist", { node, key }) };
+
+  if (outcomeOf(status) !== "done") {
+    const reason = [fields.error ?? text, fields.reason].filter(Boolean).join(": ");
+    const hint = state.entries.has(fields.leaderId) ? say("; it follows {leader}", { leader: fields.leaderId }) : "";
+    return { short: say("refused"), sentence: say("{node} refused: {reason}", { node, reason }) + hint };
+  }
+
+  if (call === "put")
+    return { short: "OK", sentence: say("{node} acknowledged: {key} = {value}", { node, key, value }) };
+  if (call === "delete") return { short: "OK", sentence: say("{node} acknowledged: {key} is deleted", { node, key }) };
+
+  const hasSiblings = fields.siblings?.length > 0;
+  const values = hasSiblings ? jsonParts(fieldText(text, "siblings") ?? "") : [fieldText(text, "value") ?? ""];
+  const found = hasSiblings
+    ? say("{key} has {count} siblings: {values}", { key, count: values.length, values: values.join(", ") })
+    : `${key} = ${values[0]}`;
+
+  // A node calls itself a candidate while it only asks for pre-votes.
+  const role = fields.nodeRole === state.condition(node) ? roleWord(state, node) : conditionText(fields.nodeRole);
+  return { short: values.map(bareValue).join(" | "), sentence: labelled(role ? `${node} (${role})` : node, found) };
+}
+
+/** Replaces the options of a list, and keeps the choice. @param {HTMLSelectElement} select @param {HTMLOptionElement[]} options */
+function setOptions(select, options) {
+  const chosen = select.value;
+
+  select.replaceChildren(...options);
+  if (options.some((option) => option.value === chosen)) select.value = chosen;
+}
+
+export class ClientForm {
+  /** The user's last requests, in order. @type {OwnRequest[]} */
+  requests = [];
+  /** The call whose command the form shows. */
+  call = "put";
+  key = "";
+
+  /** @param {HTMLFormElement} form @param {Viewpoint} viewpoint @param {() => void} showPresent */
+  constructor(form, viewpoint, showPresent) {
+    this.fields = /** @type {any} */ (form.elements);
+    this.viewpoint = viewpoint;
+    this.recording = viewpoint.recording;
+
+    form.addEventListener("submit", (event) => {
+      event.preventDefault();
+      showPresent();
+      this.submit(/** @type {FormRequest["call"]} */ (event.submitter?.getAttribute("value") ?? "put"));
+    });
+
+    form.addEventListener("input", () => this.showCommand());
+    for (const button of form.querySelectorAll("button")) {
+      const preview = () => this.showCommand(button.value);
+      if (button.value) set(button, { focus: preview, pointerenter: preview });
+    }
+    onClick("data-command", () => copy(byId("data-command").textContent));
+  }
+
+  forget() {
+    this.requests = [];
+  }
+
+  /** Chooses a node, and a key unless the user has sent one. @param {string} node @param {string | undefined} key */
+  aimAt(node, key) {
+    this.fields.node.value = node;
+    if (key && this.requests.length === 0) this.fields.key.value = key;
+    this.showCommand();
+  }
+
+  draw() {
+    const { latest, header } = this.recording;
+    if (this.requests.some(({ run }) => run !== header.startedAt)) this.forget();
+
+    const ids = latest.cluster.nodes.map((node) => node.id);
+    const key = `${ids} ${store.reads} ${store.hasRoles}`;
+    if (key === this.key) return;
+    this.key = key;
+
+    const leader = store.hasRoles ? [new Option(store.hasSites ? say("a leader") : say("the leader"), "")] : [];
+    const levels = store.reads.map((level) => new Option(level));
+    setOptions(this.fields.node, [...leader, ...ids.map((id) => new Option(id))]);
+    setOptions(this.fields.consistency, levels);
+    this.showCommand();
+  }
+
+  showCommand(call = this.call) {
+    this.call = call;
+    const { key, value, node, consistency } = this.fields;
+
+    // The command would read the value `-` from its standard input.
+    const text = value.value === "-" ? jsonText("-") : value.value;
+    const words = [call, call === "put" ? [key.value, text] : [key.value]];
+    if (node.value) words.push(call === "get" ? "--from" : "--to", node.value);
+    if (call === "get" && consistency.value !== "local") words.push("--consistency", consistency.value);
+
+    setText(byId("data-command"), commandLine(this.recording.header?.cluster.name, ...words));
+  }
+
+  /** @param {FormRequest["call"]} call */
+  async submit(call) {
+    const { key, value, node, consistency } = this.fields;
+    const { latest } = this.recording;
+    this.showCommand(call);
+
+    const target = latest.entries.get(node.value || latest.leaders()[0]);
+    if (!target) return report(say("no node leads now: wait for the election, or choose a node"), true);
+
+    const sent = call === "put" ? jsonText(value.value) : undefined;
+    await this.send(target, {
+      call,
+      key: key.value,
+      value: sent,
+      level: call === "get" ? consistency.value : undefined,
+    });
+
+    // The next write gets another value, so that a stale, lost or unknown one can be told from it.
+    if (sent === value.value && /^\d{1,9}$/.test(value.value)) value.value = Number(sent) + 1;
+    this.showCommand();
+  }
+
+  /** @param {NodeEntry} target @param {FormRequest} request */
+  async send(target, request) {
+    const { call, key, value, level } = request;
+    const own = new OwnRequest(this.recording, this.viewpoint.present(), target.id, request);
+    this.requests = [...this.requests.slice(-2), own];
+    report(say("the client waits for {node} …", { node: target.id }));
+
+    try {
+      const response = await ask(target, call.toUpperCase(), key, level ? `?consistency=${level}` : "", value);
+      const { short, sentence } = describeResponse(request, target.id, response, this.recording.latest);
+      const hasFailed = response.status >= 400;
+
+      own.end(short, hasFailed ? "no" : "yes", true);
+      report(`${sentence} (${response.time.toFixed(0)} ms)`, hasFailed);
+    } catch (error) {
+      const silence = call === "get" ? say("no answer") : say("outcome unknown");
+
+      own.end(error instanceof Refusal ? say("not sent") : silence, "no", false);
+      reportFailure(error);
+    }
+  }
+}

@@ -1,0 +1,113 @@
+// @ts-check
+// The lines above the picture: who leads, which moment this is, what was lost, and what the mode promises.
+
+import { byId, set, setText } from "../base/dom.js";
+import { duration, plural } from "../base/format.js";
+import { labelled, say } from "../base/words.js";
+import { store } from "../recording/store.js";
+
+/** @import { Cluster, State } from "../recording/recording.js" */
+/** @import { Connection } from "./connection.js" */
+/** @import { Viewpoint } from "./viewpoint.js" */
+
+/** @param {string[]} leaders */
+function rivalLeaders(leaders) {
+  return { count: leaders.length, others: leaders.slice(0, -1).join(", "), last: leaders[leaders.length - 1] };
+}
+
+/** @param {string[]} leaders @param {number} at */
+function siteHeadline(leaders, at) {
+  const site = at + 1;
+  if (leaders.length > 1)
+    return say("site {site} is split between {others} and {last}", { site, ...rivalLeaders(leaders) });
+  if (leaders.length === 1) return say("{leader} leads site {site}", { leader: leaders[0], site });
+
+  return say("site {site} has no leader", { site });
+}
+
+/** @param {State} state */
+function leaderlessHeadline(state) {
+  const candidates = state.cluster.nodes.filter(({ id }) => state.condition(id) === "candidate");
+  if (candidates.length === 0) return say("No leader");
+  if (candidates.some(({ id }) => !state.views.get(id)?.isPreVote)) return say("No leader: an election is under way");
+  if (candidates.length === 1) return say("No leader: {node} asks for pre-votes", { node: candidates[0].id });
+
+  return say("No leader: {count} nodes ask for pre-votes", { count: candidates.length });
+}
+
+/** @param {State} state @param {boolean} lacksViews */
+function headline(state, lacksViews) {
+  const { nodes } = state.cluster;
+  if (!store.hasRoles && nodes.length > 0) {
+    const up = nodes.filter(({ id }) => state.condition(id) === "up").length;
+    return say("{up} of {nodes} up", { up, nodes: plural(nodes.length, say("node"), say("nodes")) });
+  }
+  if (lacksViews) return say("The nodes were not recorded");
+
+  const leaders = state.leaders();
+  if (store.hasSites) return store.sitesOf(leaders).map(siteHeadline).join(", ");
+  if (leaders.length > 1) return say("{count} leaders: {others} and {last}", rivalLeaders(leaders));
+
+  return leaders.length === 1 ? `${leaders[0]} ${store.leads(state.term(leaders[0]))}` : leaderlessHeadline(state);
+}
+
+/** @param {Cluster} cluster */
+function lossCounts({ lost, missing }) {
+  const counts = [];
+  if (lost > 0) counts.push(`✗ ${plural(lost, say("acknowledged write lost"), say("acknowledged writes lost"))}`);
+  if (missing > 0)
+    counts.push(
+      plural(missing, say("acknowledged write only on dead nodes"), say("acknowledged writes only on dead nodes")),
+    );
+
+  return counts.join(" · ");
+}
+
+export class PageHeader {
+  /** @param {Viewpoint} viewpoint @param {Connection | null} connection A saved page has none. */
+  constructor(viewpoint, connection) {
+    this.viewpoint = viewpoint;
+    this.connection = connection;
+  }
+
+  /** @param {State} state @param {number} t */
+  draw(state, t) {
+    const { recording, moment } = this.viewpoint;
+    const { name, mode } = recording.header.cluster;
+    const text = headline(state, !this.connection && recording.latest.views.size === 0);
+    const isBad = store.hasRoles && store.sitesOf(state.leaders()).some((site) => site.length !== 1);
+
+    setText(byId("leaders"), text);
+    setText(byId("when"), this.timeNote(t));
+    setText(byId("lost"), lossCounts(state.cluster));
+    setText(byId("promise"), labelled(name, store.describe(mode)));
+    byId("headline").classList.toggle("bad", isBad);
+    document.body.classList.toggle("past", moment !== null && this.connection !== null);
+
+    this.labelTimeline(text, t);
+  }
+
+  /** Returns the end of the headline, which warns if it does not tell the present. @param {number} t */
+  timeNote(t) {
+    const { replay, moment, recording } = this.viewpoint;
+    if (replay.isOpen) return ` — ${say("a replay of the past")}`;
+    if (moment !== null) return ` — ${say("in the past, at {time}", { time: recording.clock(t) })}`;
+
+    return this.connection?.isOpen === false ? ` — ${say("the cluster does not answer")}` : "";
+  }
+
+  /** A screen reader tells the headline while the user moves along the timeline. @param {string} text @param {number} t */
+  labelTimeline(text, t) {
+    const { recording, moment, timeline, present } = this.viewpoint;
+    const time = recording.clock(t);
+    const age =
+      moment === null ? say("live") : say("{time}, {duration} ago", { time, duration: duration(present() - t) });
+
+    set(timeline.canvas, {
+      "aria-valuemin": Math.round(recording.first / 1000),
+      "aria-valuemax": Math.round(present() / 1000),
+      "aria-valuenow": Math.round(t / 1000),
+      "aria-valuetext": labelled(this.connection ? age : time, text),
+    });
+  }
+}
