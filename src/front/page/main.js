@@ -84,6 +84,10 @@ function selectNodes(ids, isAdded) {
   if (lesson.isShown && ids.length === 1) clientForm?.aimAt(ids[0], playback.focus?.keys[0]);
 }
 
+function showsTables() {
+  return document.body.classList.contains("with-tables") && !lesson.isShown;
+}
+
 /** Returns what the picture shows outside a replay. @param {number} t */
 function stillPicture(t) {
   const own = viewpoint.moment === null ? (clientForm?.requests ?? []) : [];
@@ -103,7 +107,9 @@ function drawRing(_state, t) {
   const timeout = electionTimeoutMs * 1000 * (mode.election === "raft" ? 2 : 1);
   const shown = scene ? { scene, focus: replay.focus } : stillPicture(t);
 
-  ring.draw(shown.scene, shown.focus, viewpoint.selected, timeout);
+  // One screen shows each log only once.
+  const showsLogs = shown.focus.showsLogs && !showsTables();
+  ring.draw(shown.scene, { ...shown.focus, showsLogs }, viewpoint.selected, timeout);
 }
 
 /** Says which moment the picture of a lesson shows, while no replay is open. */
@@ -151,7 +157,7 @@ function drawTimeline() {
 
 /** @param {State} state @param {number} t */
 function drawTables(state, t) {
-  if (!document.body.classList.contains("with-tables")) return;
+  if (!showsTables()) return;
 
   const hasNewData = nodeData.draw(state, viewpoint.selected);
   const hasNewLogs = store.isBuiltIn && logs.draw(state.copy(), lostWrites(recording, t));

@@ -16,7 +16,7 @@ const MAX_SEARCHED = 2000;
 const FAULT_BEGINNINGS = ["killed", "crashed", "fault-set"];
 
 /**
- * @typedef {{t: number, event: string, node?: string, text: string, term?: number}} Happening
+ * @typedef {{t: number, event: string, node?: string, text: string}} Happening
  * @typedef {Happening & {count: number, others: string[], isPinned?: boolean}} EventRow
  */
 

@@ -21,8 +21,8 @@ const HOP_TIME = 500;
 const TRAVEL_TIME = 1500;
 
 /**
- * Messages that travel together. Meanwhile the nodes show `state`, or the present if there is none.
- * @typedef {{flights: Flight[], until: number, lasts: number, state?: State}} Leg
+ * Messages that travel together. Meanwhile the nodes show the moment `shown`, or the present if there is none.
+ * @typedef {{flights: Flight[], until: number, lasts: number, shown?: {state: State, t: number}}} Leg
  */
 
 export class OwnRequest {
@@ -53,7 +53,7 @@ export class OwnRequest {
     };
     /** @type {Flight[]} */
     this.asking = [{ from: CLIENT, to: node, label: this.exchange.request, tone: "ask", fate: "arrived" }];
-    this.addLeg(this.asking, HOP_TIME, this.before);
+    this.addLeg(this.asking, HOP_TIME, { state: this.before, t: now });
   }
 
   /** @param {string} answer @param {string} tone @param {boolean} isFromNode False if no answer came. */
@@ -62,10 +62,10 @@ export class OwnRequest {
     if (!isFromNode) this.stage = "answered";
   }
 
-  /** @param {Flight[]} flights @param {number} lasts @param {State} [state] */
-  addLeg(flights, lasts, state) {
+  /** @param {Flight[]} flights @param {number} lasts @param {Leg["shown"]} [shown] */
+  addLeg(flights, lasts, shown) {
     const from = this.legs.at(-1)?.until ?? performance.now();
-    if (!REDUCED_MOTION.matches) this.legs.push({ flights, lasts, state, until: from + lasts });
+    if (!REDUCED_MOTION.matches) this.legs.push({ flights, lasts, shown, until: from + lasts });
   }
 
   /** Returns the operations since the request left, without those of the load. @returns {Operation[]} */
@@ -91,7 +91,7 @@ export class OwnRequest {
     const steps = isRecorded && this.operation ? travelSteps(this.recording, this.operation) : [];
     const rest = steps.slice(1);
     for (const [at, { flights }] of rest.entries())
-      this.addLeg(flights, TRAVEL_TIME / Math.max(2, rest.length), steps[at].state);
+      this.addLeg(flights, TRAVEL_TIME / Math.max(2, rest.length), steps[at]);
 
     if (rest.length === 0)
       this.addLeg([{ from: node, to: CLIENT, label: answer, tone, fate: "arrived" }], 2 * HOP_TIME);
@@ -130,14 +130,10 @@ export class OwnRequest {
     if (!leg) return { ...scene, exchanges, flights: waits ? this.beside(this.asking, scene.flights) : scene.flights };
 
     // The copies of a write must not rest on their links before they have left.
-    const isAlone = leg.state && (leg.flights !== this.asking || this.request.call !== "get");
+    const isAlone = leg.shown && (leg.flights !== this.asking || this.request.call !== "get");
     const flights = isAlone ? leg.flights : this.beside(leg.flights, scene.flights);
-    return {
-      ...scene,
-      exchanges,
-      flights,
-      state: leg.state ?? scene.state,
-      progress: Math.max(0, 1 - (leg.until - time) / leg.lasts),
-    };
+    const { state, t } = leg.shown ?? scene;
+
+    return { ...scene, exchanges, flights, state, t, progress: Math.max(0, 1 - (leg.until - time) / leg.lasts) };
   }
 }

@@ -8,16 +8,17 @@ import { boxAround } from "./labels.js";
 
 /** @import { Exchange } from "../story/story.js" */
 /** @import { Frame } from "./frame.js" */
-/** @import { Box } from "./places.js" */
+/** @import { Border, Box } from "./places.js" */
 
 const FIGURE = { width: 116, height: 30 };
 
 /** A head and shoulders. */
 const PERSON = "M-42 -11a5 5 0 0 1 0 10a5 5 0 0 1 0 -10M-51 11a9 9 0 0 1 18 0Z";
 
-/** @param {Frame} frame @returns {Box} */
-export function clientBox({ width, height }) {
-  return boxAround([width / 2, height - FIGURE.height / 2], FIGURE);
+/** The client stands below the line of a partition, because it reaches both sides. @param {Frame} frame @param {Border[]} borders */
+export function clientBox({ width, height }, borders) {
+  const x = borders.length === 1 ? (borders[0][0][0] + borders[0][1][0]) / 2 : width / 2;
+  return boxAround([x, height - FIGURE.height / 2], FIGURE);
 }
 
 /** @param {Box} box @returns {SVGElement} */

@@ -40,7 +40,8 @@ const MESSAGE_ROOM = { width: 200, height: 110 };
 /**
  * @typedef {{width: number, height: number}} Extent
  * The box of a node. It shows so many `keys` and `entries`, and needs the height `below` for its note.
- * @typedef {Extent & {kind: "full" | "line" | "dot", keys: number, entries: number, below: number}} Plate
+ * If a ring is too wide for the drawing, each group `isStacked` in one column.
+ * @typedef {Extent & {kind: "full" | "line" | "dot", keys: number, entries: number, below: number, isStacked?: boolean}} Plate
  * @typedef {Extent & {zoom: number, plate: Plate}} Frame
  */
 
@@ -81,8 +82,10 @@ function markPlate({ width, height }, groups) {
  */
 export function frameOf({ width, height }, groups, focus) {
   const isNarrow = width < NARROW_DRAWING;
+  const steps = plateSteps(groups.flat(), focus, isNarrow);
+  const plates = groups.length > 1 ? steps.flatMap((plate) => [plate, { ...plate, isStacked: true }]) : steps;
 
-  for (const plate of plateSteps(groups.flat(), focus, isNarrow)) {
+  for (const plate of plates) {
     const least = neededExtent(groups, plate);
     const most = Math.min(width / least.width, height / least.height);
     if (most < (isNarrow ? LEAST_ZOOM.narrow : LEAST_ZOOM.wide)) continue;

@@ -44,17 +44,22 @@ function sumOf(numbers) {
   return numbers.reduce((sum, number) => sum + number, 0);
 }
 
-/** @param {number} count */
-function ringRows(count) {
-  return count <= 2 ? count : Math.ceil(count / 2);
+/** @param {number} count @param {boolean} [isStacked] */
+function ringRows(count, isStacked) {
+  return count <= 2 || isStacked ? count : Math.ceil(count / 2);
 }
 
-/** Returns the places of a ring, clockwise from the top. Both axes run from -1 to 1. @param {number} count @returns {Point[]} */
-function ringPoints(count) {
-  if (count <= 2) return Array.from({ length: count }, (_, at) => [0, 2 * at + 1 - count]);
+/**
+ * Returns the places of a ring, clockwise from the top. Both axes run from -1 to 1.
+ * @param {number} count
+ * @param {boolean} [isStacked]
+ * @returns {Point[]}
+ */
+function ringPoints(count, isStacked) {
+  const rows = ringRows(count, isStacked);
+  const heights = Array.from({ length: rows }, (_, row) => (rows === 1 ? 0 : (2 * row) / (rows - 1) - 1));
+  if (rows === count) return heights.map((y) => [0, y]);
 
-  const rows = ringRows(count);
-  const heights = Array.from({ length: rows }, (_, row) => (2 * row) / (rows - 1) - 1);
   const hasTop = count % 2 === 1;
 
   /** @type {Point[]} */
@@ -106,7 +111,8 @@ export function groupRows(groups) {
 
 /** @param {string[]} group @param {Plate} plate */
 function groupWidth(group, plate) {
-  const apart = group.length <= 2 ? 0 : (plate.width + PLATE_MARGIN) / (group.length <= 4 ? 1 : LEAST_SPREAD);
+  const apart =
+    group.length <= 2 || plate.isStacked ? 0 : (plate.width + PLATE_MARGIN) / (group.length <= 4 ? 1 : LEAST_SPREAD);
   return apart + plate.width + 2 * PLATE_MARGIN;
 }
 
@@ -114,7 +120,7 @@ function groupWidth(group, plate) {
 export function neededExtent(groups, plate) {
   const rows = groupRows(groups);
   const widths = rows.map((row) => sumOf(row.map((group) => groupWidth(group, plate))));
-  const boxes = Math.max(...groups.map((group) => ringRows(group.length)));
+  const boxes = Math.max(...groups.map((group) => ringRows(group.length, plate.isStacked)));
   const height = boxes * (plate.height + plate.below) + PLATE_MARGIN + (store.hasSites ? SITE_LABEL : 0);
 
   return { width: Math.max(...widths), height: rows.length * height + CLIENT_STRIP };
@@ -144,7 +150,7 @@ function groupCentres(group, area, plate) {
   const isRound = plate.kind === "dot" && group.length > 2;
   const points = isRound
     ? group.map((_, at) => polar(2 * Math.PI * (at / group.length - 0.25)))
-    : ringPoints(group.length);
+    : ringPoints(group.length, plate.isStacked);
 
   return points.map(([x, y], at) => [group[at], [area.x + area.width / 2 + x * reachX, top + (y + 1) * reachY]]);
 }
@@ -192,6 +198,7 @@ function bordersOf(groups, parts, areas, frame) {
  */
 export function places(groups, parts, frame) {
   const areas = groupAreas(groups, frame);
+  const borders = bordersOf(groups, parts, areas, frame);
   const inset = (/** @type {Box} */ { x, y, width, height }) => ({
     x: x + 5,
     y: y + 5,
@@ -202,9 +209,9 @@ export function places(groups, parts, frame) {
   return {
     plate: frame.plate,
     centres: new Map(groups.flatMap((group, at) => groupCentres(group, areas[at], frame.plate))),
-    borders: bordersOf(groups, parts, areas, frame),
+    borders,
     sites: store.hasSites ? areas.map(inset) : [],
-    client: clientBox(frame),
+    client: clientBox(frame, borders),
   };
 }
 

@@ -14,6 +14,7 @@ import { textWidth } from "./labels.js";
 /** @import { NoEffect, Stamp } from "../recording/values.js" */
 /** @import { Focus, Scene } from "../story/story.js" */
 /** @import { Frame, Plate } from "./frame.js" */
+/** @import { Box } from "./places.js" */
 
 /** The font sizes in a row, as in `picture.css`. A value gets the smaller one before it is cut. */
 const ROW_SIZES = { key: 16, value: 24, long: 20 };
@@ -32,8 +33,10 @@ const STAMP_TIMES = new Intl.DateTimeFormat("en-GB", {
  * `values` has several items for siblings, and is null if the recording lacks the key. `rivals` are those of all nodes.
  * @typedef {{key: string, values: string[] | null, rivals: string[], stamps: Stamp[], struck: string[]}} PlateRow
  * @typedef {"committed" | "uncommitted" | "stored"} EntryStage
- * @typedef {{index: number, term: number, text: string, stage: EntryStage, noEffect?: NoEffect, replaced?: string}} PlateEntry
- * @typedef {{rows: PlateRow[], entries: (PlateEntry | null)[]}} PlateContent
+ * @typedef {{index: number, term: number, key?: string, text: string, stage: EntryStage, noEffect?: NoEffect,
+ *   replaced?: string}} PlateEntry
+ * The first `compacted` places of `entries` are empty, because a snapshot has replaced their entries.
+ * @typedef {{rows: PlateRow[], entries: (PlateEntry | null)[], compacted: number}} PlateContent
  */
 
 /** @param {View} view @param {number} index @returns {EntryStage} */
@@ -66,7 +69,7 @@ function plateEntries(state, view, struck, count) {
   const last = lastIndex(view) > longest - count ? longest : lastIndex(view);
   const first = Math.max(1, last + 1 - count);
 
-  return Array.from({ length: count }, (_, at) => {
+  const entries = Array.from({ length: count }, (_, at) => {
     const index = first + at;
     const entry = entryAt(view, index);
     if (!view || !entry) return null;
@@ -75,12 +78,14 @@ function plateEntries(state, view, struck, count) {
     return {
       index,
       term: entry.term,
+      key: entry.key,
       text: entryWord(entry),
       stage: entryStage(view, index),
       noEffect: noEffectAt(view, index),
       replaced: replaced && bareValue(replaced),
     };
   });
+  return { entries, compacted: Math.max(0, Math.min(count, (view?.log?.first ?? 1) - first)) };
 }
 
 /** @param {Scene} scene @param {string} id @param {Focus} focus @param {Plate} plate @returns {PlateContent} */
@@ -103,7 +108,7 @@ export function plateContent({ state, struck }, id, { keys }, plate) {
       struck: dropped.map((one) => (one.value ? bareValue(one.value) : say("delete"))),
     };
   });
-  return { rows, entries: plate.entries > 0 ? plateEntries(state, view, own, plate.entries) : [] };
+  return { rows, ...plateEntries(state, view, own, plate.entries) };
 }
 
 /** @param {PlateRow["values"]} values */
@@ -170,36 +175,56 @@ function plateRow({ key, values, rivals, struck }, width) {
   );
 }
 
-/** @param {PlateEntry | null} entry @param {string[]} rivals */
-function plateEntry(entry, rivals) {
+/** @param {PlateEntry | null} entry @param {string[]} rivals @param {PlateRow[]} rows */
+function plateEntry(entry, rivals, rows) {
   if (!entry) return html("div", { class: "slot" });
 
-  const { index, term, text, stage, noEffect, replaced } = entry;
+  const { index, term, key, text, stage, noEffect, replaced } = entry;
   const parts = [html("small", {}, `#${index} t${term}`), html("b", {}, fittedPart(text, rivals, SLOT_TEXT))];
   if (noEffect) parts.push(html("em", {}, say("no effect")));
   else if (replaced) parts.push(html("s", {}, replaced));
+  else if (key && rows.some((row) => row.key !== key)) parts.splice(1, 0, html("small", {}, key));
 
   return html("div", { class: `slot ${stage}${noEffect ? " void" : ""}` }, ...parts);
 }
 
 /** @param {PlateContent} content @param {number} width Of the texts in a row. @returns {HTMLElement[]} */
-export function plateElements({ rows, entries }, width) {
+export function plateElements({ rows, entries, compacted }, width) {
   const stamp = (/** @type {PlateRow} */ row) =>
     store.hasSites ? [html("div", { class: "stamp" }, stampsText(row.stamps))] : [];
   const values = rows.flatMap((row) => [plateRow(row, width), ...stamp(row)]);
   if (entries.length === 0) return values;
 
-  const texts = entries.flatMap((entry) => entry?.text ?? []);
-  return [...values, html("div", { class: "slots" }, ...entries.map((entry) => plateEntry(entry, texts)))];
+  const rivals = [...entries.flatMap((entry) => entry?.text ?? []), ...rows.flatMap((row) => row.rivals)];
+  const slots = entries.slice(compacted).map((entry) => plateEntry(entry, rivals, rows));
+  if (compacted > 0) slots.unshift(snapshotSlot(compacted));
+
+  return [...values, html("div", { class: "slots" }, ...slots)];
 }
 
-/** The legend stands on both sides of the client's figure. @param {Frame} frame */
-export function logLegend({ width, height }) {
+/** @param {number} columns */
+function snapshotSlot(columns) {
+  const slot = html("div", { class: "slot stored" }, html("small", {}, say("snapshot")));
+
+  slot.style.gridColumn = `span ${columns}`;
+  return slot;
+}
+
+/** The legend stands on both sides of the client's figure. @param {Frame} frame @param {Box} client */
+export function logLegend({ width, height }, client) {
   const sample = (/** @type {EntryStage} */ stage) =>
     html("span", {}, html("span", { class: `slot ${stage}` }), stageText(stage));
   const example = html("span", {}, labelled("#2 t1", say("entry {index}, from term {term}", { index: 2, term: 1 })));
-  const samples = store.hasCommits ? [sample("committed"), sample("uncommitted")] : [];
-  const line = html("div", { class: "log-legend" }, example, html("div", {}, ...samples));
+  const samples = html("div", {}, ...(store.hasCommits ? [sample("committed"), sample("uncommitted")] : []));
+
+  // The samples need the wider side.
+  const line = html(
+    "div",
+    { class: "log-legend" },
+    ...(client.x > width / 2 ? [samples, example] : [example, samples]),
+  );
+  line.style.gridTemplateColumns = `${client.x}px 1fr`;
+  line.style.gap = `${client.width}px`;
 
   return svg("foreignObject", { y: height - CLIENT_STRIP, width, height: CLIENT_STRIP }, line);
 }

@@ -129,7 +129,7 @@ export class Ring {
     const { plate, height } = this.frame;
     this.strip.replaceChildren();
 
-    if (plate.entries > 0) this.strip.append(logLegend(this.frame));
+    if (plate.entries > 0) this.strip.append(logLegend(this.frame, this.places.client));
     if (plate.kind === "line" && plate.keys > 0) this.strip.append(svg("text", { class: "shown-key", x: 14, y: height - 10 }, labelled(say("key"), shortened(keys[0], 20))));
     if (store.hasClient) this.strip.append(clientFigure(this.places.client));
   }
