@@ -1,6 +1,7 @@
 //! The live page of a real engine.
 
 use crate::live;
+use crate::own_request::await_answer;
 use crate::support::Up;
 use crate::webdriver::{ENTER, Page, SHIFT_ENTER};
 
@@ -11,6 +12,7 @@ fn page_of_redis_writes_through_the_gateway_and_invents_nothing() {
     page.await_one("heading", "node-1 leads");
     page.click("button", "Put");
     page.await_one("status", "node-1 acknowledged: x = 1");
+    await_answer(&page, "OK");
     assert_eq!(up.says(&["get", "x"]), "1");
     page.click("button", "Get");
     page.await_text("read x → 1");

@@ -18,10 +18,10 @@ const name = (one) => one.id || one.textContent;
 
 /// Returns what is covered or cut, once the drawing has the size of the window.
 const PROBLEMS: &str = "
-const [area] = all('#ring');
+const [area] = all('#drawing');
 if (ring.size.width !== area.clientWidth || Math.abs(box(ring.drawing).width - area.clientWidth) + Math.abs(box(ring.drawing).height - area.clientHeight) > 0) return null;
 const problems = [];
-const nodeParts = all('#ring :is(.body, .caption, .detail)');
+const nodeParts = all('#ring :is(.plate, .detail, .writer)');
 for (const [one, other] of [...pairs(all('header, section')), ...pairs(nodeParts)]) {
   const isOwn = one.parentNode === other.parentNode && one.closest('.node');
   if (!isOwn && overlap(box(one), box(other))) problems.push(`${name(one)} covers ${name(other)}`);
@@ -29,13 +29,20 @@ for (const [one, other] of [...pairs(all('header, section')), ...pairs(nodeParts
 const within = (selector, outer) => problems.push(...all(selector).filter((one) => !isInside(box(one), outer)).map((one) => `${name(one)} is cut`));
 within('main > section', new DOMRect(0, 0, innerWidth, innerHeight));
 within('#ring .node', box(area));
-within('#logs tbody th', box(all('#logs')[0]));
-const centres = all('#ring .body').map(middle);
-const mean = (axis) => centres.reduce((sum, one) => sum + one[axis], 0) / centres.length;
-const radii = centres.map(({ x, y }) => Math.hypot(x - mean('x'), y - mean('y')));
-if (Math.max(...radii) - Math.min(...radii) > 2) problems.push(`the ring is not round: ${radii}`);
-if (2 * radii[0] < 0.45 * innerHeight) problems.push(`the ring is small: ${radii[0]}`);
+within('#logs tbody th', box(byId('logs')));
 return problems;
+";
+
+const SHARE_OF_WINDOW: &str = "
+const { width, height } = box(byId('ring'));
+return (width * height) / (innerWidth * innerHeight);
+";
+
+/// Returns the least height of a name or value in pixels, once each node shows its value.
+const LEAST_FONT: &str = "
+const size = (one) => parseFloat(getComputedStyle(one).fontSize) * (one.closest('svg') ? ring.frame.zoom : 1);
+const texts = all('#ring :is(.name, .value, .slot b, .exchange b)');
+return all('#ring .value').length === ring.drawn.size && Math.min(...texts.map(size));
 ";
 
 /// Returns the nodes on the left of the line of a partition, and how many nodes and links touch the line.
@@ -53,9 +60,46 @@ pub fn measure(page: &Page, what: &str, script: &str) -> serde_json::Value {
 }
 
 #[test]
-fn five_nodes_stand_in_a_large_round_ring_and_nothing_is_covered() {
+fn picture_has_half_of_a_projector_and_shows_the_value_of_each_node() {
+    for (nodes, pixels) in [("3", 18.0), ("5", 18.0), ("9", 16.0), ("25", 14.0)] {
+        let (up, page) = still(&["--nodes", nodes]);
+        page.resize(1280, 720);
+        up.says(&["put", "seat", "Ann"]);
+        measure(&page, "each value", LEAST_FONT);
+
+        assert_eq!(measure(&page, "its ring", PROBLEMS), json!([]), "{nodes}");
+
+        let font = measure(&page, "each value", LEAST_FONT);
+        assert!(font.as_f64() >= Some(pixels), "{nodes} nodes: {font} px");
+
+        let share = measure(&page, "the picture", SHARE_OF_WINDOW);
+        assert!(share.as_f64() >= Some(0.5), "{nodes} nodes: {share}");
+        accessibility::check(&page);
+        page.close();
+    }
+}
+
+#[test]
+fn nodes_keep_their_sides_in_a_partition() {
+    let (up, page) = still(&["--nodes", "3"]);
+    let sides = "const x = (id) => middle(ring.drawn.get(id).group).x;
+        return all('#ring .border').length === 1 && [x('node-3') < x('node-2')];";
+
+    for node in ["node-1", "node-2", "node-3"] {
+        up.says(&["isolate", node]);
+        assert_eq!(measure(&page, "a line", sides), json!([true]), "{node}");
+
+        up.says(&["heal"]);
+        measure(&page, "no line", "return all('#ring .border').length === 0");
+    }
+    page.close();
+}
+
+#[test]
+fn five_nodes_and_their_tables_cover_nothing() {
     let (up, page) = still(&["--nodes", "5"]);
     up.says(&["put", "a-rather-long-key", "1"]);
+    page.click("button", "Keys and logs");
     for (width, height) in [(1280, 800), (1920, 1080)] {
         page.resize(width, height);
         let whole = "return all('#logs td span').filter((one) => one.textContent === 'a-rather-long-key').length === 5";
@@ -73,9 +117,12 @@ fn five_nodes_stand_in_a_large_round_ring_and_nothing_is_covered() {
 #[test]
 fn partition_of_25_nodes_is_one_line_between_two_groups() {
     let (up, page) = still(&["--nodes", "25"]);
-    up.says(&["partition", "node-1,node-13,node-20,node-7"]);
+    up.says(&["partition", "node-1,node-14,node-20,node-23"]);
     let sides = measure(&page, "one line", SIDES);
-    assert_eq!(sides, json!([["1", "13", "20", "7"], 0]));
+    assert_eq!(
+        sides,
+        json!([["node-1", "node-14", "node-20", "node-23"], 0])
+    );
     page.close();
 }
 
@@ -102,7 +149,7 @@ fn page_fits_a_small_laptop_and_the_actions_of_a_node_fit_a_phone() {
 
         // Its result is the longest text of the panel.
         page.click("button", "Isolate the leader");
-        let answered = "return /^(the others|every leader)/.test(all('#result')[0].textContent)";
+        let answered = "return /^(?!Isolate)./.test(all('#result')[0].textContent)";
         measure(&page, "the effect of the fault", answered);
         let cut = off_screen(&page, "main > section");
         assert_eq!(cut, json!([]), "{options:?}");

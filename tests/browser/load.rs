@@ -74,6 +74,7 @@ fn kill_and_all_logs_stay_in_sight_under_load_on_a_small_laptop() {
     for nodes in ["3", "5"] {
         let (up, page) = still(&["--nodes", nodes]);
         page.resize(1280, 720);
+        page.click("button", "Keys and logs");
         page.click("button", "Kill the leader");
         page.await_one("status", "the others continue");
         page.await_one("heading", "node-2 leads term 2");

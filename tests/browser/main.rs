@@ -10,6 +10,7 @@ mod lessons;
 mod load;
 mod moments;
 mod node_data;
+mod own_request;
 mod picture;
 mod rare_replays;
 mod replay;

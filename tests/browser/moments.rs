@@ -68,6 +68,7 @@ fn compare_runs(election: &str, first_seed: u64) {
         let moments: Vec<u64> = moments.take(MOMENTS).collect();
 
         let page = Page::open(&format!("file://{file}"));
+        page.click("button", "Keys and logs");
         let shown = page.script_async(LOOK, json!([moments]));
         page.close();
         let shown = shown.as_array().expect("a list");
@@ -79,7 +80,7 @@ fn compare_runs(election: &str, first_seed: u64) {
                 state.apply(&record.content);
             }
             let what = format!("{election} + {replication}, seed {seed}, at {moment} µs");
-            compare(&state, shown, &what);
+            compare(&state, shown, replication != "async", &what);
         }
     }
 }
@@ -94,7 +95,7 @@ fn records(page: &str) -> Vec<Record> {
         .collect()
 }
 
-fn compare(state: &State, shown: &Value, what: &str) {
+fn compare(state: &State, shown: &Value, has_commits: bool, what: &str) {
     let indexes: Vec<u64> = serde_json::from_value(shown["indexes"].clone()).expect("indexes");
     let nodes = &state.cluster.nodes;
     assert!(
@@ -114,7 +115,7 @@ fn compare(state: &State, shown: &Value, what: &str) {
         }
         let expected: Vec<String> = indexes
             .iter()
-            .map(|index| cell(state, &node.id, *index))
+            .map(|index| cell(state, &node.id, *index, has_commits))
             .collect();
         let cells: Vec<&str> = shown["logs"][at]
             .as_array()
@@ -161,7 +162,7 @@ fn ring_parts(state: &State, id: &NodeId) -> Vec<String> {
 }
 
 /// Returns how the title of a cell in the table of logs begins.
-fn cell(state: &State, id: &NodeId, index: u64) -> String {
+fn cell(state: &State, id: &NodeId, index: u64, has_commits: bool) -> String {
     let Some(view) = state.views.get(id) else {
         return String::new();
     };
@@ -183,14 +184,16 @@ fn cell(state: &State, id: &NodeId, index: u64) -> String {
     );
     let text = match operation {
         Operation::Put => format!("{key} = {value}"),
-        Operation::Delete => format!("− {key}"),
-        Operation::Noop => "new leader".to_owned(),
-        Operation::Members => format!("{value} members"),
+        Operation::Delete => format!("delete {key}"),
+        Operation::Noop => "no-op".to_owned(),
+        Operation::Members => format!("{value} nodes"),
     };
-    let committed = if index <= view.commit {
+    let stage = if !has_commits {
+        "stored"
+    } else if index <= view.commit {
         "committed"
     } else {
-        "not committed"
+        "not known here as committed"
     };
-    format!("entry {index}, term {term}, written by {leader}: {text}; {committed}")
+    format!("entry {index}, term {term}, written by {leader}: {text}; {stage}")
 }

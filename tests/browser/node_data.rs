@@ -40,6 +40,7 @@ fn data(count: usize, keys: &[(&str, &str)]) -> Value {
 #[test]
 fn data_that_differs_from_the_latest_leader_is_marked() {
     let (up, page) = still(&["--nodes", "3"]);
+    page.click("button", "Keys and logs");
     up.says(&["put", "n", "12345678901234567890"]);
     await_rows(
         &page,
@@ -55,7 +56,10 @@ fn data_that_differs_from_the_latest_leader_is_marked() {
     page.await_one("heading", "2 leaders: node-2 and node-1");
     up.says(&["put", "n", "1", "--to", "node-1"]);
     up.says(&["put", "x", "<b>", "--to", "node-2"]);
-    page.await_one("button", "node-3, term 2, FOLLOWER, 2 entries");
+    page.await_one(
+        "button",
+        "node-3, term 2, FOLLOWER, follows node-2, x = <b>",
+    );
     up.says(&["kill", "node-3"]);
     await_rows(
         &page,
@@ -78,19 +82,20 @@ fn data_that_differs_from_the_latest_leader_is_marked() {
 
 #[test]
 fn table_is_bounded_and_needs_recorded_data() {
-    let (up, live) = still(&["--nodes", "9"]);
+    let (up, live) = still(&["--nodes", "27"]);
     live.close();
     let page = saved(&up, |text| text);
-    let nodes: Vec<String> = (1..=9).map(|n| format!("node-{n}")).collect();
+    page.click("button", "Keys and logs");
+    let nodes: Vec<String> = (1..=27).map(|n| format!("node-{n}")).collect();
 
     let names: Vec<String> = (10..22).map(|n| format!("k{n}")).collect();
     let keys: Vec<(&str, &str)> = names.iter().map(|key| (key.as_str(), "1")).collect();
     for node in &nodes {
         record(&page, node, data(1000, &keys));
     }
-    record(&page, "node-9", data(999, &keys));
+    record(&page, "node-27", data(999, &keys));
     page.await_text("and 988 more keys, and 2 more nodes");
-    page.await_text("node-9 ≠");
+    page.await_text("node-27 ≠");
 
     // The bytes of U+FF21 come before those of an emoji, but its UTF-16 does not.
     for node in &nodes {

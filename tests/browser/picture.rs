@@ -4,6 +4,7 @@ use serde_json::json;
 
 use crate::layout::{measure, off_screen};
 use crate::lessons::{close, on_projector, save};
+use crate::own_request::{await_answer, send};
 use crate::student::{card_text, go_on, predict, run_experiment};
 use crate::support::{Home, Up};
 use crate::webdriver::Page;
@@ -48,7 +49,7 @@ const REASON: &str = "A majority has the write.";
 /// Returns the texts that are lower than 18 px on the screen.
 const SMALL_TEXTS: &str = "
 const size = (one) => parseFloat(getComputedStyle(one).fontSize) * (one.closest('svg') ? ring.frame.zoom : 1);
-const texts = all('#ring :is(.name, .value, .exchange > *), #sentence, #lesson :is(h3, .answer)');
+const texts = all('#ring :is(.name, .value, .slot b, .exchange > *), #sentence, #lesson :is(h3, .answer)');
 return all('#ring .value').length > 0 && texts.filter((one) => size(one) < 18).map(name);
 ";
 
@@ -151,6 +152,13 @@ fn picture_is_readable_on_a_projector_and_stays_beside_the_question_on_a_phone()
     page.reload();
     page.resize(390, 844);
     assert_eq!(off_screen(&page, "#ring, #lesson legend"), json!([]));
+
+    predict(&page, "Yes");
+    assert_eq!(off_screen(&page, "#lesson .primary"), json!([]));
+    let spread = "const heights = all('#replay button').map((one) => middle(one).y);
+        return Math.max(...heights) - Math.min(...heights) < 8;";
+    measure(&page, "one row of buttons", spread);
+    accessibility::check(&page);
     page.close();
 }
 
@@ -182,6 +190,8 @@ fn second_tab_shows_the_same_card_and_can_go_on() {
 #[test]
 fn isolated_raft_node_asks_for_pre_votes_and_is_no_candidate() {
     let (up, page) = still(&["--raft", "--nodes", "3"]);
+    up.says(&["put", "x", "1"]);
+    up.says(&["wait", "equal"]);
     let leader = page.until("a leader", "return recording.latest.leaders()[0]", &[]);
     let leader = leader.as_str().expect("a node");
 
@@ -190,5 +200,43 @@ fn isolated_raft_node_asks_for_pre_votes_and_is_no_candidate() {
     let caption =
         "return ring.drawn.get(arguments[0]).caption.textContent === 'ASKS FOR PRE-VOTES'";
     page.until("the caption", caption, &[leader]);
+
+    send(&page, "Get", leader);
+    page.await_one("status", &format!("{leader} (asks for pre-votes): x = 1"));
     page.close();
+}
+
+#[test]
+fn timeouts_that_take_turns_have_one_line_for_each_node() {
+    let (_up, page) = still(&["--nodes", "3"]);
+
+    page.script(
+        "for (const node of ['node-2', 'node-3', 'node-2', 'node-3']) {
+           recording.events.push({ t: recording.last + 1, event: 'election', node, text: 'hears no leader' });
+         }",
+    );
+
+    page.await_text("node-2 hears no leader (2 times)");
+    page.await_text("node-3 hears no leader (2 times)");
+    page.close();
+}
+
+#[test]
+fn student_writes_and_reads_in_a_live_lesson() {
+    let (up, page) = live_lesson();
+    page.await_text("Is Ann acknowledged?");
+    let leader = page.until("a leader", "return recording.latest.leaders()[0]", &[]);
+
+    page.click(
+        "button",
+        &format!("{}, term", leader.as_str().expect("a node")),
+    );
+    page.click("button", "Put");
+    await_answer(&page, "OK");
+    assert_eq!(up.says(&["get", "seat"]), "1");
+
+    page.click("button", "Get");
+    await_answer(&page, "1");
+    accessibility::check(&page);
+    close(page);
 }

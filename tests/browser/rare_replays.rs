@@ -100,7 +100,7 @@ fn write_that_reached_no_log_names_no_node() {
     let page = open_recording();
 
     let sentence = page.script(
-        "const write = { text: 'put x=1 …', outcome: 'unknown', invoked: recording.last, ended: null };
+        "const write = { call: 'put', key: 'x', value: '1', outcome: 'unknown', invoked: recording.last, ended: null };
          return operationStory(recording, write).steps.at(-1).text;",
     );
 

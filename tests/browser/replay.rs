@@ -52,9 +52,9 @@ pub fn in_order<'a, const N: usize>(steps: &'a [Step], parts: [&str; N]) -> [&'a
 /// value. These come in any order.
 fn await_write(page: &Page, confirmations: &str) {
     let body = "const { operations, messages } = recording.run;
-        const index = /version (\\d+)/.exec(operations[0]?.text)?.[1];
+        const index = operations[0]?.version?.index;
         const confirmed = new Set(messages.filter((one) => one.text.endsWith(`stored up to ${index}`)).map((one) => one.from));
-        const isEverywhere = [...recording.latest.views.values()].every((view) => valueIn(view, 'x') !== undefined);
+        const isEverywhere = [...recording.latest.views.values()].every((view) => heldAt(view, 'x')?.values.length > 0);
         return operations.length > 0 && isEverywhere && confirmed.size === Number(arguments[0]);";
     page.until("the write", body, &[confirmations]);
 }
@@ -67,7 +67,7 @@ fn node_shows_the_new_value_only_after_it_has_committed_the_write() {
     await_write(&page, "2");
     page.click("button", "Replay the write");
 
-    let values = "const value = (view) => storedValue(view.data, 'x') ?? '-';
+    let values = "const value = (view) => heldAt(view, 'x').values[0] ?? '-';
         return replay.isOpen && replay.steps.map(({ state }) => [...state.views.values()].map(value).join(''));";
     let values = page.until("a replay", values, &[]);
     // The beginning, the request, the entry, the answer, and the copies.
@@ -136,7 +136,7 @@ fn live_election_is_replayed_by_keyboard_and_the_present_returns() {
     page.await_text(&format!("step {} of", steps.len()));
     page.press("button", "Close the replay", ESCAPE);
     page.await_one("button", "Kill the leader");
-    page.until("the present", "return moment === null", &[]);
+    page.until("the present", "return viewpoint.moment === null", &[]);
     page.close();
 }
 

@@ -47,6 +47,7 @@ fn write_that_a_split_brain_lost_stays_in_its_log_and_has_a_cure() {
     let (_up, page) = live();
     tour(&page, "Split brain");
 
+    page.click("button", "Keys and logs");
     let struck = "const [one, ...others] = document.querySelectorAll('#logs s:not([hidden])');
         return one && others.length === 0 && `${one.closest('tr').firstChild.textContent}: ${one.textContent}`;";
     assert_eq!(
