@@ -231,13 +231,14 @@ function followAddress(hash = location.hash) {
   viewpoint.selected = nodes;
 }
 
-/** Returns the moment at which a saved page begins: the first loss, violation or change of leaders. */
+/** Returns the moment at which a saved page begins: the first loss, violation or change of leaders, or else its end. */
 function momentWorthSeeing() {
   const { events, verdict } = recording;
   const elections = events.filter((one) => one.event === "leader");
 
-  // The first leader is how most recordings begin.
-  return events.find((one) => one.event === "lost")?.t ?? verdict?.at ?? (elections[1] ?? elections[0])?.t ?? null;
+  // Most recordings begin with the first leader of each site, and no node has a value then.
+  const change = elections[Math.max(1, store.sites.length)];
+  return events.find((one) => one.event === "lost")?.t ?? verdict?.at ?? change?.t ?? null;
 }
 
 function openSaved() {

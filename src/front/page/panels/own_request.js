@@ -112,7 +112,8 @@ export class OwnRequest {
 
     // Only the recording knows whether an answer is stale.
     const recorded = scene.exchanges.find(({ invoked }) => invoked === this.operation?.invoked);
-    const exchange = recorded?.answer ? recorded : this.exchange;
+    const exchange =
+      store.hasValues && recorded?.answer ? { ...recorded, request: this.exchange.request } : this.exchange;
 
     const time = performance.now();
     this.legs = this.legs.filter((leg) => leg.until > time);

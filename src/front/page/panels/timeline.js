@@ -113,7 +113,7 @@ export class Timeline {
     else if (moment > this.end || moment < this.end - this.span) this.end = Math.min(now, Math.max(moment + this.span / 2, this.recording.first + this.span));
     const ids = this.recording.latest.cluster.nodes.map((node) => node.id);
     this.gutter = Math.max(GUTTER, Math.min(this.size.width / 2, Math.max(...ids.map((id) => textWidth(id, 11))) + 14));
-    const lane = Math.max(1.2, Math.min(20, 80 / Math.max(1, ids.length)));
+    const lane = Math.max(ids.length <= 9 ? 11 : 1.2, Math.min(20, 80 / Math.max(1, ids.length)));
     const { clients } = this.recording.run;
     const below = AXIS + 18 + lane * ids.length + 4;
     const client = Math.min(8, 16 / Math.max(1, clients.length));

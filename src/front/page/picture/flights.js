@@ -16,7 +16,7 @@ import { degrees, MAX_CAPTIONED, wayBetween } from "./places.js";
 export const LANE = 8;
 
 /** On lanes so far from their link, two tokens with notes fit above each other. */
-const WIDE_LANE = 26;
+const WIDE_LANE = 28;
 
 const ARROW_HEAD = 15;
 

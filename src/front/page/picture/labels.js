@@ -87,7 +87,8 @@ export class Labels {
    */
   place(way, wanted, extent, avoided = []) {
     const padded = { width: extent.width + 6, height: extent.height + 6 };
-    const obstacles = [...this.taken, ...avoided];
+    // To cover what is there counts twice as much as to cover what may come.
+    const obstacles = [...this.taken, ...this.taken, ...avoided];
     let best = { cost: Infinity, point: way.point(wanted) };
 
     for (let along = wanted % SHIFTS.along; along <= way.length; along += SHIFTS.along) {

@@ -129,7 +129,10 @@ export function neededExtent(groups, plate) {
 /** Groups of boxes leave the free width to the messages between them. @param {string[][]} groups @param {Frame} frame @returns {Box[]} */
 function groupAreas(groups, frame) {
   const rows = groupRows(groups);
-  const height = (frame.height - CLIENT_STRIP) / rows.length;
+
+  // A part of the free height goes to the requests of the client.
+  const spare = Math.max(0, frame.height - neededExtent(groups, frame.plate).height);
+  const height = (frame.height - CLIENT_STRIP - spare / 7) / rows.length;
 
   return rows.flatMap((row, number) => {
     const fills = row.length === 1 || frame.plate.kind === "dot";
@@ -222,6 +225,21 @@ export function nodeBoxes({ centres, plate }) {
 }
 
 /**
+ * In a high ring, a way to the centre of a box would pass behind its neighbours. So it ends at this point of its side.
+ * @param {Point} centre
+ * @param {Point} other
+ * @param {Places["centres"]} centres
+ * @param {Plate} plate
+ * @returns {Point | null}
+ */
+function facingSide([x, y], [otherX], centres, plate) {
+  if (centres.size <= 5 || plate.kind === "dot" || Math.abs(otherX - x) < plate.width / 2) return null;
+
+  const row = [...centres.values()].filter((centre) => centre[1] === y);
+  return row.length > 1 ? [x + Math.sign(otherX - x) * (plate.width / 2 + 5), y] : null;
+}
+
+/**
  * Returns the way from the edge of a node or the client to the edge of another; null if one of them is not drawn.
  * @param {Places} places
  * @param {string} from
@@ -234,10 +252,11 @@ export function wayBetween({ centres, plate, client }, from, to, beside = 0) {
   const [start, end] = [from, to].map((id) => (id === CLIENT ? clientCentre : centres.get(id)));
   if (!start || !end) return null;
 
-  const whole = new Way(start, end);
-  const [first, last] = [from, to].map((id) => {
+  const sides = [facingSide(start, end, centres, plate), facingSide(end, start, centres, plate)];
+  const whole = new Way(sides[0] ?? start, sides[1] ?? end);
+  const [first, last] = [from, to].map((id, at) => {
     const { width, height } = id === CLIENT ? client : plate;
-    return whole.exit({ width: width + 10, height: height + 10 });
+    return sides[at] ? 0 : whole.exit({ width: width + 10, height: height + 10 });
   });
   return new Way(whole.point(first, beside), whole.point(Math.max(first + 1, whole.length - last), beside));
 }

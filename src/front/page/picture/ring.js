@@ -119,7 +119,7 @@ export class Ring {
     // The word runs along its line, where no box can stand.
     const labels = borders.map(([from, to]) => {
       const way = new Way(from, to);
-      return svg("text", { class: "fault along", y: 6, transform: `translate(${way.point(56)}) rotate(${-degrees(way.angle)})` }, say("partition"));
+      return svg("text", { class: "fault along", y: 6, transform: `translate(${way.point(way.angle === 0 ? 56 : way.length - 90)}) rotate(${-degrees(way.angle)})` }, say("partition"));
     });
     this.groups.replaceChildren(...boxes, ...lines, ...labels);
   }
