@@ -11,7 +11,7 @@ import { CLIENT_STRIP } from "./frame.js";
 import { textWidth } from "./labels.js";
 
 /** @import { Entry, State, View } from "../recording/recording.js" */
-/** @import { NoEffect, Stamp } from "../recording/values.js" */
+/** @import { Held, NoEffect, Stamp } from "../recording/values.js" */
 /** @import { Focus, Scene } from "../story/story.js" */
 /** @import { Frame, Plate } from "./frame.js" */
 /** @import { Box } from "./places.js" */
@@ -31,7 +31,7 @@ const STAMP_TIMES = new Intl.DateTimeFormat("en-GB", {
 
 /**
  * `values` has several items for siblings, and is null if the recording lacks the key. `rivals` are those of all nodes.
- * @typedef {{key: string, values: string[] | null, rivals: string[], stamps: Stamp[], struck: string[]}} PlateRow
+ * @typedef {{key: string, values: string[] | null, rivals: string[], stamps: string, struck: string[]}} PlateRow
  * @typedef {"committed" | "uncommitted" | "stored"} EntryStage
  * @typedef {{index: number, term: number, key?: string, text: string, stage: EntryStage, noEffect?: NoEffect,
  *   replaced?: string}} PlateEntry
@@ -95,7 +95,7 @@ export function plateContent({ state, struck }, id, { keys }, plate) {
 
   const rows = keys.slice(0, plate.keys).map((key) => {
     const held = heldAt(view, key);
-    const everywhere = new Set([...state.views.values()].flatMap((other) => heldAt(other, key)?.values ?? []));
+    const everywhere = [...state.views.values()].flatMap((other) => heldAt(other, key) ?? []);
 
     // A write that the node never applied was no value of the key, so it is struck out in the log.
     const dropped = own.filter((one) => one.key === key && one.index === undefined);
@@ -103,8 +103,8 @@ export function plateContent({ state, struck }, id, { keys }, plate) {
     return {
       key,
       values: held?.values.map(bareValue) ?? null,
-      rivals: [...everywhere].map(bareValue),
-      stamps: held?.stamps ?? [],
+      rivals: [...new Set(everywhere.flatMap((one) => one.values))].map(bareValue),
+      stamps: stampsText(held?.stamps ?? [], everywhere),
       struck: dropped.map((one) => (one.value ? bareValue(one.value) : say("delete"))),
     };
   });
@@ -120,7 +120,7 @@ function absenceText(values) {
 export function plateTexts({ rows, entries }) {
   const values = rows.flatMap(({ key, values, struck, stamps }) => [
     values?.length ? `${key} = ${values.join(" | ")}` : labelled(key, absenceText(values)),
-    stampsText(stamps),
+    stamps,
     ...struck.map((value) => say("{key} = {value} is lost", { key, value })),
   ]);
 
@@ -135,9 +135,14 @@ export function plateTexts({ rows, entries }) {
   return [...values, ...log];
 }
 
-/** @param {Stamp[]} stamps */
-function stampsText(stamps) {
-  const times = stamps.map(({ ms, counter }) => STAMP_TIMES.format(ms) + (counter > 0 ? `+${counter}` : ""));
+/** The counter of a timestamp matters only within one millisecond. @param {Stamp[]} stamps @param {Held[]} everywhere */
+function stampsText(stamps, everywhere) {
+  const all = everywhere.flatMap((held) => held.stamps ?? []);
+  const isTie =
+    stamps.length === 1 && all.some(({ ms, counter }) => ms === stamps[0].ms && counter !== stamps[0].counter);
+  const times = stamps.map(({ ms }) => STAMP_TIMES.format(ms));
+
+  if (isTie) return `${times[0]} + ${stamps[0].counter}`;
   return times.length === 1 ? say("timestamp {time}", { time: times[0] }) : times.join(" | ");
 }
 
@@ -190,8 +195,7 @@ function plateEntry(entry, rivals, rows) {
 
 /** @param {PlateContent} content @param {number} width Of the texts in a row. @returns {HTMLElement[]} */
 export function plateElements({ rows, entries, compacted }, width) {
-  const stamp = (/** @type {PlateRow} */ row) =>
-    store.hasSites ? [html("div", { class: "stamp" }, stampsText(row.stamps))] : [];
+  const stamp = (/** @type {PlateRow} */ row) => (store.hasSites ? [html("div", { class: "stamp" }, row.stamps)] : []);
   const values = rows.flatMap((row) => [plateRow(row, width), ...stamp(row)]);
   if (entries.length === 0) return values;
 
