@@ -112,24 +112,24 @@ fn stale_read_stops_with_the_old_value_and_the_dropped_copy_in_view() {
     live_and_saved("stale-read", |page| {
         predict(page, "Yes");
         go_on(page);
-        predict(page, "red");
+        predict(page, "apple");
 
         let (drawn, recorded) = drawn_and_recorded(page);
         assert_eq!(drawn["values"], recorded["values"]);
 
         let read = items(&recorded["operations"]).last().expect("a read");
-        assert!(text(read).starts_with(r#"read demo-color → "red""#));
-        assert_eq!(drawn["answers"], json!(["red"]));
+        assert!(text(read).starts_with(r#"read demo-fruit → "apple""#));
+        assert_eq!(drawn["answers"], json!(["apple"]));
 
         let is_dropped = |token: &&Value| token["fate"] == "lost";
         let copy = items(&drawn["tokens"]).iter().find(is_dropped);
         let copy = copy.expect("the dropped copy");
-        assert_eq!(copy["label"], "demo-color = blue");
-        assert!(is_recorded(copy, r#"demo-color="blue""#, &recorded));
+        assert_eq!(copy["label"], "demo-fruit = kiwi");
+        assert!(is_recorded(copy, r#"demo-fruit="kiwi""#, &recorded));
 
         let (leader, follower) = text(&copy["link"]).split_once(' ').expect("a link");
-        assert_eq!(drawn["values"][leader], "blue");
-        assert_eq!(drawn["values"][follower], "red");
+        assert_eq!(drawn["values"][leader], "kiwi");
+        assert_eq!(drawn["values"][follower], "apple");
 
         accessibility::check(page);
     });

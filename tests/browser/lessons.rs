@@ -101,7 +101,7 @@ fn exercise_1_shows_that_raft_refuses_the_write_of_a_single_node() {
 fn exercise_2_has_old_reads_without_raft() {
     let seen = play_live(&["2"], END);
 
-    seen.has_row("Stale reads (older than an acknowledged write) | color = red, color = blue | none | color = red");
+    seen.has_row("Stale reads (older than an acknowledged write) | fruit = apple, fruit = kiwi | none | fruit = apple");
 }
 
 #[test]
@@ -146,7 +146,7 @@ fn menu_and_lesson_work_by_keyboard_and_outlive_a_reload() {
     accessibility::check(&page);
 
     page.press("button", "Stale read", ENTER);
-    page.await_text("Does the leader acknowledge blue?");
+    page.await_text("Does the leader acknowledge kiwi?");
     page.press("button", "Run the experiment", ENTER);
     page.await_text("First choose your prediction.");
     accessibility::check(&page);
@@ -166,7 +166,7 @@ fn menu_and_lesson_work_by_keyboard_and_outlive_a_reload() {
     page.type_keys(&[TAB, " ", TAB, ENTER]);
     page.await_text("step 1 of");
     page.press("button", "Skip to the result", ENTER);
-    page.await_text("What happened: red, the old value");
+    page.await_text("What happened: apple, the old value");
     page.type_keys(&[TAB, ENTER]);
     page.await_one("heading", "Repair the link");
 
@@ -184,8 +184,8 @@ fn own_command_changes_the_right_choice_and_the_part_can_begin_again() {
 
     up.says(&["heal"]);
     up.says(&["wait", "equal"]);
-    let card = predict(&page, "red");
-    assert!(card.contains("What happened: blue"), "{card}");
+    let card = predict(&page, "apple");
+    assert!(card.contains("What happened: kiwi"), "{card}");
     assert!(
         card.contains("You have changed the cluster yourself"),
         "{card}"
@@ -195,8 +195,8 @@ fn own_command_changes_the_right_choice_and_the_part_can_begin_again() {
     page.click("button", "Begin this part again");
     predict(&page, "Yes");
     go_on(&page);
-    let card = predict(&page, "red");
-    assert!(card.contains("✓ You were right: red"), "{card}");
+    let card = predict(&page, "apple");
+    assert!(card.contains("✓ You were right: apple"), "{card}");
     close(page);
 }
 

@@ -16,12 +16,12 @@ fn tour(page: &Page, name: &str) -> Seen {
 #[test]
 fn follower_without_the_copy_answers_with_the_old_value() {
     let (up, page) = live();
-    up.says(&["put", "color", "mine"]);
+    up.says(&["put", "fruit", "mine"]);
 
     let seen = tour(&page, "Stale read");
 
-    seen.has_row("Stale reads (older than an acknowledged write) | demo-color = red");
-    assert_eq!(up.says(&["get", "color"]), "mine");
+    seen.has_row("Stale reads (older than an acknowledged write) | demo-fruit = apple");
+    assert_eq!(up.says(&["get", "fruit"]), "mine");
     page.close();
 }
 
