@@ -2,6 +2,7 @@
 
 import { html } from "../base/dom.js";
 import { duration, plural } from "../base/format.js";
+import { say } from "../base/words.js";
 import { copy } from "./controls.js";
 
 /** @import { Recording, State } from "../recording/recording.js" */
@@ -11,7 +12,7 @@ export class Summary {
   constructor(parent, recording) {
     this.parent = parent;
     this.recording = recording;
-    this.faults = html("ul", { "aria-label": "Active faults" });
+    this.faults = html("ul", { "aria-label": say("Active faults") });
     this.key = "";
     parent.append(...this.heading(), this.faults);
   }
@@ -19,9 +20,9 @@ export class Summary {
   heading() {
     const { header, verdict } = this.recording;
     if (!verdict) {
-      const nodes = plural(header.cluster.nodes.length, "node");
-      const text = `${nodes}, recorded for ${duration(header.now - this.recording.first)} until ${this.recording.clock(header.now, 0)}`;
-      return [html("h2", { id: "selection" }, "Saved recording"), html("p", {}, text)];
+      const nodes = plural(header.cluster.nodes.length, say("node"), say("nodes"));
+      const text = say("{nodes}, recorded for {duration} until {time}", { nodes, duration: duration(header.now - this.recording.first), time: this.recording.clock(header.now, 0) });
+      return [html("h2", { id: "selection" }, say("Saved recording")), html("p", {}, text)];
     }
     const facts = verdict.facts.map((fact) => html("li", {}, fact));
     const faults = verdict.faults?.map(({ at, ended, planned, effect }) => {
@@ -49,6 +50,6 @@ export class Summary {
     if (key === this.key) return;
     this.key = key;
     const rows = state.cluster.faults.map((fault) => html("li", {}, html("b", {}, fault.name), ` ${fault.what}`));
-    this.faults.replaceChildren(...(rows.length > 0 ? rows : [html("li", { class: "none" }, "No fault is active at this moment.")]));
+    this.faults.replaceChildren(...(rows.length > 0 ? rows : [html("li", { class: "none" }, say("No fault is active at this moment."))]));
   }
 }

@@ -56,7 +56,7 @@ function plateSteps(ids, focus, isNarrow) {
   /** @type {Plate} */
   const plain = { kind: "full", width: 248 + extra, height, keys, entries: 0, below: 22 };
   const withLog = { ...plain, height: height + PLATE_LOG, entries: 3 };
-  const withLongLog = { ...withLog, width: 304 + extra, entries: 4 };
+  const withLongLog = { ...withLog, width: 328 + extra, entries: 4 };
 
   /** @type {Plate} */
   const line = { kind: "line", width: 210 + extra, height: 30, keys: Math.min(keys, 1), entries: 0, below: 5 };

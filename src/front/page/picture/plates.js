@@ -20,7 +20,7 @@ import { textWidth } from "./labels.js";
 const ROW_SIZES = { key: 16, value: 24, long: 20 };
 
 /** The width that the text of an entry may take. */
-const SLOT_TEXT = 72;
+const SLOT_TEXT = 78;
 
 const STAMP_TIMES = new Intl.DateTimeFormat("en-GB", {
   hour: "2-digit",
