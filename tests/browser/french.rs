@@ -1,39 +1,32 @@
 //! The page with its table of French words.
 
-use std::collections::BTreeMap;
-
 use serde_json::json;
 
-use crate::{saved, still};
-
-const WORDS: &str = include_str!("../../src/front/words.toml");
+use crate::saved;
+use crate::support::Up;
+use crate::webdriver::Page;
 
 /// Returns the texts that the script says, but the table lacks.
 const UNTRANSLATED: &str = r#"
 const script = [...document.scripts].map((one) => one.textContent).join("\n");
-const texts = [...script.matchAll(/\bsay\(("(?:[^"\\]|\\.)*")/g)].map((found) => JSON.parse(found[1]));
+const texts = [...script.matchAll(/\bsay\(\s*("(?:[^"\\]|\\.)*")/g)].map((found) => JSON.parse(found[1]));
 return texts.length > 0 && texts.filter((text) => !WORDS.has(text));
 "#;
 
-fn in_french(page: String) -> String {
-    let words: BTreeMap<String, String> = toml::from_str(WORDS).expect("a table");
-    let words = json!(words);
-    let start = format!("<html lang=fr><script type=application/json id=words>{words}</script>");
-    page.replacen("<html lang=en>", &start, 1)
-}
-
 #[test]
 fn labels_numbers_and_the_cause_of_a_loss_are_french() {
-    let (up, live) = still(&["--nodes", "3"]);
+    let up = Up::steady(&["--nodes", "3", "--lang", "fr"]);
+    let live = Page::open(&up.says(&["open", "--print"]));
+    live.await_one("heading", "node-1 est leader du terme 1");
+
     up.says(&["isolate", "node-1"]);
     live.await_one("heading", "2 leaders");
     up.says(&["put", "x", "1", "--to", "node-1"]);
     up.says(&["heal"]);
-    live.await_text("1 acknowledged write lost");
+    live.await_text("1 écriture confirmée perdue");
     live.close();
 
-    let page = saved(&up, in_french);
-    assert_eq!(page.script(UNTRANSLATED), json!([]));
+    let page = saved(&up, |text| text);
     page.script("show(null)");
     page.await_one("heading", "node-2 est leader du terme 2");
     page.await_one("button", "node-3, terme 2, SUIVEUR");
@@ -43,5 +36,7 @@ fn labels_numbers_and_the_cause_of_a_loss_are_french() {
 
     page.click("button", "Pourquoi");
     page.await_text("isolate-1 a empêché les écritures de node-1");
+
+    assert_eq!(page.script(UNTRANSLATED), json!([]));
     page.close();
 }

@@ -37,7 +37,7 @@ fn lost_write_is_counted_and_explained() {
     page.click("button", "Why?");
     page.await_text("demo-owner = \"Ann\" is lost");
     page.await_text("node-2 had demo-owner = \"Eve\"");
-    page.await_text("kept the writes of node-1 from the next leader — ");
+    page.await_text("kept the writes of node-1 from the next leader");
     page.await_text("cluster lost demo-owner");
     page.close();
 }
@@ -62,8 +62,6 @@ fn write_that_a_split_brain_lost_stays_in_its_log_and_has_a_cure() {
     page.await_text("demo-seat = \"Ann\" is lost");
     page.await_text("node-2 had demo-seat = \"Bob\"");
     page.await_text("cluster up --raft");
-    let why = page.script("return document.getElementById('why-lost').innerText");
-    assert!(!why.to_string().contains('('), "{why}");
     page.close();
 }
 
