@@ -72,7 +72,7 @@ fn elections_count_only_the_present_members_and_tell_of_a_wiped_disk() {
     let third = steps_at(&page, AFTER_THE_THIRD_ELECTION, "Replay the election");
     let parts = [
         "node-2 is killed",
-        "node-2 lost its disk: it is empty now.",
+        "The disk of node-2 is wiped.",
         "so it leads term 3",
     ];
     in_order(&third, parts);

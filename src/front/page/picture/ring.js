@@ -109,6 +109,9 @@ export class Ring {
     for (const [id, [x, y]] of this.places.centres) this.drawn.get(id)?.group.style.setProperty("transform", `translate(${x}px, ${y}px)`);
     this.drawGroups();
     this.drawStrip(focus);
+
+    // The boxes glide only for a partition. After a change of size, they would lag behind their links.
+    if (isNew) for (const glide of this.nodes.getAnimations({ subtree: true })) glide.finish();
   }
 
   drawGroups() {
