@@ -19,7 +19,7 @@ const name = (one) => one.id || one.textContent;
 /// Returns what is covered or cut, once the drawing has the size of the window.
 const PROBLEMS: &str = "
 const [area] = all('#drawing');
-if (ring.size.width !== area.clientWidth || Math.abs(box(ring.drawing).width - area.clientWidth) + Math.abs(box(ring.drawing).height - area.clientHeight) > 0) return null;
+if (ring.size.width !== area.clientWidth || Math.abs(ring.drawing.getAttribute('width') - area.clientWidth) + Math.abs(ring.drawing.getAttribute('height') - area.clientHeight) > 0) return null;
 const problems = [];
 const nodeParts = all('#ring :is(.plate, .detail, .writer)');
 for (const [one, other] of [...pairs(all('header, section')), ...pairs(nodeParts)]) {
