@@ -80,7 +80,7 @@ export class PageHeader {
     setText(byId("leaders"), text);
     setText(byId("when"), this.timeNote(t));
     setText(byId("lost"), lossCounts(state.cluster));
-    setText(byId("promise"), labelled(name, store.describe(mode)));
+    setText(byId("promise"), name === "default" ? store.describe(mode) : labelled(name, store.describe(mode)));
     byId("headline").classList.toggle("bad", isBad);
     document.body.classList.toggle("past", moment !== null && this.connection !== null);
 

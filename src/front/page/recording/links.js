@@ -1,5 +1,6 @@
 // What the faults do to the links between nodes.
 
+import { duration } from "../base/format.js";
 import { labelled, say } from "../base/words.js";
 
 /** @import { Fault } from "./recording.js" */
@@ -24,7 +25,7 @@ function describeLinks(faults) {
   const all = new Map();
   for (const { held, kind, cut, delayMs, jitterMs, loss, bytesPerSecond, only, links = [] } of faults) {
     const words = held ? [say("held")] : [];
-    if (delayMs || jitterMs) words.push(`+${delayMs || jitterMs} ms`);
+    if (delayMs || jitterMs) words.push(`+${duration((delayMs || jitterMs || 0) * 1000)}`);
     if (bytesPerSecond) words.push(say("slow"));
     if (cut || loss === 100) words.push(say("dropped"));
     else if (loss) words.push(say("{loss} % lost", { loss }));

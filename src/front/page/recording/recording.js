@@ -173,6 +173,8 @@ export class Recording {
   leftOut = [];
   /** The messages that faults have delayed or held, and that have not ended yet. @type {Message[]} */
   waiting = [];
+  /** The last write of a key in use that a leader has put into its log. @type {{at: number, key: string} | null} */
+  proposed = null;
   /** The last state that was read, which later moments continue. @type {any} */
   cursor = null;
   /** Messages and operations, and what a finished run tells besides. @type {any} */
@@ -356,10 +358,19 @@ export class Recording {
     if (record.event) this.indexEvent(t, record.event);
     if (record.cluster || record.state) this.indexFaults(t);
     if (record.waiting || record.state) this.waiting = record.waiting ?? [];
+    if (record.view?.facts) this.indexFacts(record.view);
     if (record.writes) this.writes.push({ t, ...record.writes });
     if (record.leftOut?.messages || record.leftOut?.operations) this.leftOut.push({ t, ...record.leftOut });
     const changed = record.view ? [record.view.node] : record.event || record.writes || record.leftOut ? [] : this.latest.cluster.nodes.map(({ id }) => id);
     for (const id of changed) this.indexNode(t, id);
+  }
+
+  /** @param {{node: string, facts: any[]}} record */
+  indexFacts({ node, facts }) {
+    const used = this.latest.views.get(node)?.used ?? [];
+    const proposed = facts.findLast(({ stage, key }) => stage === "proposed" && used.some((held) => held.key === key));
+
+    if (proposed) this.proposed = proposed;
   }
 
   indexEvent(t, event) {

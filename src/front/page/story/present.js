@@ -3,6 +3,8 @@
 // the last requests of clients.
 
 import { firstWhere } from "../base/lists.js";
+import { say } from "../base/words.js";
+import { lostWrites } from "../recording/lost.js";
 import { AFTERMATH } from "../recording/times.js";
 import { isRead, isWrite, requestOf } from "../recording/traffic.js";
 import { answerOf } from "./answers.js";
@@ -10,9 +12,9 @@ import { Copies } from "./copies.js";
 import { hasLinkFaults, strikeEarlierLosses } from "./faults.js";
 import { SiteCopies } from "./sites.js";
 import { Story } from "./story.js";
-import { requestText } from "./texts.js";
+import { names, requestText } from "./texts.js";
 
-/** @import { Recording } from "../recording/recording.js" */
+/** @import { Recording, View } from "../recording/recording.js" */
 /** @import { Operation } from "../recording/traffic.js" */
 /** @import { Exchange, Focus, Scene } from "./story.js" */
 
@@ -40,7 +42,24 @@ export function presentOf(recording, t) {
   surroundingsByRun.set(recording.header, surroundings);
 
   const { focus, flights, struck, exchanges } = surroundings;
-  return { focus, scene: { t, state: recording.at(t), flights, progress: 1, struck, exchanges } };
+  return { focus, scene: { t, state: withAwaitedNodes(recording, t), flights, progress: 1, struck, exchanges } };
+}
+
+/** With `sync`, a committed write still waits for every node, and no box would show why. @param {Recording} recording @param {number} t */
+function withAwaitedNodes(recording, t) {
+  const recorded = recording.at(t);
+  if (!recording.store.isBuiltIn || recording.header.cluster.mode.replication !== "sync") return recorded;
+
+  const state = recorded.copy();
+  for (const leader of state.leaders()) {
+    const view = /** @type {View} */ (state.views.get(leader));
+    const others = [...state.entries.keys()].filter((node) => node !== leader);
+    const behind = others.filter((node) => (view.matched[node] ?? 0) < view.commit);
+
+    if (behind.length > 0)
+      state.views.set(leader, { ...view, note: say("waits for {nodes}", { nodes: names(behind) }) });
+  }
+  return state;
 }
 
 /** @param {Recording} recording @param {number} t @param {Surroundings} [before] @returns {Surroundings} */
@@ -77,10 +96,13 @@ function lastOperations({ operations }, t, most) {
 
 /** The nodes show the key that was last used, or else the first one that they hold. @param {Recording} recording @param {number} t @returns {Focus} */
 export function focusAt(recording, t) {
-  const { store } = recording;
+  const { store, proposed } = recording;
   const [last] = lastOperations(recording, t, 1);
   const stored = [...recording.at(t).views.values()].flatMap((view) => view.data?.keys[0] ?? []);
-  const key = (last ?? stored[0])?.key;
+
+  // An operation is recorded only when it has ended, but a write that waits is in a log already.
+  const isWaiting = proposed && proposed.at <= t && proposed.at > (last?.invoked ?? 0);
+  const key = isWaiting ? proposed.key : (last ?? stored[0])?.key;
 
   return { keys: store.hasValues && key !== undefined ? [key] : [], showsLogs: store.isBuiltIn };
 }
@@ -93,6 +115,9 @@ function exchangeOf(recording, operation, t) {
 
   const asked = { request: requestText(request), node, invoked };
   if (operation.ended === null || ended > t) return [{ ...asked, answer: null, tone: "ask" }];
+
+  const isLost = lostWrites(recording, t).some((write) => write.operation === operation);
+  if (isLost) return [{ ...asked, answer: say("OK, then lost"), tone: "no" }];
 
   const { answer, tone } = answerByOperation.get(operation) ?? answerOf(recording, { ...request, node });
   if (recording.last > ended + AFTERMATH) answerByOperation.set(operation, { answer, tone });
