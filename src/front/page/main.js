@@ -26,6 +26,7 @@ import { Ring } from "./picture/ring.js";
 import { lostWrites } from "./recording/lost.js";
 import { Recording } from "./recording/recording.js";
 import { store } from "./recording/store.js";
+import { VIEW_DELAY } from "./recording/times.js";
 import { presentOf } from "./story/present.js";
 
 /** @import { State } from "./recording/recording.js" */
@@ -238,7 +239,15 @@ function momentWorthSeeing() {
 
   // Most recordings begin with the first leader of each site, and no node has a value then.
   const change = elections[Math.max(1, store.sites.length)];
-  return events.find((one) => one.event === "lost")?.t ?? verdict?.at ?? change?.t ?? null;
+  const changed =
+    change &&
+    recording.lanes
+      .get(change.node)
+      ?.find((one) => one.condition === "leader" && one.t >= change.t && one.t < change.t + VIEW_DELAY)?.t;
+
+  // After its last operation, a finished run deletes its keys.
+  const end = verdict && recording.operations.at(-1)?.ended;
+  return events.find((one) => one.event === "lost")?.t ?? verdict?.at ?? changed ?? change?.t ?? end ?? null;
 }
 
 function openSaved() {

@@ -96,7 +96,8 @@ function tellVictory(story, node, view, t) {
   if (stood?.view.role === "candidate") tellTimeout(story, node, stood.t, false);
 
   const hasLed = story.history.next(node, 0, (earlier) => earlier.role === "leader" && earlier.term < view.term);
-  picture.notes.set(node, hasLed ? say("stepped down, won again") : say("new leader"));
+  const hasDied = eventsOf(story).some((one) => one.event === "killed" && one.node === node && one.t < t);
+  picture.notes.set(node, hasLed && !hasDied ? say("stepped down, won again") : say("new leader"));
   picture.takeRole(node, view);
 
   // A Raft leader begins its term with an empty entry.

@@ -13,9 +13,12 @@ export function faultBeginningText(fault, ids, what) {
   return (fault && plainFaultText(fault, ids)) || say("A fault begins — {what}.", { what });
 }
 
-/** @param {Fault | undefined} fault @param {string} what */
-export function faultEndText(fault, what) {
+/** @param {Fault | undefined} fault @param {string[]} ids @param {string} what */
+export function faultEndText(fault, ids, what) {
   if (fault?.kind === "pause" && fault.struck.length === 1) return say("{node} runs again.", { node: fault.struck[0] });
+
+  const way = fault?.links?.length && wayText(fault.links, ids);
+  if (way) return say("The fault that disturbed {messages} ends.", { messages: `${affectedMessages(fault)} ${way}` });
 
   return say("This fault ends — {what}.", { what });
 }

@@ -3,7 +3,7 @@
 import { say } from "../base/words.js";
 import { linkFault, partsOf } from "../recording/links.js";
 import { lostWrites } from "../recording/lost.js";
-import { AFTERMATH, SLACK, VIEW_DELAY } from "../recording/times.js";
+import { AFTERMATH, VIEW_DELAY } from "../recording/times.js";
 import { isSameId, isWrite } from "../recording/traffic.js";
 import { asInLog, hasWrite, heldAt } from "../recording/values.js";
 import { faultBeginningText, faultEndText } from "./fault_texts.js";
@@ -34,7 +34,8 @@ export function planFaults(story) {
   for (const [node, lane] of story.recording.lanes) {
     const isBack = (/** @type {any} */ spell, /** @type {number} */ at) => lane[at - 1]?.condition === "killed" && spell.condition !== "silent";
     for (const { t } of lane.filter((spell, at) => spell.t > story.from && isBack(spell, at))) {
-      story.plan(t + SLACK, () => story.picture.state.condition(node) === "killed" && tellFault(story, { t, event: "revived", node }));
+      const hasEvent = eventsOf(story).some((one) => one.event === "revived" && one.node === node && Math.abs(one.t - t) < AFTERMATH);
+      if (!hasEvent) story.planBarrier(t, () => tellFault(story, { t, event: "revived", node }));
     }
   }
 }
@@ -85,7 +86,7 @@ function tellFault(story, { t, event, node, name, what }) {
     wiped: say("The disk of {node} is wiped.", { node }),
     revived: say("{node} starts again, with what its disk holds.", { node }),
     "fault-set": faultBeginningText(cluster.faults.find((fault) => fault.name === name), cluster.nodes.map(({ id }) => id), what),
-    "fault-undone": hadLinkFaults && !hasLinkFaults(cluster) ? say("The network works again.") : faultEndText(ended, what),
+    "fault-undone": hadLinkFaults && !hasLinkFaults(cluster) ? say("The network works again.") : faultEndText(ended, cluster.nodes.map(({ id }) => id), what),
   };
   story.add(t, texts[event]);
 }
@@ -138,7 +139,7 @@ function restart({ picture, history }, node, t) {
   const first = history.next(node, t - VIEW_DELAY, (view) => view.role === "follower" && !view.leader);
 
   picture.notes.set(node, say("started again"));
-  if (first) picture.takeView(node, first.view);
+  if (first && first.t < t + VIEW_DELAY) picture.takeView(node, first.view);
   else if (picture.view(node).role) picture.change(node, { role: "follower", leader: null });
 }
 

@@ -143,6 +143,7 @@ function unappliedText({ picture }, { node, key }, write) {
   const waits = (/** @type {string} */ id) => numberedEntries(picture.view(id)).some((entry) => entry.key === key && entry.index > picture.view(id).commit && entry.index === (write ?? entry).index);
   const waiting = (write ? [...picture.state.entries.keys()] : [node]).filter(waits);
   if (waiting.length === 0) return "";
+  if (!write) return say("{node} has stored a later write, and not yet applied it.", { node });
 
   const nodes = names(waiting);
   return waiting.length > 1 ? say("{nodes} have stored the write, and not yet applied it.", { nodes }) : say("{nodes} has stored the write, and not yet applied it.", { nodes });

@@ -102,10 +102,14 @@ export function planRounds(story) {
 /** @param {Story} story @param {Round} round */
 function planRound(story, round) {
   const { sent } = round.requests[0];
-  story.plan(sent, () => tellBallot(story, round));
+
+  // A simulated node starts and asks in the same instant, and its start is recorded a few microseconds later.
+  const stood = story.recording.lanes.get(round.candidate)?.findLast((one) => one.condition === "candidate" && Math.abs(one.t - sent) < SLACK)?.t ?? 0;
+  const asked = story.recording.header.startedAt === 0 ? Math.max(sent, stood) : sent;
+  story.plan(asked, () => tellBallot(story, round));
 
   for (const answer of round.answers) {
-    story.plan(Math.max(sent, answer.arrives), () => tellVote(story, round, answer));
+    story.plan(Math.max(asked, answer.arrives), () => tellVote(story, round, answer));
   }
 }
 

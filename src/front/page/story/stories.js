@@ -83,7 +83,7 @@ function recordedRequest(recording, { node, call, key, value, level, began, ende
 
 /** Returns the replay of one write, read or refusal. @param {Recording} recording @param {Operation} operation */
 export function operationStory(recording, operation) {
-  const request = requestOf(operation);
+  const request = lastAttemptOf(recording, operation);
   const { key, invoked, ended } = request;
   const writes = isWrite(request);
 
@@ -109,6 +109,23 @@ export function operationStory(recording, operation) {
   return { title, focus, steps };
 }
 
+/**
+ * The client of a finished run records all its attempts as one operation. The node that answered got only the last one,
+ * after it had taken its role.
+ * @param {Recording} recording
+ * @param {Operation} operation
+ */
+function lastAttemptOf(recording, operation) {
+  const request = requestOf(operation);
+  if (operation.node || !request.node || request.outcome !== "done") return request;
+
+  const roles = isWrite(request) ? ["leader"] : ["leader", "follower", "candidate"];
+  const lane = recording.lanes.get(request.node) ?? [];
+  const since = lane.findLast((one) => one.t < request.ended && roles.includes(one.condition))?.t ?? 0;
+
+  return { ...request, invoked: Math.max(request.invoked, since + 1) };
+}
+
 /** @param {Story} story @param {ClientRequest} request */
 function tellUnknownNode(story, request) {
   const values = { request: requestText(request) };
@@ -118,7 +135,9 @@ function tellUnknownNode(story, request) {
 /** Returns the later writes of a key in the period, if they are few. @param {Story} story @param {ClientRequest} request */
 function rivalsOf({ recording, until }, { key, invoked }) {
   const later = recording.operations.filter((one) => one.key === key && one.invoked > invoked && isWrite(one));
-  const ended = later.map(requestOf).filter((one) => one.ended <= until && one.node !== undefined);
+  const ended = later
+    .map((one) => lastAttemptOf(recording, one))
+    .filter((one) => one.ended <= until && one.node !== undefined);
 
   return ended.length <= MAX_RIVALS ? /** @type {ToldRequest[]} */ (ended) : [];
 }
