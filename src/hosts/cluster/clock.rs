@@ -1,4 +1,4 @@
-//! The clocks of the nodes. They all count from the same start and are accurate until a fault makes one run wrong.
+//! The clocks of the nodes. They all show the time of their cluster, until a fault makes one run wrong.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,6 +9,7 @@ use tokio::time::Instant;
 
 use crate::base::sync::Mutex;
 use crate::base::types::Time;
+use crate::hosts::cluster::time::ClusterTime;
 use crate::model::faults::{UNBREAKABLE, clock};
 
 /// A monotonic clock. Clones are the same clock.
@@ -17,7 +18,7 @@ pub struct Clock(Arc<ClockState>);
 
 #[derive(Debug)]
 struct ClockState {
-    start: Instant,
+    time: ClusterTime,
     /// Whether no fault has ever changed this clock. Then `skewed` need not be read.
     is_accurate: AtomicBool,
     skewed: Mutex<clock::Clock>,
@@ -26,12 +27,12 @@ struct ClockState {
 
 impl Clock {
     pub fn start() -> Clock {
-        Clock::since(Instant::now())
+        Clock::on(ClusterTime::default())
     }
 
-    fn since(start: Instant) -> Clock {
+    pub(crate) fn on(time: ClusterTime) -> Clock {
         Clock(Arc::new(ClockState {
-            start,
+            time,
             is_accurate: AtomicBool::new(true),
             skewed: Mutex::new(clock::Clock::true_from(0)),
             changed: Notify::new(),
@@ -40,11 +41,11 @@ impl Clock {
 
     /// Returns another clock with the same start, without the faults of this one.
     pub fn accurate_copy(&self) -> Clock {
-        Clock::since(self.0.start)
+        Clock::on(self.0.time.clone())
     }
 
     pub fn now(&self) -> Time {
-        let elapsed = self.0.start.elapsed();
+        let elapsed = self.0.time.now().elapsed();
         if self.is_accurate() {
             Time::after(elapsed)
         } else {
@@ -52,21 +53,36 @@ impl Clock {
         }
     }
 
-    /// Returns the instant at which this clock shows `time`.
+    /// Returns the instant at which this clock shows `time`, if the time of the cluster runs until then.
     pub fn instant(&self, time: Time) -> Instant {
-        // Tokio's timer cannot represent times that are too far away.
-        let never = Duration::from_secs(365 * 24 * 3600);
-        let ahead = if self.is_accurate() {
-            time.elapsed()
+        self.0.time.instant(self.cluster_time(time))
+    }
+
+    /// Returns when a task must wake up for `time`; `None` if only a step can bring that time.
+    pub(crate) fn alarm(&self, time: Time) -> Option<Instant> {
+        if self.stands_still() && self.now() < time {
+            return None;
+        }
+
+        Some(self.instant(time))
+    }
+
+    /// Returns the time of the cluster at which this clock shows `time`.
+    pub(crate) fn cluster_time(&self, time: Time) -> Time {
+        if self.is_accurate() {
+            time
         } else {
-            Duration::from_nanos(self.0.skewed.lock().when_shows(time))
-        };
-        self.0.start + ahead.min(never)
+            Time::after_nanos(self.0.skewed.lock().when_shows(time))
+        }
+    }
+
+    pub(crate) fn stands_still(&self) -> bool {
+        self.0.time.stands_still()
     }
 
     /// Lets the clock run at `ppm` millionths of the normal speed from now on.
     pub fn set_rate(&self, ppm: u32) {
-        let now = nanos(self.0.start.elapsed());
+        let now = nanos(self.0.time.now().elapsed());
         self.change(|clock| clock.set_rate(now, ppm));
     }
 
@@ -77,11 +93,15 @@ impl Clock {
     fn change(&self, change: impl FnOnce(&mut clock::Clock)) {
         change(&mut self.0.skewed.lock());
         self.0.is_accurate.store(false, Ordering::Relaxed);
-        // Wakes the node's task, which computes its next deadline again.
+        self.wake();
+    }
+
+    /// Wakes the node's task, which computes its next deadline again.
+    pub(crate) fn wake(&self) {
         self.0.changed.notify_one();
     }
 
-    /// Waits until a fault changes the clock.
+    /// Waits until a fault changes the clock, or the time stops or runs again.
     pub async fn changed(&self) {
         if UNBREAKABLE {
             std::future::pending().await

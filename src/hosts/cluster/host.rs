@@ -13,6 +13,7 @@ use crate::model::wire::control::{ClusterInfo, KeptData, LostTotals, NodeAddress
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
+use crate::model::wire::time::{TimeReport, TimeRequest, TimeState};
 use crate::model::wire::triggers::Protocol;
 use crate::stores::StoreClients;
 
@@ -67,6 +68,18 @@ pub(crate) trait NodeHost: Send + Sync + 'static {
     }
 
     async fn transfer(&self, caller: &Caller, to: Option<NodeId>) -> Result<NodeId, EngineError>;
+
+    async fn time_state(&self) -> Result<TimeState, EngineError> {
+        Err(only_real_time())
+    }
+
+    async fn change_time(
+        &self,
+        _caller: &Caller,
+        _request: TimeRequest,
+    ) -> Result<TimeReport, EngineError> {
+        Err(only_real_time())
+    }
 
     /// A host that shares its data with other clients finds none, because a changed value proves no loss.
     fn lost_writes(&self) -> LostTotals {
@@ -144,4 +157,10 @@ impl dyn NodeHost {
 
 fn fixed_members() -> EngineError {
     EngineError::Unsupported("cluster does not change the members of this store".to_owned())
+}
+
+fn only_real_time() -> EngineError {
+    let why =
+        "only the built-in store with one leader can stop its time; start one with: cluster up";
+    EngineError::Unsupported(why.to_owned())
 }

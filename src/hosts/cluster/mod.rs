@@ -1,7 +1,7 @@
 //! What every running cluster has, whatever runs its nodes.
 //!
 //! A [`ClusterCore`](core::ClusterCore) holds the active [`faults`], the log of [`events`], the links ([`net`]) and the
-//! triggers that wait for [`requests`] or [`terms`]. Messages wait in [`holds`].
+//! triggers that wait for [`requests`] or [`terms`]. Messages wait in [`holds`], or for their [`time`].
 //! It carries out faults of links itself, and passes those of nodes to its
 //! [`NodeHost`](host::NodeHost). [`acknowledged`] and [`loss_causes`] find and explain lost writes.
 //! [`descriptors`] decides how many connections clients and nodes get.
@@ -27,6 +27,7 @@ pub(crate) mod process_control;
 pub(crate) mod requests;
 pub mod sockets;
 mod terms;
+pub(crate) mod time;
 pub(crate) mod warnings;
 
 pub use boot::{BootError, ClusterOptions};

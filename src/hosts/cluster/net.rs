@@ -5,7 +5,6 @@ use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 
 use tokio::sync::Notify;
-use tokio::time::Instant;
 
 use crate::base::secrets::Secrets;
 use crate::base::types::{NodeId, Time};
@@ -14,6 +13,7 @@ use crate::hosts::cluster::holds::Holds;
 use crate::hosts::cluster::peer_connection::PeerPool;
 use crate::hosts::cluster::probed_roles::ProbedRoles;
 use crate::hosts::cluster::requests::RequestWatch;
+use crate::hosts::cluster::time::ClusterTime;
 use crate::model::faults::{
     Delivery, DeliveryRules, MessageClass, MessageMeta, Topic, UNBREAKABLE,
 };
@@ -34,7 +34,7 @@ struct NetworkState {
     changes: AtomicU64,
     changed: Notify,
     faults: RwLock<DeliveryRules>,
-    start: Instant,
+    time: ClusterTime,
     clients: NodeId,
     requests: Arc<RequestWatch>,
     holds: Holds,
@@ -73,7 +73,7 @@ impl Default for Network {
             changes: AtomicU64::new(0),
             changed: Notify::new(),
             faults: RwLock::default(),
-            start: Instant::now(),
+            time: ClusterTime::default(),
             clients: NodeId::new(CLIENTS).expect("a name without white space, commas or controls"),
             requests: Arc::default(),
             holds: Holds::default(),
@@ -291,7 +291,11 @@ impl Network {
     }
 
     pub(super) fn now(&self) -> Time {
-        Time::after(self.0.start.elapsed())
+        self.0.time.now()
+    }
+
+    pub(crate) fn time(&self) -> &ClusterTime {
+        &self.0.time
     }
 
     pub(super) fn with_faults<T>(&self, look: impl FnOnce(&DeliveryRules) -> T) -> T {

@@ -32,6 +32,7 @@ use crate::hosts::tasks::slot::{Slot, SlotState, recover_disk};
 use crate::model::engine::{Caller, Engine, EngineError};
 use crate::model::faults::DeliveryRules;
 use crate::model::wire::control::ClusterInfo;
+use crate::model::wire::time::TimePace;
 use crate::replica::disk::DiskError;
 use crate::replica::disk::disk_faults::DiskFaults;
 
@@ -57,7 +58,9 @@ pub struct Cluster {
     /// Nodes that cannot start because of their disks, with the reason and the remedy.
     unreadable: SyncMutex<BTreeMap<NodeId, String>>,
     /// For tasks that outlive a call, such as the one that awaits a crash.
-    weak_self: Weak<Cluster>,
+    pub(super) weak_self: Weak<Cluster>,
+    /// Held during a step of the time.
+    pub(super) step_lock: Mutex<()>,
     /// Held while a disk is destroyed, which requires a look at all other disks.
     pub(super) wipe_lock: Mutex<()>,
 }
@@ -92,7 +95,7 @@ impl Cluster {
                 .set_mode(options.mode, layout.mode, count);
             Cluster {
                 context: NodeContext {
-                    clock: Clock::start(),
+                    clock: Clock::on(core.net.time().clone()),
                     acknowledged: events.acknowledged(),
                     events: event_sink(events.clone(), weak_self.clone()),
                     pause: NodePause::default(),
@@ -117,6 +120,7 @@ impl Cluster {
                 urls: PeerUrls::default(),
                 membership_lock: Mutex::default(),
                 wipe_lock: Mutex::default(),
+                step_lock: Mutex::default(),
             }
         });
         let nodes = layout.nodes.iter().enumerate();
@@ -347,6 +351,9 @@ impl Cluster {
         }))
         .await;
         self.save_acknowledged();
+
+        // The tasks that wait for a stopped time would never end.
+        self.set_pace(TimePace::Running);
     }
 
     pub(super) fn weak_self(&self) -> Weak<Cluster> {

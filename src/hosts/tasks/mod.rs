@@ -23,6 +23,7 @@ mod peer_sender;
 pub mod setup;
 mod slot;
 pub(crate) mod task_host;
+mod time;
 pub mod transport;
 pub mod view;
 

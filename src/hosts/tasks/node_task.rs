@@ -30,6 +30,7 @@ use crate::hosts::tasks::group_commit::WriteGroup;
 use crate::hosts::tasks::http;
 use crate::hosts::tasks::pause::NodePause;
 use crate::hosts::tasks::setup::{NodeContext, NodeSetup};
+use crate::hosts::tasks::time::NodeOutlook;
 use crate::hosts::tasks::transport::Transport;
 use crate::hosts::tasks::view::{ReadView, SharedView};
 use crate::model::engine::{Caller, EngineError};
@@ -115,6 +116,7 @@ pub(super) fn start_reporting(
         lost: Vec::new(),
         spare_output: Output::default(),
         recorder,
+        waiting_step: None,
     };
 
     // The disk may have been replaced while the node was dead.
@@ -322,6 +324,10 @@ pub(super) enum TaskInput {
     },
     /// A node with the id of this node sent a message.
     DuplicateId,
+    /// A step of the time asks what comes next. The reply waits until the node has done all that is due.
+    Outlook {
+        reply_to: oneshot::Sender<NodeOutlook>,
+    },
 }
 
 /// A client's PUT or DELETE.
@@ -371,7 +377,8 @@ fn reject(input: TaskInput) {
         | TaskInput::ConnectionRefused { .. }
         | TaskInput::PeerIdLearned { .. }
         | TaskInput::ModeMismatch { .. }
-        | TaskInput::DuplicateId => {}
+        | TaskInput::DuplicateId
+        | TaskInput::Outlook { .. } => {}
     }
 }
 
@@ -447,6 +454,7 @@ struct NodeTask {
     /// The emptied output of the last batch, whose lists the next one uses again.
     spare_output: Output,
     recorder: Option<NodeRecorder>,
+    waiting_step: Option<oneshot::Sender<NodeOutlook>>,
 }
 
 /// Returns all writes that `node` held up to `last`, to report them after its disk was lost.
@@ -501,10 +509,12 @@ impl NodeTask {
         let mut clock_changed = pin!(clock.changed());
 
         loop {
+            self.answer_step();
+
             // Set a new timer for each new deadline. A timer that is only moved to a later time still wakes the process
             // at the earlier one.
             let deadline = self.next_deadline();
-            let wake_at = sooner(deadline, group.due()).map(|time| clock.instant(time));
+            let wake_at = sooner(deadline, group.due()).and_then(|time| clock.alarm(time));
             if let Some(wake_at) = wake_at
                 && wake_at != timer.deadline()
             {
@@ -562,8 +572,20 @@ impl NodeTask {
         }
     }
 
+    fn answer_step(&mut self) {
+        if let Some(step) = self.waiting_step.take()
+            && !self.has_failed
+        {
+            // Sending fails only if the step has given up.
+            let _ = step.send(NodeOutlook::of(&self.node, self.pending.clients.len()));
+        }
+    }
+
+    /// While the time stands still, a write that waited for earlier ones would be in no log.
     fn awaits_commit(&self) -> bool {
-        self.node.is_leader() && self.node.commit_index() < self.node.log().last_index()
+        let has_open_entries = self.node.commit_index() < self.node.log().last_index();
+
+        self.node.is_leader() && has_open_entries && !self.context.clock.stands_still()
     }
 
     /// Returns when the task has work to do even if no input arrives.
@@ -615,6 +637,9 @@ impl NodeTask {
             if stop.is_cancelled() {
                 // The disk has the batch, so the last view shows it.
                 if let Some(recorder) = &mut self.recorder {
+                    if self.context.clock.stands_still() {
+                        recorder.end_interval();
+                    }
                     recorder.observe(&self.node, now);
                 }
                 return;
@@ -676,7 +701,9 @@ impl NodeTask {
 
         if let Some(recorder) = &mut self.recorder {
             let timeout = self.node.timeout();
-            let deadline = timeout.map(|time| self.context.clock.instant(time).into_std());
+            // While the time stands still, no instant is right. The record of the time then has the timeouts.
+            let deadline = timeout.and_then(|time| self.context.clock.alarm(time));
+            let deadline = deadline.map(|instant| instant.into_std());
             recorder.end_batch(&self.node, deadline);
         }
         batch
@@ -762,6 +789,7 @@ impl NodeTask {
                     self.step(now, Input::TransferLeadership { request, to }, None, batch);
                 }
             }
+            TaskInput::Outlook { reply_to } => self.waiting_step = Some(reply_to),
             TaskInput::Force { input, reply_to } => self.step(now, input, Some(reply_to), batch),
 
             // Messages of peers, and what the transport finds out about them.
@@ -937,6 +965,10 @@ impl NodeTask {
                 written = &mut write => return written,
                 () = sleep_until(self.context.clock.instant(next_heartbeat)) => {}
             }
+            if self.context.clock.now() < next_heartbeat {
+                continue;
+            }
+
             self.transport.repeat_heartbeats(term);
             next_heartbeat = next_heartbeat + interval;
         }

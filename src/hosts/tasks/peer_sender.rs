@@ -3,6 +3,9 @@
 //! Faults decide the delivery of a message when it is sent. The requester applies the faults of the response too, when
 //! it has received it. A delayed message waits in a separate queue, so that it does not delay later ones. Only a
 //! limited bandwidth makes them wait, as on a real link. A held message waits in a task of its own.
+//!
+//! Each delayed message has an [`Appointment`] in the time of the cluster. While that stands still, every message is
+//! delayed.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -12,7 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::StatusCode;
 use tokio::sync::{Notify, mpsc};
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::base::sync::Mutex;
@@ -22,6 +25,7 @@ use crate::hosts::cluster::clock::Clock;
 use crate::hosts::cluster::holds::Held;
 use crate::hosts::cluster::net::{Network, Transmission};
 use crate::hosts::cluster::peer_connection::{NoResponse, PeerConnection};
+use crate::hosts::cluster::time::{Appointment, Parcel, QueuePlace};
 use crate::hosts::tasks::node_task::TaskInput;
 use crate::hosts::tasks::pause::PauseGate;
 use crate::model::faults::{Cargo, Delivery, MessageClass, Topic};
@@ -40,6 +44,13 @@ const TICK: Duration = Duration::from_millis(1);
 
 /// How often a message that waits for bandwidth checks whether the fault still exists.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// A message that waits for its sender.
+pub(super) struct Departure {
+    pub(super) message: Message,
+    /// A step of the time waits until this is dropped.
+    pub(super) _step_waits: Option<Appointment>,
+}
 
 /// What all senders of a node share.
 #[derive(Clone)]
@@ -67,14 +78,25 @@ impl SenderContext {
         recorder.begin_message(from, to, message, is_lost)
     }
 
-    /// Passes a response to the node's task once `wait` is over. Returns false if the node has ended before.
-    async fn pass_response_after(
+    fn appoint(&self, delay: Duration, parcel: Parcel) -> Appointment {
+        let time = self.net.time();
+        time.appoint_arrival(time.travel_time(delay), parcel)
+    }
+
+    /// Passes a response to the node's task when it arrives. Returns false if it is lost, or if the node has ended before.
+    async fn pass_response_at(
         &self,
-        wait: impl Future<Output = ()>,
+        arrival: Appointment,
         record: Option<MessageInFlight>,
         response: TaskInput,
     ) -> bool {
-        let is_alive = self.stop.run_until_cancelled(wait).await.is_some();
+        let is_alive = match self.stop.run_until_cancelled(arrival.comes()).await {
+            // The queue has recorded the loss.
+            Some(false) => return false,
+            Some(true) => true,
+            None => false,
+        };
+
         let arrives = Instant::now().into_std();
         let is_heard = is_alive && self.inbox.send(response).await.is_ok();
 
@@ -145,7 +167,7 @@ impl PeerSender {
         authority: &str,
         timeouts: [Duration; 2],
         queue: usize,
-    ) -> mpsc::Sender<Message> {
+    ) -> mpsc::Sender<Departure> {
         let (sender, messages) = mpsc::channel(queue);
         let stop = context.stop.clone();
         let pause_gate = context.pause_gate.clone();
@@ -198,34 +220,34 @@ impl PeerSender {
         }
     }
 
-    async fn run(mut self, mut messages: mpsc::Receiver<Message>) {
-        while let Ok(Some(message)) = timeout(IDLE_TIMEOUT, messages.recv()).await {
-            self.send(message).await;
+    async fn run(mut self, mut messages: mpsc::Receiver<Departure>) {
+        while let Ok(Some(departure)) = timeout(IDLE_TIMEOUT, messages.recv()).await {
+            self.send(&departure.message).await;
         }
 
         // The sender is idle and ends. It still sends the messages that arrived at the last moment.
         messages.close();
-        while let Some(message) = messages.recv().await {
-            self.send(message).await;
+        while let Some(departure) = messages.recv().await {
+            self.send(&departure.message).await;
         }
     }
 
     /// Applies the faults of the link to `message`. Without faults, it posts the message at once.
-    async fn send(&mut self, message: Message) {
+    async fn send(&mut self, message: &Message) {
         let kind = message.kind();
         let from = &self.context.from;
-        let body = peer::encode(from, self.context.mode, &message, Clock::unix_millis());
+        let body = peer::encode(from, self.context.mode, message, Clock::unix_millis());
 
         // A trigger may inject a fault just before this message, so the faults decide only afterwards.
         self.context.net.requests().before_message(from).await;
         let ends = [from, &self.to];
         let (transmission, held) = self.transmission(ends, kind, Cargo::Request, body.len());
-        let record = self.context.record(ends, &message, transmission.delivery);
+        let record = self.context.record(ends, message, transmission.delivery);
         let mut encoded = EncodedMessage { kind, body, record };
 
         // The sender of a dropped message gets no error, as on a real network.
         let Delivery::Deliver {
-            delay,
+            mut delay,
             duplicate_after,
         } = transmission.delivery
         else {
@@ -235,25 +257,26 @@ impl PeerSender {
         // On a narrow link, this message waits, and all later ones wait behind it.
         if !transmission.queue_time.is_zero() {
             encoded = encoded.waiting();
-            self.wait_for_bandwidth(transmission.queue_time).await;
+            delay += self.wait_for_bandwidth(transmission.queue_time).await;
         }
+        let delay = self.context.net.time().travel_time(delay);
 
         if let Some(later) = duplicate_after {
             self.delayed_requests
-                .send(self, delay + later, encoded.duplicate());
+                .send(self, delay + later, message, encoded.duplicate());
         }
 
         // A hold keeps either a copy or the message itself.
         match held {
-            Some(held) if held.is_copy => self.hold(held, encoded.duplicate()),
-            Some(held) => return self.hold(held, encoded),
+            Some(held) if held.is_copy => self.hold(held, message, encoded.duplicate()),
+            Some(held) => return self.hold(held, message, encoded),
             None => {}
         }
 
         if delay.is_zero() {
             self.deliver(encoded).await;
         } else {
-            self.delayed_requests.send(self, delay, encoded);
+            self.delayed_requests.send(self, delay, message, encoded);
         }
     }
 
@@ -281,19 +304,31 @@ impl PeerSender {
     }
 
     /// Lets `message` wait for the end of its hold in a task of its own, so that later messages pass it.
-    fn hold(&self, held: Held, message: EncodedMessage) {
+    fn hold(&self, held: Held, message: &Message, encoded: EncodedMessage) {
         let sender = self.with_new_connection();
-        task::spawn(sender.deliver_held(held, message.waiting()));
+        let parcel = self.parcel(message, &encoded);
+
+        task::spawn(sender.deliver_held(held, parcel, encoded.waiting()));
+    }
+
+    fn parcel(&self, message: &Message, encoded: &EncodedMessage) -> Parcel {
+        Parcel::new(
+            [&self.context.from, &self.to],
+            message,
+            encoded.record.as_ref(),
+        )
     }
 
     /// The message arrives even if its node ends meanwhile.
-    async fn deliver_held(mut self, held: Held, message: EncodedMessage) {
+    async fn deliver_held(mut self, held: Held, parcel: Parcel, message: EncodedMessage) {
         let stop = self.context.stop.clone();
         if stop.run_until_cancelled(held.released()).await.is_none() {
             self = self.without_node();
             held.released().await;
         }
-        if self.deliver(message).await {
+
+        let arrival = self.context.appoint(Duration::ZERO, parcel);
+        if arrival.comes().await && self.deliver(message).await {
             held.arrive(true);
         }
     }
@@ -303,26 +338,36 @@ impl PeerSender {
         &self,
         held: Held,
         record: Option<MessageInFlight>,
-        response: TaskInput,
+        from: NodeId,
+        message: Message,
     ) {
         let context = self.context.clone();
+        let parcel = Parcel::new([&self.to, &context.from], &message, record.as_ref());
         let record = record.map(MessageInFlight::waiting);
+
         task::spawn(async move {
-            let released = held.released();
-            let is_heard = context
-                .pass_response_after(released, record, response)
-                .await;
+            context.stop.run_until_cancelled(held.released()).await;
+
+            let arrival = context.appoint(Duration::ZERO, parcel);
+            let response = TaskInput::PeerResponse { from, message };
+            let is_heard = context.pass_response_at(arrival, record, response).await;
             held.arrive(is_heard);
         });
     }
 
-    /// Waits until the messages before this one have left the narrow link, or until the fault is healed.
-    async fn wait_for_bandwidth(&self, queue_time: Duration) {
-        let end = Instant::now() + queue_time;
+    /// Waits until the messages before this one have left the narrow link, or until the fault is healed. If the time
+    /// stands still, it returns what is left of the wait, so that the message can be seen on its way.
+    async fn wait_for_bandwidth(&self, queue_time: Duration) -> Duration {
+        let time = self.context.net.time();
+        let end = time.now() + queue_time;
+
         loop {
-            let left = end.saturating_duration_since(Instant::now());
+            let left = end - time.now();
             if left < TICK || !self.context.net.is_narrow(&self.context.from, &self.to) {
-                return;
+                return Duration::ZERO;
+            }
+            if time.stands_still() {
+                return left;
             }
             sleep(left.min(POLL_INTERVAL)).await;
         }
@@ -421,27 +466,22 @@ impl PeerSender {
         };
 
         if let Some(held) = held {
-            let response = TaskInput::PeerResponse { from, message };
-            return self.deliver_held_response(held, record, response);
+            return self.deliver_held_response(held, record, from, message);
         }
 
         // A narrow link only adds to the delay of a response, so this sender can post its next message.
         let delay = delay + transmission.queue_time;
         if let Some(later) = duplicate_after {
             let duplicate = record.as_ref().map(MessageInFlight::duplicate);
-            let response = TaskInput::PeerResponse {
-                from: from.clone(),
-                message: message.clone(),
-            };
-            self.deliver_response_after(delay + later, duplicate, response);
+            self.deliver_response_after(delay + later, duplicate, from.clone(), message.clone());
         }
 
-        let response = TaskInput::PeerResponse { from, message };
-        if delay.is_zero() {
+        if delay.is_zero() && !self.context.net.time().stands_still() {
             end_record(record, DeliveryStatus::Delivered);
-            self.notify_task(response).await;
+            self.notify_task(TaskInput::PeerResponse { from, message })
+                .await;
         } else {
-            self.deliver_response_after(delay, record, response);
+            self.deliver_response_after(delay, record, from, message);
         }
     }
 
@@ -450,18 +490,21 @@ impl PeerSender {
         &self,
         delay: Duration,
         record: Option<MessageInFlight>,
-        response: TaskInput,
+        from: NodeId,
+        message: Message,
     ) {
         let (context, delayed_responses) = (self.context.clone(), self.delayed_responses.clone());
         let Some(fault_version) = delayed_responses.reserve(self.fault_version()) else {
             return end_record(record, DeliveryStatus::Dropped);
         };
 
+        let parcel = Parcel::new([&self.to, &context.from], &message, record.as_ref());
+        let arrival = context.appoint(delay, parcel);
         let record = record.map(MessageInFlight::waiting);
+
         task::spawn(async move {
-            context
-                .pass_response_after(sleep(delay), record, response)
-                .await;
+            let response = TaskInput::PeerResponse { from, message };
+            context.pass_response_at(arrival, record, response).await;
             delayed_responses.release(fault_version);
         });
     }
@@ -535,13 +578,17 @@ struct QueueState {
     /// The version of the faults for which `in_flight` counts.
     fault_version: u64,
     in_flight: usize,
-    /// Messages by arrival time and number, with the version of the faults when they were sent.
-    messages: BTreeMap<(Instant, u64), (EncodedMessage, u64)>,
-    /// The number of the next message.
-    next: u64,
+    messages: BTreeMap<QueuePlace, Arc<DelayedMessage>>,
     is_delivering: bool,
     /// Kept for the next delayed messages.
     connection: Option<PeerConnection>,
+}
+
+struct DelayedMessage {
+    encoded: EncodedMessage,
+    arrival: Appointment,
+    /// The version of the faults when the message was sent.
+    fault_version: u64,
 }
 
 impl DelayQueue {
@@ -550,16 +597,24 @@ impl DelayQueue {
         self: &Arc<DelayQueue>,
         sender: &PeerSender,
         delay: Duration,
-        message: EncodedMessage,
+        message: &Message,
+        encoded: EncodedMessage,
     ) {
         let Some(fault_version) = self.reserve(sender.fault_version()) else {
-            return sender.record_loss(&message);
+            return sender.record_loss(&encoded);
         };
-        let message = message.waiting();
+        let delayed = DelayedMessage {
+            arrival: sender
+                .context
+                .appoint(delay, sender.parcel(message, &encoded)),
+            encoded: encoded.waiting(),
+            fault_version,
+        };
+
         let mut state = self.state.lock();
-        let arrival = (Instant::now() + delay, state.next);
-        state.next += 1;
-        state.messages.insert(arrival, (message, fault_version));
+        state
+            .messages
+            .insert(delayed.arrival.place, Arc::new(delayed));
         if std::mem::replace(&mut state.is_delivering, true) {
             drop(state);
             return self.added.notify_one();
@@ -589,27 +644,27 @@ impl DelayQueue {
         loop {
             let first = {
                 let mut state = self.state.lock();
-                let first = state.messages.first_key_value();
-                let Some((at, message)) = first.map(|(at, message)| (*at, message.clone())) else {
+                let Some(first) = state.messages.values().next().cloned() else {
                     let unconnected = sender.connection.unconnected_copy();
                     let connection = std::mem::replace(&mut sender.connection, unconnected);
                     (state.connection, state.is_delivering) = (Some(connection), false);
                     return;
                 };
-                (at, message)
+                first
             };
-            let (at, (message, fault_version)) = first;
-            if at.0 > Instant::now() {
-                tokio::select! {
-                    () = sleep_until(at.0) => {}
-                    () = self.added.notified() => {}
-                }
-                continue;
+
+            let arrives = tokio::select! {
+                biased;
+                arrives = first.arrival.comes() => arrives,
+                () = self.added.notified() => continue,
+            };
+            if arrives {
+                sender.deliver(first.encoded.clone()).await;
             }
-            sender.deliver(message).await;
+
             // Removed only now: if the node ends during the delivery, the message is posted again.
-            self.state.lock().messages.remove(&at);
-            self.release(fault_version);
+            self.state.lock().messages.remove(&first.arrival.place);
+            self.release(first.fault_version);
         }
     }
 

@@ -13,6 +13,7 @@ use crate::base::types::{Index, NodeId, index_of};
 use crate::hosts::cluster::clock::{Clock, timestamp};
 use crate::hosts::cluster::sockets::ReservedPort;
 use crate::hosts::tasks::node_task::RunningNode;
+use crate::hosts::tasks::node_task::TaskInput;
 use crate::model::engine::DesiredState;
 use crate::replica::disk::{Disk, DiskError};
 use crate::replica::protocol::log::{Log, id_in, last_common_index};
@@ -122,6 +123,14 @@ impl Slot {
         let state = timeout(LOCK_TIMEOUT, self.state.lock()).await.ok()?;
         match &*state {
             SlotState::Running(node) => Some(f(node)),
+            SlotState::Killed(..) | SlotState::Gone => None,
+        }
+    }
+
+    /// Returns the inbox of the node if it runs. Unlike [`Slot::with_node`], it waits for a node that starts or dies.
+    pub(super) async fn inbox(&self) -> Option<tokio::sync::mpsc::Sender<TaskInput>> {
+        match &*self.state.lock().await {
+            SlotState::Running(node) => Some(node.inbox.clone()),
             SlotState::Killed(..) | SlotState::Gone => None,
         }
     }

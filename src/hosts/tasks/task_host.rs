@@ -16,6 +16,7 @@ use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::model::faults::{DiskDamage, Fault, of_links, of_nodes};
 use crate::model::wire::control::{ClusterInfo, KeptData, LostTotals, NodeAddress};
 use crate::model::wire::lost::LostWrites;
+use crate::model::wire::time::{TimeReport, TimeRequest, TimeState};
 
 /// The normal speed of a clock, in millionths.
 pub(crate) const ACCURATE_RATE: u32 = 1_000_000;
@@ -117,15 +118,30 @@ impl NodeHost for Cluster {
     }
 
     async fn add(&self, caller: &Caller) -> Result<NodeAddress, EngineError> {
+        self.check_time_runs()?;
         self.add_node(caller).await
     }
 
     async fn remove(&self, caller: &Caller, id: &NodeId) -> Result<(), EngineError> {
+        self.check_time_runs()?;
         self.remove_node(caller, id).await
     }
 
     async fn transfer(&self, caller: &Caller, to: Option<NodeId>) -> Result<NodeId, EngineError> {
+        self.check_time_runs()?;
         self.transfer_to(caller, to).await
+    }
+
+    async fn time_state(&self) -> Result<TimeState, EngineError> {
+        Ok(self.describe_time().await)
+    }
+
+    async fn change_time(
+        &self,
+        caller: &Caller,
+        request: TimeRequest,
+    ) -> Result<TimeReport, EngineError> {
+        self.carry_out(caller, request).await
     }
 
     async fn check_fault(&self, id: &NodeId, fault: &Fault) -> Result<(), EngineError> {

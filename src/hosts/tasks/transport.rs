@@ -16,7 +16,7 @@ use crate::base::task;
 use crate::base::types::{Config, NodeId, Term};
 use crate::hosts::cluster::peer_connection::PeerConnection;
 use crate::hosts::tasks::node_task::TaskInput;
-use crate::hosts::tasks::peer_sender::{PeerSender, SenderContext};
+use crate::hosts::tasks::peer_sender::{Departure, PeerSender, SenderContext};
 use crate::hosts::tasks::setup::{NodeContext, PeerUrls};
 use crate::replica::protocol::{Message, MessageKind};
 
@@ -51,13 +51,13 @@ pub struct Transport {
 
 #[derive(Default)]
 struct PeerSenders {
-    urgent: Option<mpsc::Sender<Message>>,
-    votes: Option<mpsc::Sender<Message>>,
-    bulk: Option<mpsc::Sender<Message>>,
+    urgent: Option<mpsc::Sender<Departure>>,
+    votes: Option<mpsc::Sender<Departure>>,
+    bulk: Option<mpsc::Sender<Departure>>,
 }
 
 impl PeerSenders {
-    fn get_mut(&mut self, kind: SenderKind) -> &mut Option<mpsc::Sender<Message>> {
+    fn get_mut(&mut self, kind: SenderKind) -> &mut Option<mpsc::Sender<Departure>> {
         match kind {
             SenderKind::Urgent => &mut self.urgent,
             SenderKind::Votes => &mut self.votes,
@@ -189,10 +189,16 @@ impl Transport {
         let senders = self.senders.entry(to.clone()).or_default();
         let sender = senders.get_mut(kind).get_or_insert_with(spawn);
 
+        let time = self.context.net.time();
+        let departure = Departure {
+            message,
+            _step_waits: time.begin_departure([&self.context.from, to]),
+        };
+
         // An idle sender has closed its queue. The message starts another one.
-        if let Err(mpsc::error::TrySendError::Closed(message)) = sender.try_send(message) {
+        if let Err(mpsc::error::TrySendError::Closed(departure)) = sender.try_send(departure) {
             *sender = spawn();
-            let _ = sender.try_send(message);
+            let _ = sender.try_send(departure);
         }
     }
 

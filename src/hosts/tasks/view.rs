@@ -22,6 +22,8 @@ pub struct ReadView {
     pub leader_epochs: Arc<Vec<LeaderEpoch>>,
     /// Counts how often the whole store was replaced.
     store_epoch: u64,
+    /// When the election timeout ends.
+    pub(super) timeout: Option<Time>,
 }
 
 impl ReadView {
@@ -34,6 +36,7 @@ impl ReadView {
             syncs: 0,
             leader_epochs: node.log().history().clone(),
             store_epoch: node.store_epoch(),
+            timeout: node.timeout(),
         }
     }
 
@@ -93,6 +96,7 @@ impl SharedView {
             None => *store = node.store().clone(),
         }
         (view.status, view.at, view.store_epoch) = (node.status(now), now, node.store_epoch());
+        view.timeout = node.timeout();
         (view.syncs, view.leader_epochs) = (syncs, node.log().history().clone());
     }
 

@@ -40,6 +40,7 @@ mod reader;
 mod run;
 mod site_messages;
 mod tape;
+mod time;
 mod traffic;
 mod used_keys;
 mod waiting;
@@ -61,6 +62,7 @@ use crate::model::wire::control::{ClusterInfo, EventRecord, RecordingReach};
 use crate::model::wire::lost::ExplainedLoss;
 use crate::model::wire::messages::DeliveryStatus;
 use crate::model::wire::store::StoreInfo;
+use crate::model::wire::time::TimeState;
 use crate::model::wire::visible::WithStore;
 use crate::replica::kv::Store;
 use crate::replica::multi_leader::Replica;
@@ -123,6 +125,8 @@ pub struct Recording {
     fault_kinds: FaultKinds,
     /// The last recorded list of the messages that wait.
     waiting: Vec<WaitingMessage>,
+    /// The last recorded state of a time that does not run.
+    time: Option<TimeState>,
     cluster: ClusterView,
     /// The language of operations, faults and the causes of losses.
     lang: Lang,
@@ -184,13 +188,15 @@ enum NewContent<'a> {
     Traffic(&'a TrafficRecord),
 }
 
-/// A record that also lists the messages that wait. Released readers would refuse a new kind of record.
+/// A record that also has the messages that wait, or the time. Released readers would refuse a new kind of record.
 #[derive(Serialize)]
 struct WithWaiting<'a> {
     #[serde(flatten)]
     content: NewContent<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
     waiting: Option<&'a [WaitingMessage]>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    time: Option<&'a TimeState>,
 }
 
 impl Recording {
@@ -211,6 +217,7 @@ impl Recording {
             used: UsedKeys::default(),
             fault_kinds: FaultKinds::default(),
             waiting: Vec::new(),
+            time: None,
             cluster: ClusterView::default(),
             lang: Lang::En,
         }
@@ -357,6 +364,7 @@ impl Recording {
         let record = WithWaiting {
             content,
             waiting: Some(&waiting),
+            time: None,
         };
 
         self.tape.push(at, &line(at, &record));
@@ -544,7 +552,15 @@ impl Recording {
         };
         let at = self.tape.time(at);
         let waiting = (!self.waiting.is_empty()).then_some(&self.waiting[..]);
-        let line = line(at, &WithWaiting { content, waiting });
+        let time = self.time.as_ref();
+        let line = line(
+            at,
+            &WithWaiting {
+                content,
+                waiting,
+                time,
+            },
+        );
         self.tape.push_full_state(at, &line);
         self.inputs.shrink_to(self.room_for_inputs());
     }

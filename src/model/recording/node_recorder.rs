@@ -124,6 +124,11 @@ impl NodeRecorder {
         }
     }
 
+    /// Makes the next view due at once. An interval would not end while the time stands still.
+    pub(crate) fn end_interval(&mut self) {
+        self.next = Time::ZERO;
+    }
+
     /// Records the view of `node` if that is due. `now` is the time on the node's clock.
     pub fn observe(&mut self, node: &Node, now: Time) {
         self.is_saving = false;

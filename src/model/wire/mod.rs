@@ -19,5 +19,6 @@ pub(crate) mod services;
 pub(crate) mod siblings;
 pub(crate) mod store;
 pub(crate) mod subject;
+pub(crate) mod time;
 pub(crate) mod triggers;
 pub(crate) mod visible;

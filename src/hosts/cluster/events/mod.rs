@@ -161,6 +161,12 @@ impl EventLog {
         self.change(|state| state.order.close_sums());
     }
 
+    /// Returns the end of the log, with the writes that were counted so far.
+    pub(crate) fn end(&self) -> LogPosition {
+        self.close_sums();
+        self.state.lock().order.records.end()
+    }
+
     pub(crate) fn page(&self, start: LogPosition) -> LogPage {
         self.change(|state| {
             state

@@ -11,6 +11,7 @@ use crate::base::event::Event;
 use crate::base::sync::Mutex;
 use crate::base::task;
 use crate::base::types::NodeId;
+use crate::base::types::Time;
 use crate::hosts::cluster::clock::rfc3339;
 use crate::hosts::cluster::core::ClusterCore;
 use crate::model::engine::{Caller, DesiredState, EngineError};
@@ -46,6 +47,8 @@ struct RegisteredFault {
     /// The nodes for which the fault was last computed.
     known_nodes: Vec<NodeId>,
     active: ActiveFault,
+    /// When the fault heals by itself, in the time of the cluster.
+    ends: Option<Time>,
 }
 
 /// A fault that is to be registered.
@@ -63,6 +66,7 @@ struct FaultContext {
     election_rules: ElectionRules,
     extras: LinkExtras,
     roles: Vec<ResolvedRole>,
+    began: Time,
     duration: Option<Duration>,
     by: String,
     seed: u64,
@@ -147,6 +151,7 @@ impl FaultRegistry {
                 fault: entry.fault,
                 known_nodes: context.nodes.clone(),
                 active: active.clone(),
+                ends: context.duration.map(|time| context.began + time),
             });
         }
         active
@@ -206,7 +211,21 @@ fn carries_messages(store: &StoreInfo) -> bool {
 impl ClusterCore {
     /// Returns the active faults, oldest first.
     pub(crate) fn faults(&self) -> Vec<ActiveFault> {
-        self.fault_registry.list()
+        let time = self.net.time();
+        if !time.was_stopped() {
+            return self.fault_registry.list();
+        }
+
+        // Each stop moves the end of a fault to a later time of day.
+        let with_end = |registered: RegisteredFault| ActiveFault {
+            until: registered.ends.map(|end| rfc3339(time.wall_clock(end))),
+            ..registered.active
+        };
+        self.fault_registry
+            .all()
+            .into_iter()
+            .map(with_end)
+            .collect()
     }
 
     /// Refuses a fault that the store cannot have.
@@ -329,6 +348,7 @@ impl ClusterCore {
             election_rules: self.election_rules()?,
             extras,
             roles,
+            began: self.net.now(),
             duration: request.for_ms.map(Duration::from_millis),
             by: request.by,
             seed,
@@ -386,15 +406,19 @@ impl ClusterCore {
     fn heal_after(&self, time: Duration, names: Vec<String>) {
         for name in names {
             let cluster = self.host.clone();
+            let clock = self.net.time().clone();
+            let mut end = clock.appoint_end_of_fault(time);
+
             task::spawn(async move {
-                tokio::time::sleep(time).await;
+                end.comes().await;
                 // The fault may be healed already. Healing fails if it has to restart a node that cannot start yet.
                 while let Some(cluster) = cluster.upgrade()
                     && let Err(error) = cluster.core().heal_fault(&name, "its time is over").await
                     && !matches!(error, EngineError::Stopping)
                 {
                     drop(cluster);
-                    tokio::time::sleep(HEAL_RETRY_PAUSE).await;
+                    end = clock.appoint_end_of_fault(HEAL_RETRY_PAUSE);
+                    end.comes().await;
                 }
             });
         }

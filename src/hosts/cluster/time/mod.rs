@@ -1,0 +1,212 @@
+//! The time of a cluster, which a user can stop. The clocks of the nodes, the delays of links and the ends of faults all
+//! follow it.
+//!
+//! A task that waits for a moment makes an [`Appointment`], and all appointments stand in one queue. While the time
+//! runs, each task sleeps until its moment. While it stands still, a step calls one appointment after the other
+//! (`hosts/tasks/time`). The task drops its appointment when its work is done, so the step knows when to go on.
+//!
+//! ```text
+//! appoint ──► waiting ──► called ──► done
+//!                └──► dropped by the user
+//! ```
+
+mod appointment;
+mod parcel;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, SystemTime};
+
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use crate::base::sync::Mutex;
+use crate::base::types::{NodeId, Time};
+use crate::model::wire::time::TimePace;
+
+pub(crate) use appointment::{Appointment, Called, QueuePlace};
+pub(crate) use parcel::Parcel;
+
+use appointment::Waiter;
+
+/// Tokio's timer cannot represent times that are too far away.
+const NEVER: Duration = Duration::from_secs(365 * 24 * 3600);
+
+/// Clones are the same time.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ClusterTime(Arc<SharedTime>);
+
+#[derive(Debug)]
+struct SharedTime {
+    start: Instant,
+    /// Until the first stop, the time is real time, and nobody needs the lock to read it.
+    was_stopped: AtomicBool,
+    stands_still: AtomicBool,
+    state: Mutex<Timetable>,
+    /// Notified when a called appointment is done.
+    done: Notify,
+}
+
+#[derive(Debug)]
+struct Timetable {
+    pace: TimePace,
+    stops: u64,
+    /// The time at `resumed`, or the present one while it stands still.
+    shown: Time,
+    resumed: Instant,
+    resumed_at: SystemTime,
+    /// The shortest way of a message while the time stands still.
+    travel_time: Duration,
+    waiting: BTreeMap<QueuePlace, Waiter>,
+    /// The work in progress, with the nodes that it needs.
+    called: BTreeMap<QueuePlace, Vec<NodeId>>,
+    appointments: u64,
+    messages: u64,
+}
+
+impl Default for SharedTime {
+    fn default() -> SharedTime {
+        let start = Instant::now();
+        let timetable = Timetable {
+            pace: TimePace::Running,
+            stops: 0,
+            shown: Time::ZERO,
+            resumed: start,
+            resumed_at: SystemTime::now(),
+            travel_time: Duration::ZERO,
+            waiting: BTreeMap::new(),
+            called: BTreeMap::new(),
+            appointments: 0,
+            messages: 0,
+        };
+
+        SharedTime {
+            start,
+            was_stopped: AtomicBool::new(false),
+            stands_still: AtomicBool::new(false),
+            state: Mutex::new(timetable),
+            done: Notify::new(),
+        }
+    }
+}
+
+impl Timetable {
+    fn runs(&self) -> bool {
+        self.pace == TimePace::Running
+    }
+
+    fn now(&self) -> Time {
+        if self.runs() {
+            self.shown + self.resumed.elapsed()
+        } else {
+            self.shown
+        }
+    }
+
+    fn instant(&self, time: Time) -> Instant {
+        let from = if self.runs() {
+            self.resumed
+        } else {
+            Instant::now()
+        };
+
+        from + (time - self.shown).min(NEVER)
+    }
+}
+
+impl ClusterTime {
+    pub(crate) fn now(&self) -> Time {
+        // A stop sets its flag before it reads the clock. In this order, no reader sees a later time than the stop.
+        let elapsed = self.0.start.elapsed();
+        if !self.was_stopped() {
+            return Time::after(elapsed);
+        }
+
+        self.0.state.lock().now()
+    }
+
+    /// Returns when `time` comes if the time runs from now on.
+    pub(crate) fn instant(&self, time: Time) -> Instant {
+        if !self.was_stopped() {
+            return self.0.start + time.elapsed().min(NEVER);
+        }
+
+        self.0.state.lock().instant(time)
+    }
+
+    /// Like [`ClusterTime::instant`], as a time of day.
+    pub(crate) fn wall_clock(&self, time: Time) -> SystemTime {
+        let state = self.0.state.lock();
+        let from = if state.runs() {
+            state.resumed_at
+        } else {
+            SystemTime::now()
+        };
+
+        from + (time - state.shown)
+    }
+
+    pub(crate) fn was_stopped(&self) -> bool {
+        self.0.was_stopped.load(Ordering::SeqCst)
+    }
+
+    /// Whether the time moves only in steps. Slow time does that, too.
+    pub(crate) fn stands_still(&self) -> bool {
+        self.0.stands_still.load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn pace(&self) -> TimePace {
+        self.0.state.lock().pace
+    }
+
+    pub(crate) fn stops(&self) -> u64 {
+        self.0.state.lock().stops
+    }
+
+    /// Returns how long a message travels on a link with this delay.
+    pub(crate) fn travel_time(&self, delay: Duration) -> Duration {
+        if !self.stands_still() {
+            return delay;
+        }
+
+        delay.max(self.0.state.lock().travel_time)
+    }
+
+    /// Returns the pace before. The caller must wake the nodes, whose timers depend on it.
+    pub(crate) fn set_pace(&self, pace: TimePace, travel_time: Duration) -> TimePace {
+        let mut state = self.0.state.lock();
+        let before = state.pace;
+        if before == pace {
+            return before;
+        }
+
+        self.0.was_stopped.store(true, Ordering::SeqCst);
+        state.shown = state.now();
+        state.resumed = Instant::now();
+        state.resumed_at = SystemTime::now();
+
+        state.stops += u64::from(state.runs());
+        state.pace = pace;
+        state.travel_time = travel_time;
+        self.0.stands_still.store(!state.runs(), Ordering::SeqCst);
+
+        for waiter in state.waiting.values() {
+            waiter.wake.notify_one();
+        }
+        before
+    }
+
+    /// Moves a time that stands still. It never goes back.
+    pub(crate) fn advance_to(&self, time: Time) {
+        let mut state = self.0.state.lock();
+
+        if !state.runs() {
+            state.shown = state.shown.max(time);
+        }
+    }
+}
+
+pub(crate) fn as_micros(span: Duration) -> u64 {
+    span.as_micros() as u64
+}

@@ -1,0 +1,295 @@
+//! Moves a time that stands still.
+//!
+//! A step visits each moment at which a message arrives, a fault ends or a timer is due, so no node sees a stall. There
+//! it calls one appointment after the other, and then wakes the nodes whose timers are due. After each of these, it asks
+//! the nodes concerned for their [`NodeOutlook`]. A node answers only when its messages have left, so the step then
+//! knows all that comes next. It never asks a paused node.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+use tokio::time::error::Elapsed;
+use tokio::time::timeout;
+
+use crate::base::types::{EntryId, Index, NodeId, Role, Term, Time, sooner};
+use crate::hosts::cluster::time::{Called, as_micros};
+use crate::hosts::tasks::Cluster;
+use crate::hosts::tasks::node_task::TaskInput;
+use crate::model::engine::Caller;
+use crate::model::wire::log::LogPosition;
+use crate::model::wire::time::{TimePace, TimeReport, TimedChange};
+use crate::replica::protocol::Node;
+
+/// How long a step waits in real time for one piece of work.
+const WORK_TIMEOUT: Duration = Duration::from_secs(10);
+
+const MAX_CHANGES: usize = 200;
+
+/// What a node says when it has nothing left to do. Its times are on its own clock.
+pub(in crate::hosts::tasks) struct NodeOutlook {
+    deadline: Option<Time>,
+    timeout: Option<Time>,
+    visible: VisibleState,
+}
+
+/// What people see of a node. An idle heartbeat changes none of it.
+#[derive(PartialEq)]
+struct VisibleState {
+    role: Role,
+    term: Term,
+    leader: Option<NodeId>,
+    votes: usize,
+    last: Option<EntryId>,
+    commit: Index,
+    waiting_clients: usize,
+}
+
+impl NodeOutlook {
+    pub(in crate::hosts::tasks) fn of(node: &Node, waiting_clients: usize) -> NodeOutlook {
+        NodeOutlook {
+            deadline: node.next_deadline(),
+            timeout: node.timeout(),
+            visible: VisibleState {
+                role: node.role(),
+                term: node.term(),
+                leader: node.leader().cloned(),
+                votes: node.votes().len(),
+                last: node.log().last(),
+                commit: node.commit_index(),
+                waiting_clients,
+            },
+        }
+    }
+}
+
+pub(super) enum Goal {
+    /// The next change, if it comes within this span.
+    NextChange(Duration),
+    Span(Duration),
+    /// The end of this node's timeout. Only its own clock moves.
+    Timeout(NodeId),
+}
+
+pub(super) struct TimeStep<'a> {
+    cluster: &'a Cluster,
+    caller: &'a Caller,
+    pace: TimePace,
+    began: Time,
+    paused: Vec<NodeId>,
+    /// The last answer of each node that takes part.
+    outlooks: BTreeMap<NodeId, NodeOutlook>,
+    /// The end of what the report has of the log.
+    position: LogPosition,
+    report: TimeReport,
+}
+
+impl<'a> TimeStep<'a> {
+    pub(super) fn new(cluster: &'a Cluster, caller: &'a Caller) -> TimeStep<'a> {
+        TimeStep {
+            cluster,
+            caller,
+            pace: cluster.time().pace(),
+            began: cluster.time().now(),
+            paused: Vec::new(),
+            outlooks: BTreeMap::new(),
+            position: LogPosition::default(),
+            report: TimeReport::default(),
+        }
+    }
+
+    pub(super) async fn go(mut self, goal: Goal) -> TimeReport {
+        self.report.is_unfinished = self.reach(goal).await.is_err();
+        self.report.passed_us = self.passed_us();
+        self.report
+    }
+
+    async fn reach(&mut self, goal: Goal) -> Result<(), Elapsed> {
+        // What clients and faults have caused before is not part of this step.
+        self.ask_all().await?;
+        self.position = self.cluster.core.events.end();
+
+        let end = match &goal {
+            Goal::NextChange(span) | Goal::Span(span) => self.began + *span,
+            Goal::Timeout(node) => return self.expire(node).await,
+        };
+
+        while self.is_wanted() {
+            let Some(moment) = self.next_moment().filter(|moment| *moment <= end) else {
+                self.cluster.time().advance_to(end);
+                break;
+            };
+
+            let has_changed = self.visit(moment).await?;
+            if has_changed && matches!(goal, Goal::NextChange(_)) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn is_wanted(&self) -> bool {
+        let pace = self.cluster.time().pace();
+        pace == self.pace && pace != TimePace::Running && !self.caller.has_left()
+    }
+
+    fn passed_us(&self) -> u64 {
+        as_micros(self.cluster.time().now() - self.began)
+    }
+
+    /// Returns when the next timer of a node is due, in the time of the cluster.
+    fn deadline_of(&self, node: &NodeId) -> Option<Time> {
+        let deadline = self.outlooks.get(node)?.deadline?;
+        let slot = self.cluster.slot(node).ok()?;
+
+        Some(slot.clock.cluster_time(deadline))
+    }
+
+    fn next_moment(&self) -> Option<Time> {
+        let deadlines = self
+            .outlooks
+            .keys()
+            .filter_map(|node| self.deadline_of(node));
+
+        sooner(deadlines.min(), self.cluster.time().next_due(&self.paused))
+    }
+
+    /// Lets all happen that is due at `moment`. Returns whether something has changed.
+    async fn visit(&mut self, moment: Time) -> Result<bool, Elapsed> {
+        let time = self.cluster.time();
+        time.advance_to(moment);
+        time.give_up_on(&self.paused, self.cluster.options().election_timeout);
+
+        // Messages come before timers, as they do in a node's own task.
+        let mut change = self.empty_change();
+        while let Some(called) = time.call_next(&self.paused) {
+            self.settle().await?;
+
+            let Called::Message(journey) = called else {
+                self.ask_all().await?;
+                continue;
+            };
+            if self.ask(&journey.parcel.to).await? {
+                change.arrived.push(journey.describe(moment));
+            }
+
+            // The port of a dead node refuses the connection, and the sender learns that at once.
+            if !self.outlooks.contains_key(&journey.parcel.to) {
+                self.ask(&journey.parcel.from).await?;
+            }
+        }
+
+        for node in Vec::from_iter(self.outlooks.keys().cloned()) {
+            let is_due = self
+                .deadline_of(&node)
+                .is_some_and(|deadline| deadline <= time.now());
+            if is_due && self.ask(&node).await? {
+                change.timed_out.push(node);
+            }
+        }
+
+        self.add(change).await
+    }
+
+    /// Moves the clock of a node through each of its deadlines, up to its timeout.
+    async fn expire(&mut self, node: &NodeId) -> Result<(), Elapsed> {
+        let end = self.outlooks.get(node).and_then(|outlook| outlook.timeout);
+        let (Some(end), Ok(slot)) = (end, self.cluster.slot(node)) else {
+            return Ok(());
+        };
+
+        while slot.clock.now() < end && self.is_wanted() {
+            let deadline = self.outlooks.get(node).and_then(|outlook| outlook.deadline);
+            slot.clock
+                .jump(deadline.unwrap_or(end).min(end) - slot.clock.now());
+            self.ask(node).await?;
+        }
+
+        let mut change = self.empty_change();
+        change.timed_out.push(node.clone());
+        self.add(change).await?;
+        Ok(())
+    }
+
+    fn empty_change(&self) -> TimedChange {
+        TimedChange {
+            after_us: self.passed_us(),
+            arrived: Vec::new(),
+            timed_out: Vec::new(),
+            items: Vec::new(),
+        }
+    }
+
+    /// Adds a moment to the report, with its part of the log. Returns false if nothing has changed.
+    async fn add(&mut self, mut change: TimedChange) -> Result<bool, Elapsed> {
+        let core = &self.cluster.core;
+        if core.events.end() != self.position {
+            let page = core.events.page(self.position);
+            self.position = page.next;
+            change.items = page.items;
+        }
+
+        // A step sends messages faster than the recorder collects them by itself.
+        if let Some(recorder) = &core.recorder {
+            recorder.collect();
+        }
+
+        if change.items.is_empty() && change.arrived.is_empty() && change.timed_out.is_empty() {
+            return Ok(false);
+        }
+        if self.report.changes.len() < MAX_CHANGES {
+            self.report.changes.push(change);
+        } else {
+            self.report.omitted += 1;
+        }
+
+        // The change may be a kill, a start or a pause from another terminal.
+        self.ask_all().await?;
+        self.cluster.record_time().await;
+        Ok(true)
+    }
+
+    async fn ask_all(&mut self) -> Result<(), Elapsed> {
+        let core = &self.cluster.core;
+        let nodes = core.ids();
+        self.paused = Vec::from_iter(nodes.iter().filter(|node| core.is_paused(node)).cloned());
+
+        self.settle().await?;
+        for node in &nodes {
+            self.ask(node).await?;
+        }
+        Ok(())
+    }
+
+    /// Lets a node do all that is due. Returns whether it looks different from the last time.
+    async fn ask(&mut self, node: &NodeId) -> Result<bool, Elapsed> {
+        let before = self.outlooks.remove(node);
+        let Some(outlook) = timeout(WORK_TIMEOUT, self.outlook_of(node)).await? else {
+            return Ok(false);
+        };
+
+        let has_changed = before.is_some_and(|before| before.visible != outlook.visible);
+        self.outlooks.insert(node.clone(), outlook);
+
+        self.settle().await?;
+        Ok(has_changed)
+    }
+
+    /// Returns `None` if the node takes no part: it is dead or paused, or its disk has failed.
+    async fn outlook_of(&self, node: &NodeId) -> Option<NodeOutlook> {
+        if self.cluster.core.is_paused(node) {
+            return None;
+        }
+
+        let slot = self.cluster.slot(node).ok()?;
+        let inbox = slot.inbox().await?;
+
+        let (reply_to, outlook) = oneshot::channel();
+        inbox.send(TaskInput::Outlook { reply_to }).await.ok()?;
+        outlook.await.ok()
+    }
+
+    async fn settle(&self) -> Result<(), Elapsed> {
+        timeout(WORK_TIMEOUT, self.cluster.time().settled(&self.paused)).await
+    }
+}
