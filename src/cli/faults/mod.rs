@@ -3,4 +3,5 @@
 mod catch_up;
 pub(super) mod inject;
 pub(super) mod kill;
+pub(super) mod time;
 pub(super) mod trigger;

@@ -5,6 +5,7 @@ mod links;
 mod load;
 mod log;
 mod services;
+mod time;
 mod triggers;
 
 use std::time::Duration;

@@ -24,6 +24,7 @@ mod recording;
 mod roles;
 mod services;
 mod stream;
+mod time;
 mod triggers;
 mod wait;
 
@@ -293,6 +294,7 @@ fn router<E: Engine>(shared: Arc<ControlState<E>>) -> Router {
         .route("/api/services/replace", post(services::replace::<E>))
         .route("/api/services/{id}/entrance", post(services::entrance::<E>))
         .route("/api/load", get(load::state::<E>).post(load::switch::<E>))
+        .route("/api/time", get(time::state::<E>).post(time::change::<E>))
         .route("/api/keep", post(keep::<E>))
         .route("/api/down", post(down::<E>))
         .fallback(unknown_route)

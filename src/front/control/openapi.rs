@@ -27,6 +27,7 @@ use crate::model::wire::log::LogPage;
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
 use crate::model::wire::services::{Entrance, Replaced, Replacement, ServiceList};
 use crate::model::wire::store::{HttpMessage, OutputLine, StoreInfo};
+use crate::model::wire::time::{TimeReport, TimeRequest, TimeState};
 use crate::model::wire::triggers::{Trigger, TriggerList, TriggerState};
 
 /// `POST /api/faults`: a fault to inject.
@@ -512,6 +513,21 @@ fn control_document() -> String {
         .rules("It is the traffic of `cluster load` without options. A cluster that cannot have it answers 409.")
         .body::<LoadRequest>()
         .ok::<LoadState>();
+    api.control(
+        "time",
+        "GET /api/time",
+        "The messages on their way, and the timeouts",
+    )
+    .rules("Only the built-in store with one leader has this route. Any other answers 501.")
+    .ok::<TimeState>();
+    api.control(
+        "changeTime",
+        "POST /api/time",
+        "Stop the time, or step through it",
+    )
+    .rules("The answer to a step comes when the nodes have handled it.")
+    .body::<TimeRequest>()
+    .ok::<TimeReport>();
     api.control("keep", "POST /api/keep", "Let the data outlive the cluster")
         .rules(
             "Send this before `/api/down`. Nodes with data in memory are killed, and their data goes into a new \

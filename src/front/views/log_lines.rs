@@ -232,6 +232,17 @@ impl LogStyle {
         }
     }
 
+    /// Returns a line as a sentence, without its time.
+    pub(super) fn sentence(self, line: &Line) -> String {
+        let text = &line.text;
+
+        match line.nodes.as_slice() {
+            [] => text.clone(),
+            [node] => format!("{node} {text}"),
+            [node, others @ ..] => format!("{node} {text} ({})", self.also(others)),
+        }
+    }
+
     fn also(self, others: &[NodeId]) -> String {
         let others = SomeNodes::of(others);
         let count = others.count;

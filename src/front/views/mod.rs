@@ -14,3 +14,4 @@ pub mod page;
 pub mod spacetime;
 pub mod story;
 pub mod table;
+pub(crate) mod time;

@@ -1,0 +1,19 @@
+//! Stops the time of a cluster, and steps through it.
+
+use reqwest::Method;
+
+use super::{ControlClient, ControlError};
+use crate::model::wire::time::{TimeReport, TimeRequest, TimeState};
+
+impl ControlClient {
+    pub(crate) async fn time(&self) -> Result<TimeState, ControlError> {
+        self.call(Method::GET, "/api/time").await
+    }
+
+    pub(crate) async fn change_time(
+        &self,
+        request: &TimeRequest,
+    ) -> Result<TimeReport, ControlError> {
+        self.post_json("/api/time", request).await
+    }
+}

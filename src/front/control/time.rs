@@ -1,0 +1,43 @@
+//! `/api/time`: shows the time of the built-in nodes, stops it, and steps through it.
+
+use axum::body::Bytes;
+use axum::extract::State;
+use axum::response::Response;
+use http::StatusCode;
+
+use crate::front::control::{
+    Shared, engine_error, error_response, json, run_change, unknown_route,
+};
+use crate::model::engine::Engine;
+use crate::model::wire::time::TimeRequest;
+
+pub(super) async fn state<E: Engine>(State(shared): Shared<E>) -> Response {
+    // An engine that a user of the library has brought keeps its own time.
+    let Some(host) = &shared.host else {
+        return unknown_route().await;
+    };
+
+    match host.time_state().await {
+        Ok(state) => json(StatusCode::OK, &state),
+        Err(error) => engine_error(&shared, &error),
+    }
+}
+
+pub(super) async fn change<E: Engine>(State(shared): Shared<E>, body: Bytes) -> Response {
+    let Some(host) = shared.host.clone() else {
+        return unknown_route().await;
+    };
+
+    let request: TimeRequest = match serde_json::from_slice(&body) {
+        Ok(request) => request,
+        Err(error) => {
+            let message = format!("the body is not a request such as {{\"do\":\"stop\"}}: {error}");
+            return error_response(StatusCode::BAD_REQUEST, "usage", message, None);
+        }
+    };
+
+    run_change(&shared, "time".to_owned(), |_, caller| async move {
+        host.change_time(&caller, request).await
+    })
+    .await
+}
