@@ -8,8 +8,7 @@ use clap_complete::engine::ArgValueCandidates;
 use crate::cli::shared::args::duration;
 use crate::cli::shared::target::resolve_node;
 use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
-use crate::front::views::log_lines::LogStyle;
-use crate::front::views::time::{message_text, pace_text, state_text, step_text};
+use crate::front::views::time::{message_text, pace_text, state_text};
 use crate::model::wire::time::TimeRequest;
 
 /// Stop the time of the nodes, and step through it
@@ -83,22 +82,12 @@ pub(crate) async fn time(args: &TimeArgs, global: &GlobalArgs) -> Result<(), Cli
     };
     let report = running.ask(running.control.change_time(&request)).await?;
 
-    let text = if let Some(message) = &report.dropped {
-        format!("dropped {}", message_text(message))
-    } else if matches!(
-        request,
-        TimeRequest::Step { .. } | TimeRequest::Expire { .. }
-    ) {
-        let info = running.ask(running.control.info()).await?;
-        let changes = step_text(&report, LogStyle::of(&info, true));
-
-        if report.time.pace == state.pace {
-            changes
-        } else {
-            format!("{changes}\n{}", pace_text(report.time.pace))
-        }
-    } else {
-        pace_text(report.time.pace).to_owned()
-    };
-    out::print_result(global, &report, &text)
+    let mut lines = report.lines.clone();
+    if let Some(message) = &report.dropped {
+        lines.push(format!("dropped {}", message_text(message)));
+    }
+    if lines.is_empty() || report.time.pace != state.pace {
+        lines.push(pace_text(report.time.pace).to_owned());
+    }
+    out::print_result(global, &report, &lines.join("\n"))
 }

@@ -8,6 +8,8 @@ use http::StatusCode;
 use crate::front::control::{
     Shared, engine_error, error_response, json, run_change, unknown_route,
 };
+use crate::front::views::log_lines::LogStyle;
+use crate::front::views::time::step_lines;
 use crate::model::engine::Engine;
 use crate::model::wire::time::TimeRequest;
 
@@ -37,7 +39,16 @@ pub(super) async fn change<E: Engine>(State(shared): Shared<E>, body: Bytes) -> 
     };
 
     run_change(&shared, "time".to_owned(), |_, caller| async move {
-        host.change_time(&caller, request).await
+        let is_step = matches!(
+            request,
+            TimeRequest::Step { .. } | TimeRequest::Expire { .. }
+        );
+        let mut report = host.change_time(&caller, request).await?;
+
+        if is_step {
+            report.lines = step_lines(&report, LogStyle::of(&host.info(), true));
+        }
+        Ok(report)
     })
     .await
 }

@@ -1,6 +1,6 @@
 //! The text of `cluster time`: what is on its way, and what a step has changed.
 
-use crate::base::text::{format_count, join};
+use crate::base::event::event_text::{Lang, say};
 use crate::base::types::NodeId;
 use crate::front::views::log_lines::LogStyle;
 use crate::model::wire::time::{
@@ -64,13 +64,13 @@ fn timer_text(timer: &NodeTimer) -> String {
     }
 }
 
-pub(crate) fn step_text(report: &TimeReport, style: LogStyle) -> String {
+pub(crate) fn step_lines(report: &TimeReport, style: LogStyle) -> Vec<String> {
     let mut lines = Vec::new();
     for change in &report.changes {
         let sentences = sentences(change, style).into_iter();
         lines.extend(sentences.map(|sentence| (change.after_us, sentence)));
     }
-    lines.extend(last_words(report).map(|sentence| (report.passed_us, sentence)));
+    lines.extend(last_words(report, style.lang()).map(|sentence| (report.passed_us, sentence)));
 
     let time_text = |micros| format!("+{}", span_text(micros));
     let widths = lines.iter().map(|(micros, _)| time_text(*micros).len());
@@ -79,48 +79,55 @@ pub(crate) fn step_text(report: &TimeReport, style: LogStyle) -> String {
     let lines = lines
         .iter()
         .map(|(micros, sentence)| format!("{:>width$}  {sentence}", time_text(*micros)));
-    join(lines, "\n")
+    lines.collect()
 }
 
 /// Says what the changes alone do not show.
-fn last_words(report: &TimeReport) -> Option<String> {
-    if report.is_unfinished {
-        return Some(
-            "the step ends here, because a node is still busy; is its disk slow?".to_owned(),
-        );
-    }
-    if report.omitted > 0 {
-        let changes = format_count(report.omitted, "more change", "more changes");
-        return Some(format!("{changes}, which the log has"));
-    }
+fn last_words(report: &TimeReport, lang: Lang) -> Option<String> {
+    let omitted = report.omitted;
 
-    match report.changes.last() {
-        None => Some("nothing has changed".to_owned()),
+    let words = match report.changes.last() {
+        _ if report.is_unfinished => say!(
+            lang,
+            "the step ends here, because a node is still busy; is its disk slow?",
+            "le pas s'arrête ici, car un nœud est encore occupé ; son disque est-il lent ?"
+        ),
+        _ if omitted > 0 => say!(
+            lang,
+            "the log has the other changes ({omitted})",
+            "le journal a les autres changements ({omitted})"
+        ),
+        None => say!(lang, "nothing has changed", "rien n'a changé"),
         Some(last) if last.after_us < report.passed_us => {
-            Some("nothing else has changed".to_owned())
+            say!(lang, "nothing else has changed", "rien d'autre n'a changé")
         }
-        Some(_) => None,
-    }
+        Some(_) => return None,
+    };
+    Some(words)
 }
 
 /// The log tells most changes. For a node of which it says nothing, the cause stands in its place.
 fn sentences(change: &TimedChange, style: LogStyle) -> Vec<String> {
+    let lang = style.lang();
     let lines = style.lines(&change.items);
     let is_untold = |node: &NodeId| lines.iter().all(|line| !line.nodes.contains(node));
 
     let mut sentences = Vec::new();
-    for message in change
-        .arrived
-        .iter()
-        .filter(|message| is_untold(&message.to))
-    {
-        sentences.push(format!(
-            "{} gets {} from {}",
-            message.to, message.text, message.from
-        ));
+    for TravellingMessage { from, to, text, .. } in &change.arrived {
+        if is_untold(to) {
+            sentences.push(say!(
+                lang,
+                "{to} gets {text} from {from}",
+                "{to} reçoit de {from} {text}"
+            ));
+        }
     }
     for node in change.timed_out.iter().filter(|node| is_untold(node)) {
-        sentences.push(format!("{node} reaches a timeout"));
+        sentences.push(say!(
+            lang,
+            "a timer of {node} ends",
+            "un délai de {node} expire"
+        ));
     }
 
     sentences.extend(lines.iter().map(|line| style.sentence(line)));

@@ -126,6 +126,8 @@ pub(crate) struct TimeReport {
     pub(crate) is_unfinished: bool,
     /// The message that the request has dropped.
     pub(crate) dropped: Option<TravellingMessage>,
+    /// What a step or an ended timeout has changed, in lines for people.
+    pub(crate) lines: Vec<String>,
     /// The state afterwards.
     pub(crate) time: TimeState,
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::timeout_at;
 
+use crate::base::event::event_text::Lang;
 use crate::base::types::{NodeId, Time};
 use crate::hosts::cluster::time::{ClusterTime, Parcel, Timetable, as_micros};
 use crate::model::wire::messages::DeliveryStatus;
@@ -40,12 +41,12 @@ pub(crate) struct Journey {
 }
 
 impl Journey {
-    pub(crate) fn describe(&self, now: Time) -> TravellingMessage {
+    pub(crate) fn describe(&self, now: Time, lang: Lang) -> TravellingMessage {
         TravellingMessage {
             number: self.number,
             from: self.parcel.from.clone(),
             to: self.parcel.to.clone(),
-            text: self.parcel.text(),
+            text: self.parcel.text(lang),
             is_idle: self.parcel.is_idle(),
             takes_us: as_micros(self.takes),
             left_us: as_micros(self.arrives - now),
@@ -254,14 +255,14 @@ impl ClusterTime {
         }
     }
 
-    pub(crate) fn drop_message(&self, number: u64) -> Option<TravellingMessage> {
+    pub(crate) fn drop_message(&self, number: u64, lang: Lang) -> Option<TravellingMessage> {
         let mut state = self.0.state.lock();
         let (place, _) = state
             .journeys()
             .find(|(_, journey)| journey.number == number)?;
 
         let journey = state.lose(place, DeliveryStatus::Dropped)?;
-        Some(journey.describe(state.now()))
+        Some(journey.describe(state.now(), lang))
     }
 
     /// Returns when the next message arrives that is not idle.
@@ -275,7 +276,7 @@ impl ClusterTime {
     }
 
     /// Returns the messages on their way, and the number of those that it leaves out.
-    pub(crate) fn messages(&self) -> (Vec<TravellingMessage>, usize) {
+    pub(crate) fn messages(&self, lang: Lang) -> (Vec<TravellingMessage>, usize) {
         let state = self.0.state.lock();
         let now = state.now();
         let mut journeys = Vec::from_iter(state.journeys().map(|(_, journey)| journey.clone()));
@@ -286,7 +287,7 @@ impl ClusterTime {
         journeys.truncate(MAX_LISTED);
         journeys.sort_by_key(|journey| (journey.arrives, journey.number));
 
-        let listed = journeys.iter().map(|journey| journey.describe(now));
+        let listed = journeys.iter().map(|journey| journey.describe(now, lang));
         (listed.collect(), omitted)
     }
 }

@@ -2,8 +2,9 @@
 
 use std::time::Instant;
 
+use crate::base::event::event_text::{Lang, say};
 use crate::base::text::clean;
-use crate::base::types::{NodeId, index_of};
+use crate::base::types::{EntryId, Index, NodeId, Term, index_of};
 use crate::model::recording::fields::MessageFields;
 use crate::model::recording::{MessageInFlight, shorten};
 use crate::model::wire::messages::{DeliveryStatus, describe_message, is_heartbeat};
@@ -54,61 +55,111 @@ impl Parcel {
         serde_json::to_value(MessageFields::of(&self.message)).expect("fields are always JSON")
     }
 
-    pub(super) fn text(&self) -> String {
+    pub(super) fn text(&self, lang: Lang) -> String {
         let term = self.message.header.term;
 
         match &self.message.body {
-            Body::Heartbeat { .. } => format!("a heartbeat of term {term}"),
-            Body::HeartbeatAck { .. } => "the answer to a heartbeat".to_owned(),
-            Body::Ping => "a ping".to_owned(),
-            Body::Pong { .. } => "the answer to a ping".to_owned(),
+            Body::Heartbeat { .. } => say!(
+                lang,
+                "a heartbeat of term {term}",
+                "un heartbeat du terme {term}"
+            ),
+            Body::HeartbeatAck { .. } => say!(
+                lang,
+                "the answer to a heartbeat",
+                "la réponse à un heartbeat"
+            ),
+            Body::Ping => say!(lang, "a ping", "un ping"),
+            Body::Pong { .. } => say!(lang, "the answer to a ping", "la réponse à un ping"),
 
             Body::Append {
                 entries, commit, ..
-            } => match &entries[..] {
-                [] => format!("the commit index {}", index_of(commit.as_ref())),
-                [entry] => format!("a copy of {}", entry_text(entry)),
-                [earlier @ .., last] => format!(
-                    "a copy of {}, and {} before it",
-                    entry_text(last),
-                    earlier.len()
-                ),
+            } => match entries.last() {
+                Some(last) => copy_text(lang, entries[0].id.index, last),
+                None => commit_text(lang, commit.as_ref()),
             },
-            Body::AppendAck(AppendOutcome::Stored(index)) => {
-                format!("the confirmation of entry {index}")
+            Body::AppendAck(AppendOutcome::Stored(index)) => say!(
+                lang,
+                "the confirmation of entry {index}",
+                "la confirmation de l'entrée {index}"
+            ),
+            Body::AppendAck(_) => say!(lang, "the rejection of a copy", "le rejet d'une copie"),
+            Body::InstallSnapshot(_) => say!(lang, "a snapshot", "un snapshot"),
+            Body::SnapshotAck { .. } => {
+                say!(lang, "the answer to a snapshot", "la réponse à un snapshot")
             }
-            Body::AppendAck(_) => "the rejection of a copy".to_owned(),
-            Body::InstallSnapshot(_) => "a snapshot".to_owned(),
-            Body::SnapshotAck { .. } => "the answer to a snapshot".to_owned(),
 
-            Body::PreVote { .. } => format!("a request for a pre-vote for term {term}"),
-            Body::RequestVote { .. } => format!("a request for a vote for term {term}"),
+            Body::PreVote { .. } | Body::RequestVote { .. } => {
+                let is_pre_vote = matches!(self.message.body, Body::PreVote { .. });
+                let vote = vote_text(lang, is_pre_vote, term);
+                say!(lang, "a request for {vote}", "la demande d'{vote}")
+            }
             Body::VoteResponse {
-                term, pre, granted, ..
-            } => {
-                let answer = if *granted { "a" } else { "the refusal of a" };
-                let vote = if *pre { "pre-vote" } else { "vote" };
-                format!("{answer} {vote} for term {term}")
+                term,
+                pre,
+                granted: true,
+                ..
+            } => vote_text(lang, *pre, *term),
+            Body::VoteResponse { term, pre, .. } => {
+                let vote = vote_text(lang, *pre, *term);
+                say!(lang, "the refusal of {vote}", "le refus d'{vote}")
             }
 
-            Body::ReadIndex => "a request for the commit index".to_owned(),
-            Body::ReadIndexResponse { commit } => {
-                format!("the commit index {} for a read", index_of(commit.as_ref()))
-            }
+            Body::ReadIndex => say!(
+                lang,
+                "a request for the commit index",
+                "une demande de l'index validé"
+            ),
+            Body::ReadIndexResponse { commit } => commit_text(lang, commit.as_ref()),
             _ => describe_message(&self.message),
         }
     }
 }
 
-fn entry_text(entry: &Entry) -> String {
-    let content = match &entry.command {
+fn vote_text(lang: Lang, is_pre_vote: bool, term: Term) -> String {
+    if is_pre_vote {
+        say!(
+            lang,
+            "a pre-vote for term {term}",
+            "un pré-vote pour le terme {term}"
+        )
+    } else {
+        say!(
+            lang,
+            "a vote for term {term}",
+            "un vote pour le terme {term}"
+        )
+    }
+}
+
+fn commit_text(lang: Lang, commit: Option<&EntryId>) -> String {
+    let index = index_of(commit);
+    say!(lang, "the commit index {index}", "l'index validé {index}")
+}
+
+fn copy_text(lang: Lang, first: Index, last: &Entry) -> String {
+    let content = match &last.command {
         Command::Put { key, value, .. } => {
             format!("{} = {}", shorten(key.as_str()), shorten(value.as_str()))
         }
         Command::Delete { key, .. } => format!("delete {}", shorten(key.as_str())),
         Command::Noop => "no-op".to_owned(),
-        Command::Members(_) => "list of nodes".to_owned(),
+        Command::Members(_) => say!(lang, "members", "membres"),
     };
+    let content = clean(&content);
 
-    format!("entry {} ({})", entry.id.index, clean(&content))
+    let index = last.id.index;
+    if first == index {
+        say!(
+            lang,
+            "a copy of entry {index} ({content})",
+            "une copie de l'entrée {index} ({content})"
+        )
+    } else {
+        say!(
+            lang,
+            "a copy of entries {first} to {index} (…, {content})",
+            "une copie des entrées {first} à {index} (…, {content})"
+        )
+    }
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
+use crate::base::event::event_text::Lang;
 use crate::base::task;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::time::{ClusterTime, as_micros};
@@ -39,6 +40,10 @@ impl Cluster {
         self.core.net.time()
     }
 
+    fn lang(&self) -> Lang {
+        Lang::named(&self.info.lang)
+    }
+
     /// An answer must be back well before the next heartbeat.
     fn travel_time(&self) -> Duration {
         TRAVEL_TIME.min(self.options().heartbeat / 5)
@@ -62,7 +67,7 @@ impl Cluster {
             });
         }
 
-        let (messages, omitted) = time.messages();
+        let (messages, omitted) = time.messages(self.lang());
         TimeState {
             pace: time.pace(),
             now_us: as_micros(now.elapsed()),
@@ -102,7 +107,7 @@ impl Cluster {
                 report = TimeStep::new(self, caller).go(goal).await;
             }
             TimeRequest::Drop { message } => {
-                let dropped = self.time().drop_message(message);
+                let dropped = self.time().drop_message(message, self.lang());
                 report.dropped = Some(dropped.ok_or_else(|| self.no_such_message(message))?);
             }
             TimeRequest::Expire { node } => {

@@ -24,6 +24,9 @@ use crate::replica::protocol::Node;
 /// How long a step waits in real time for one piece of work.
 const WORK_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Meanwhile it looks this often whether another terminal has paused a node, or has changed the pace.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
 const MAX_CHANGES: usize = 200;
 
 /// What a node says when it has nothing left to do. Its times are on its own clock.
@@ -170,7 +173,9 @@ impl<'a> TimeStep<'a> {
                 continue;
             };
             if self.ask(&journey.parcel.to).await? {
-                change.arrived.push(journey.describe(moment));
+                change
+                    .arrived
+                    .push(journey.describe(moment, self.cluster.lang()));
             }
 
             // The port of a dead node refuses the connection, and the sender learns that at once.
@@ -250,12 +255,10 @@ impl<'a> TimeStep<'a> {
     }
 
     async fn ask_all(&mut self) -> Result<(), Elapsed> {
-        let core = &self.cluster.core;
-        let nodes = core.ids();
-        self.paused = Vec::from_iter(nodes.iter().filter(|node| core.is_paused(node)).cloned());
-
+        self.find_paused();
         self.settle().await?;
-        for node in &nodes {
+
+        for node in &self.cluster.core.ids() {
             self.ask(node).await?;
         }
         Ok(())
@@ -284,12 +287,37 @@ impl<'a> TimeStep<'a> {
         let slot = self.cluster.slot(node).ok()?;
         let inbox = slot.inbox().await?;
 
-        let (reply_to, outlook) = oneshot::channel();
+        let (reply_to, mut outlook) = oneshot::channel();
         inbox.send(TaskInput::Outlook { reply_to }).await.ok()?;
-        outlook.await.ok()
+
+        while self.is_wanted() && !self.cluster.core.is_paused(node) {
+            if let Ok(answer) = timeout(POLL_INTERVAL, &mut outlook).await {
+                return answer.ok();
+            }
+        }
+        None
     }
 
-    async fn settle(&self) -> Result<(), Elapsed> {
-        timeout(WORK_TIMEOUT, self.cluster.time().settled(&self.paused)).await
+    /// Waits until the called messages have arrived, and until those that they caused are in the queue.
+    async fn settle(&mut self) -> Result<(), Elapsed> {
+        let time = self.cluster.time();
+
+        let settling = async {
+            while self.is_wanted()
+                && timeout(POLL_INTERVAL, time.settled(&self.paused))
+                    .await
+                    .is_err()
+            {
+                self.find_paused();
+            }
+        };
+        timeout(WORK_TIMEOUT, settling).await
+    }
+
+    fn find_paused(&mut self) {
+        let core = &self.cluster.core;
+
+        self.paused = core.ids();
+        self.paused.retain(|node| core.is_paused(node));
     }
 }
