@@ -1,0 +1,85 @@
+"""What a step of `cluster time` costs, and what a long stop does to a cluster."""
+
+import argparse
+import json
+import os
+import statistics
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from typing import Any
+
+import kit
+
+Command = Callable[[str], Any]
+
+MODES = ["--election lowest-id", "--election bully", "--raft"]
+
+
+@contextmanager
+def stopped_cluster(flags: str) -> Iterator[Command]:
+    """Starts five nodes, and stops their time. Yields a function that runs a command, and returns its JSON."""
+    with tempfile.TemporaryDirectory() as home:
+        environment = os.environ | {"HOME": home, "XDG_RUNTIME_DIR": home}
+
+        def run(command: str) -> Any:
+            words = [kit.CLUSTER, "--json", *command.split()]
+            output = subprocess.run(words, env=environment, capture_output=True, check=False).stdout
+            return json.loads(output or "null")
+
+        run(f"up --detach --nodes 5 --port 0 --control-port 0 {flags}")
+        try:
+            run("put name Alice")
+            run("wait equal")
+            run("time stop")
+            yield run
+        finally:
+            run("down")
+
+
+def steps(options: argparse.Namespace) -> None:
+    """Steps through elections until nothing changes any more. Each time includes the start of the command."""
+    to_change: list[float] = []
+    to_nothing: list[float] = []
+
+    with stopped_cluster("--raft") as run:
+        for command in ["kill leader", "revive all"] * options.pairs:
+            run(command)
+            has_changed = True
+            while has_changed:
+                began = time.perf_counter()
+                has_changed = bool(run("time step")["changes"])
+                times = to_change if has_changed else to_nothing
+                times.append(1000 * (time.perf_counter() - began))
+
+    for what, times in [("to the next change", to_change), ("through ten idle election timeouts", to_nothing)]:
+        value = f"{statistics.median(times):.0f} ms, at most {max(times):.0f} ms ({len(times)} steps)"
+        kit.report("steps", f"a step of 5 nodes {what}", value, "at most 50 ms", max(times) <= 50)
+
+
+def terms(run: Command) -> list[int]:
+    return [node["answer"]["term"] for node in run("status")["nodes"]]
+
+
+def long_stop(options: argparse.Namespace) -> None:
+    """The copies of a write are on their way during the whole stop."""
+    seconds = 10 if options.quick else 600
+
+    with ExitStack() as stack:
+        clusters = {mode: stack.enter_context(stopped_cluster(mode)) for mode in MODES}
+        for run in clusters.values():
+            run("put name Bob --timeout 1s")
+        time.sleep(seconds)
+
+        for mode, run in clusters.items():
+            before = terms(run)
+            run("time run")
+            time.sleep(3)
+
+            new_terms = max(terms(run)) - max(before)
+            holders = sum(run(f"get name --from node-{number}")["value"] == "Bob" for number in range(1, 6))
+            value = f"{new_terms} new terms, {holders} of 5 nodes have the write"
+            is_met = new_terms == 0 and holders == 5
+            kit.report("long-stop", f"{mode}, after a stop of {seconds} s", value, "no election, no loss", is_met)
