@@ -50,5 +50,6 @@ mod soak;
 mod state_at_hand;
 mod stop_and_start;
 mod stories;
+mod time;
 mod values;
 mod watched_exercise;

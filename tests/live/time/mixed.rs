@@ -1,0 +1,211 @@
+//! Seeded runs that mix `time` with the everyday commands and faults, while clients write and read in the background.
+
+use std::sync::Mutex;
+use std::thread;
+
+use cluster::rng::Rng;
+use serde_json::{Value, json};
+
+use super::{assert_has, messages, play};
+use crate::support::{STEADY, Up, cluster_in};
+
+/// `N` stands for a node, and `M` for a message.
+const TIME_COMMANDS: &[&str] = &[
+    "time",
+    "time stop",
+    "time slow",
+    "time run",
+    "time step",
+    "time step",
+    "time step 30ms",
+    "time step 2s",
+    "time step 4s",
+    "time drop M",
+    "time expire N",
+];
+
+const FAULTS: &[&str] = &[
+    "kill N",
+    "restart N",
+    "revive all",
+    "revive all",
+    "heal",
+    "heal",
+    "pause N --for 1s",
+    "resume N",
+    "isolate N --for 2s",
+    "partition --random --for 1s",
+    "cut node-1 node-2",
+    "link to N --delay 100ms --duplicate 30%",
+    "link from N --hold --for 300ms",
+    "link to N --loss 30%",
+    "link to N --bandwidth 1KiB/s --for 1s",
+    "client N --delay 5ms",
+    "skew N --rate 2",
+    "skew N --jump 1s",
+    "disk N --slow 5ms",
+    "disk N --full --for 1s",
+];
+
+const OTHER_COMMANDS: &[&str] = &[
+    "status",
+    "faults",
+    "logs",
+    "lost",
+    "ls",
+    "keys",
+    "wait equal --timeout 200ms",
+    "delete other --timeout 200ms",
+    "load --for 100ms",
+    "transfer",
+];
+
+const USAGE_ERROR: i32 = 2;
+
+struct Clients<'a> {
+    home: &'a std::path::Path,
+    history: Mutex<Vec<Value>>,
+}
+
+impl Clients<'_> {
+    fn note(&self, process: u64, kind: &str, call: &str, value: &Value) {
+        let event =
+            json!({"process": process, "type": kind, "f": call, "key": "x", "value": value});
+        self.history.lock().expect("no panic").push(event);
+    }
+
+    /// Even numbers write themselves, and odd ones read. Returns whether the operation has succeeded.
+    fn operate(&self, number: u64, timeout: &str) -> bool {
+        let text = number.to_string();
+        let (call, words, mut value) = if number.is_multiple_of(2) {
+            ("write", ["put", "x", &text, timeout], json!(number))
+        } else {
+            (
+                "read",
+                ["get", "x", "--consistency=linearizable", timeout],
+                Value::Null,
+            )
+        };
+
+        self.note(number, "invoke", call, &value);
+        let output = cluster_in(self.home, &words).output().expect("the binary");
+        assert!(output.status.code().is_some(), "{words:?} hangs");
+
+        let is_done = output.status.success();
+        if is_done && call == "read" {
+            value = serde_json::from_slice(&output.stdout).expect("a number");
+        }
+        self.note(number, if is_done { "ok" } else { "info" }, call, &value);
+        is_done
+    }
+}
+
+fn pick<T: Copy>(rng: &mut Rng, choices: &[T]) -> T {
+    choices[rng.below(choices.len() as u64) as usize]
+}
+
+/// The command may be refused, but it must end.
+fn run_any_command(up: &Up, rng: &mut Rng) {
+    let commands = pick(
+        rng,
+        &[
+            TIME_COMMANDS,
+            TIME_COMMANDS,
+            TIME_COMMANDS,
+            FAULTS,
+            FAULTS,
+            OTHER_COMMANDS,
+        ],
+    );
+    let node = pick(rng, &["node-1", "node-2", "node-3"]);
+    let mut command = pick(rng, commands).replace('N', node);
+    if command.contains('M') {
+        let number = messages(up)
+            .last()
+            .map_or(json!(0), |message| message["number"].clone());
+        command = command.replace('M', &number.to_string());
+    }
+
+    let output = up
+        .run(&Vec::from_iter(command.split(' ')))
+        .output()
+        .expect("the binary");
+    let said = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
+    println!("$ {command}\n{said}");
+
+    assert!(
+        output.status.code().is_some_and(|code| code != USAGE_ERROR),
+        "{command}: {output:?}"
+    );
+    assert!(
+        !said.contains("still busy") && !said.contains("panic"),
+        "{said}"
+    );
+}
+
+/// Returns the cluster, and the history of its clients.
+fn play_at_random(mode: &str, seed: u64) -> (Up, String) {
+    println!("{mode}, seed {seed}");
+    let up = Up::start(&[mode, STEADY[0], STEADY[1]]);
+    let mut rng = Rng::new(seed);
+    let clients = &Clients {
+        home: up.home.path(),
+        history: Mutex::default(),
+    };
+    assert!(clients.operate(0, "--timeout=50s"));
+
+    thread::scope(|scope| {
+        for number in 2..26 {
+            scope.spawn(move || clients.operate(number, "--timeout=3s"));
+            run_any_command(&up, &mut rng);
+            run_any_command(&up, &mut rng);
+        }
+        play(&up, "time run; heal; revive all");
+    });
+
+    play(&up, "wait equal --timeout=50s");
+    let has_read = clients.operate(1, "--timeout=50s");
+    assert!(has_read || mode != "--raft");
+
+    let history = String::from_iter(
+        clients
+            .history
+            .lock()
+            .expect("no panic")
+            .iter()
+            .map(|event| format!("{event}\n")),
+    );
+    (up, history)
+}
+
+fn check_raft(seed: u64) {
+    let (up, history) = play_at_random("--raft", seed);
+    let file = up.home.path().join("history.jsonl");
+    std::fs::write(&file, &history).expect("a file");
+    println!(
+        "{} operations have succeeded",
+        history.matches("\"ok\"").count()
+    );
+
+    assert_has(
+        &up.says(&["check", file.to_str().expect("text")]),
+        ": linearizable",
+    );
+}
+
+#[test]
+fn raft_stays_linearizable() {
+    (1..=2).for_each(check_raft);
+}
+
+#[test]
+fn nothing_hangs_in_the_other_modes() {
+    play_at_random("--election=lowest-id", 3);
+    play_at_random("--election=bully", 4);
+}
+
+#[test]
+#[ignore = "takes minutes"]
+fn raft_stays_linearizable_at_length() {
+    (10..40).for_each(check_raft);
+}

@@ -1,0 +1,107 @@
+//! The moments of the chapter and of the Raft paper that are too short for a hand.
+
+use std::thread;
+
+use super::{assert_has, drop_message, play, step_until, stopped};
+use crate::support::await_that;
+
+#[test]
+fn read_is_stale_until_the_delayed_copy_arrives() {
+    let up = stopped(&[]);
+    play(
+        &up,
+        "link from leader --only replicate --delay 100ms; put name Bob",
+    );
+    assert_eq!(play(&up, "get name --from node-2"), "Alice");
+
+    assert_has(
+        &play(&up, "time step"),
+        "+100 ms  node-2 stores name = \"Bob\" from node-1",
+    );
+    assert_eq!(play(&up, "get name --from node-2"), "Bob");
+}
+
+#[test]
+fn write_is_lost_with_its_copies_and_its_leader() {
+    let up = stopped(&[]);
+    play(&up, "put name Bob");
+    drop_message(&up, "append", "node-2");
+    drop_message(&up, "append", "node-3");
+
+    play(&up, "kill node-1");
+    step_until(&up, "leads term 2");
+    play(&up, "revive node-1");
+    step_until(&up, "LOST 1 acknowledged write: name");
+
+    assert_eq!(play(&up, "get name --from node-1"), "Alice");
+}
+
+#[test]
+fn two_candidates_split_the_vote() {
+    let up = stopped(&["--raft", "--no-pre-vote", "--no-check-quorum"]);
+
+    let votes = play(
+        &up,
+        "kill node-1; time expire node-2; time expire node-3; time step 100ms",
+    );
+
+    assert_has(
+        &votes,
+        "node-2 refuses its vote for term 2 to node-3, because it has voted already",
+    );
+    assert_has(
+        &votes,
+        "node-3 refuses its vote for term 2 to node-2, because it has voted already",
+    );
+    assert!(!votes.contains("leads"), "{votes}");
+    step_until(&up, "leads term");
+}
+
+#[test]
+fn old_log_gets_no_vote() {
+    let up = stopped(&[
+        "--election=raft",
+        "--replication=async",
+        "--no-pre-vote",
+        "--no-check-quorum",
+    ]);
+    play(&up, "put name Bob");
+    drop_message(&up, "append", "node-3");
+
+    let votes = play(
+        &up,
+        "kill node-1; time step 20ms; time expire node-3; time step",
+    );
+
+    assert_has(
+        &votes,
+        "node-2 refuses its vote for term 2 to node-3, because the log of node-3 is behind",
+    );
+    step_until(&up, "node-2 👑 leads");
+}
+
+#[test]
+fn replaced_leader_takes_a_write_and_never_commits_it() {
+    let up = stopped(&["--raft"]);
+    play(&up, "isolate node-1; time step 20ms; time expire node-3");
+    drop_message(&up, "pre-vote", "node-2");
+    assert_has(
+        &play(&up, "time expire node-2; time step 200ms"),
+        "node-2 👑 leads term 2",
+    );
+
+    let mut put = up.run(&["put", "name", "Eve", "--to=node-1", "--timeout=50s"]);
+    let client = thread::spawn(move || put.output().expect("the binary"));
+    await_that("the write at the old leader", || {
+        play(&up, "logs").contains("name = \"Eve\"")
+    });
+
+    assert_has(
+        &play(&up, "heal; time step 10s"),
+        "node-1 follows node-2 in term 2",
+    );
+    assert!(!client.join().expect("no panic").status.success());
+    for node in ["node-1", "node-2", "node-3"] {
+        assert_eq!(up.says(&["get", "name", "--from", node]), "Alice");
+    }
+}

@@ -1,0 +1,122 @@
+//! What follows the time of the cluster, and what `time` refuses.
+
+use predicates::str::contains;
+
+use super::{LONG_TIMERS, assert_has, await_message, drop_message, play, step_until, stopped};
+use crate::support::{Up, ask, await_that};
+
+#[test]
+fn step_passes_over_idle_heartbeats_and_says_so() {
+    let up = stopped(&["--raft"]);
+
+    assert_eq!(play(&up, "time step"), "+120000 ms  nothing has changed");
+    assert_has(&play(&up, "time"), "node-2  times out in ");
+}
+
+#[test]
+fn fault_ends_in_the_time_of_the_cluster() {
+    let up = stopped(&[]);
+    play(&up, "cut node-2 node-3 --for 2ms; time step 1ms");
+    assert_has(&play(&up, "faults"), "cut-1");
+
+    assert_has(&play(&up, "time step"), "+1 ms  ✓ cut-1 is undone");
+}
+
+#[test]
+fn copy_that_was_delayed_before_the_stop_can_be_dropped() {
+    let up = Up::start(&LONG_TIMERS);
+    play(
+        &up,
+        "put name Alice; wait equal; link from leader --only replicate --delay 1m; put name Bob",
+    );
+    await_message(&up, "append", "node-2");
+    await_message(&up, "append", "node-3");
+
+    play(&up, "time stop; kill node-1; partition node-2");
+    while super::messages(&up)
+        .iter()
+        .any(|message| message["type"] == "append" && message["to"] == "node-3")
+    {
+        drop_message(&up, "append", "node-3");
+    }
+
+    let listed = play(&up, "time");
+    assert_has(
+        &listed,
+        "node-1 → node-2: a copy of entry 2 (name = \"Bob\")",
+    );
+    assert!(!listed.contains("node-3: a copy"), "{listed}");
+}
+
+#[test]
+fn step_waits_for_no_paused_node() {
+    let up = stopped(&[]);
+
+    let step = play(&up, "pause node-3; put name Bob; time step");
+    assert_eq!(step, "+10 ms  node-2 stores name = \"Bob\" from node-1");
+
+    play(&up, "resume node-3");
+    step_until(&up, "node-3 stores name = \"Bob\"");
+}
+
+#[test]
+fn waiting_messages_arrive_when_the_time_is_slow_or_runs() {
+    let up = stopped(&[]);
+
+    for pace in ["slow", "run"] {
+        play(&up, &format!("time stop; put name {pace}; time {pace}"));
+        await_that("the copy", || play(&up, "get name --from node-3") == pace);
+    }
+}
+
+#[test]
+fn ended_timeout_wins_nothing_while_the_others_hear_their_leader() {
+    let up = stopped(&["--raft"]);
+
+    let votes = play(&up, "time expire node-3; time step 20ms");
+
+    assert_has(
+        &votes,
+        "node-2 refuses its pre-vote for term 2 to node-3, because it has heard a leader lately",
+    );
+}
+
+#[test]
+fn impossible_request_says_what_to_type() {
+    let up = stopped(&["--raft"]);
+    play(&up, "kill node-3");
+
+    for (command, advice) in [
+        ("time drop 99999", "list the messages with: cluster time"),
+        ("time expire node-1", "name another node"),
+        ("time expire node-3", "cluster revive node-3"),
+        ("time step 1h", "at most 10 minutes"),
+        ("transfer node-2", "cluster time run"),
+    ] {
+        let words = Vec::from_iter(command.split(' '));
+        up.run(&words).assert().failure().stderr(contains(advice));
+    }
+}
+
+#[test]
+fn change_needs_the_token() {
+    let up = stopped(&[]);
+    let state = up.state();
+    let control = state["control"].as_str().expect("a URL");
+
+    assert_eq!(ask(control, "POST", "/api/time", br#"{"do":"run"}"#).0, 401);
+    assert_has(
+        &ask(control, "GET", "/api/time", b"").2,
+        r#""pace":"stopped""#,
+    );
+}
+
+#[test]
+fn several_leaders_refuse() {
+    let up = Up::start(&["--nodes=4", "--leaders=2"]);
+
+    up.run(&["time", "stop"])
+        .assert()
+        .failure()
+        .stderr(contains("only the built-in store with one leader"));
+}
