@@ -92,6 +92,11 @@ fn last_words(report: &TimeReport, lang: Lang) -> Option<String> {
             "the step ends here, because a node is still busy; is its disk slow?",
             "le pas s'arrête ici, car un nœud est encore occupé ; son disque est-il lent ?"
         ),
+        _ if report.is_interrupted => say!(
+            lang,
+            "another command has ended the step",
+            "une autre commande a arrêté le pas"
+        ),
         _ if omitted > 0 => say!(
             lang,
             "the log has the other changes ({omitted})",

@@ -37,6 +37,8 @@ pub(crate) struct PeerConnection {
     first_timeout: Duration,
     /// The size of the last message that timed out.
     late_bytes: usize,
+    /// A post waits at least this long, whatever the earlier ones have taken.
+    pub(crate) least_timeout: Duration,
     connection: Option<Ticket<HttpConnection>>,
 }
 
@@ -111,6 +113,7 @@ impl PeerConnection {
             max_timeout,
             first_timeout: timeout,
             late_bytes: 0,
+            least_timeout: Duration::ZERO,
             connection: None,
         }
     }
@@ -139,7 +142,12 @@ impl PeerConnection {
         body: Bytes,
     ) -> Result<(StatusCode, Bytes), NoResponse> {
         let (began, bytes) = (Instant::now(), body.len());
-        match timeout(self.timeout, self.post_with_retry(path, body)).await {
+        match timeout(
+            self.timeout.max(self.least_timeout),
+            self.post_with_retry(path, body),
+        )
+        .await
+        {
             Ok(response) => {
                 // A similar message was quick, so the late one was lost, and the link is not slow.
                 if response.is_ok()

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, MutexGuard, PoisonError, Weak};
 
 use futures_util::future::join_all;
@@ -61,6 +61,8 @@ pub struct Cluster {
     pub(super) weak_self: Weak<Cluster>,
     /// Held during a step of the time.
     pub(super) step_lock: Mutex<()>,
+    /// How often a user has asked for stopped, slow or running time.
+    pub(super) pace_requests: AtomicU64,
     /// Held while a disk is destroyed, which requires a look at all other disks.
     pub(super) wipe_lock: Mutex<()>,
 }
@@ -121,6 +123,7 @@ impl Cluster {
                 membership_lock: Mutex::default(),
                 wipe_lock: Mutex::default(),
                 step_lock: Mutex::default(),
+                pace_requests: AtomicU64::new(0),
             }
         });
         let nodes = layout.nodes.iter().enumerate();

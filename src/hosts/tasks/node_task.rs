@@ -573,11 +573,24 @@ impl NodeTask {
     }
 
     fn answer_step(&mut self) {
-        if let Some(step) = self.waiting_step.take()
-            && !self.has_failed
-        {
-            // Sending fails only if the step has given up.
-            let _ = step.send(NodeOutlook::of(&self.node, self.pending.clients.len()));
+        let Some(step) = self.waiting_step.take() else {
+            return;
+        };
+
+        let mut outlook = NodeOutlook::of(&self.node, self.pending.clients.len());
+        if self.has_failed {
+            outlook.deadline = Some(self.retry.due());
+        }
+
+        // Sending fails only if the step has given up.
+        let _ = step.send(outlook);
+    }
+
+    /// A node whose disk failed still tells a step when it tries that disk again.
+    fn reject_unless_step(&mut self, input: TaskInput) {
+        match input {
+            TaskInput::Outlook { reply_to } => self.waiting_step = Some(reply_to),
+            input => reject(input),
         }
     }
 
@@ -637,9 +650,6 @@ impl NodeTask {
             if stop.is_cancelled() {
                 // The disk has the batch, so the last view shows it.
                 if let Some(recorder) = &mut self.recorder {
-                    if self.context.clock.stands_still() {
-                        recorder.end_interval();
-                    }
                     recorder.observe(&self.node, now);
                 }
                 return;
@@ -705,6 +715,10 @@ impl NodeTask {
             let deadline = timeout.and_then(|time| self.context.clock.alarm(time));
             let deadline = deadline.map(|instant| instant.into_std());
             recorder.end_batch(&self.node, deadline);
+
+            if self.context.clock.stands_still() {
+                recorder.end_interval();
+            }
         }
         batch
     }
@@ -1046,7 +1060,9 @@ impl NodeTask {
         inputs: &mut mpsc::Receiver<TaskInput>,
         stop: &CancellationToken,
     ) -> bool {
-        batch.drain(..).for_each(reject);
+        for input in batch.drain(..) {
+            self.reject_unless_step(input);
+        }
         if self.context.clock.now() < self.retry.due() {
             return false;
         }
@@ -1064,7 +1080,7 @@ impl NodeTask {
         };
         // Responses to messages that were sent before the disk failed do not concern the restarted node.
         while let Ok(input) = inputs.try_recv() {
-            reject(input);
+            self.reject_unless_step(input);
         }
         let (config, seed) = (self.node.config().clone(), self.seeds.draw());
         let last = self

@@ -39,6 +39,9 @@ use crate::replica::protocol::{Body, Header, Message, MessageKind};
 /// How long an idle connection stays open. After an election, most connections are not needed any more.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// While the time stands still, a slow disk or a busy machine takes none of it, and so must not lose an answer.
+const TIMEOUT_IN_STEPS: Duration = Duration::from_secs(8);
+
 /// The resolution of Tokio's timer.
 const TICK: Duration = Duration::from_millis(1);
 
@@ -247,7 +250,7 @@ impl PeerSender {
 
         // The sender of a dropped message gets no error, as on a real network.
         let Delivery::Deliver {
-            mut delay,
+            delay,
             duplicate_after,
         } = transmission.delivery
         else {
@@ -257,7 +260,10 @@ impl PeerSender {
         // On a narrow link, this message waits, and all later ones wait behind it.
         if !transmission.queue_time.is_zero() {
             encoded = encoded.waiting();
-            delay += self.wait_for_bandwidth(transmission.queue_time).await;
+            let left = self.wait_for_bandwidth(transmission.queue_time).await;
+            if !left.is_zero() && held.is_none() {
+                return self.queue_on_narrow_link(left, delay, message, encoded);
+            }
         }
         let delay = self.context.net.time().travel_time(delay);
 
@@ -373,6 +379,37 @@ impl PeerSender {
         }
     }
 
+    /// Lets a message wait `left` for its bandwidth in a task of its own. That wait still ends with the fault.
+    fn queue_on_narrow_link(
+        &self,
+        left: Duration,
+        delay: Duration,
+        message: &Message,
+        encoded: EncodedMessage,
+    ) {
+        let mut sender = self.with_new_connection();
+        let context = self.context.clone();
+        let parcel = self.parcel(message, &encoded);
+        let mut arrival = context.appoint(left + delay, parcel.clone());
+
+        task::spawn(async move {
+            let net = &context.net;
+            let is_healed = tokio::select! {
+                biased;
+                _ = arrival.comes() => false,
+                () = context.stop.cancelled() => return sender.record_loss(&encoded),
+                () = net.until(|| !net.is_narrow(&context.from, &sender.to)) => true,
+            };
+
+            if is_healed {
+                arrival = context.appoint(delay, parcel);
+            }
+            if arrival.comes().await {
+                sender.deliver(encoded).await;
+            }
+        });
+    }
+
     /// Records that the network drops a message.
     pub(super) fn record_loss(&self, message: &EncodedMessage) {
         if let Some(record) = &message.record {
@@ -382,6 +419,12 @@ impl PeerSender {
 
     /// Posts the message and handles the response. Returns whether the peer answered.
     pub(super) async fn deliver(&mut self, message: EncodedMessage) -> bool {
+        self.connection.least_timeout = if self.context.net.time().stands_still() {
+            TIMEOUT_IN_STEPS
+        } else {
+            Duration::ZERO
+        };
+
         let EncodedMessage { kind, body, record } = message;
         let arrives = Instant::now().into_std();
         let posted = self.connection.post(kind, body).await;

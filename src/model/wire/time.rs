@@ -36,7 +36,7 @@ pub(crate) struct TimeState {
     pub(crate) messages: Vec<TravellingMessage>,
     /// The number of further messages.
     pub(crate) omitted: usize,
-    /// The timeout of each node that is alive.
+    /// The timeout of each node that is alive, and whose disk works.
     pub(crate) timers: Vec<NodeTimer>,
 }
 
@@ -124,6 +124,8 @@ pub(crate) struct TimeReport {
     pub(crate) omitted: usize,
     /// Whether the step has ended early, because a node did not finish its work. Its disk may be slow.
     pub(crate) is_unfinished: bool,
+    /// Whether a request for a pace has ended the step early.
+    pub(crate) is_interrupted: bool,
     /// The message that the request has dropped.
     pub(crate) dropped: Option<TravellingMessage>,
     /// What a step or an ended timeout has changed, in lines for people.

@@ -82,6 +82,38 @@ fn ended_timeout_wins_nothing_while_the_others_hear_their_leader() {
 }
 
 #[test]
+fn step_finds_the_next_attempt_of_a_failed_disk() {
+    let up = stopped(&["--nodes=1"]);
+    play(&up, "disk node-1 --fail-fsync");
+    up.run(&["put", "name", "Bob", "--timeout=2s"])
+        .assert()
+        .failure();
+
+    step_until(&up, "leads term");
+}
+
+#[test]
+fn copy_on_a_narrow_link_waits_only_as_long_as_the_fault() {
+    let up = stopped(&[]);
+    play(
+        &up,
+        "link from leader --only replicate --bandwidth 1B/s; put name Bob",
+    );
+    assert_eq!(
+        play(&up, "time step 100ms; get name --from node-2"),
+        "Alice"
+    );
+
+    play(&up, "heal");
+    await_that("a short way", || {
+        super::messages(&up)
+            .iter()
+            .all(|message| message["leftUs"].as_u64() <= Some(10_000))
+    });
+    assert_eq!(play(&up, "time step 10ms; get name --from node-2"), "Bob");
+}
+
+#[test]
 fn impossible_request_says_what_to_type() {
     let up = stopped(&["--raft"]);
     play(&up, "kill node-3");

@@ -12,7 +12,7 @@ use crate::replica::kv::Command;
 use crate::replica::protocol::message::AppendOutcome;
 use crate::replica::protocol::{Body, Entry, Message};
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Parcel {
     pub(crate) from: NodeId,
     pub(crate) to: NodeId,

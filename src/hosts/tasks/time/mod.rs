@@ -6,6 +6,7 @@
 mod step;
 
 use std::sync::Weak;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::time::sleep;
@@ -55,8 +56,12 @@ impl Cluster {
 
         let mut timers = Vec::new();
         for (node, slot) in self.slots() {
-            let timeout = slot.with_node(|running| running.view().read(|view| view.timeout));
-            let Some(timeout) = timeout.await else {
+            let timeout = slot.with_node(|running| {
+                running
+                    .view()
+                    .read(|view| view.disk_error.is_none().then_some(view.timeout))
+            });
+            let Some(timeout) = timeout.await.flatten() else {
                 continue;
             };
 
@@ -85,9 +90,9 @@ impl Cluster {
     ) -> Result<TimeReport, EngineError> {
         // A new pace ends a long step, so it does not wait for its turn.
         match request {
-            TimeRequest::Stop => self.set_pace(TimePace::Stopped),
-            TimeRequest::Slow => self.set_pace(TimePace::Slow),
-            TimeRequest::Run => self.set_pace(TimePace::Running),
+            TimeRequest::Stop => self.request_pace(TimePace::Stopped),
+            TimeRequest::Slow => self.request_pace(TimePace::Slow),
+            TimeRequest::Run => self.request_pace(TimePace::Running),
             TimeRequest::Step { for_us } => {
                 check_span(for_us)?;
                 self.set_pace(TimePace::Stopped);
@@ -118,6 +123,11 @@ impl Cluster {
 
         report.time = self.record_time().await;
         Ok(report)
+    }
+
+    fn request_pace(&self, pace: TimePace) {
+        self.pace_requests.fetch_add(1, Ordering::SeqCst);
+        self.set_pace(pace);
     }
 
     pub(super) fn set_pace(&self, pace: TimePace) {
@@ -156,10 +166,17 @@ impl Cluster {
     }
 
     async fn check_timer(&self, node: &NodeId) -> Result<(), EngineError> {
-        self.slot(node)?;
         let state = self.describe_time().await;
         let Some(timer) = state.timers.iter().find(|timer| timer.node == *node) else {
-            return Err(self.core.node_is_dead(node));
+            let slot = self.slot(node)?;
+            if slot.inbox().await.is_none() {
+                return Err(self.core.node_is_dead(node));
+            }
+
+            let heal = self.core.command("heal");
+            return Err(EngineError::Refused(format!(
+                "the disk of {node} has failed; first type: {heal}"
+            )));
         };
 
         let why = if state.pace == TimePace::Running {

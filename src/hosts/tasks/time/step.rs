@@ -6,6 +6,7 @@
 //! knows all that comes next. It never asks a paused node.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::sync::oneshot;
@@ -18,7 +19,7 @@ use crate::hosts::tasks::Cluster;
 use crate::hosts::tasks::node_task::TaskInput;
 use crate::model::engine::Caller;
 use crate::model::wire::log::LogPosition;
-use crate::model::wire::time::{TimePace, TimeReport, TimedChange};
+use crate::model::wire::time::{TimeReport, TimedChange};
 use crate::replica::protocol::Node;
 
 /// How long a step waits in real time for one piece of work.
@@ -31,7 +32,7 @@ const MAX_CHANGES: usize = 200;
 
 /// What a node says when it has nothing left to do. Its times are on its own clock.
 pub(in crate::hosts::tasks) struct NodeOutlook {
-    deadline: Option<Time>,
+    pub(in crate::hosts::tasks) deadline: Option<Time>,
     timeout: Option<Time>,
     visible: VisibleState,
 }
@@ -77,7 +78,8 @@ pub(super) enum Goal {
 pub(super) struct TimeStep<'a> {
     cluster: &'a Cluster,
     caller: &'a Caller,
-    pace: TimePace,
+    /// A later request for a pace ends this step.
+    pace_requests: u64,
     began: Time,
     paused: Vec<NodeId>,
     /// The last answer of each node that takes part.
@@ -92,7 +94,7 @@ impl<'a> TimeStep<'a> {
         TimeStep {
             cluster,
             caller,
-            pace: cluster.time().pace(),
+            pace_requests: cluster.pace_requests.load(Ordering::SeqCst),
             began: cluster.time().now(),
             paused: Vec::new(),
             outlooks: BTreeMap::new(),
@@ -103,6 +105,7 @@ impl<'a> TimeStep<'a> {
 
     pub(super) async fn go(mut self, goal: Goal) -> TimeReport {
         self.report.is_unfinished = self.reach(goal).await.is_err();
+        self.report.is_interrupted = !self.is_wanted();
         self.report.passed_us = self.passed_us();
         self.report
     }
@@ -132,8 +135,9 @@ impl<'a> TimeStep<'a> {
     }
 
     fn is_wanted(&self) -> bool {
-        let pace = self.cluster.time().pace();
-        pace == self.pace && pace != TimePace::Running && !self.caller.has_left()
+        let has_same_pace = self.cluster.pace_requests.load(Ordering::SeqCst) == self.pace_requests;
+
+        has_same_pace && self.cluster.time().stands_still() && !self.caller.has_left()
     }
 
     fn passed_us(&self) -> u64 {
@@ -165,7 +169,9 @@ impl<'a> TimeStep<'a> {
 
         // Messages come before timers, as they do in a node's own task.
         let mut change = self.empty_change();
-        while let Some(called) = time.call_next(&self.paused) {
+        while self.is_wanted()
+            && let Some(called) = time.call_next(&self.paused)
+        {
             self.settle().await?;
 
             let Called::Message(journey) = called else {
@@ -211,7 +217,9 @@ impl<'a> TimeStep<'a> {
         }
 
         let mut change = self.empty_change();
-        change.timed_out.push(node.clone());
+        if slot.clock.now() >= end {
+            change.timed_out.push(node.clone());
+        }
         self.add(change).await?;
         Ok(())
     }
@@ -278,7 +286,7 @@ impl<'a> TimeStep<'a> {
         Ok(has_changed)
     }
 
-    /// Returns `None` if the node takes no part: it is dead or paused, or its disk has failed.
+    /// Returns `None` if the node takes no part: it is dead or paused.
     async fn outlook_of(&self, node: &NodeId) -> Option<NodeOutlook> {
         if self.cluster.core.is_paused(node) {
             return None;
