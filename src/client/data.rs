@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use reqwest::header::{HeaderMap, HeaderValue};
-use reqwest::{Client, Method, RequestBuilder, Response, StatusCode};
+use reqwest::{Client, ClientBuilder, Method, RequestBuilder, Response, StatusCode};
 
 use crate::base::types::Role;
 use crate::base::value::{Key, Value};
@@ -17,6 +17,8 @@ use crate::model::wire::store::REFUSED_HEADER;
 
 /// The longest time for reading a value. Without any data, the read timeout ends the request much earlier.
 const MAX_READ_TIME: Duration = Duration::from_secs(3600);
+
+pub(crate) const NO_ANSWER: &str = "no answer came in time";
 
 tokio::task_local! {
     static IS_LOAD: bool;
@@ -121,16 +123,35 @@ impl DataClient {
         DataClient::with(timeout, false, connections)
     }
 
+    /// Returns a client that connects within `timeout`, but waits up to `patience` for the response.
+    pub(crate) fn patient(
+        timeout: Duration,
+        patience: Duration,
+    ) -> Result<DataClient, reqwest::Error> {
+        let builder = DataClient::builder(timeout, false, 1);
+        builder
+            .timeout(patience)
+            .read_timeout(patience)
+            .build()
+            .map(DataClient)
+    }
+
     fn with(
         timeout: Duration,
         observes: bool,
         idle_connections: usize,
     ) -> Result<DataClient, reqwest::Error> {
+        DataClient::builder(timeout, observes, idle_connections)
+            .build()
+            .map(DataClient)
+    }
+
+    fn builder(timeout: Duration, observes: bool, idle_connections: usize) -> ClientBuilder {
         let mut headers = HeaderMap::new();
         if observes {
             headers.insert(OBSERVER_HEADER, HeaderValue::from_static("yes"));
         }
-        let client = Client::builder()
+        Client::builder()
             .default_headers(headers)
             .no_proxy()
             // After a redirect, a refused connection would no longer prove that no node got the write.
@@ -142,8 +163,6 @@ impl DataClient {
             .pool_max_idle_per_host(idle_connections)
             .pool_idle_timeout(Duration::from_secs(2))
             .tcp_nodelay(true)
-            .build()?;
-        Ok(DataClient(client))
     }
 
     /// Returns the status of the node at `url`, with or without the list of keys.
@@ -369,7 +388,7 @@ fn request_error(error: reqwest::Error) -> RequestError {
             not_sent("the port accepted no connection in time")
         }
         Outcome::NotDone => RequestError::ConnectionRefused,
-        _ if error.is_timeout() => unknown("no answer came in time"),
+        _ if error.is_timeout() => unknown(NO_ANSWER),
         _ => unknown("the connection broke before an answer came"),
     }
 }

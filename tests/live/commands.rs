@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 
 use crate::support::{self, BINARY, Home, Up, await_that, clean, cluster_in};
 
-const COMMANDS: [&str; 32] = [
+const COMMANDS: [&str; 33] = [
     "up",
     "node",
     "status",
@@ -27,6 +27,7 @@ const COMMANDS: [&str; 32] = [
     "disk",
     "faults",
     "heal",
+    "time",
     "add",
     "remove",
     "transfer",

@@ -49,6 +49,7 @@ mod separate_nodes;
 mod soak;
 mod state_at_hand;
 mod stop_and_start;
+mod stopped_commands;
 mod stories;
 mod time;
 mod values;

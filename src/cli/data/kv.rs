@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::Args;
 use clap_complete::engine::ArgValueCandidates;
 use serde::Serialize;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::base::server::{BODY_PIECE, READ_TIMEOUT};
 use crate::base::text::{clean, clean_lines, format_number, join, safe_json};
@@ -18,14 +18,18 @@ use crate::cli::data::leader_finder::{self, LeaderFinder, NodeAnswers};
 use crate::cli::shared::args::duration;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::{NODE_TIMEOUT, Peers};
+use crate::cli::shared::time_watch::{STEP_PATIENCE, TimeWatch};
 use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
 use crate::client::cluster_status::needs_majority_to_lead;
 use crate::client::data::{
-    DataClient, RequestError, WriteOptions, WriteOutcome, outcome_of, split_token,
+    DataClient, NO_ANSWER, RequestError, WriteOptions, WriteOutcome, outcome_of, split_token,
 };
 use crate::model::wire::control::{ClusterStatus, NodeAddress};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::outcome::Outcome;
+
+const TIME_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Set a key
 ///
@@ -75,9 +79,11 @@ pub(crate) struct Write {
     /// Send the write only to this node: its name, leader, follower or random; fail if the node refuses
     #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(candidates::one_node))]
     to: Option<String>,
-    /// How long to look for a leader and to wait for its answer
-    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration)]
-    timeout: Duration,
+    /// How long to look for a leader and to wait for its answer [default: 10s]
+    ///
+    /// The default is 60s while the time is stopped or slow.
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    timeout: Option<Duration>,
     /// Repeat the write if its outcome is unknown; an idempotency key ensures that it takes effect only once
     #[arg(long)]
     retry: bool,
@@ -261,6 +267,7 @@ async fn write(
         args,
         global,
         nodes: &nodes,
+        time: TimeWatch::new(global, &args.peers),
         options: args.options(&request)?,
         request,
         outcome: Outcome::NotDone,
@@ -280,6 +287,7 @@ struct Writer<'a> {
     args: &'a Write,
     global: &'a GlobalArgs,
     nodes: &'a [NodeAddress],
+    time: TimeWatch<'a>,
     request: WriteRequest<'a>,
     options: WriteOptions,
     /// The outcome of all attempts together.
@@ -297,14 +305,32 @@ struct FailedAttempt {
 }
 
 impl Writer<'_> {
+    fn timeout(&self) -> Duration {
+        let default = if self.time.is_delayed() {
+            STEP_PATIENCE
+        } else {
+            WRITE_TIMEOUT
+        };
+        self.args.timeout.unwrap_or(default)
+    }
+
+    /// A large value may take long over a slow link.
+    fn attempt_timeout(&self) -> Duration {
+        let send_timeout = READ_TIMEOUT * (self.request.size() / BODY_PIECE) as u32;
+        self.timeout().min(NODE_TIMEOUT + send_timeout)
+    }
+
     /// Tries one node after another, until one acknowledges the write or the time is over.
     async fn run(&mut self) -> Result<(NodeId, String), CliError> {
         let args = self.args;
 
-        // A large value may take long over a slow link.
-        let send_timeout = READ_TIMEOUT * (self.request.size() / BODY_PIECE) as u32;
-        let client = target::data_client(args.timeout.min(NODE_TIMEOUT + send_timeout))?;
-        let deadline = Instant::now() + args.timeout;
+        // One attempt waits for all steps, because another one would add a second entry to the log.
+        let client = DataClient::patient(
+            self.attempt_timeout(),
+            args.timeout.unwrap_or(STEP_PATIENCE),
+        );
+        let client = client.map_err(|error| CliError::system("cannot start a client", &error))?;
+        let began = Instant::now();
 
         let named_node = match &args.to {
             Some(name) => Some(leader_finder::named(self.nodes, name).await?),
@@ -314,7 +340,7 @@ impl Writer<'_> {
         let mut last_refusal = "no node answers".to_owned();
         let mut is_first_failure = true;
 
-        while let Some(node) = finder.next_node(args.timeout.min(NODE_TIMEOUT)).await? {
+        while let Some(node) = finder.next_node(self.timeout().min(NODE_TIMEOUT)).await? {
             let failed = match self.attempt(&client, &node).await? {
                 ControlFlow::Break(answer) => return Ok((node.id, answer)),
                 ControlFlow::Continue(failed) => failed,
@@ -332,6 +358,18 @@ impl Writer<'_> {
             if !is_dead {
                 last_refusal = failed.why;
             }
+
+            // A control server that does not answer must not delay the write.
+            if let Ok(Err(error)) = timeout(
+                TIME_CHECK_TIMEOUT,
+                self.time.check("no leader takes the write"),
+            )
+            .await
+            {
+                return Err(self.not_written(error));
+            }
+
+            let deadline = began + self.timeout();
             if Instant::now() >= deadline {
                 return Err(self.no_leader(&last_refusal).await);
             }
@@ -370,7 +408,7 @@ impl Writer<'_> {
             _ => return,
         };
 
-        let limit = humantime::format_duration(self.args.timeout);
+        let limit = humantime::format_duration(self.timeout());
         let remedy = target::remedy(self.global, &self.args.peers).await;
         out::note(
             self.global,
@@ -387,7 +425,13 @@ impl Writer<'_> {
         let (url_without_token, _) = split_token(url);
         out::detail(self.global, &format!("asking {id} at {url_without_token}"));
 
-        let result = self.request.send(client, url, &self.options).await;
+        let sending = self.request.send(client, url, &self.options);
+        let result = self
+            .time
+            .explain_within(self.attempt_timeout(), sending)
+            .await;
+        let result =
+            result.unwrap_or_else(|| Err(RequestError::OutcomeUnknown(NO_ANSWER.to_owned())));
         self.outcome = self.outcome.followed_by(outcome_of(&result));
 
         let failed =
@@ -434,7 +478,7 @@ impl Writer<'_> {
     }
 
     async fn no_leader(&self, last_refusal: &str) -> CliError {
-        let waited = humantime::format_duration(self.args.timeout);
+        let waited = humantime::format_duration(self.timeout());
         let message = format!("no leader within {waited} ({last_refusal})");
         let remedy = target::remedy(self.global, &self.args.peers).await;
         self.not_written(CliError::new("no-leader", message).hint(remedy))
@@ -598,6 +642,23 @@ pub(crate) struct Get {
     pub(crate) peers: Peers,
 }
 
+/// Only a linearizable read needs other nodes, and so their time.
+impl Get {
+    async fn client(&self, usual: Duration, time: &TimeWatch<'_>) -> Result<DataClient, CliError> {
+        if self.consistency != Consistency::Linearizable {
+            return target::data_client(usual);
+        }
+        target::data_client(time.patience(usual).await)
+    }
+
+    async fn await_read<T>(&self, read: impl Future<Output = T>, time: &TimeWatch<'_>) -> T {
+        if self.consistency != Consistency::Linearizable {
+            return read.await;
+        }
+        time.explain(read).await
+    }
+}
+
 #[derive(Serialize)]
 struct GetOutput<'a> {
     key: &'a Key,
@@ -611,7 +672,6 @@ struct GetOutput<'a> {
 pub(crate) async fn get(args: &Get, global: &GlobalArgs) -> Result<(), CliError> {
     let key = key(&args.key)?;
     let nodes = target::nodes(global, &args.peers).await?;
-    let client = target::data_client(NODE_TIMEOUT)?;
     let consistency = args.consistency;
     if args.from.as_deref() == Some("all") {
         return get_from_all(args, &key, &nodes, global).await;
@@ -627,7 +687,12 @@ pub(crate) async fn get(args: &Get, global: &GlobalArgs) -> Result<(), CliError>
     };
     let chosen = choose_nodes(args.from.as_deref(), &nodes, &args.peers, note_args).await?;
     let mut node = &chosen[0];
-    let mut found = client.get_siblings(&node.url, &key, consistency).await;
+
+    let time = TimeWatch::new(global, &args.peers);
+    let client = args.client(NODE_TIMEOUT, &time).await?;
+    let mut found = args
+        .await_read(client.get_siblings(&node.url, &key, consistency), &time)
+        .await;
     for next in &chosen[1..] {
         if found.is_ok() {
             break;
@@ -730,12 +795,16 @@ async fn get_from_all(
     nodes: &[NodeAddress],
     global: &GlobalArgs,
 ) -> Result<(), CliError> {
+    let time = TimeWatch::new(global, &args.peers);
+
     // A paused node must not keep the user waiting.
-    let client = target::data_client(Duration::from_secs(1))?;
+    let client = args.client(Duration::from_secs(1), &time).await?;
     let reads = nodes
         .iter()
         .map(|node| client.get_siblings(&node.url, key, args.consistency));
-    let answers = futures_util::future::join_all(reads).await;
+    let answers = args
+        .await_read(futures_util::future::join_all(reads), &time)
+        .await;
 
     let mut rows = Vec::new();
     for (NodeAddress { id: node, .. }, answer) in nodes.iter().zip(&answers) {
@@ -786,7 +855,7 @@ async fn choose_nodes(
     }
     let answers = NodeAnswers::query(nodes, NODE_TIMEOUT).await?;
     if let Some((node, status)) = answers.leader {
-        leader_finder::await_applied_log(&node, &status).await?;
+        leader_finder::await_applied_log(&node, &status, &TimeWatch::new(global, peers)).await?;
 
         let (id, url) = (status.node_id, node.url);
         out::detail(global, &format!("reading from the leader, {id}"));

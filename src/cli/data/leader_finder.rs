@@ -12,11 +12,13 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::base::text::clean;
 use crate::base::types::{Index, Role, Term};
 use crate::cli::shared::target::{NODE_TIMEOUT, ROLES_HINT, unknown_node};
+use crate::cli::shared::time_watch::TimeWatch;
 use crate::cli::shared::{CliError, out, target};
 use crate::client::data::RequestError;
 use crate::model::faults::target::Target;
 use crate::model::wire::control::NodeAddress;
 use crate::model::wire::data::{NodeDetail, NodeStatus};
+use crate::model::wire::time::TimePace;
 
 /// Pause before all nodes are asked again while there is no leader.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
@@ -117,6 +119,7 @@ pub(crate) fn no_node_with_role(role: &str) -> CliError {
 pub(crate) async fn await_applied_log(
     leader: &NodeAddress,
     status: &NodeStatus,
+    time: &TimeWatch<'_>,
 ) -> Result<(), CliError> {
     let is_doubtful =
         |detail: &NodeDetail| detail.recovering || detail.applied_index < detail.last_index;
@@ -130,7 +133,7 @@ pub(crate) async fn await_applied_log(
     // After any other error, the read itself says what is wrong.
     while let Err(RequestError::Unavailable(why)) = client.check_complete_leader(&leader.url).await
     {
-        if Instant::now() >= deadline {
+        if Instant::now() >= deadline || time.state().await.pace == TimePace::Stopped {
             let node = &status.node_id;
             out::warn(&format!(
                 "warning: {node} may lack acknowledged writes: {}",

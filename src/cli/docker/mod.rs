@@ -174,6 +174,7 @@ impl Nodes {
     async fn restart(&self, grace: Grace, global: &GlobalArgs) -> Result<(), CliError> {
         // A stopped node has no role, so the nodes are chosen once.
         let names = target::named_nodes(global, &self.names).await?;
+        restart::let_time_run(&names, global).await?;
         let risk = restart::Risk::find(&names, global).await;
 
         let mut nodes = Nodes { names, wait: false };

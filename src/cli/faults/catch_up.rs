@@ -12,6 +12,7 @@ use crate::base::types::{Index, NodeId, Term};
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{GlobalArgs, out};
+use crate::front::views::pace::pace_notice;
 use crate::model::wire::control::{ClusterStatus, NodeRow};
 
 const TIMEOUT: Duration = Duration::from_millis(500);
@@ -20,6 +21,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Waits until the built-in nodes `revived` have caught up, and notes those that have not.
 pub(super) async fn await_nodes(revived: &[NodeId], running: &RunningCluster, global: &GlobalArgs) {
+    let pace = running.control.time_or_running().await.pace;
+    if let Some(notice) = pace_notice(pace, global.cluster_name()) {
+        if !global.json {
+            out::note(global, &format!("note: {notice}"));
+        }
+        return;
+    }
+
     let deadline = Instant::now() + TIMEOUT;
     let Ok(subject) = running.subject().await else {
         return;

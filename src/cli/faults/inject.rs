@@ -15,7 +15,8 @@ use crate::cli::faults::trigger;
 use crate::cli::run::wait::Deadline;
 use crate::cli::shared::args::{duration, percent};
 use crate::cli::shared::command_line::{CommandLine, add_cluster_name};
-use crate::cli::shared::target::RunningCluster;
+use crate::cli::shared::target::{Peers, RunningCluster};
+use crate::cli::shared::time_watch::TimeWatch;
 use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
 use crate::client::control::ControlError;
 use crate::front::views;
@@ -913,8 +914,20 @@ async fn wait_after_fault(
     };
     let mut seq = running.status().await?.last_event;
     let deadline = Instant::now() + waiting.timeout;
+
+    // Slow time must pass on the clock of the cluster, too.
+    let time = TimeWatch::new(global, &Peers::default());
     let mut last_change = Instant::now();
-    while last_change.elapsed() < quiet_time {
+    let mut last_change_us = time.state().await.now_us;
+    loop {
+        let now = time
+            .check("the fault was injected, but the cluster has not settled")
+            .await?;
+        let passed = Duration::from_micros(now.now_us.saturating_sub(last_change_us));
+        if last_change.elapsed() >= quiet_time && (now.stops == 0 || passed >= quiet_time) {
+            break;
+        }
+
         if Instant::now() > deadline {
             let waited = humantime::format_duration(waiting.timeout);
             let quiet_time = humantime::format_duration(quiet_time);
@@ -929,6 +942,7 @@ async fn wait_after_fault(
             seq = record.seq;
             if is_leadership_change(&record.event) {
                 last_change = Instant::now();
+                last_change_us = now.now_us;
             }
         }
         sleep(POLL_INTERVAL).await;

@@ -565,7 +565,12 @@ pub(crate) async fn wait_until_settled(
         };
         Ok(unmet.map(str::to_owned))
     };
-    let status = wait::poll_until(first, global, &Peers::default(), limit, unmet).await?;
+    let status = match wait::poll_until(first, global, &Peers::default(), limit, unmet).await {
+        Err(error) if error.is_time_stopped() => {
+            return Err(error.context("the change was made, but --wait has failed"));
+        }
+        polled => polled?,
+    };
 
     let observed = ClusterObservation::of(&status, store);
     let leader = observed.settled_leader();

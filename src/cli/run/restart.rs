@@ -11,12 +11,15 @@ use crate::base::debug_log::OrLog;
 use crate::base::shell::quote_path;
 use crate::base::types::NodeId;
 use crate::cli::run::copies::{self, Doubt};
-use crate::cli::shared::target::RunningCluster;
+use crate::cli::shared::target::{Peers, RunningCluster};
+use crate::cli::shared::time_watch::TimeWatch;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::client::registry;
 use crate::hosts::cluster::keeping::new_directory;
 use crate::model::wire::control::{ClusterStatus, KeptData};
+use crate::model::wire::pace::LAST_STEP;
 use crate::model::wire::subject::Subject;
+use crate::model::wire::time::TimeRequest;
 
 /// A restart that can lose writes.
 pub(crate) struct Risk {
@@ -133,6 +136,27 @@ impl Risk {
         let found = typed.or(shown.filter(|path| path.is_absolute()));
         found.ok_or_else(|| CliError::new("disk", "the full path of the data directory is unknown"))
     }
+}
+
+/// Before all nodes restart, lets the copies that wait arrive, and then the time run. No `names` stand for all nodes.
+pub(crate) async fn let_time_run(names: &[String], global: &GlobalArgs) -> Result<(), CliError> {
+    if !names.is_empty()
+        || TimeWatch::new(global, &Peers::default())
+            .state()
+            .await
+            .runs()
+    {
+        return Ok(());
+    }
+
+    let running = target::find_running(global)?;
+    let for_us = Some(LAST_STEP.as_micros() as u64);
+    for request in [TimeRequest::Step { for_us }, TimeRequest::Run] {
+        running.ask(running.control.change_time(&request)).await?;
+    }
+
+    out::note(global, "note: the time runs again");
+    Ok(())
 }
 
 fn copy_directory(data: &Path) -> Result<PathBuf, CliError> {

@@ -8,10 +8,13 @@ use crate::base::text::format_duration;
 use crate::base::types::{Election, Role};
 use crate::cli::shared::command_line::{CommandLine, add_cluster_name};
 use crate::cli::shared::target::{Peers, RunningCluster};
+use crate::cli::shared::time_watch::TimeWatch;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::client::cluster_status;
+use crate::front::views::pace::pace_notice;
 use crate::front::views::{faults, table};
 use crate::model::wire::control::{ClusterStatus, NodeRow};
+use crate::model::wire::pace::WithTime;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::visible::{Visible, WithStore};
 
@@ -36,15 +39,19 @@ pub(crate) async fn run(args: &Status, global: &GlobalArgs) -> Result<(), CliErr
     let store = store(global, &args.peers).await?;
     let status = target::status(global, &args.peers).await?;
     let store = store.as_ref();
+    let time = TimeWatch::new(global, &args.peers).state().await;
     if global.json {
-        return out::print_json(&WithStore {
+        let object = WithStore {
             object: &status,
             store,
-        });
+        };
+        return out::print_json(&WithTime { object, time });
     }
 
     let mut text = status_table(&status, store, global);
-    if let Some(election) = coming_election(&status, store, global).await {
+    if let Some(notice) = pace_notice(time.pace, global.cluster_name()) {
+        text = format!("{notice}\n{text}");
+    } else if let Some(election) = coming_election(&status, store, global).await {
         text = format!("{text}\n{election}");
     }
     if args.peers.peers.is_empty()

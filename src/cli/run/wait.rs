@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use crate::cli::run::status::{self, status_table};
 use crate::cli::shared::args::duration;
 use crate::cli::shared::target::{Peers, unknown_node};
+use crate::cli::shared::time_watch::TimeWatch;
 use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
 use crate::client::cluster_status::{Remedy, runs_separately};
 use crate::client::control::ControlError;
@@ -44,7 +45,7 @@ pub(crate) struct Wait {
     /// How long to wait before the command fails [default: 10s]
     ///
     /// The default is longer if the nodes of an external store (any store other than the built-in one) get more time to
-    /// agree after a fault.
+    /// agree after a fault, or if the time is slow.
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     timeout: Option<Duration>,
     #[command(flatten)]
@@ -101,7 +102,12 @@ pub(crate) async fn run(args: &Wait, global: &GlobalArgs) -> Result<(), CliError
         let error = CliError::new("unsupported", why.unwrap_or(NO_ROLES.to_owned()));
         return Err(error.hint("wait for NODE=up or NODE=killed"));
     }
-    let limit = Deadline::new(args.timeout.unwrap_or(default_timeout(store)));
+
+    let time = TimeWatch::new(global, &args.peers);
+    let limit = Deadline::new(match args.timeout {
+        Some(timeout) => timeout,
+        None => time.patience(default_timeout(store)).await,
+    });
     let status = poll_until(first, global, &args.peers, limit, async |status| {
         let is_equal = if conditions.contains(&Condition::Equal) {
             let compared = compare(status, store, global).await?.transpose();
@@ -175,8 +181,12 @@ pub(crate) async fn poll_until(
     limit: Deadline,
     unmet: impl AsyncFn(&ClusterStatus) -> Result<Option<String>, CliError>,
 ) -> Result<ClusterStatus, CliError> {
+    let time = TimeWatch::new(global, peers);
     let mut status = first;
     while let Some(condition) = unmet(&status).await? {
+        time.check(&format!("the condition does not hold ({condition})"))
+            .await?;
+
         if Instant::now() >= limit.deadline {
             let store = status::store(global, peers).await?;
             let table = status_table(&status, store.as_ref(), global);

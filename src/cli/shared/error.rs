@@ -10,6 +10,7 @@ use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::report::UNKNOWN;
 use crate::cli::shared::{GlobalArgs, typed_command};
 use crate::model::wire::control::{ErrorBody, ErrorDetail};
+use crate::model::wire::pace::TIME_STOPPED;
 
 /// The error code for a closed stdout.
 const BROKEN_PIPE: &str = "broken-pipe";
@@ -140,6 +141,10 @@ impl CliError {
     pub(super) fn map_message(mut self, change: impl Fn(&str) -> String) -> CliError {
         self.message = change(&self.message);
         self
+    }
+
+    pub(crate) fn is_time_stopped(&self) -> bool {
+        self.code == TIME_STOPPED
     }
 
     pub(super) fn is_broken_pipe(&self) -> bool {

@@ -25,6 +25,7 @@ pub(super) mod subject_args;
 pub(super) mod subject_list;
 pub(super) mod target;
 pub(super) mod temporary_cluster;
+pub(super) mod time_watch;
 pub(super) mod typed_command;
 pub(super) mod up_args;
 pub(super) mod up_option;

@@ -37,10 +37,23 @@ const HABITS: &[(&str, &str, &str)] = &[
     ("log|history|slowlog", "logs …", "type"),
     ("ui|dashboard|web|gui|browser", "open", "type"),
     (
-        "config|settings|update|memory|time|uptime|lastsave|whoami",
+        "config|settings|update|memory|uptime|lastsave|whoami",
         "status --verbose",
         "the flags of `up` are the only settings; the nearest line",
     ),
+
+    // The time
+    ("time|clock pause|freeze|halt|suspend|off", "time stop", "type"),
+    ("time|clock resume|start|continue|play|go|unpause|unfreeze|on|fast|normal", "time run", "type"),
+    ("time|clock next|tick|advance|forward", "time step", "type"),
+    ("time status|show|list|ls", "time", "type"),
+    ("step|tick|next|advance", "time step", "type"),
+    ("freeze time|clock", "time stop", "type"),
+    ("freeze END", "time stop", "`pause` makes single nodes hang; to stop the time of all nodes"),
+    ("unfreeze|continue END", "time run", "`resume` is for paused nodes; to let a stopped time run"),
+    ("slow time|clock|down", "time slow", "type"),
+    ("slow END", "time slow", "`link` delays messages; to slow the time of all nodes"),
+    ("clock|timers", "time", "type"),
 
     // Members
     ("member|node add|join|create", "add", "to add a node to a raft cluster"),

@@ -4,6 +4,7 @@ mod checks;
 mod links;
 mod load;
 mod log;
+mod pace;
 mod services;
 mod time;
 mod triggers;

@@ -90,7 +90,8 @@ async fn send_while_wanted<E: Engine>(
         leader.as_ref(),
         Rate::DEFAULT,
         Rate::DEFAULT.clients(),
-    )?;
+    )
+    .await?;
 
     let mut wanted = shared.is_load_wanted.subscribe();
     while *wanted.borrow_and_update() {
@@ -117,5 +118,5 @@ fn destination<E: Engine>(shared: &ControlState<E>, control: &ControlClient) -> 
             node.url = control.gateway_url(&node.id);
         }
     }
-    Destination::new(nodes, store.as_ref(), None)
+    Destination::new(nodes, store.as_ref(), None).with_time_of(control)
 }

@@ -68,8 +68,10 @@ use crate::model::wire::control::{
     ClusterInfoBrief, ClusterStatus, ErrorBody, ErrorDetail, KeptData, NodeChanged, NodeState,
     VERSION_HEADER, parse_damage_query,
 };
+use crate::model::wire::pace::WithTime;
 use crate::model::wire::services::ServiceRow;
 use crate::model::wire::subject::Subject;
+use crate::model::wire::time::TimeState;
 use crate::programs::DEFAULT_STOP_GRACE;
 
 /// How long to wait for the status of a node.
@@ -319,7 +321,19 @@ async fn info<E: Engine>(State(shared): Shared<E>) -> Response {
 }
 
 async fn status<E: Engine>(State(shared): Shared<E>) -> Response {
-    json(StatusCode::OK, &query_status(&shared).await)
+    let object = query_status(&shared).await;
+    let time = time_or_running(&shared).await;
+
+    json(StatusCode::OK, &WithTime { object, time })
+}
+
+async fn time_or_running<E: Engine>(shared: &ControlState<E>) -> TimeState {
+    match &shared.host {
+        Some(host) if host.core().net.time().stands_still() => {
+            host.time_state().await.unwrap_or_default()
+        }
+        _ => TimeState::default(),
+    }
 }
 
 async fn query_status<E: Engine>(shared: &ControlState<E>) -> ClusterStatus {

@@ -8,13 +8,17 @@ use axum::response::Response;
 use http::StatusCode;
 use tokio::time::{Instant, sleep};
 
+use crate::base::shell::unless_default;
 use crate::front::control::{
     ControlState, Shared, checks, engine_error, error_response, json, query_status, roles,
+    time_or_running,
 };
+use crate::front::views::pace::pace_notice;
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::engine::{Engine, EngineError};
-use crate::model::wire::control::ClusterStatus;
 use crate::model::wire::key::decode_parameter;
+use crate::model::wire::pace::TIME_STOPPED;
+use crate::model::wire::time::TimePace;
 use crate::model::wire::visible::Visible;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::condition::{
@@ -28,8 +32,7 @@ pub(super) async fn wait<E: Engine>(
     RawQuery(query): RawQuery,
 ) -> Response {
     match poll(&shared, &query.unwrap_or_default()).await {
-        Ok(Ok(status)) => json(StatusCode::OK, &status),
-        Ok(Err(unmet)) => error_response(StatusCode::GATEWAY_TIMEOUT, "timeout", unmet, None),
+        Ok(response) => response,
         Err(error) => engine_error(&shared, &error),
     }
 }
@@ -67,11 +70,11 @@ fn parse(query: &str) -> Result<(Vec<Condition>, Option<Duration>), String> {
     Ok((conditions, limit))
 }
 
-/// Returns the status in which all conditions hold, or a sentence that names the unmet ones.
+/// Answers with the status in which all conditions hold, or with a sentence that names the unmet ones.
 async fn poll<E: Engine>(
     shared: &Arc<ControlState<E>>,
     query: &str,
-) -> Result<Result<ClusterStatus, String>, EngineError> {
+) -> Result<Response, EngineError> {
     let (mut conditions, limit) = parse(query).map_err(EngineError::InvalidRequest)?;
     let store = shared.other_store().and_then(NodeHost::store);
     if !Visible::of(store.as_ref()).roles && conditions.iter().any(Condition::needs_roles) {
@@ -96,6 +99,7 @@ async fn poll<E: Engine>(
         limit.unwrap_or(default_timeout(store.as_ref())),
     );
     loop {
+        let pace = time_or_running(shared).await.pace;
         let status = query_status(shared).await;
         let has_equal_data = match shared.other_store() {
             _ if !conditions.contains(&Condition::Equal) => Ok(false),
@@ -106,17 +110,32 @@ async fn poll<E: Engine>(
         };
         let is_equal = has_equal_data == Ok(true);
         let Some(unmet) = Condition::unmet(&conditions, &status, store.as_ref(), is_equal) else {
-            return Ok(Ok(status));
+            return Ok(json(StatusCode::OK, &status));
         };
+
+        let notice = pace_notice(pace, unless_default(&status.info.name));
+        if pace == TimePace::Stopped {
+            let message = format!("the condition does not hold: {unmet}");
+            return Ok(error_response(
+                StatusCode::CONFLICT,
+                TIME_STOPPED,
+                message,
+                notice,
+            ));
+        }
         if began.elapsed() >= limit {
             let unmet = with_cause(unmet, has_equal_data.as_ref().err());
             let (limit, now) = (
                 humantime::format_duration(limit),
                 ClusterObservation::of(&status, store.as_ref()).describe(),
             );
-            return Ok(Err(format!(
-                "the condition did not hold within {limit}: {unmet}; now: {now}"
-            )));
+            let message = format!("the condition did not hold within {limit}: {unmet}; now: {now}");
+            return Ok(error_response(
+                StatusCode::GATEWAY_TIMEOUT,
+                "timeout",
+                message,
+                notice,
+            ));
         }
         shared
             .stop

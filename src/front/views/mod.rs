@@ -10,6 +10,7 @@ pub mod lanes;
 pub mod lines;
 pub(crate) mod log_lines;
 pub mod lost;
+pub(crate) mod pace;
 pub mod page;
 pub mod spacetime;
 pub mod story;

@@ -344,6 +344,10 @@ impl Cluster {
 
     /// Ends all nodes and frees their ports.
     pub async fn stop(&self) {
+        if self.options.data_dir.is_some() {
+            self.take_last_step().await;
+        }
+
         self.report(None, Event::Stopping);
         join_all(self.slots().into_iter().map(|(id, slot)| async move {
             let _fast_disk = self.suspend_slow_disk(&id);

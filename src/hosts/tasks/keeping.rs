@@ -1,12 +1,16 @@
 //! Writes the disks of a cluster in memory as a data directory, as if the cluster had always had one.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use crate::base::types::{NodeId, index_of};
 use crate::hosts::cluster::keeping::write_memory;
+use crate::hosts::cluster::time::as_micros;
 use crate::hosts::tasks::cluster::Cluster;
 use crate::hosts::tasks::slot::SlotState;
 use crate::model::engine::{Caller, EngineError};
+use crate::model::wire::pace::LAST_STEP;
+use crate::model::wire::time::{TimePace, TimeRequest};
 use crate::replica::disk::files::FileDisk;
 use crate::replica::disk::io::Io;
 use crate::replica::disk::meta::{self, FORMAT, Meta};
@@ -25,6 +29,8 @@ impl Cluster {
         &self,
         caller: &Caller,
     ) -> Result<Option<PathBuf>, EngineError> {
+        self.take_last_step().await;
+
         if self.options().data_dir.is_some() {
             return Ok(None);
         }
@@ -43,6 +49,24 @@ impl Cluster {
             })
         };
         write_memory(self, caller, read_disks).await.map(Some)
+    }
+
+    /// Lets the copies that wait arrive, and then the time run. Call this before all nodes stop and keep their data.
+    pub(super) async fn take_last_step(&self) {
+        /// A slow disk must not delay the stop for long.
+        const PATIENCE: Duration = Duration::from_secs(3);
+
+        if !self.core.net.time().stands_still() {
+            return;
+        }
+
+        let caller = Caller::default();
+        let for_us = Some(as_micros(LAST_STEP));
+        let step = self.carry_out(&caller, TimeRequest::Step { for_us });
+        if tokio::time::timeout(PATIENCE, step).await.is_err() {
+            tracing::debug!("the last step did not end in time");
+        }
+        self.set_pace(TimePace::Running);
     }
 
     async fn copy_disks(&self) -> Result<Vec<DiskCopy>, EngineError> {

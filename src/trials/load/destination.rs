@@ -4,11 +4,13 @@ use std::time::{Duration, Instant};
 
 use crate::base::sync::Mutex;
 use crate::base::types::NodeId;
+use crate::client::control::ControlClient;
 use crate::client::registry::{self, StateFile};
 use crate::model::wire::control::NodeAddress;
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
+use crate::model::wire::time::TimeState;
 
 /// A cluster needs longer than this to start on the ports of another one, and to take writes.
 const RECHECK_OF_RUNNING: Duration = Duration::from_millis(20);
@@ -21,6 +23,8 @@ pub(crate) struct Destination {
     pub(super) reads: Consistency,
     pub(super) has_one_leader: bool,
     owner: Option<Mutex<Owner>>,
+    /// Tells whether the time of the nodes runs.
+    control: Option<ControlClient>,
 }
 
 struct Owner {
@@ -54,6 +58,9 @@ impl Destination {
         owner: Option<&StateFile>,
     ) -> Destination {
         let reads = store.and_then(|store| store.client()?.reads.first().copied());
+        let built_in = owner.filter(|_| store.is_none());
+        let control =
+            built_in.and_then(|state| ControlClient::new(&state.control, &state.token).ok());
         let owner = owner.map(|state| Owner {
             state: state.clone(),
             is_running: false,
@@ -65,6 +72,19 @@ impl Destination {
             reads: reads.unwrap_or(Consistency::Local),
             has_one_leader: Subject::of(store) != Subject::Sites,
             owner: owner.map(Mutex::new),
+            control,
+        }
+    }
+
+    pub(crate) fn with_time_of(self, control: &ControlClient) -> Destination {
+        let control = Some(control.clone());
+        Destination { control, ..self }
+    }
+
+    pub(super) async fn time(&self) -> TimeState {
+        match &self.control {
+            Some(control) if !self.nodes().is_empty() => control.time_or_running().await,
+            _ => TimeState::default(),
         }
     }
 

@@ -2,6 +2,7 @@
 //!
 //! `pace` starts each write. The `writer` takes an idle key from `keys`, and sends a rising number to the `leader`. The
 //! `reader` then asks another node for it. Both count into one `tally`, which keeps no history, so its memory does not grow.
+//! No write starts while the time of the cluster is stopped or slow.
 
 mod destination;
 mod keys;
@@ -28,12 +29,15 @@ use crate::base::task;
 use crate::base::types::NodeId;
 use crate::base::value::Key;
 use crate::client::data::DataClient;
+use crate::model::wire::time::TimePace;
 
 /// A write without an answer after this time is unknown.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How often the tally learns that this process runs.
 const WAKE_INTERVAL: Duration = Duration::from_millis(50);
+
+const TIME_INTERVAL: Duration = Duration::from_millis(100);
 
 const MOST_CLIENTS: usize = 256;
 const CLIENTS_OF_BENCHMARK: usize = 32;
@@ -90,6 +94,22 @@ impl Shared {
             .spawn(self.stop.clone().run_until_cancelled_owned(work));
     }
 
+    async fn look_at_time(&self) {
+        let time = self.destination().time().await;
+        self.tally.lock().set_time(&time);
+    }
+
+    async fn follow_time(self: Arc<Self>) {
+        loop {
+            sleep(TIME_INTERVAL).await;
+            self.look_at_time().await;
+        }
+    }
+
+    fn is_paused(&self) -> bool {
+        self.tally.lock().pace != TimePace::Running
+    }
+
     async fn notice_suspensions(self: Arc<Self>) {
         loop {
             sleep(WAKE_INTERVAL).await;
@@ -108,12 +128,16 @@ pub(crate) struct Traffic {
 
 impl Traffic {
     /// The first write goes to the `leader`, if that is known.
-    pub(crate) fn start(
+    pub(crate) async fn start(
         destination: Destination,
         leader: Option<&NodeId>,
         rate: Rate,
         clients: usize,
     ) -> Result<Traffic, reqwest::Error> {
+        let time = destination.time().await;
+        let mut tally = Tally::new(rate);
+        tally.set_time(&time);
+
         let first = leader.and_then(|leader| destination.position_of(leader));
         let shared = Arc::new(Shared {
             destination: Mutex::new(Arc::new(destination)),
@@ -121,7 +145,7 @@ impl Traffic {
             client: DataClient::pooled(RESPONSE_TIMEOUT, clients + 1)?,
             tasks: TaskTracker::new(),
             keys: Keys::new(),
-            tally: Mutex::new(Tally::new(rate)),
+            tally: Mutex::new(tally),
             stop: CancellationToken::new(),
         });
         let traffic = Traffic {
@@ -145,12 +169,17 @@ impl Traffic {
         }
 
         shared.spawn(leader::search_while_in_doubt(shared.clone()));
+        shared.spawn(shared.clone().follow_time());
         Ok(traffic)
     }
 
     /// Follows a cluster whose nodes or addresses have changed.
     pub(crate) fn send_to(&self, destination: Destination) {
         *self.shared.destination.lock() = Arc::new(destination);
+    }
+
+    pub(crate) fn pace(&self) -> TimePace {
+        self.shared.tally.lock().pace
     }
 
     pub(crate) fn key_prefix(&self) -> &str {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep_until};
 
-use super::{Shared, writer};
+use super::{Shared, TIME_INTERVAL, writer};
 
 /// A write that is this late is skipped. Otherwise a long wait would end in a flood.
 const MOST_DELAY: Duration = Duration::from_millis(250);
@@ -42,6 +42,11 @@ pub(super) async fn run(shared: Arc<Shared>, began: Instant, interval: Duration,
                 .stop
                 .run_until_cancelled(sleep_until(schedule.next))
                 .await;
+        }
+
+        if shared.is_paused() && !shared.stop.is_cancelled() {
+            schedule.next = Instant::now() + TIME_INTERVAL;
+            continue;
         }
 
         let are_all_busy = idle_clients.available_permits() == 0;

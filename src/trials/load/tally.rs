@@ -1,7 +1,8 @@
 //! Counts what the traffic has seen, and finds the longest time without an acknowledged write.
 //!
 //! A timer calls the tally often. A long time without any call means that this process did not run, as after Ctrl-Z.
-//! That time counts neither as an outage nor as latency.
+//! That time counts neither as an outage nor as latency. The same holds for a pause, in which the time of the cluster
+//! is stopped or slow.
 
 use std::time::{Duration, Instant, SystemTime};
 
@@ -9,6 +10,7 @@ use hdrhistogram::Histogram;
 
 use super::Rate;
 use crate::model::wire::outcome::Outcome;
+use crate::model::wire::time::{TimePace, TimeState};
 
 /// A write that is later than this counts as an outage, even if no attempt has failed.
 const NOTICEABLE_DELAY: Duration = Duration::from_millis(250);
@@ -41,6 +43,8 @@ pub(crate) struct Counts {
     pub(crate) skipped_while_busy: u64,
     /// How long this process did not run.
     pub(crate) suspended: Duration,
+    /// How long the time of the cluster did not run.
+    pub(crate) paused: Duration,
     /// The failure that tells most, of the latest second that had one.
     pub(crate) failure: Option<Failure>,
     /// The reads that got an answer.
@@ -59,6 +63,7 @@ impl Default for Counts {
             skipped: 0,
             skipped_while_busy: 0,
             suspended: Duration::ZERO,
+            paused: Duration::ZERO,
             failure: None,
             reads: 0,
             stale_reads: 0,
@@ -75,6 +80,7 @@ impl Counts {
         self.skipped += other.skipped;
         self.skipped_while_busy += other.skipped_while_busy;
         self.suspended += other.suspended;
+        self.paused += other.paused;
         self.failure = other.failure.clone().or(self.failure.take());
         self.reads += other.reads;
         self.stale_reads += other.stale_reads;
@@ -119,6 +125,10 @@ pub(super) struct Tally {
     next_read: Instant,
     reads_begun: usize,
     pub(super) is_store_full: bool,
+    pub(super) pace: TimePace,
+    stops: u64,
+    /// The latest moment of a pause.
+    last_paused: Instant,
 }
 
 impl Tally {
@@ -139,6 +149,9 @@ impl Tally {
             next_read: now,
             reads_begun: 0,
             is_store_full: false,
+            pace: TimePace::Running,
+            stops: 0,
+            last_paused: now,
         }
     }
 
@@ -148,12 +161,38 @@ impl Tally {
         let absence = now - self.last_awake;
         self.last_awake = now;
 
-        if absence > NOTICEABLE_DELAY {
+        if self.pace != TimePace::Running {
+            self.counts.paused += absence;
+            self.suspended += absence;
+            self.note_pause(now);
+        } else if absence > NOTICEABLE_DELAY {
             self.counts.suspended += absence;
             self.suspended += absence;
             self.resumed = now;
         }
         now
+    }
+
+    pub(super) fn set_time(&mut self, time: &TimeState) {
+        let now = self.wake();
+        if time.stops > self.stops {
+            self.note_pause(now);
+        }
+
+        self.pace = time.pace;
+        self.stops = time.stops;
+    }
+
+    fn note_pause(&mut self, now: Instant) {
+        self.last_paused = now;
+        self.resumed = now;
+
+        // The pause has begun before we saw it, so a late write alone shows no outage.
+        self.last_latency = None;
+    }
+
+    pub(super) fn was_paused_since(&self, time: Instant) -> bool {
+        self.pace != TimePace::Running || time < self.last_paused
     }
 
     /// Whether the next acknowledgement should have come by now.
@@ -204,6 +243,10 @@ impl Tally {
 
     pub(super) fn add_failure(&mut self, outcome: Outcome, sent: Instant, failure: Failure) {
         self.wake();
+        if self.was_paused_since(sent) {
+            return;
+        }
+
         if outcome == Outcome::Unknown {
             self.counts.unknown += 1;
         } else {

@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
+use tokio::time::sleep;
 
 use super::tally::{Detail, Failure};
-use super::{Shared, leader, reader};
+use super::{Shared, TIME_INTERVAL, leader, reader};
 use crate::base::value::{Key, Value};
 use crate::client::data::{DataClient, with_load_mark};
 use crate::model::wire::control::NodeAddress;
@@ -19,7 +20,11 @@ const DELETIONS_AT_ONCE: usize = 16;
 
 pub(super) async fn write_without_pause(shared: Arc<Shared>, client: DataClient) {
     while !shared.stop.is_cancelled() {
-        write(&shared, &client).await;
+        if shared.is_paused() {
+            sleep(TIME_INTERVAL).await;
+        } else {
+            write(&shared, &client).await;
+        }
     }
 }
 
@@ -39,7 +44,13 @@ pub(super) async fn write(shared: &Arc<Shared>, client: &DataClient) {
 
         let read = shared.tally.lock().add_acknowledged(sent);
         if let Some(turn) = read {
-            shared.spawn(reader::check(shared.clone(), key.clone(), position, turn));
+            shared.spawn(reader::check(
+                shared.clone(),
+                key.clone(),
+                position,
+                turn,
+                sent,
+            ));
         }
     } else {
         if result.outcome() == Outcome::Unknown {
@@ -101,7 +112,15 @@ pub(super) async fn delete_all(shared: &Shared, patience: Duration) -> Vec<Key> 
 
     while !left.is_empty() && Instant::now() < deadline && !shared.destination().nodes().is_empty()
     {
-        let batch = left.split_off(left.len().saturating_sub(DELETIONS_AT_ONCE));
+        // Without running time, each key gets one attempt. Another one would only add an entry to the log.
+        let is_last = shared.is_paused();
+        let at_once = if is_last {
+            left.len()
+        } else {
+            DELETIONS_AT_ONCE
+        };
+
+        let batch = left.split_off(left.len().saturating_sub(at_once));
         let results = join_all(batch.iter().map(|key| delete(shared, key))).await;
 
         for (key, is_gone) in batch.into_iter().zip(results) {
@@ -110,6 +129,9 @@ pub(super) async fn delete_all(shared: &Shared, patience: Duration) -> Vec<Key> 
             } else {
                 left.push(key);
             }
+        }
+        if is_last {
+            break;
         }
     }
     left

@@ -15,6 +15,7 @@ use crate::hosts::processes::StartError;
 use crate::hosts::servers::Servers;
 use crate::model::engine::{Caller, EngineError};
 use crate::model::recording::Recorder;
+use crate::model::wire::pace::{NO_VERDICT, TIME_STOPPED};
 use crate::model::wire::triggers::Trigger;
 use crate::os::process::Guardian;
 use crate::trials::harness::cluster_observation::ClusterObservation;
@@ -198,7 +199,11 @@ impl<'a> Runner<'a> {
         let Some(cluster) = stop.run_until_cancelled(booting).await.transpose()? else {
             return Ok(None);
         };
-        let running = self.run_on(&cluster, trigger, limit);
+        let running = async {
+            let run = Box::pin(self.run_on(&cluster, trigger, limit));
+            let run = cluster.control.unless_time_stops(0, run).await;
+            run.unwrap_or_else(|| Err(RunError::new(TIME_STOPPED, NO_VERDICT.to_owned(), None)))
+        };
         let run = stop.run_until_cancelled(running).await;
         cluster.stop().await;
         run.transpose()

@@ -20,6 +20,7 @@ use crate::model::faults::target::Target;
 use crate::model::wire::control::NodeAddress;
 use crate::model::wire::data::{Consistency, NodeStatus};
 use crate::model::wire::dump::EntryPage;
+use crate::model::wire::time::TimePace;
 
 pub(super) struct Source<'a> {
     cluster: &'a Cluster<'a>,
@@ -45,7 +46,7 @@ impl<'a> Source<'a> {
         };
         let mut source = Source {
             cluster,
-            client: target::data_client(REQUEST_TIMEOUT)?,
+            client: target::data_client(cluster.time.patience(REQUEST_TIMEOUT).await)?,
             node,
             consistency: Consistency::Local,
             prefix,
@@ -120,6 +121,9 @@ impl<'a> Source<'a> {
             if !detail.recovering && detail.applied_index >= wanted.min(detail.last_index) {
                 return true;
             }
+            if self.cluster.time.state().await.pace == TimePace::Stopped {
+                break;
+            }
             sleep(POLL_INTERVAL).await;
         }
 
@@ -170,12 +174,21 @@ impl<'a> Source<'a> {
             let page = self
                 .client
                 .entries(url, self.prefix, after, self.consistency);
-            match page.await {
+            let page = if self.consistency == Consistency::Linearizable {
+                self.cluster.time.explain(page).await
+            } else {
+                page.await
+            };
+            match page {
                 Ok(page) => return Ok(page),
                 Err(_) if may_change_node && Instant::now() < deadline => {}
                 Err(error) => return Err(self.failure(error)),
             }
 
+            self.cluster
+                .time
+                .check("no leader is ready for the export")
+                .await?;
             sleep(POLL_INTERVAL).await;
             self.node = self.cluster.leader().await?;
         }

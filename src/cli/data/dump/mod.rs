@@ -15,6 +15,7 @@ use crate::base::types::NodeId;
 use crate::cli::data::leader_finder::NodeAnswers;
 use crate::cli::shared::progress::ProgressLine;
 use crate::cli::shared::target::{NODE_TIMEOUT, Peers};
+use crate::cli::shared::time_watch::TimeWatch;
 use crate::cli::shared::{CliError, GlobalArgs, target};
 use crate::client::data::RequestError;
 use crate::model::wire::control::NodeAddress;
@@ -42,6 +43,7 @@ struct Cluster<'a> {
     /// `None` for the built-in store.
     store_client: Option<ClientCapabilities>,
     has_sites: bool,
+    time: TimeWatch<'a>,
 }
 
 impl<'a> Cluster<'a> {
@@ -60,12 +62,14 @@ impl<'a> Cluster<'a> {
             nodes,
             store_client,
             has_sites,
+            time: TimeWatch::new(global, peers),
         })
     }
 
     /// Waits for the leader, or for a node that can stand in for it.
     async fn leader(&self) -> Result<NodeAddress, CliError> {
-        let deadline = Instant::now() + LEADER_TIMEOUT;
+        let patience = self.time.patience(LEADER_TIMEOUT).await;
+        let deadline = Instant::now() + patience;
         while Instant::now() < deadline {
             let answers = NodeAnswers::query(&self.nodes, NODE_TIMEOUT).await?;
             if let Some((leader, _)) = answers.leader {
@@ -80,12 +84,11 @@ impl<'a> Cluster<'a> {
             {
                 return Ok(node);
             }
+
+            self.time.check("there is no leader").await?;
             sleep(POLL_INTERVAL).await;
         }
-        let message = format!(
-            "no leader within {}",
-            humantime::format_duration(LEADER_TIMEOUT)
-        );
+        let message = format!("no leader within {}", humantime::format_duration(patience));
         Err(CliError::new("no-leader", message).hint(target::remedy(self.global, self.peers).await))
     }
 

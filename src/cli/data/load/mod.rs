@@ -102,7 +102,7 @@ pub(crate) async fn run(args: &Load, global: &GlobalArgs) -> Result<(), CliError
         out::warn(QUOTA_WARNING);
     }
 
-    let traffic = Traffic::start(destination, leader.as_ref(), rate, clients);
+    let traffic = Traffic::start(destination, leader.as_ref(), rate, clients).await;
     let traffic = traffic.map_err(|error| CliError::system("cannot start a client", &error))?;
 
     let mut report = Report::new(rate, clients, observer.sees_all_losses(), global);
@@ -162,6 +162,7 @@ async fn follow(
     let end = length.map(|length| began + length);
     let mut total = Counts::default();
     report.print_head(traffic.key_prefix())?;
+    report.note_pace(traffic.pace());
 
     let elapsed = loop {
         // A second that has passed while the cluster did not answer gets no line of its own.
@@ -185,6 +186,7 @@ async fn follow(
             observer.look(traffic).await
         };
         report.print_second(second, &counts, &news)?;
+        report.note_pace(traffic.pace());
 
         if is_last {
             break elapsed;

@@ -13,7 +13,9 @@ use crate::base::text::{clean, format_count, format_number, join};
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::front::views::lines::event_line;
+use crate::front::views::pace::pace_notice;
 use crate::model::wire::control::EventRecord;
+use crate::model::wire::time::TimePace;
 use crate::trials::load::Rate;
 use crate::trials::load::tally::{Counts, Outage};
 
@@ -45,6 +47,7 @@ pub(super) struct Report<'a> {
     clients: usize,
     /// Whether the lines since the last acknowledged write have given a reason.
     has_given_reason: bool,
+    pace: TimePace,
     sees_all_losses: bool,
     global: &'a GlobalArgs,
 }
@@ -109,6 +112,7 @@ impl Report<'_> {
             is_benchmark: rate == Rate::Max,
             clients,
             has_given_reason: false,
+            pace: TimePace::Running,
             sees_all_losses,
             global,
         }
@@ -124,6 +128,16 @@ impl Report<'_> {
 
         let latencies = self.latencies().iter().map(|(name, _)| (*name).to_owned());
         out::print(&row(HEADINGS.map(str::to_owned), latencies))
+    }
+
+    /// Says once why the load pauses.
+    pub(super) fn note_pace(&mut self, pace: TimePace) {
+        if let Some(notice) =
+            pace_notice(pace, self.global.cluster_name()).filter(|_| pace != self.pace)
+        {
+            out::note(self.global, &format!("`load` pauses, because {notice}"));
+        }
+        self.pace = pace;
     }
 
     pub(super) fn print_second(
@@ -247,7 +261,7 @@ impl Report<'_> {
         }
 
         if self.is_benchmark && counts.acknowledged > 0 {
-            let running = elapsed.saturating_sub(counts.suspended);
+            let running = elapsed.saturating_sub(counts.suspended + counts.paused);
             let rate = counts.acknowledged as f64 / running.as_secs_f64();
             let latency = |(name, percent): &(&str, f64)| {
                 let latency = counts.latency(*percent).unwrap_or_default();
@@ -389,7 +403,8 @@ fn describe_lasting_failure(summary: &Summary) -> Option<String> {
 
 fn describe_outage(summary: &Summary) -> String {
     let Some(outage) = summary.outage else {
-        let saw_all = summary.counts.acknowledged > 0 && summary.counts.suspended.is_zero();
+        let unseen = summary.counts.suspended + summary.counts.paused;
+        let saw_all = summary.counts.acknowledged > 0 && unseen.is_zero();
         let text = if saw_all {
             "The writes never stopped."
         } else {

@@ -11,10 +11,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use futures_util::FutureExt;
+use futures_util::future::FusedFuture;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::Lang;
 use crate::base::task;
+use crate::cli::shared::time_watch::require_running;
+use crate::model::wire::pace::{NO_VERDICT, TIME_STOPPED};
 use crate::trials::chaos::trial::{ChaosResult, PlannedRun, PlayError, PlayedRun};
 
 use crate::cli::judge::chaos::planning::ClusterConfig;
@@ -255,8 +259,11 @@ async fn run_chaos(args: &Chaos, global: &GlobalArgs, ending: &Ending<'_>) -> Re
         None => {
             await_cluster(global).await;
             let running = target::find_running(global)?;
-            let config = ClusterConfig::fetch(&running.control).await;
-            Some(config.map_err(|error| running.to_error(error))?)
+            let config = running.ask(ClusterConfig::fetch(&running.control)).await?;
+            if !args.sim {
+                require_running(&running.control.time_or_running().await)?;
+            }
+            Some(config)
         }
     };
     let store = config.as_ref().and_then(|config| config.store.clone());
@@ -384,7 +391,12 @@ async fn live(
         Some(booted) => (booted.control.clone(), booted.state.clone()),
         None => target::find_running(global).map(|running| (running.control, running.state))?,
     };
+    let ended = interrupted.child_token();
+    let time_stopped = CancellationToken::new();
     let played = async {
+        let time = control.time_or_running().await;
+        require_running(&time)?;
+
         let mut planned = match planned {
             Some(planned) => planned,
             None => {
@@ -396,14 +408,23 @@ async fn live(
         if planned.is_futile {
             return Ok((planned, PlayedRun::default(), None));
         }
-        let live = live_run(global, &planned, control.clone(), prefix, interrupted);
+        let live = live_run(global, &planned, control.clone(), prefix, ended.clone());
         let command = command.map(|it| it.direct(launch.as_ref(), &state, planned.store.as_ref()));
         let running = command.map(async |mut command| {
             command.prints_to_stderr = global.json;
-            Signals::listen()?.run(command, None).await
+            Signals::listen()?.run(command, Some(&time_stopped)).await
         });
         let started = Instant::now();
-        let played = planned.play(&live, running).await?;
+
+        let mut playing = Box::pin(planned.play(&live, running).fuse());
+        let Some(played) = control.unless_time_stops(time.stops, &mut playing).await else {
+            ended.cancel();
+            time_stopped.cancel();
+            return Err(end_without_verdict(playing, launch.is_some()).await);
+        };
+        drop(playing);
+        let played = played?;
+
         let recorded = match args.html {
             Some(_) => control
                 .recorded_text(started.elapsed() + LEAD_TIME)
@@ -424,6 +445,25 @@ async fn live(
     let (planned, played, recorded) = played?;
     let result = planned.conclude(played);
     Ok((planned, result, recorded))
+}
+
+/// Gives a run whose time was stopped a moment to heal its faults. Its cluster may never settle.
+async fn end_without_verdict(playing: impl FusedFuture, is_temporary: bool) -> CliError {
+    const HEALING_TIME: Duration = Duration::from_secs(3);
+
+    let has_ended =
+        playing.is_terminated() || tokio::time::timeout(HEALING_TIME, playing).await.is_ok();
+    let mut error = CliError::new(TIME_STOPPED, NO_VERDICT);
+    if is_temporary {
+        return error;
+    }
+
+    if !has_ended {
+        error = error
+            .hint("faults and keys of the run may remain")
+            .see_status();
+    }
+    error.suggest("before the next run", CommandLine::new("time").arg("run"))
 }
 
 impl From<PlayError> for CliError {

@@ -28,6 +28,7 @@ use crate::model::wire::control::NodeState;
 use crate::model::wire::faults::{FaultRequest, HealRequest};
 use crate::model::wire::log::{LogItem, LogPosition};
 use crate::model::wire::store::StoreInfo;
+use crate::model::wire::time::TimePace;
 
 /// The interval between two frames, unless a key was pressed.
 const FRAME: Duration = Duration::from_millis(100);
@@ -55,6 +56,7 @@ enum Input {
     Log(Vec<LogItem>),
     /// Whether the load runs.
     Load(bool),
+    Pace(TimePace),
     Key(KeyEvent),
     Resized,
     /// The answer to a key, in words.
@@ -156,6 +158,7 @@ impl LiveBoard<'_> {
             Input::LogBegins => self.board.begin_log(),
             Input::Log(items) => self.board.add_log(&items),
             Input::Load(is_running) => self.board.set_load(is_running),
+            Input::Pace(pace) => self.board.set_pace(pace, self.global.cluster_name()),
             Input::Answer(answer) => {
                 self.set_note(Some(answer));
                 self.next_frame = Instant::now();
@@ -332,9 +335,14 @@ fn read_keys(inputs: &Sender<Input>) {
     }
 }
 
-/// Passes on whether the load runs, until the board ends.
-async fn follow_load(running: &RunningCluster, inputs: &Sender<Input>) {
+/// Passes on whether the load and the time run, until the board ends.
+async fn follow_switches(running: &RunningCluster, inputs: &Sender<Input>) {
     loop {
+        let pace = running.control.time_or_running().await.pace;
+        if inputs.send(Input::Pace(pace)).await.is_err() {
+            return;
+        }
+
         let is_running = load::is_running(running).await;
         if inputs.send(Input::Load(is_running)).await.is_err() {
             return;
@@ -400,7 +408,7 @@ async fn follow(mut running: Arc<RunningCluster>, inputs: Sender<Input>) {
                 tokio::select! {
                     () = recorded => {}
                     _ = follow_log(&running, &inputs) => {}
-                    () = follow_load(&running, &inputs) => {}
+                    () = follow_switches(&running, &inputs) => {}
                 }
                 if inputs.is_closed() {
                     return;

@@ -27,7 +27,9 @@ use crate::client::control::{ControlError, Start};
 use crate::client::registry::{self, StateFile};
 use crate::front::views::lines::{EventFormatter, output_line};
 use crate::front::views::log_lines::LogStyle;
+use crate::front::views::pace::pace_notice;
 use crate::model::wire::control::EventRecord;
+use crate::model::wire::pace::WithTime;
 use crate::model::wire::store::OutputLine;
 
 /// Pause before reconnecting to a control server that closed the connection.
@@ -109,8 +111,16 @@ async fn print_from_now(running: &RunningCluster, global: &GlobalArgs) -> Result
     let printer = LogPrinter::new(running, Vec::new(), global).await?;
 
     let status = running.status().await?;
+    let time = running.control.time_or_running().await;
+    if let Some(notice) = pace_notice(time.pace, global.cluster_name()).filter(|_| !global.json) {
+        out::print(&notice)?;
+    }
+
     match global.json {
-        true => out::print_json(&status)?,
+        true => out::print_json(&WithTime {
+            object: &status,
+            time,
+        })?,
         false => out::print_fitted(&format!(
             "{}\n",
             status_table(&status, running.store().await?.as_ref(), global)

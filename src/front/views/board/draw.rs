@@ -63,6 +63,11 @@ pub(super) fn board(board: &Board, buffer: &mut Buffer) {
     let area = buffer.area;
     let mut canvas = Canvas { buffer, area };
     let is_tall = canvas.height() >= 36;
+    if let Some(notice) = &board.pace_notice {
+        let mut line = canvas.take_top(1);
+        line.fill(PAUSED);
+        line.write(0, vec![Span::styled(format!(" {notice}"), PAUSED)]);
+    }
     headline(board, canvas.take_top(if is_tall { 3 } else { 1 }));
     if canvas.height() > 3 {
         footer(board, canvas.take_bottom(1));

@@ -15,12 +15,14 @@ use crate::front::views::board::log::Log;
 use crate::front::views::board::writes::Writes;
 use crate::front::views::faults::{LinkState, affected_links};
 use crate::front::views::log_lines::{Line, LogStyle};
+use crate::front::views::pace::pace_notice;
 use crate::model::faults::Link;
 use crate::model::recording::{Content, Header, NodeEntry, Record, State};
 use crate::model::wire::control::NodeState;
 use crate::model::wire::log::LogItem;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
+use crate::model::wire::time::TimePace;
 use crate::model::wire::visible::Visible;
 
 pub use canvas::without_colours;
@@ -48,6 +50,8 @@ pub struct Board {
     note: Option<String>,
     shows_help: bool,
     is_load_running: bool,
+    /// Says that the time is stopped or slow.
+    pace_notice: Option<String>,
 }
 
 impl Board {
@@ -74,6 +78,10 @@ impl Board {
         self.is_load_running = is_running;
     }
 
+    pub(crate) fn set_pace(&mut self, pace: TimePace, cluster: Option<&str>) {
+        self.pace_notice = pace_notice(pace, cluster);
+    }
+
     fn subject(&self) -> Subject {
         Subject::of(self.store.as_ref())
     }
@@ -97,6 +105,7 @@ impl Board {
     pub fn disconnect(&mut self, why: String) {
         self.disconnected = Some(why);
         self.is_load_running = false;
+        self.pace_notice = None;
     }
 
     pub fn add(&mut self, record: &Record) {
@@ -175,8 +184,8 @@ impl Board {
 
     /// Returns how long the cluster has been silent, in seconds, if that is too long for nodes that run.
     fn silence(&self) -> Option<u64> {
-        // The views of an idle engine do not change.
-        if self.subject().is_behind_gateway() {
+        // The views of an idle engine do not change, nor do those of nodes whose time is stopped.
+        if self.subject().is_behind_gateway() || self.pace_notice.is_some() {
             return None;
         }
         let heartbeat = self.header.as_ref()?.cluster.heartbeat_ms;

@@ -58,7 +58,8 @@ pub(super) enum Sink {
 
 impl Sink {
     pub(super) async fn of(cluster: &Cluster<'_>) -> Result<Sink, CliError> {
-        let client = || target::data_client(REQUEST_TIMEOUT);
+        let patience = cluster.time.patience(REQUEST_TIMEOUT).await;
+        let client = || target::data_client(patience);
         if cluster.store_client.is_some() {
             return Ok(Sink::Gateway(Gateway {
                 client: client()?,

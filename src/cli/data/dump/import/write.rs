@@ -43,7 +43,7 @@ pub(super) async fn run(
         return Err(writer.interrupted());
     }
     tokio::select! {
-        result = writer.write_all() => result,
+        result = cluster.time.explain(writer.write_all()) => result,
         () = signal.wait() => Err(writer.interrupted()),
     }
 }

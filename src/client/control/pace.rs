@@ -1,0 +1,36 @@
+//! Finds out whether somebody has stopped the time of a cluster.
+
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use super::ControlClient;
+use crate::model::wire::time::TimeState;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+impl ControlClient {
+    /// An engine and an older server have only running time. Other requests report a server that does not answer.
+    pub(crate) async fn time_or_running(&self) -> TimeState {
+        self.time().await.unwrap_or_default()
+    }
+
+    /// Runs `work`. Returns `None` as soon as the time has had more than `stops` stops.
+    pub(crate) async fn unless_time_stops<T>(
+        &self,
+        stops: u64,
+        work: impl Future<Output = T>,
+    ) -> Option<T> {
+        let stopped = async {
+            while self.time_or_running().await.stops <= stops {
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        let result = tokio::select! {
+            result = work => result,
+            () = stopped => return None,
+        };
+
+        (self.time_or_running().await.stops <= stops).then_some(result)
+    }
+}

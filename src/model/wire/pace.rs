@@ -1,0 +1,31 @@
+//! What other routes and commands need to know of a time that does not run.
+
+use std::time::Duration;
+
+use serde::Serialize;
+
+use crate::model::wire::time::{TimePace, TimeState};
+
+/// The code of each error that stopped or slow time causes.
+pub(crate) const TIME_STOPPED: &str = "time-stopped";
+
+pub(crate) const NO_VERDICT: &str =
+    "the verdict is unknown, because the time was stopped or slowed during the run";
+
+/// The time moves this far before all nodes stop. With running time, the copies would have arrived while the user typed.
+pub(crate) const LAST_STEP: Duration = Duration::from_secs(1);
+
+impl TimeState {
+    pub(crate) fn runs(&self) -> bool {
+        self.pace == TimePace::Running
+    }
+}
+
+/// A JSON object with the further field `time`, unless the time runs.
+#[derive(Serialize)]
+pub(crate) struct WithTime<T> {
+    #[serde(flatten)]
+    pub(crate) object: T,
+    #[serde(skip_serializing_if = "TimeState::runs")]
+    pub(crate) time: TimeState,
+}
