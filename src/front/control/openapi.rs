@@ -442,7 +442,8 @@ fn control_document() -> String {
     api.control("status", "GET /api/status", "What the nodes answer now")
         .rules(
             "The server asks each node, and waits up to 1 second for its answer. `cluster \
-             status --json` prints the same object.",
+             status --json` prints the same object. While the time is stopped or slow, its field \
+             `time` has the answer to `GET /api/time`.",
         )
         .ok::<ClusterStatus>();
     api.control("wait", "GET /api/wait", "Wait until conditions hold")
@@ -453,7 +454,8 @@ fn control_document() -> String {
              with the code `timeout`. The default of `timeoutMs` is 10 seconds, or \
              `timers.settleMs` of an external store if that is longer. The maximum is one \
              day. An unknown parameter gets 400, and a condition that the store cannot show \
-             gets 501.",
+             gets 501. While the time is stopped, an unmet condition gets 409 with the code \
+             `time-stopped`.",
         )
         .query("for", "leader, equal or NODE=STATE, separated by commas")
         .number("timeoutMs", "After this time the answer is 504")
