@@ -110,6 +110,29 @@ impl Stepper {
         self.world.play_until(end);
     }
 
+    /// Moves the clock of a node through each of its deadlines up to its timeout, so that it sees no stall. Returns `None`
+    /// if no timeout runs there.
+    pub(crate) fn expire(&mut self, node_index: NodeIndex) -> Option<()> {
+        let (node, is_paused, _) = self.node(node_index);
+        let end = node.filter(|_| !is_paused)?.timeout()?;
+
+        loop {
+            let now = self.world.now;
+            let replica = self.world.replica_mut(node_index);
+            let deadline = replica.node.as_ref()?.next_deadline();
+            let next = deadline.unwrap_or(end).min(end);
+
+            let shown = replica.clock.time(now);
+            replica.clock.jump(nanos(next.max(shown) - shown));
+            self.world.reschedule_wake(node_index);
+            self.advance(1);
+
+            if next.max(shown) >= end || self.violation().is_some() {
+                return Some(());
+            }
+        }
+    }
+
     pub fn violation(&self) -> Option<&Violation> {
         self.world.violation.as_ref()
     }

@@ -140,7 +140,7 @@ async fn play(
     let (scenario, nodes) = read_scenario(args, file, global)?;
     if args.sim {
         scenario
-            .plain()
+            .refuse_live_keys()
             .map_err(|mistake| invalid(file, &mistake))?;
     }
     if args.check {

@@ -30,7 +30,7 @@ pub(super) fn cut_into_cards(script: &Script) -> Vec<CardSteps> {
     let mut cards: Vec<CardSteps> = Vec::new();
     for position in first..script.steps.len() {
         let action = &script.steps[position].action;
-        let begins_card = asks(position) || (speaks(position) && is_deed(action));
+        let begins_card = asks(position) || (speaks(position) && is_deed(script, position));
         let is_open = cards.last().is_some_and(|card| card.conclusion.is_none());
         if begins_card || !is_open {
             cards.push(CardSteps {
@@ -40,7 +40,7 @@ pub(super) fn cut_into_cards(script: &Script) -> Vec<CardSteps> {
         }
 
         let card = cards.last_mut().expect("a card was added above");
-        if speaks(position) && !asks(position) && *action == StepAction::Nothing {
+        if speaks(position) && !begins_card && *action == StepAction::Nothing {
             card.conclusion = Some(position);
         } else {
             card.experiment.end = position + 1;
@@ -69,12 +69,13 @@ pub(super) fn keys_of(script: &Script, card: &CardSteps) -> Vec<String> {
     keys.into_iter().map(str::to_owned).collect()
 }
 
-/// Returns whether an action does something to the cluster, and does not only wait or look.
-pub(super) fn is_deed(action: &StepAction) -> bool {
-    !matches!(
-        action,
-        StepAction::Nothing | StepAction::Eventually(_) | StepAction::Always(_)
-    )
+/// Returns whether a step does something to the cluster, and does not only wait or look.
+pub(super) fn is_deed(script: &Script, position: usize) -> bool {
+    script.time(position).is_some()
+        || !matches!(
+            script.steps[position].action,
+            StepAction::Nothing | StepAction::Eventually(_) | StepAction::Always(_)
+        )
 }
 
 /// What the student sees of a lesson at one time. All its texts are plain text in the lesson's language.

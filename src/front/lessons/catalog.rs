@@ -85,7 +85,7 @@ impl Part {
             _ => source.for_built_in(mode)?,
         };
 
-        script.plain()?;
+        script.refuse_live_keys()?;
         Ok(Part {
             script,
             sites,
@@ -100,7 +100,7 @@ impl Part {
         source.remove_sites();
 
         let script = source.for_built_in(Some(Mode::RAFT))?;
-        script.plain()?;
+        script.refuse_live_keys()?;
         Ok(Part {
             script,
             sites: None,

@@ -104,10 +104,19 @@ impl StudentChanges {
         self.affects_operations |= has_fault || writes.iter().any(is_of_lesson);
 
         for command in found {
-            self.has_news = true;
-            if self.commands.len() < MAX_CHANGES && !self.commands.contains(&command) {
-                self.commands.push(command);
-            }
+            self.add(command);
+        }
+    }
+
+    pub(super) fn add_change_of_time(&mut self) {
+        self.affects_operations = true;
+        self.add(CommandLine::new("time").to_string());
+    }
+
+    fn add(&mut self, command: String) {
+        self.has_news = true;
+        if self.commands.len() < MAX_CHANGES && !self.commands.contains(&command) {
+            self.commands.push(command);
         }
     }
 

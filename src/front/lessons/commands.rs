@@ -9,10 +9,12 @@ use crate::model::faults::target::Target;
 use crate::model::faults::{Direction, DiskDamage, Fault, LinkFault};
 use crate::model::plan::Micros;
 use crate::model::wire::data::Consistency;
+use crate::model::wire::time::TimePace;
 use crate::trials::harness::cluster_driver::OperationResult;
 use crate::trials::scenario::Reply;
 use crate::trials::scenario::format::ConditionTable;
 use crate::trials::scenario::script::{Call, ExpectedOperation, StepAction};
+use crate::trials::scenario::time::TimeAction;
 
 /// Returns the command that does the same as an action, if there is one.
 pub(crate) fn action(action: &StepAction) -> Option<CommandLine> {
@@ -32,6 +34,19 @@ pub(crate) fn action(action: &StepAction) -> Option<CommandLine> {
         StepAction::Transfer(node) => with("transfer", std::slice::from_ref(node)),
         StepAction::Eventually(condition) | StepAction::Always(condition) => look(condition),
     })
+}
+
+pub(super) fn time(action: &TimeAction) -> CommandLine {
+    let command = CommandLine::new("time");
+
+    match action {
+        TimeAction::Pace(TimePace::Stopped) => command.arg("stop"),
+        TimeAction::Pace(TimePace::Slow) => command.arg("slow"),
+        TimeAction::Pace(TimePace::Running) => command.arg("run"),
+        TimeAction::Step(None) => command.arg("step"),
+        TimeAction::Step(Some(span)) => command.arg("step").operand(format_duration(span.0)),
+        TimeAction::Expire(node) => command.arg("expire").operand(node),
+    }
 }
 
 /// Returns the command that shows whether a condition holds.

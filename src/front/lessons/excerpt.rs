@@ -3,6 +3,9 @@
 //! An idle cluster records heartbeats, the timeouts that they reset, and the reads with which a step waits for a value.
 //! These stay only near something else. A cluster with a fault may never be idle, because its nodes ask for votes or send
 //! an entry again and again. If that makes the lesson too large, the messages far from its steps go too.
+//!
+//! Each step of a stopped time has a record. It stays if it has another pace or other messages than the one before, or if
+//! it is the last before something happens.
 
 use serde_json::Value as Json;
 
@@ -12,7 +15,7 @@ const SECOND: u64 = 1_000_000;
 const MAX_SIZE: usize = 1_200_000;
 
 /// How far from a step a message may be. The first distance with which the lesson fits is used.
-const DISTANCES: [u64; 4] = [u64::MAX, 16 * SECOND, 4 * SECOND, SECOND];
+const DISTANCES: [u64; 5] = [u64::MAX, 16 * SECOND, 4 * SECOND, SECOND, SECOND / 10];
 
 /// The recording of one part, without its idle periods.
 pub(super) struct Excerpt {
@@ -27,6 +30,27 @@ struct Line {
     /// In microseconds since the start of the recording.
     time: u64,
     kind: Kind,
+    /// Only a record of the time has it.
+    standing: Option<Standing>,
+}
+
+/// What a record of the time says, without its timers and heartbeats.
+#[derive(Clone, PartialEq)]
+struct Standing {
+    pace: Json,
+    message_numbers: Vec<Json>,
+}
+
+impl Standing {
+    fn of(time: &Json) -> Standing {
+        let messages = time["messages"].as_array().into_iter().flatten();
+        let news = messages.filter(|message| message["isIdle"] == false);
+
+        Standing {
+            pace: time["pace"].clone(),
+            message_numbers: news.map(|message| message["number"].clone()).collect(),
+        }
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -56,6 +80,7 @@ impl Excerpt {
         let steps = times_of(&lines, &[Kind::Fault], &step_times);
         let activity = times_of(&lines, &[Kind::Message, Kind::Change], &steps);
         lines.retain(|line| line.kind != Kind::Routine || is_near(&activity, line.time, SECOND));
+        thin_time_records(&mut lines, &steps);
 
         Excerpt {
             header,
@@ -76,6 +101,36 @@ impl Excerpt {
         }
         text
     }
+}
+
+/// Removes the records of the time that only count it on. Those about new messages stay as long as messages do.
+fn thin_time_records(lines: &mut Vec<Line>, steps: &[u64]) {
+    let moments = times_of(lines, &[Kind::Change], steps);
+    let moments_before = |time: u64| moments.partition_point(|moment| *moment < time);
+
+    let records = lines.iter().filter(|line| line.standing.is_some());
+    let times = Vec::from_iter(records.map(|line| line.time));
+    let mut next_times = times.iter().skip(1);
+
+    let mut previous: Option<Standing> = None;
+    lines.retain_mut(|line| {
+        let Some(standing) = &line.standing else {
+            return true;
+        };
+        let before = previous.replace(standing.clone());
+
+        let next = next_times.next();
+        let is_last = next.is_none_or(|next| moments_before(*next) > moments_before(line.time));
+        let has_new_pace = before
+            .as_ref()
+            .is_none_or(|before| before.pace != standing.pace);
+        if is_last || has_new_pace {
+            return true;
+        }
+
+        line.kind = Kind::Message;
+        before.as_ref() != Some(standing)
+    });
 }
 
 /// Returns the text of each recording.
@@ -101,6 +156,10 @@ impl Line {
             text: text.to_owned(),
             time: time.unwrap_or_default(),
             kind: Kind::of(&record),
+            standing: record
+                .get("leftOut")
+                .and(record.get("time"))
+                .map(Standing::of),
         }
     }
 }

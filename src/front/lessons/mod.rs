@@ -17,6 +17,7 @@
 //! | `rule` | the name and the rule of a mode |
 //! | `surprise` | says how a run went otherwise than written |
 //! | `changes` | finds what the student has changed in the cluster |
+//! | `time` | shares the time of the cluster with the student |
 //! | `table` | the table that compares parts |
 //! | `outcome` | what a part did with writes and reads |
 //! | `commands` | the command for a step, and its output |
@@ -38,6 +39,7 @@ mod run;
 pub(crate) mod saved;
 mod surprise;
 pub(crate) mod table;
+mod time;
 pub(super) mod tours;
 
 pub(crate) use play::{Audience, Interruption, LessonError, News, Stage, Staged, play};

@@ -9,6 +9,7 @@ use serde::Serialize;
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::recording::WaitingMessage;
 use crate::model::wire::data::Consistency;
+use crate::trials::scenario::question::DecidingMoment;
 use crate::trials::scenario::script::{Call, ExpectedOperation};
 
 /// A node records its view up to 20 ms after a change.
@@ -35,6 +36,9 @@ pub(crate) struct Requests {
     pub(crate) requests: Vec<StepRequest>,
     /// Whether the reply to the last of them decides the question. Otherwise the state at the end does.
     pub(crate) reply_decides: bool,
+    /// The moment that decides the question instead, if the lesson names one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) decides: Option<DecidingMoment>,
 }
 
 #[derive(Debug, Clone, Serialize)]

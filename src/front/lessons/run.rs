@@ -3,6 +3,9 @@
 //! For each card, the audience first sees the text and the question. Once it acts, the steps run, and the cluster answers
 //! the question. A step that goes otherwise than written ends the lesson only if nothing explains that, and no student is
 //! there to begin the part again.
+//!
+//! A built-in lesson stops the time during each experiment. Its steps then pass over their waits, and a busy machine ends
+//! no timeout.
 
 use std::time::Duration;
 
@@ -17,10 +20,12 @@ use crate::front::lessons::changes::StudentChanges;
 use crate::front::lessons::outcome::Outcome;
 use crate::front::lessons::period::{Requests, StepRequest};
 use crate::front::lessons::play::{Group, Interruption, LessonError, News, Staged};
+use crate::front::lessons::time::LessonTime;
 use crate::front::lessons::{commands, period, rule, surprise};
 use crate::front::words::{say, say_with};
 use crate::hosts::cluster::boot::random_seed;
 use crate::model::plan::Micros;
+use crate::model::wire::time::TimePace;
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::node_log::NodeLog;
@@ -34,6 +39,9 @@ const SHORT_WAIT: Duration = Duration::from_secs(4);
 /// … or so many election timeouts, if that is longer.
 const SHORT_WAIT_ELECTIONS: u32 = 8;
 
+/// A tour on a larger cluster runs in real time, because a step handles one message after the other.
+const MAX_STEPPED_NODES: usize = 9;
+
 /// One part on its cluster.
 pub(super) struct Run<'a> {
     group: &'a Group<'a>,
@@ -42,6 +50,7 @@ pub(super) struct Run<'a> {
     staged: Staged,
     stepper: Stepper<'a>,
     changes: StudentChanges,
+    time: LessonTime,
     outcome: Outcome,
     card: Card,
     place: Option<String>,
@@ -63,7 +72,13 @@ impl<'a> Run<'a> {
         let staged = group.stage.prepare(part).await?;
 
         let seed = random_seed().map_err(|error| error.to_string())?;
-        let mut stepper = Stepper::connect(&part.script, staged.control.clone(), seed).await?;
+        let mut stepper = Stepper::connect(
+            &part.script,
+            staged.control.clone(),
+            staged.host.clone(),
+            seed,
+        )
+        .await?;
         let term = stepper.observe().await?.term();
 
         Ok(Run {
@@ -72,6 +87,7 @@ impl<'a> Run<'a> {
             part,
             stepper,
             changes: StudentChanges::watch(staged.host.clone(), &part.script),
+            time: LessonTime::of(staged.host.clone()),
             outcome: Outcome::new(staged.mode.clone(), part.sites.is_some(), term),
             staged,
             card: Card::default(),
@@ -121,6 +137,8 @@ impl<'a> Run<'a> {
         if self.card.has_action {
             self.card.prediction = self.group.audience.await_action(&self.card).await?;
         }
+        self.take_time(self.pace_of_experiment()).await?;
+
         self.card.began = self.now();
         self.last_reply = None;
         self.requests = Requests::default();
@@ -141,9 +159,36 @@ impl<'a> Run<'a> {
         }
     }
 
+    fn pace_of_experiment(&self) -> TimePace {
+        let is_small = self.staged.host.desired_states().len() <= MAX_STEPPED_NODES;
+
+        if self.part.origin == Origin::Exercise && is_small {
+            TimePace::Stopped
+        } else {
+            self.stepper.written_pace()
+        }
+    }
+
+    /// Sets the pace for the next steps, whatever the student has done with the time.
+    async fn take_time(&mut self, pace: TimePace) -> Result<(), String> {
+        if self.time.has_changed().await {
+            self.changes.add_change_of_time();
+        }
+        self.stepper.set_pace(pace).await
+    }
+
+    async fn leave_time(&mut self) -> Result<(), String> {
+        self.stepper.set_pace(self.stepper.written_pace()).await?;
+        self.time.leave_to_student().await;
+        Ok(())
+    }
+
     /// A step that only speaks may also wait, or remember the leader.
     async fn play_conclusion(&mut self, position: usize) -> Result<(), Interruption> {
+        self.take_time(self.stepper.written_pace()).await?;
         self.play_step(position, ResultKind::Deed).await?;
+        self.leave_time().await?;
+
         if self.mismatch.is_none() {
             return Ok(());
         }
@@ -202,9 +247,12 @@ impl<'a> Run<'a> {
             self.add_result(ResultKind::SetUp, Some(up.to_string()), String::new(), 0)
                 .await?;
         }
+
+        self.take_time(self.stepper.written_pace()).await?;
         for position in steps.set_up.clone() {
             self.play_step(position, ResultKind::SetUp).await?;
         }
+        self.leave_time().await?;
 
         // The picture shows the state at `began`, so the recording must have caught up with the steps before.
         period::end(&*self.staged.host, Requests::default()).await;
@@ -225,16 +273,23 @@ impl<'a> Run<'a> {
         let observed = self.stepper.observe().await?;
 
         for position in steps.experiment.clone() {
-            if is_deed(&self.part.script.steps[position].action) {
-                let action = self.stepper.named_action(position, &observed);
-                self.card
-                    .commands
-                    .extend(commands::action(&action).map(|command| self.typed(command)));
+            if is_deed(&self.part.script, position) {
+                let command = self.command_of(position, &observed);
+                self.card.commands.extend(command);
                 self.card.has_action = true;
             }
         }
         self.card.has_action |= self.card.question.is_some();
         Ok(())
+    }
+
+    fn command_of(&self, position: usize, observed: &ClusterObservation) -> Option<String> {
+        let command = match self.stepper.named_time(position, observed) {
+            Some(time) => commands::time(&time),
+            None => commands::action(&self.stepper.named_action(position, observed))?,
+        };
+
+        Some(self.typed(command))
     }
 
     fn shown(&self, question: &Question) -> ShownQuestion {
@@ -297,10 +352,10 @@ impl<'a> Run<'a> {
             self.outcome.first_term = observed.term();
         }
         let action = self.stepper.named_action(position, &observed);
+        let command = self.command_of(position, &observed);
 
-        let limit = self.longest_wait(position);
         let began = self.now();
-        let played = self.stepper.play(position, limit).await;
+        let played = self.perform(position).await;
         self.card.step_times.extend([began, self.now()]);
 
         if let (StepAction::Operation(operation), Some(reply)) = (&action, &played.reply) {
@@ -309,10 +364,21 @@ impl<'a> Run<'a> {
         }
         self.changes.look(&step.action);
 
-        self.report_step(&action, &played, kind).await?;
+        self.report_step(position, &action, command, &played, kind)
+            .await?;
         match played.mismatch {
             Some(mismatch) => self.note_mismatch(mismatch, &step.action, played.reply.as_ref()),
             None => Ok(()),
+        }
+    }
+
+    async fn perform(&mut self, position: usize) -> PlayedStep {
+        let limit = self.longest_wait(position);
+        let needs_running_time = self.stepper.needs_running_time(position);
+
+        tokio::select! {
+            played = self.stepper.play(position, limit) => played,
+            never = self.time.keep_running(), if needs_running_time => match never {},
         }
     }
 
@@ -337,7 +403,9 @@ impl<'a> Run<'a> {
 
     async fn report_step(
         &mut self,
+        position: usize,
         action: &StepAction,
+        command: Option<String>,
         played: &PlayedStep,
         kind: ResultKind,
     ) -> Result<(), Interruption> {
@@ -362,8 +430,7 @@ impl<'a> Run<'a> {
             description = format!("{name} is healed");
         }
 
-        let command = commands::action(action).map(|command| self.typed(command));
-        match (is_deed(action), kind) {
+        match (is_deed(&self.part.script, position), kind) {
             (true, _) => {
                 self.add_result(kind, command, description, played.took)
                     .await
@@ -411,6 +478,7 @@ impl<'a> Run<'a> {
 
         let requests = std::mem::take(&mut self.requests);
         self.card.recorded = period::end(&*self.staged.host, requests).await;
+        self.leave_time().await?;
 
         // The conclusion explains the written result, and would be false after another one.
         let is_explained = self.mismatch.is_none() && !steps.experiment.is_empty();
@@ -431,6 +499,7 @@ impl<'a> Run<'a> {
     async fn answer(&mut self, question: &Question) -> Result<(), Interruption> {
         let reply = self.last_reply.as_ref();
         let right = self.stepper.right_choice(question, reply).await?;
+        self.requests.decides = question.decides;
 
         match right {
             Some(right) => {

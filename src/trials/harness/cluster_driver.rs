@@ -13,6 +13,7 @@ use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::live::LiveDriver;
 use crate::trials::harness::node_log::NodeLog;
 use crate::trials::harness::recorded_run::TimedEvent;
+use crate::trials::harness::simulated::SimulatedDriver;
 
 /// The version of a key, as opaque text. The built-in store uses the `ETag` of a log entry.
 pub(crate) type Version = String;
@@ -108,6 +109,10 @@ pub(crate) trait ClusterDriver {
 
     /// Returns the driver if its nodes have ports and take concurrent clients.
     fn live(&self) -> Option<&LiveDriver> {
+        None
+    }
+
+    fn simulated(&self) -> Option<&SimulatedDriver> {
         None
     }
 

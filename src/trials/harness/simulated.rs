@@ -96,6 +96,14 @@ impl SimulatedDriver {
         self.log.lock().views.as_ref().map(RunRecorder::text)
     }
 
+    /// Moves the clock of a node to the end of its election timeout.
+    pub(crate) fn expire(&self, node: &NodeId) -> Result<(), String> {
+        let index = self.index_of(node.as_str())?;
+        let expired = self.stepper().expire(index);
+
+        expired.ok_or_else(|| format!("{node} leads, is paused or is dead; name another node"))
+    }
+
     fn stepper(&self) -> RefMut<'_, Stepper> {
         self.stepper.borrow_mut()
     }
@@ -176,6 +184,10 @@ impl SimulatedDriver {
 }
 
 impl ClusterDriver for SimulatedDriver {
+    fn simulated(&self) -> Option<&SimulatedDriver> {
+        Some(self)
+    }
+
     fn now(&self) -> Micros {
         self.stepper().now()
     }

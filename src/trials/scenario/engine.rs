@@ -415,6 +415,9 @@ impl Offer<'_> {
                 "paths" if self.store.capabilities.links != LinkControl::Messages => {
                     Err(other("its links carry no HTTP messages"))
                 }
+                "time" => Err(other(
+                    "only the built-in store with one leader can stop its time",
+                )),
                 "clients" => self.check_client(),
                 "trigger" | "hold" => {
                     let offer = self.store;

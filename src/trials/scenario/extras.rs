@@ -18,6 +18,7 @@ use crate::trials::scenario::http::HttpTable;
 use crate::trials::scenario::question::Question;
 use crate::trials::scenario::script::{Call, Narration, ParseError, Scenario, Step, StepAction};
 use crate::trials::scenario::selectors::BoundRole;
+use crate::trials::scenario::time::TimeAction;
 
 /// All that a scenario file says.
 #[derive(Debug, Clone)]
@@ -59,6 +60,7 @@ pub(super) struct StepExtras {
     #[serde(deserialize_with = "either")]
     pub(super) given: Option<ConditionTable>,
     pub(super) question: Option<Question>,
+    pub(super) time: Option<TimeAction>,
     /// Whether the step has a `within` of its own.
     #[serde(skip)]
     pub(super) has_within: bool,
@@ -167,7 +169,7 @@ impl Default for Section {
 }
 
 impl StepExtras {
-    pub(super) const KEYS: [&str; 23] = [
+    pub(super) const KEYS: [&str; 24] = [
         "hint",
         "hint-fr",
         "section",
@@ -191,14 +193,17 @@ impl StepExtras {
         "background",
         "given",
         "question",
+        "time",
     ];
 
     /// Returns the keys that take the place of the step's action.
     pub(super) fn actions(&self) -> impl Iterator<Item = &'static str> {
-        self.keys
-            .iter()
-            .copied()
-            .filter(|key| ["elects", "http", "clients", "trigger", "pass", "release"].contains(key))
+        self.keys.iter().copied().filter(|key| {
+            [
+                "elects", "http", "clients", "trigger", "pass", "release", "time",
+            ]
+            .contains(key)
+        })
     }
 
     pub(super) fn prepares(&self) -> bool {
@@ -266,6 +271,10 @@ impl Script {
         self.extras[position].question.as_ref()
     }
 
+    pub(crate) fn time(&self, position: usize) -> Option<&TimeAction> {
+        self.extras[position].time.as_ref()
+    }
+
     /// Whether a step demands a state of the nodes, which a busy machine can end at any moment.
     pub(crate) fn has_given(&self) -> bool {
         self.extras.iter().any(|extras| extras.given.is_some())
@@ -287,10 +296,26 @@ impl Script {
 
     /// Returns the scenario, or the first key that it would lose.
     pub(crate) fn plain(&self) -> Result<&Scenario, ParseError> {
+        self.refuse_live_keys()?;
+
+        match self
+            .steps_with_extras()
+            .find(|(_, extras)| extras.time.is_some())
+        {
+            Some((step, _)) => Err(ParseError {
+                line: step.line,
+                key: Some("time".to_owned()),
+                message: "only `cluster run` and `cluster exercise` support this key".to_owned(),
+            }),
+            None => Ok(&self.scenario),
+        }
+    }
+
+    /// Fails at the first key that the simulator and the lessons cannot play.
+    pub(crate) fn refuse_live_keys(&self) -> Result<(), ParseError> {
         for (step, extras) in self.steps_with_extras() {
-            // These keys are only for people, and do not change the run.
-            let changes_run = |key: &&&str| !["hint", "hint-fr", "question"].contains(*key);
-            if let Some(key) = extras.keys.iter().find(changes_run) {
+            let is_live = |key: &&&str| !["hint", "hint-fr", "question", "time"].contains(*key);
+            if let Some(key) = extras.keys.iter().find(is_live) {
                 return Err(ParseError {
                     line: step.line,
                     key: Some((*key).to_owned()),
@@ -300,7 +325,7 @@ impl Script {
                 });
             }
         }
-        Ok(&self.scenario)
+        Ok(())
     }
 
     /// Returns whether the history counts. Otherwise the run needs no final reads.

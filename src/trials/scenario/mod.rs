@@ -17,6 +17,7 @@ mod player;
 pub(crate) mod question;
 pub mod script;
 mod selectors;
+pub(crate) mod time;
 mod validate;
 pub mod verdict;
 
@@ -33,6 +34,7 @@ use tokio_util::sync::CancellationToken;
 use crate::base::event::Event;
 use crate::client::control::ControlClient;
 use crate::model::plan::{Expect, Plan, Scale};
+use crate::model::wire::time::TimePace;
 use crate::stores::StoreClients;
 use crate::trials::harness::live::LiveDriver;
 use crate::trials::harness::simulated::SimulatedDriver;
@@ -92,6 +94,11 @@ async fn play_with_clients(
     log: LogFn<'_>,
     stop: &CancellationToken,
 ) -> Result<(PlayedScenario, Findings), String> {
+    let time = control.time().await;
+    if time.is_ok_and(|time| time.pace != TimePace::Running) {
+        return Err("the time does not run; first type: cluster time run".to_owned());
+    }
+
     let mut driver = connect(control, &script.setup).await?;
     if script.check.is_some() {
         driver = driver.with_linearizable_reads_only();
@@ -105,7 +112,7 @@ async fn play_with_clients(
 /// Plays a scenario in virtual time. The same seed gives the same run.
 pub fn play_simulated(scenario: &Scenario, seed: u64, log: LogFn<'_>) -> PlayedScenario {
     let driver = SimulatedDriver::new(&plan(scenario, seed));
-    play_on(driver, scenario, seed, log).0
+    play_on(driver, &scenario.into(), seed, log).0
 }
 
 /// Does the same as [`play_simulated`], and returns the text of the cluster's recording, too. `words` puts events into
@@ -116,13 +123,13 @@ pub fn record_simulated(
     log: LogFn<'_>,
     words: fn(&Event) -> String,
 ) -> (PlayedScenario, String) {
-    let ((played, _), recording) = record_with_findings(scenario, seed, log, words);
+    let ((played, _), recording) = record_with_findings(&scenario.into(), seed, log, words);
     (played, recording)
 }
 
 /// Does the same as [`record_simulated`], and returns what the player learns besides.
 pub(crate) fn record_with_findings(
-    scenario: &Scenario,
+    scenario: &Script,
     seed: u64,
     log: LogFn<'_>,
     words: fn(&Event) -> String,
@@ -134,12 +141,12 @@ pub(crate) fn record_with_findings(
 
 fn play_on(
     driver: SimulatedDriver,
-    scenario: &Scenario,
+    scenario: &Script,
     seed: u64,
     log: LogFn<'_>,
 ) -> (PlayedScenario, Findings, SimulatedDriver) {
     let never = CancellationToken::new();
-    let played = player::play(&scenario.into(), driver, None, seed, log, &never).now_or_never();
+    let played = player::play(scenario, driver, None, seed, log, &never).now_or_never();
     played.expect("a future in virtual time is ready at once")
 }
 

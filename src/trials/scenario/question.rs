@@ -3,7 +3,7 @@
 //! The file does not say which choice is right. Each choice describes a result, and the right one is the first whose result
 //! came about. So one question serves every mode.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use crate::trials::scenario::format::{ConditionTable, ExpectedReplies, either};
 use crate::trials::scenario::script::Narration;
@@ -20,6 +20,15 @@ pub(crate) struct Question {
     ask_fr: Option<String>,
     #[serde(rename = "choice")]
     pub(crate) choices: Vec<Choice>,
+    pub(crate) decides: Option<DecidingMoment>,
+}
+
+/// A moment at which the replay of a card stops. `refused-vote` is the first refusal of a vote or a pre-vote.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum DecidingMoment {
+    RefusedVote,
 }
 
 #[derive(Debug, Clone, Deserialize)]

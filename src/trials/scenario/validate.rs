@@ -14,6 +14,7 @@ use crate::trials::scenario::format::{ConditionTable, ExpectedTerm};
 use crate::trials::scenario::question::Question;
 use crate::trials::scenario::script::{Call, ParseError, Step, StepAction, StepSource};
 use crate::trials::scenario::selectors::OLD_LEADER;
+use crate::trials::scenario::time::TimeAction;
 
 /// What the steps so far have defined.
 struct ValidationState {
@@ -270,6 +271,9 @@ impl ValidationState {
         }
         if let Some(nodes) = &extras.elects {
             self.check_nodes("elects", &nodes.0)?;
+        }
+        if let Some(TimeAction::Expire(node)) = &extras.time {
+            self.check_node("time", node)?;
         }
         if let Some(http) = &extras.http {
             self.check_nodes("http", &[http.node()])?;

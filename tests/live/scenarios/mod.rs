@@ -8,6 +8,7 @@ mod logs;
 mod mistakes;
 mod own;
 mod schema;
+mod time;
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -44,7 +44,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         condition: &ConditionTable,
         step: &Step,
     ) -> Result<Option<String>, StepError> {
-        let began = self.driver.now();
+        let began = self.now();
         self.always.push(Always {
             line: step.line,
             condition: condition.clone(),
@@ -58,7 +58,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         self.check_always().await?;
         self.wait_until(began + duration).await?;
         let always = self.always.pop().expect("this step added it");
-        always.end(self.driver.now())?;
+        always.end(self.now())?;
         Ok(Some(format!(
             "the condition held for {} s",
             duration as f64 / 1e6
@@ -72,7 +72,8 @@ impl<D: ClusterDriver> Player<'_, D> {
         let observed = self.observe().await?;
         for index in 0..self.always.len() {
             let why = self.why_hidden(&self.always[index], &observed).await?;
-            let (always, now) = (&mut self.always[index], self.driver.now());
+            let now = self.now();
+            let always = &mut self.always[index];
             always.was_seen |= why.is_none();
             let earlier = always.hidden.take();
             always.hidden = why.map(|why| earlier.unwrap_or((now, why)));

@@ -9,6 +9,7 @@ use crate::base::types::NodeId;
 use crate::model::faults::target::Target;
 use crate::model::faults::{DiskDamage, Fault, LinkExtras, of_links};
 use crate::model::plan::Micros;
+use crate::model::wire::time::TimePace;
 use crate::model::wire::triggers::TriggerState;
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::{ClusterObservation, Liveness, NodeObservation};
@@ -24,6 +25,7 @@ const START_INTERVAL: Duration = Duration::from_millis(50);
 pub(super) struct StepFault {
     label: Option<String>,
     names: Vec<String>,
+    /// In the time of the nodes.
     ends: Option<Micros>,
     /// Index in the recorded faults.
     record: usize,
@@ -51,6 +53,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         for node_fault in split_by_node(fault) {
             let number = self.recorder.lock().run.faults.len() as u64;
             let (seed, from) = (mix(self.seed ^ mix(number)), self.driver.now());
+            let ends = step.duration.map(|duration| self.now() + duration);
             let injected = match self.driver.live() {
                 Some(live) => {
                     live.inject_with(&node_fault, extras, seed, step.duration)
@@ -75,7 +78,7 @@ impl<D: ClusterDriver> Player<'_, D> {
             self.active_faults.push(StepFault {
                 label: step.name.clone(),
                 names: injected.names,
-                ends: step.duration.map(|duration| from + duration),
+                ends,
                 record,
                 paused_node,
             });
@@ -98,10 +101,11 @@ impl<D: ClusterDriver> Player<'_, D> {
         let (now, lasts) = (self.driver.now(), fault.lasts());
         let paused_node = matches!(fault, Fault::Pause { .. }).then(|| node.clone());
         let record = self.begin_fault(fault, &state.to_string(), now);
+        let ends = state.trigger.for_ms.map(|time| self.now() + 1000 * time);
         self.active_faults.extend(lasts.then(|| StepFault {
             label: Some(label.to_owned()),
             names,
-            ends: state.trigger.for_ms.map(|time| now + 1000 * time),
+            ends,
             record,
             paused_node,
         }));
@@ -133,7 +137,7 @@ impl<D: ClusterDriver> Player<'_, D> {
     }
 
     pub(super) async fn heal_expired(&mut self) -> Result<(), StepError> {
-        let now = self.driver.now();
+        let now = self.now();
         self.heal_matching(|fault| fault.ends.is_some_and(|end| end <= now))
             .await
     }
@@ -151,9 +155,9 @@ impl<D: ClusterDriver> Player<'_, D> {
         for fault in matching {
             // A fault with a duration ended by itself, perhaps while the player was waiting for an
             // operation.
-            let now = self.driver.now();
-            let end = fault.ends.map_or(now, |end| end.min(now));
-            self.end_fault(fault.record, end);
+            let ends = fault.ends.filter(|_| self.time.pace == TimePace::Running);
+            let overdue = ends.map_or(0, |end| self.now().saturating_sub(end));
+            self.end_fault(fault.record, self.driver.now().saturating_sub(overdue));
         }
         Ok(())
     }

@@ -7,6 +7,7 @@ mod operations;
 mod pace;
 mod schedules;
 pub(super) mod stepper;
+mod time;
 mod triggers;
 
 use std::ops::Range;
@@ -20,6 +21,7 @@ use crate::model::faults::Fault;
 use crate::model::faults::target::{self, Target, join};
 use crate::model::plan::{AdminOperation, Micros};
 use crate::model::wire::outcome::Outcome;
+use crate::model::wire::time::TimePace;
 use crate::model::wire::visible::Visible;
 use crate::stores::StoreClients;
 use crate::stores::routes::Badness;
@@ -44,6 +46,7 @@ use crate::trials::scenario::player::faults::StepFault;
 use crate::trials::scenario::player::pace::{POLL_INTERVAL, Pace};
 use crate::trials::scenario::player::schedules::Attempt;
 use crate::trials::scenario::player::stepper::Reply;
+use crate::trials::scenario::player::time::{PlayerTime, STRIDE};
 use crate::trials::scenario::player::triggers::ArmedTrigger;
 use crate::trials::scenario::script::{Narration, Scenario, Setup, Step, StepAction};
 use crate::trials::scenario::selectors::Selectors;
@@ -90,6 +93,9 @@ struct Player<'l, D> {
     /// A lesson asks its question after a wait, and a takeover at that moment would leave no choice right.
     waits_for_takeover: bool,
     pace: Pace,
+    time: PlayerTime,
+    /// When the latest action began, in the time of the nodes.
+    action_began: Micros,
     processes: Processes,
     clients: Vec<(DropGuard, JoinHandle<Kinds>)>,
     /// What the clients of all nodes have sent. Those of a single node often show that it refuses them.
@@ -189,8 +195,15 @@ pub(super) async fn play<D: ClusterDriver>(
         run.nodes = observed.nodes.iter().map(|node| node.id.clone()).collect();
         run.first_leader = observed.leader().map(|node| node.id.clone());
     }
+    player.time.known_stops = player.time_state().await.map_or(0, |time| time.stops);
+
     // Interrupting a step is safe, because all of its faults are healed below.
-    let failed = stop.run_until_cancelled(player.steps(scenario)).await;
+    let mut failed = stop.run_until_cancelled(player.steps(scenario)).await;
+    let ended = player.end_time().await;
+    if let (Err(error), Some(last)) = (ended, scenario.steps.len().checked_sub(1)) {
+        failed = failed.map(|_| Some(player.failure(scenario, last, error)));
+    }
+
     player.stop_clients().await;
     player.stop_background().await;
     let schedule_end = player.driver.now();
@@ -237,6 +250,8 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
             measured: None,
             acted_at: 0,
             pace: Pace::default(),
+            time: PlayerTime::default(),
+            action_began: 0,
             process: 0,
             selectors: Selectors {
                 bound: Default::default(),
@@ -297,7 +312,7 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
 
     /// Fails if something that the steps began has shown nothing by their end.
     async fn check_evidence(&mut self) -> Result<(), StepError> {
-        let now = self.driver.now();
+        let now = self.now();
         self.always
             .drain(..)
             .try_for_each(|always| always.end(now))?;
@@ -442,9 +457,9 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
     }
 
     async fn wait_until(&mut self, at: Micros) -> Result<(), StepError> {
-        let is_brief = self.attempt.is_some() && at < self.driver.now() + BRIEF_WAIT;
-        while self.driver.now() < at {
-            self.poll(at.saturating_sub(self.driver.now())).await?;
+        let is_brief = self.attempt.is_some() && at < self.now() + BRIEF_WAIT;
+        while self.now() < at {
+            self.poll(at.saturating_sub(self.now())).await?;
             if self.term_leaders.is_some() && !is_brief {
                 self.observe().await?;
             }
@@ -468,7 +483,7 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
             } else {
                 wait
             };
-            self.wait_until(self.driver.now() + wait).await?;
+            self.wait_until(self.now() + wait).await?;
         }
         let awaited = match &step.after {
             Some(after) => Some(self.wait_for(after, step.timeout).await?),
@@ -525,6 +540,7 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
                 ..error
             })?;
         let at = self.driver.now();
+        self.action_began = self.now();
         if !matches!(
             step.action,
             StepAction::Nothing | StepAction::Eventually(_) | StepAction::Always(_)
@@ -536,7 +552,7 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
             let failover = MIN_FAILOVER.max(self.driver.now() - self.acted_at);
             self.measured = Some(failover.min(self.measured.unwrap_or(failover)));
         }
-        let took = self.driver.now() - at;
+        let took = self.now() - self.action_began;
         if let Some(at_least) = step.at_least.filter(|at_least| took < *at_least) {
             let (took, at_least) = (took as f64 / 1e6, at_least as f64 / 1e6);
             let message = format!("done after {took} s; expected at least {at_least} s");
@@ -575,13 +591,15 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
     /// invariants and `always` conditions.
     async fn poll(&mut self, max: Micros) -> Result<(), StepError> {
         let began = self.driver.now();
-        let interval = if self.is_check {
+        let interval = if self.time.pace == TimePace::Stopped {
+            STRIDE
+        } else if self.is_check {
             self.pace.interval(self.measured.unwrap_or(began))
         } else {
             POLL_INTERVAL
         };
         let interval = interval.min(max.max(1));
-        self.driver.advance(interval).await;
+        self.let_time_pass(interval).await?;
         self.pace.add_sleep(interval, self.driver.now() - began);
         self.heal_expired().await?;
         if let Some((name, description)) = self.driver.violation() {
@@ -649,14 +667,14 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
         condition: &ConditionTable,
         within: Micros,
     ) -> Result<ClusterObservation, StepError> {
-        let (end, mut suspect_since) = (self.driver.now() + within, None);
+        let (end, mut suspect_since) = (self.now() + within, None);
         let key = condition.key.as_deref().unwrap_or_default();
         loop {
             let observed = self.observe().await?;
             self.take_bad_answers();
             let will_change =
                 self.waits_for_takeover && condition.settled && observed.has_successor;
-            if will_change && self.driver.now() < end {
+            if will_change && self.now() < end {
                 self.poll(Micros::MAX).await?;
                 continue;
             }
@@ -673,7 +691,7 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
                 Some(bad) if bad.badness == Badness::Suspect => {}
                 _ => suspect_since = None,
             }
-            if self.driver.now() >= end {
+            if self.now() >= end {
                 return Err(unmet.after_waiting(within).into());
             }
             self.poll(Micros::MAX).await?;
@@ -691,7 +709,7 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
         let mut observed = self.observe().await?;
         let nodes = self.selectors.resolve_all(targets, &observed)?;
         let names = join(&target::targets(&nodes), ", ");
-        let (first_term, end) = (observed.term(), self.driver.now() + within);
+        let (first_term, end) = (observed.term(), self.now() + within);
         let has_terms = Visible::of(self.driver.store()).terms || observed.lacks_terms;
         let old_term = (self.attempt.is_some() && has_terms).then_some(self.led_term);
         loop {
@@ -720,7 +738,7 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
                 }
                 .into());
             }
-            if self.driver.now() >= end {
+            if self.now() >= end {
                 let expected = words!("a leader among {names}", "un leader parmi {names}");
                 return Err(Mismatch::roles(expected, &observed)
                     .after_waiting(within)
@@ -737,6 +755,9 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
         step: &Step,
         extras: &StepExtras,
     ) -> Result<Option<String>, StepError> {
+        if let Some(action) = &extras.time {
+            return self.change_time(action).await.map(Some);
+        }
         if let Some(table) = &extras.trigger {
             return self.arm(table, step).await.map(Some);
         }

@@ -41,7 +41,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         operation: &ExpectedOperation,
         within: Micros,
     ) -> Result<String, StepError> {
-        let end = self.driver.now() + within;
+        let end = self.now() + within;
         let (mut repeats, mut turns, mut suspect_since) = (0, 0.., None);
         let is_read = matches!(operation.call, Call::Read(_));
         let client = self.driver.store().and_then(|it| it.client());
@@ -57,7 +57,7 @@ impl<D: ClusterDriver> Player<'_, D> {
                 }
                 None => self.selectors.resolve_one(&operation.node, &observed),
             };
-            let is_late = self.driver.now() >= end;
+            let is_late = self.now() >= end;
             let (node, result) = match node {
                 Ok(node) => {
                     self.take_bad_answers();
@@ -129,7 +129,7 @@ impl<D: ClusterDriver> Player<'_, D> {
                 return Err(mismatch.into());
             }
             if is_unknown && badness.is_some() {
-                self.wait_until(self.driver.now() + UNKNOWN_PAUSE).await?;
+                self.wait_until(self.now() + UNKNOWN_PAUSE).await?;
             }
             self.poll(Micros::MAX).await?;
         }
@@ -204,11 +204,10 @@ impl<D: ClusterDriver> Player<'_, D> {
         let nodes = self.live()?.observer.nodes();
         let address = nodes.into_iter().find(|it| it.id == *node);
         let url = address.ok_or_else(|| format!("{node} has no address"))?.url;
-        let (end, mut repeats) = (self.driver.now() + within, 0);
+        let (end, mut repeats) = (self.now() + within, 0);
         loop {
-            let answer = http
-                .send(&url, has_linearizable_reads_only(&self.driver))
-                .await;
+            let answer = http.send(&url, has_linearizable_reads_only(&self.driver));
+            let answer = self.await_answer(answer, self.awaits_copies()).await;
             let observed = self.observe().await?;
             let leader = observed.leader().map(|leader| &leader.id);
             let Some(mismatch) = http.find_unmet(&answer, node, leader) else {
@@ -220,7 +219,7 @@ impl<D: ClusterDriver> Player<'_, D> {
                 // A server that answers without reading the body may reset the connection.
                 Err(_) => repeats <= MAX_REPEATS && http.request.method == "PUT",
             };
-            if !may_repeat || self.driver.now() >= end {
+            if !may_repeat || self.now() >= end {
                 return Err(mismatch.into());
             }
             self.poll(Micros::MAX).await?;
@@ -274,8 +273,8 @@ impl<D: ClusterDriver> Player<'_, D> {
         let Some(operations) = table.operations else {
             return Ok(format!("{count} from now on"));
         };
-        let end = self.driver.now() + within;
-        while self.driver.now() < end && !self.clients.iter().all(|(_, it)| it.is_finished()) {
+        let end = self.now() + within;
+        while self.now() < end && !self.clients.iter().all(|(_, it)| it.is_finished()) {
             self.poll(Micros::MAX).await?;
         }
         self.stop_clients().await;
@@ -342,7 +341,8 @@ impl<D: ClusterDriver> Player<'_, D> {
             }
         };
         let number = self.invoke(operation, node);
-        let result = self.driver.execute(node, &operation.key, &kind).await;
+        let answer = self.driver.execute(node, &operation.key, &kind);
+        let result = self.await_answer(answer, self.needs_messages(&kind)).await;
         self.recorder
             .lock()
             .complete_with(number, &result, self.driver.now());

@@ -1,11 +1,15 @@
 //! Plays a scenario one step at a time, for a lesson. The caller decides when a step begins, and whether the run goes on
 //! after a step that did not go as written.
 
+use std::sync::Arc;
+
 use super::Player;
 use super::operations::matches_expected;
 use crate::client::control::ControlClient;
+use crate::hosts::cluster::host::NodeHost;
 use crate::model::faults::target::Target;
 use crate::model::plan::Micros;
+use crate::model::wire::time::TimePace;
 use crate::trials::harness::cluster_driver::{ClusterDriver, OperationResult};
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::live::LiveDriver;
@@ -15,6 +19,7 @@ use crate::trials::scenario::failure::Mismatch;
 use crate::trials::scenario::question::{Choice, Question};
 use crate::trials::scenario::script::StepAction;
 use crate::trials::scenario::selectors::OLD_LEADER;
+use crate::trials::scenario::time::TimeAction;
 
 /// A node that is still silent after so many observations in a row counts as silent.
 const MAX_OBSERVATIONS: u32 = 3;
@@ -44,6 +49,7 @@ impl<'s> Stepper<'s> {
     pub(crate) async fn connect(
         script: &'s Script,
         control: ControlClient,
+        host: Arc<dyn NodeHost>,
         seed: u64,
     ) -> Result<Stepper<'s>, String> {
         let driver = connect_as("cluster exercise", control, &script.setup).await?;
@@ -52,6 +58,7 @@ impl<'s> Stepper<'s> {
         let mut player = Player::new(script, driver, seed, &|_| {});
         player.lost_before = lost_before;
         player.waits_for_takeover = true;
+        player.time.host = Some(host);
         Ok(Stepper { script, player })
     }
 
@@ -60,10 +67,9 @@ impl<'s> Stepper<'s> {
         let mut step = self.script.steps[position].clone();
         step.timeout = step.timeout.min(limit);
 
-        let began = self.player.driver.now();
+        self.player.action_began = self.player.now();
         let played = self.player.step(&step, &self.script.extras[position]).await;
         let report = self.player.steps.pop();
-        let acted_at = report.as_ref().map_or(began, |report| report.at_ms * 1000);
 
         if played.is_err() {
             // A broken `always` would fail each later step again.
@@ -72,9 +78,29 @@ impl<'s> Stepper<'s> {
         PlayedStep {
             description: report.map(|report| report.what),
             reply: self.player.reply.take(),
-            took: self.player.driver.now() - acted_at,
+            took: self.player.now() - self.player.action_began,
             mismatch: played.err().map(|error| *error.mismatch),
         }
+    }
+
+    /// Returns the pace that the steps so far have asked for.
+    pub(crate) fn written_pace(&self) -> TimePace {
+        self.player.time.written_pace
+    }
+
+    /// Does nothing with several leaders, whose time always runs.
+    pub(crate) async fn set_pace(&mut self, pace: TimePace) -> Result<(), String> {
+        if self.player.driver.store().is_some() {
+            return Ok(());
+        }
+
+        let changed = self.player.set_pace(pace).await;
+        changed.map_err(|error| error.mismatch.what)
+    }
+
+    /// Returns whether the step at `position` relies on a time that runs by itself.
+    pub(crate) fn needs_running_time(&self, position: usize) -> bool {
+        self.player.time.pace == TimePace::Running && self.script.time(position).is_none()
     }
 
     /// Returns whether the file says how long the step at `position` may take.
@@ -173,6 +199,20 @@ impl<'s> Stepper<'s> {
         }
 
         action
+    }
+
+    /// Does the same as [`Stepper::named_action`] for the key `time`.
+    pub(crate) fn named_time(
+        &self,
+        position: usize,
+        observed: &ClusterObservation,
+    ) -> Option<TimeAction> {
+        let mut action = self.script.time(position)?.clone();
+
+        if let TimeAction::Expire(target) = &mut action {
+            self.name_node(target, observed);
+        }
+        Some(action)
     }
 
     fn name_node(&self, target: &mut Target, observed: &ClusterObservation) {
