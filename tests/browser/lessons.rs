@@ -101,7 +101,7 @@ fn exercise_1_shows_that_raft_refuses_the_write_of_a_single_node() {
 fn exercise_2_has_old_reads_without_raft() {
     let seen = play_live(&["2"], END);
 
-    seen.has_row("Stale reads (older than an acknowledged write) | fruit = apple, fruit = kiwi | none | fruit = apple");
+    seen.has_row("Stale reads (older than an acknowledged write) | fruit = mango, fruit = apple | none | fruit = apple");
 }
 
 #[test]

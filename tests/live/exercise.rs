@@ -101,11 +101,16 @@ fn exercise_1_runs_in_any_mode() {
 #[test]
 fn exercise_2_shows_a_stale_read_only_with_async_replication() {
     let lines = [
+        "$ cluster link from leader --only replicate --delay 100ms",
+        "$ cluster time stop",
+        "$ cluster put fruit apple",
+        "mango",
+        "$ cluster time step 100ms",
+        "apple",
         "--only replicate --loss 100%",
         "$ cluster put fruit kiwi",
         "get fruit --from node-",
         "apple",
-        "--only replicate --bandwidth 1B/s",
         "--replication sync",
         "--raft",
         "--consistency linearizable",
@@ -115,10 +120,10 @@ fn exercise_2_shows_a_stale_read_only_with_async_replication() {
     ];
     let printed = run_exercise(&["2"], "", 0);
     in_order(&printed, &lines);
-    in_order(&printed, &["apple", "kiwi", "(after ", "eventual"]);
+    in_order(&printed, &["apple", "eventual", "kiwi", "(after "]);
     let printed = run_exercise(&["2", "--lang", "fr"], "", 0);
     in_order(&printed, &lines);
-    in_order(&printed, &["apple", "kiwi", "(après ", "événementielle"]);
+    in_order(&printed, &["apple", "événementielle", "kiwi", "(après "]);
 }
 
 #[test]
@@ -212,22 +217,22 @@ fn exercise_of_a_teacher_waits_until_the_student_has_acted() {
 
 #[test]
 fn prompt_runs_cluster_commands_and_refuses_others() {
-    let typed = "cluster get fruit\nls\ncluster down\ncluster get 'x\n7\n1\n\n3\n";
+    let typed = "cluster get fruit\nls\ncluster down\ncluster get 'x\n7\n3\n\n2\n";
     let printed = run_exercise(&["2", "--step"], typed, 0);
     let lines = [
-        "? Does the leader acknowledge kiwi?",
-        "1. No: it waits for that follower",
+        "? What does the follower answer?",
+        "3. It waits for the copy",
         "[press Enter to continue",
-        "apple",
+        "mango",
         "only cluster commands",
         "not here",
         "a closing quote is missing",
         "the choices are 1 to 3",
-        "$ cluster put fruit kiwi",
-        "✗ You predicted: No: it waits for that follower",
-        "What happened: Yes, although one follower has no copy",
-        "== Read from that follower",
-        "✓ You were right: apple, the old value",
+        "$ cluster put fruit apple",
+        "✗ You predicted: It waits for the copy",
+        "What happened: mango, the old value",
+        "== 100 ms later",
+        "✓ You were right: apple, the new value",
     ];
     in_order(&printed, &lines);
 }
@@ -247,6 +252,67 @@ fn own_write_does_not_end_the_exercise_and_the_part_can_begin_again() {
         "Next: cluster exercise 2",
     ];
     in_order(&printed, &lines);
+}
+
+#[test]
+fn lesson_goes_on_after_the_student_has_stopped_the_time() {
+    let home = TempDir::new().expect("a directory");
+    let file = home.path().join("own.toml");
+    let steps = "[{ say = 'Go.', kill = 'leader' }, { eventually = { leaders = 1 } }]";
+    std::fs::write(&file, format!("name = 'x'\nstep = {steps}")).expect("a file");
+
+    let typed = format!("cluster time stop{}", "\n".repeat(30));
+    for lesson in ["1", file.to_str().expect("a path")] {
+        let printed = run_exercise(&[lesson, "--step"], &typed, 0);
+        in_order(&printed, &["the time is stopped", "2 of 3 up"]);
+    }
+}
+
+#[test]
+fn tour_that_is_left_lets_the_time_run() {
+    let up = Up::start(&[]);
+    let state = up.state();
+    let control = state["control"].as_str().expect("a URL");
+    let token = state["token"].as_str().expect("a token");
+    let headers = format!("Authorization: Bearer {token}\r\nContent-Type: application/json\r\n");
+    let send = |method: &str, body: &str| {
+        ask_with(control, method, "/api/lesson", &headers, body.as_bytes()).2
+    };
+
+    up.says(&["time", "stop"]);
+    send("POST", r#"{"do":"begin","lesson":"stale-read"}"#);
+    await_that("the first question", || {
+        send("GET", "").contains(r#""awaits":"action""#)
+    });
+
+    up.says(&["time", "stop"]);
+    send("POST", r#"{"do":"leave"}"#);
+    await_that("the time runs", || {
+        up.json(&["time", "--json"])["pace"] == "running"
+    });
+}
+
+#[test]
+fn saved_log_lesson_has_the_time_and_the_refused_vote_of_node_3() {
+    let (saved, _) = save_lesson(include_str!(
+        "../../scripts/scenarios/lessons/log-commit.toml"
+    ));
+    let card = &cards(&saved)[3];
+    assert_eq!(card["recorded"]["decides"], "refused-vote");
+
+    let recording = saved["recordings"][0].as_str().expect("a recording");
+    assert!(recording.contains(r#""pace":"stopped""#));
+
+    let records = recording
+        .lines()
+        .map(|line| line.parse::<Value>().expect("JSON"));
+    let messages = records.map(|record| record["message"].clone());
+    let mut of_card = messages.filter(|message| message["sent"].as_u64() > card["began"].as_u64());
+    let is_vote = |message: &Value| message["kind"] == "elections" && message["from"] == "node-2";
+    let answer = of_card.find(is_vote).expect("an answer of node-2");
+
+    assert_eq!(answer["to"], "node-3");
+    assert!(answer["text"].to_string().contains("refused"), "{answer}");
 }
 
 #[test]
@@ -539,7 +605,7 @@ fn longest_saved_lesson_has_at_most_two_megabytes() {
 #[test]
 fn end_of_input_or_ctrl_c_ends_an_exercise_and_leaves_nothing() {
     let printed = run_exercise(&["2", "--step"], "\n\n", 0);
-    assert!(printed.contains("== Read from that follower"), "{printed}");
+    assert!(printed.contains("== 100 ms later"), "{printed}");
     assert!(!printed.contains("All results"), "{printed}");
     let home = TempDir::new().expect("a directory");
     let mut process = Command::new(BINARY);
