@@ -258,7 +258,7 @@ fn own_write_does_not_end_the_exercise_and_the_part_can_begin_again() {
 fn lesson_goes_on_after_the_student_has_stopped_the_time() {
     let home = TempDir::new().expect("a directory");
     let file = home.path().join("own.toml");
-    let steps = "[{ say = 'Go.', kill = 'leader' }, { eventually = { leaders = 1 } }]";
+    let steps = "[{ say = 'Go.' }, { kill = 'leader' }, { eventually = { leaders = 1 } }]";
     std::fs::write(&file, format!("name = 'x'\nstep = {steps}")).expect("a file");
 
     let typed = format!("cluster time stop{}", "\n".repeat(30));
