@@ -37,7 +37,10 @@ impl LessonTime {
         };
 
         // A kill or a revival changes the list of timers.
-        let has_expired = now.timers.len() == left.timers.len() && now.timers != left.timers;
+        let mut timers = now.timers.iter().zip(&left.timers);
+        let has_expired = now.timers.len() == left.timers.len()
+            && timers.any(|(timer, before)| timer.left_us != before.left_us);
+
         let has_moved = now.now_us != left.now_us || has_expired;
         now.stops != left.stops || (left.pace == TimePace::Stopped && has_moved)
     }
