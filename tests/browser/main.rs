@@ -15,6 +15,7 @@ mod picture;
 mod rare_replays;
 mod replay;
 mod student;
+mod time;
 mod tours;
 mod webdriver;
 

@@ -21,6 +21,7 @@ import { NodeData } from "./panels/node_data.js";
 import { signs } from "./panels/signs.js";
 import { Summary } from "./panels/summary.js";
 import { TimeBar } from "./panels/time_bar.js";
+import { TimeControls } from "./panels/time_controls.js";
 import { Viewpoint } from "./panels/viewpoint.js";
 import { Ring } from "./picture/ring.js";
 import { lostWrites } from "./recording/lost.js";
@@ -52,6 +53,7 @@ const diagram = new Diagram(byId("messages"), recording, show);
 const losses = new Losses(recording, show);
 const controls = saved ? null : new Controls(recording, showPresent);
 const clientForm = saved ? null : new ClientForm(byId("data"), viewpoint, showPresent);
+const timeControls = saved ? null : new TimeControls(recording, showPresent);
 const playback = new CardPlayback(viewpoint);
 const lesson = new LessonPanel(byId("lesson"), playback, () => {
   viewpoint.selected = [];
@@ -98,7 +100,13 @@ function stillPicture(t) {
 
   // The recording has an operation only when it has ended.
   const isUnrecorded = latest.stage !== "answered" && !latest.operation && !playback.focus && store.hasValues;
-  return { scene: latest.addTo(scene), focus: isUnrecorded ? { ...focus, keys: [latest.request.key] } : focus };
+  const waiting = own
+    .slice(0, -1)
+    .map(({ exchange }) => exchange)
+    .filter(({ answer }) => answer === null);
+  const withWaiting = { ...scene, exchanges: [...scene.exchanges, ...waiting] };
+
+  return { scene: latest.addTo(withWaiting), focus: isUnrecorded ? { ...focus, keys: [latest.request.key] } : focus };
 }
 
 /** @param {State} _state @param {number} t */
@@ -110,6 +118,7 @@ function drawRing(_state, t) {
 
   // One screen shows each log only once.
   const showsLogs = shown.focus.showsLogs && !showsTables();
+  ring.timeLayer.actions = viewpoint.moment === null && !playback.isHeld ? timeControls : null;
   ring.draw(shown.scene, { ...shown.focus, showsLogs }, viewpoint.selected, timeout);
 }
 
@@ -144,6 +153,7 @@ function drawTexts(state, t) {
   byId("tours").hidden = selected.length > 0 || !lesson.hasTours;
   controls?.draw(selected);
   clientForm?.draw();
+  timeControls?.draw();
 }
 
 function drawTimeline() {

@@ -6,6 +6,8 @@ import { store } from "../recording/store.js";
 
 export const TOKEN = "cluster-token";
 
+const ANSWER_SECONDS = 5;
+
 /** An error that names what to do. */
 export class Refusal extends Error {
   constructor(message, hint) {
@@ -98,7 +100,7 @@ export async function post(path, body) {
 }
 
 /** Sends a request of a client to a node, on the node's own port or through the gateway. Fails if the outcome of a write is unknown. */
-export async function ask(node, method, key, query, body) {
+export async function ask(node, method, key, query, body, timeRuns) {
   // Browsers take these for directories, even if they are encoded.
   if (key === "." || key === "..") throw new Refusal(say("{key} cannot be a key: in a URL it means a directory", { key }));
   if (!store.isBuiltIn && !mayChange()) throw new Refusal(say("this page may only look; to read and write, open it with: cluster open"));
@@ -112,7 +114,7 @@ export async function ask(node, method, key, query, body) {
       throw new Refusal(say("not written: {id} is dead", node));
     });
   }
-  const answer = await exchange(path, method, body).catch((error) => {
+  const answer = await exchange(path, method, body, timeRuns).catch((error) => {
     const why = error.name === "TimeoutError" ? say("{id} did not answer within 5 s", node) : say("the connection to {id} failed", node);
     throw isWrite ? outcomeUnknown(why) : new Error(why);
   });
@@ -128,13 +130,26 @@ export async function ask(node, method, key, query, body) {
  * @param {string} url
  * @param {string} method
  * @param {string} [body]
+ * @param {() => boolean} [timeRuns] The client waits without a limit while the time of the cluster is stopped or slow.
  */
-async function exchange(url, method, body) {
+async function exchange(url, method, body, timeRuns = () => true) {
   const began = performance.now();
   const headers = url.startsWith("/api/") ? authorization() : undefined;
-  const response = await fetch(url, { method, headers, body, signal: AbortSignal.timeout(5000) });
-  const time = performance.now() - began;
-  return { status: response.status, text: await response.text(), time };
+
+  const timeout = new AbortController();
+  let secondsLeft = ANSWER_SECONDS;
+  const countdown = setInterval(() => {
+    if (timeRuns()) secondsLeft -= 1;
+    if (secondsLeft === 0) timeout.abort(new DOMException("", "TimeoutError"));
+  }, 1000);
+
+  try {
+    const response = await fetch(url, { method, headers, body, signal: timeout.signal });
+    const time = performance.now() - began;
+    return { status: response.status, text: await response.text(), time };
+  } finally {
+    clearInterval(countdown);
+  }
 }
 
 /**

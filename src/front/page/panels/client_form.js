@@ -172,12 +172,14 @@ export class ClientForm {
     if (!target) return report(say("no node leads now: wait for the election, or choose a node"), true);
 
     const sent = call === "put" ? jsonText(value.value) : undefined;
-    await this.send(target, {
+    const answered = this.send(target, {
       call,
       key: key.value,
       value: sent,
       level: call === "get" ? consistency.value : undefined,
     });
+
+    if (!latest.time) await answered;
 
     // The next write gets another value, so that a stale, lost or unknown one can be told from it.
     if (sent === value.value && /^\d{1,9}$/.test(value.value)) value.value = Number(sent) + 1;
@@ -192,12 +194,20 @@ export class ClientForm {
     report(say("the client waits for {node} …", { node: target.id }));
 
     try {
-      const response = await ask(target, call.toUpperCase(), key, level ? `?consistency=${level}` : "", value);
+      const timeRuns = () => this.recording.latest.time === null;
+      const response = await ask(
+        target,
+        call.toUpperCase(),
+        key,
+        level ? `?consistency=${level}` : "",
+        value,
+        timeRuns,
+      );
       const { short, sentence } = describeResponse(request, target.id, response, this.recording.latest);
       const hasFailed = response.status >= 400;
 
       own.end(short, hasFailed ? "no" : "yes", true);
-      report(`${sentence} (${response.time.toFixed(0)} ms)`, hasFailed);
+      report(own.isStepped ? sentence : `${sentence} (${response.time.toFixed(0)} ms)`, hasFailed);
     } catch (error) {
       const silence = call === "get" ? say("no answer") : say("outcome unknown");
 

@@ -2,6 +2,7 @@
 
 import { byId, html, onClick, set, setText } from "../base/dom.js";
 import { say } from "../base/words.js";
+import { timeLeft } from "../recording/cluster_time.js";
 import { store } from "../recording/store.js";
 import { post } from "./access.js";
 
@@ -92,6 +93,9 @@ function choices(recording, selected, election) {
         [say("Heal all faults"), ["heal"], () => post("/api/heal", {})],
       );
     }
+    if (timeLeft(state.time, id) !== null && condition !== "paused") {
+      all.push([say("End its timer"), ["time", "expire", id], () => post("/api/time", { do: "expire", node: id })]);
+    }
     if (store.canTransfer(election) && condition === "follower") {
       all.push([say("Make it leader"), ["transfer", id], () => post(`/api/transfer?to=${encodeURIComponent(id)}`)]);
     }
@@ -103,11 +107,16 @@ function choices(recording, selected, election) {
   if (selected.length > 2) return others.length > 0 ? [partition] : [];
   const [a, b] = selected;
   const link = { kind: "links", from: [a], to: [b] };
+  const isOnLink = ({ from, to }) => selected.includes(from) && selected.includes(to);
+  const holdNames = state.cluster.faults.filter(({ held, links }) => held && links?.some(isOnLink)).map(({ name }) => name);
   /** @type {Choice[]} */
   const all = [
     [say("Cut the link"), ["cut", a, b], () => fault({ ...link, cut: true })],
     [say("Cut one way"), ["cut", a, b, "--one-way"], () => fault({ ...link, cut: true, oneWay: true })],
     [say("Delay by 200 ms"), ["link", a, b, "--delay", "200ms"], () => fault({ ...link, delayMs: 200 })],
+    holdNames.length > 0
+      ? [say("Release the copies"), ["heal", ...holdNames], () => post("/api/heal", { names: holdNames })]
+      : [say("Hold the copies"), ["link", a, b, "--only", "replicate", "--hold"], () => fault({ ...link, only: ["replicate"], hold: "all" })],
     [say("Lose half"), ["link", a, b, "--loss", "50%"], () => fault({ ...link, loss: 50 })],
     [say("Heal the link"), ["heal", a, b], () => post("/api/heal", { between: [a, b] })],
   ];

@@ -78,13 +78,20 @@ export class PageHeader {
     const isBad = store.hasRoles && store.sitesOf(state.leaders()).some((site) => site.length !== 1);
 
     setText(byId("leaders"), text);
-    setText(byId("when"), this.timeNote(t));
+    setText(byId("when"), this.paceNote(state) + this.timeNote(t));
     setText(byId("lost"), lossCounts(state.cluster));
     setText(byId("promise"), name === "default" ? store.describe(mode) : labelled(name, store.describe(mode)));
     byId("headline").classList.toggle("bad", isBad);
     document.body.classList.toggle("past", moment !== null && this.connection !== null);
 
     this.labelTimeline(text, t);
+  }
+
+  /** @param {State} state */
+  paceNote({ time }) {
+    if (!time || this.viewpoint.replay.isOpen) return "";
+
+    return ` — ${time.pace === "slow" ? say("the time is slow") : say("the time is stopped")}`;
   }
 
   /** Returns the end of the headline, which warns if it does not tell the present. @param {number} t */

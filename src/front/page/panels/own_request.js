@@ -4,6 +4,7 @@
 // The request leaves at once, and stays on its way while the client waits. If the recording has the operation when the
 // request arrives, its copies and its answer follow, and each node changes when its message arrives. Otherwise only
 // the answer travels. Any later change of the cluster ends the show, so the picture never hides one.
+// While the time is stopped or slow, the picture has the real messages, so only the request and its answer travel.
 
 import { firstWhere } from "../base/lists.js";
 import { store } from "../recording/store.js";
@@ -53,7 +54,11 @@ export class OwnRequest {
     };
     /** @type {Flight[]} */
     this.asking = [{ from: CLIENT, to: node, label: this.exchange.request, tone: "ask", fate: "arrived" }];
-    this.addLeg(this.asking, HOP_TIME, { state: this.before, t: now });
+    this.addLeg(this.asking, HOP_TIME, this.isStepped ? undefined : { state: this.before, t: now });
+  }
+
+  get isStepped() {
+    return this.before.time !== null || this.recording.latest.time !== null;
   }
 
   /** @param {string} answer @param {string} tone @param {boolean} isFromNode False if no answer came. */
@@ -84,7 +89,7 @@ export class OwnRequest {
 
   /** Plans the way back, once the request has arrived and its answer is known. @param {Exchange} exchange */
   planAnswer({ node, answer, tone }) {
-    const isRecorded = this.stage === "leaving" && store.hasValues;
+    const isRecorded = this.stage === "leaving" && store.hasValues && !this.isStepped;
     this.stage = answer === null ? "waiting" : "answered";
     if (answer === null) return;
 
@@ -121,14 +126,16 @@ export class OwnRequest {
     if (this.legs.length > 0 && this.isOvertaken()) this.legs = [];
 
     const waits = this.stage !== "answered" || this.legs.some((leg) => leg.flights.some(({ to }) => to === CLIENT));
+    const showsRequest = waits && !this.isStepped;
     const exchanges = [
       ...scene.exchanges.filter((one) => one !== recorded),
-      waits ? { ...exchange, answer: null } : exchange,
+      showsRequest ? { ...exchange, answer: null } : exchange,
     ];
     exchanges.sort((one, other) => (one.invoked ?? 0) - (other.invoked ?? 0));
 
     const leg = this.legs.at(0);
-    if (!leg) return { ...scene, exchanges, flights: waits ? this.beside(this.asking, scene.flights) : scene.flights };
+    if (!leg)
+      return { ...scene, exchanges, flights: showsRequest ? this.beside(this.asking, scene.flights) : scene.flights };
 
     // The copies of a write must not rest on their links before they have left.
     const isAlone = leg.shown && (leg.flights !== this.asking || this.request.call !== "get");

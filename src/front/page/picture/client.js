@@ -36,9 +36,12 @@ export function clientFigure({ x, y, width, height }) {
   );
 }
 
-/** @param {Exchange} exchange */
-function exchangeRow({ request, node, answer, tone }) {
-  const reply = answer === null ? html("i", {}, say("waits …")) : html("b", { class: tone }, answer);
+/** @param {Exchange} exchange @param {boolean} isStopped */
+function exchangeRow({ request, node, answer, tone }, isStopped) {
+  const reply =
+    answer === null
+      ? html("i", {}, isStopped ? say("waits for a step …") : say("waits …"))
+      : html("b", { class: tone }, answer);
   const mark = answer !== null && tone === "stale" ? [" ", html("mark", {}, `⚠ ${say("stale")}`)] : [];
   const cells = [
     html("span", { class: "request" }, request),
@@ -52,14 +55,15 @@ function exchangeRow({ request, node, answer, tone }) {
 export class ExchangeList {
   key = "";
 
-  /** @param {Exchange[]} exchanges @param {number} rows The list keeps this height, so that the picture does not jump. */
-  draw(exchanges, rows) {
+  /** @param {Exchange[]} exchanges @param {number} rows The list keeps this height, so that the picture does not jump. @param {boolean} isStopped */
+  draw(exchanges, rows, isStopped) {
     const shown = exchanges.slice(-rows);
-    const key = JSON.stringify([shown, rows, store.hasClient]);
+    const key = JSON.stringify([shown, rows, isStopped, store.hasClient]);
     if (key === this.key) return;
     this.key = key;
 
-    const content = shown.length > 0 ? shown.map(exchangeRow) : [html("p", {}, say("no request"))];
+    const content =
+      shown.length > 0 ? shown.map((one) => exchangeRow(one, isStopped)) : [html("p", {}, say("no request"))];
     byId("client").hidden = !store.hasClient;
     byId("exchanges").style.height = `${rows}lh`;
     byId("exchanges").replaceChildren(...content);

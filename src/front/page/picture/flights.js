@@ -25,10 +25,10 @@ const TOKEN_SIGN = 22;
 
 const TOKEN_SIZE = 18;
 
-const MAX_TOKEN_LETTERS = 26;
+export const MAX_TOKEN_LETTERS = 26;
 
 const CROSS = "M-6 -6L6 6M6 -6L-6 6";
-const CLOCK = "M0 -8a8 8 0 0 1 0 16a8 8 0 0 1 0 -16M0 -5V0L4 2";
+export const CLOCK = "M0 -8a8 8 0 0 1 0 16a8 8 0 0 1 0 -16M0 -5V0L4 2";
 
 /** Returns whether a message ends its step in the middle of its link. @param {Flight} flight */
 function staysOnLink({ fate }) {

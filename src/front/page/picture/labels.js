@@ -12,6 +12,9 @@ const FONT_FAMILY = getComputedStyle(document.body).fontFamily;
 /** The distances between the places that a label tries: along its line, and beside it. */
 const SHIFTS = { along: 8, beside: 12, most: 9 };
 
+/** An arrow for each eighth of a turn. */
+const ARROWS = "→↘↓↙←↖↑↗";
+
 /** Returns the width of a bold text. @param {string} text @param {number} size */
 export function textWidth(text, size) {
   RULER.font = `700 ${size}px ${FONT_FAMILY}`;
@@ -45,6 +48,10 @@ export class Way {
     this.from = from;
     this.length = Math.max(1, Math.hypot(to[0] - from[0], to[1] - from[1]));
     this.angle = Math.atan2(to[1] - from[1], to[0] - from[0]);
+  }
+
+  get arrow() {
+    return ARROWS.at(Math.round(this.angle / (Math.PI / 4)));
   }
 
   /** @param {number} along @param {number} [beside] To the right of the way. @returns {Point} */

@@ -5,6 +5,7 @@
 import { html, set, setText, svg } from "../base/dom.js";
 import { plural, shortened } from "../base/format.js";
 import { conditionText, say } from "../base/words.js";
+import { timeLeft } from "../recording/cluster_time.js";
 import { lastIndex } from "../recording/recording.js";
 import { store } from "../recording/store.js";
 import { NAME_SIZE, PLATE_HEAD } from "./frame.js";
@@ -166,7 +167,8 @@ export class NodeBox {
       [id, ...texts, follows, state.entries.get(id)?.why, ...plateTexts(content)].filter(Boolean).join(", "),
     );
 
-    const left = view?.deadline ? Math.max(0, Math.min(1, (view.deadline - t) / timeout)) : 0;
+    const rest = state.time ? (timeLeft(state.time, id) ?? 0) : (view?.deadline ?? t) - t;
+    const left = Math.max(0, Math.min(1, rest / timeout));
     set(this.arc, { "stroke-dasharray": `${Math.round(left * 100)} 100` });
   }
 

@@ -12,6 +12,7 @@ import { boxAround, distinctEnd, Labels, textWidth, Way } from "./labels.js";
 import { NodeBox } from "./node_box.js";
 import { degrees, groupsOf, MAX_CAPTIONED, nodeBoxes, places, wayBetween } from "./places.js";
 import { logLegend } from "./plates.js";
+import { TimeLayer } from "./time_layer.js";
 
 /** @import { Fault, State } from "../recording/recording.js" */
 /** @import { Focus, Scene } from "../story/story.js" */
@@ -23,9 +24,6 @@ const MAX_CROSSES = 12;
 
 /** The font size of the label of a fault. */
 const FAULT_SIZE = 17;
-
-/** An arrow for each eighth of a turn. */
-const ARROWS = "→↘↓↙←↖↑↗";
 
 export class Ring {
   frame = frameOf({ width: 0, height: 0 }, [[]], { keys: [], showsLogs: false });
@@ -49,16 +47,19 @@ export class Ring {
     this.strip = svg("g", { "aria-hidden": "true" });
     this.exchanges = new ExchangeList();
     this.flights = new Flights();
+    this.timeLayer = new TimeLayer();
     this.drawing = svg(
       "svg",
       { role: "group", "aria-label": say("Nodes. Arrow keys move, Enter selects, Shift+Enter adds") },
       this.groups,
       this.links,
       this.flights.arrows,
+      this.timeLayer.ways,
       this.nodes,
       this.strip,
       this.faultLabels,
       this.flights.tokens,
+      this.timeLayer.group,
     );
     parent.append(this.drawing);
     addEventListener("pointerup", () => (this.dragged = ""));
@@ -85,8 +86,9 @@ export class Ring {
     }
 
     this.drawLinks(state, ids, selected);
-    this.exchanges.draw(scene.exchanges, ids.length > 4 || this.size.width < NARROW_DRAWING ? 2 : 3);
+    this.exchanges.draw(scene.exchanges, ids.length > 4 || this.size.width < NARROW_DRAWING ? 2 : 3, scene.time?.pace === "stopped");
     this.flights.draw(scene.flights, scene.progress, this.places, this.room);
+    this.timeLayer.draw(scene.time, this.places, this.room);
     this.isMoving = scene.progress < 1;
   }
 
@@ -240,8 +242,7 @@ export class Ring {
     const way = there ? wayBetween(this.places, ids[a], ids[b]) : wayBetween(this.places, ids[b], ids[a]);
     if (!way || !(there || back) || there === "cut" || back === "cut") return [];
 
-    const arrow = ARROWS.at(Math.round(way.angle / (Math.PI / 4)));
-    const text = there === back ? there : `${arrow} ${there || back}`;
+    const text = there === back ? there : `${way.arrow} ${there || back}`;
     const size = FAULT_SIZE;
     const extent = { width: textWidth(text, size) + 10, height: size + 6 };
     const messages = boxAround(way.point(way.length / 2), { width: 12 * size, height: (there && back ? 6.4 : 3.2) * size });

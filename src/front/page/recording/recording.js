@@ -2,9 +2,11 @@
 
 import { NUMBERS } from "../base/format.js";
 import { firstWhere } from "../base/lists.js";
+import { ClusterTime } from "./cluster_time.js";
 import { asksForPreVotes, upgradeState, upgradeTraffic } from "./earlier.js";
 import { store, Store } from "./store.js";
 
+/** @import { TimeState } from "./cluster_time.js" */
 /** @import { Message, Operation } from "./traffic.js" */
 /** @import { Held, NoEffect } from "./values.js" */
 
@@ -64,6 +66,8 @@ export class State {
   entries = new Map();
   /** @type {Map<string, View>} */
   views = new Map();
+  /** Null while the time runs. @type {TimeState | null} */
+  time = null;
 
   /** @param {Store} [recorded] */
   constructor(recorded = store) {
@@ -71,6 +75,8 @@ export class State {
   }
 
   apply(record) {
+    if (record.time || record.state) this.time = record.time && record.time.pace !== "running" ? record.time : null;
+
     if (record.state) {
       this.setCluster(record.state.cluster);
       const views = Object.entries(record.state.nodes);
@@ -100,6 +106,7 @@ export class State {
     const copy = new State(this.store);
     copy.setCluster(this.cluster);
     copy.views = new Map(this.views);
+    copy.time = this.time;
     return copy;
   }
 
@@ -158,6 +165,7 @@ export class Recording {
   size = 0;
   last = 0;
   store = new Store();
+  time = new ClusterTime();
   latest = new State(this.store);
   /** When each node's condition or term changed. @type {Map<string, {t: number, condition: string, term: number}[]>} */
   lanes = new Map();
@@ -342,6 +350,7 @@ export class Recording {
 
   /** Drops what the timeline knows of the time before `t`, except what still lasted then. */
   forget(t) {
+    this.time.forget(t);
     for (const lane of this.lanes.values()) {
       lane.splice(0, firstWhere(lane, (one) => one.t > t) - 1);
     }
@@ -355,6 +364,7 @@ export class Recording {
   /** Adds a record to what the timeline draws. */
   index(record) {
     const { t } = record;
+    this.indexTime(record);
     if (record.event) this.indexEvent(t, record.event);
     if (record.cluster || record.state) this.indexFaults(t);
     if (record.waiting || record.state) this.waiting = record.waiting ?? [];
@@ -363,6 +373,12 @@ export class Recording {
     if (record.leftOut?.messages || record.leftOut?.operations) this.leftOut.push({ t, ...record.leftOut });
     const changed = record.view ? [record.view.node] : record.event || record.writes || record.leftOut ? [] : this.latest.cluster.nodes.map(({ id }) => id);
     for (const id of changed) this.indexNode(t, id);
+  }
+
+  /** A full state may repeat the old time in the middle of a step. A new fault comes between two steps. */
+  indexTime({ t, time, state, event }) {
+    if (time && (!state || this.time.runsAt(t))) this.time.mark(t, time);
+    else if (event?.event === "fault-set" && this.latest.time) this.time.mark(t, this.latest.time);
   }
 
   /** @param {{node: string, facts: any[]}} record */

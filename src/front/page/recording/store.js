@@ -62,6 +62,7 @@ export class Store {
   allows(words) {
     if (this.isAttached || (words.includes("leader") && !this.hasRoles)) return false;
     if (this.hasServers) return ["client", "heal"].includes(words[0]);
+    if (words.includes("--hold")) return this.isBuiltIn;
     if (words.includes("--wipe")) return this.canWipe;
     if (words.includes("--loss")) return this.isBuiltIn || this.hasSites || this.hasHttpLinks;
     return this.hasLinks || !["isolate", "partition", "cut", "link"].includes(words[0]);

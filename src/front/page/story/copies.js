@@ -138,7 +138,7 @@ export class Copies {
   /** Returns a copy with those of the same entry for the other followers. @param {Copy} first */
   broadcastOf(first) {
     const { from, sent } = first.message;
-    const end = Math.min(sent + BROADCAST, this.story.nextBarrier(sent));
+    const end = this.story.endOfStep(sent, BROADCAST);
     const isInTime = (/** @type {Copy} */ { message }) => message.from === from && message.sent >= sent && message.sent <= end;
     const hasSameEntries = (/** @type {Copy} */ { index, entries }) => index === first.index && entries.length === first.entries.length;
 
@@ -171,7 +171,7 @@ export class Copies {
     }
 
     const values = { leader, entries: copyText(first, story.focus), nodes: names(flights.map((one) => one.to)) };
-    story.add(sent, sentences(say("{leader} sends {entries} to {nodes}.", values), failures(flights), ...effects), flights);
+    story.add(sent, sentences(say("{leader} sends {entries} to {nodes}.", values), failures(flights), ...effects), flights, aboutEntries(effects.some(Boolean) ? [] : first.entries));
     noteCopies(story, story.pending.find((write) => write.leader === leader && write.index === first.index)?.request);
   }
 
@@ -187,7 +187,7 @@ export class Copies {
   tellArrival(first) {
     const { story } = this;
     const { from, arrives } = first.message;
-    const end = Math.min(arrives + BROADCAST, story.nextBarrier(arrives));
+    const end = story.endOfStep(arrives, BROADCAST);
     const isSibling = (/** @type {Copy} */ { message, index }) => message.from === from && index === first.index && message.arrives <= end;
 
     const waiting = [...this.copies.values()].filter((copy) => story.resting.get(copy.message)?.fate === "waiting" && isSibling(copy));
@@ -258,7 +258,7 @@ export class Copies {
     if (commits) picture.commit(leader, index);
 
     const confirmed = say("{node} confirms entry {index}: {leader} knows that {held} of {count} nodes hold it.", { node, leader, index, held: holders.size, count });
-    story.add(arrives, sentences(confirmed, commits ? say("That is a majority, so {leader} commits it.", { leader }) : "", commits ? effectText(story, leader, index) : ""), flights);
+    story.add(arrives, sentences(confirmed, commits ? say("That is a majority, so {leader} commits it.", { leader }) : "", commits ? effectText(story, leader, index) : ""), flights, aboutEntries(writes.map((write) => write.entry), "confirmation"));
 
     for (const { request, holders } of writes) {
       const hasEnough = story.mode.replication === "sync" ? holders.size === count : commits;
@@ -275,7 +275,7 @@ export class Copies {
     const learns = (/** @type {string} */ node) => entry && picture.view(node).commit < index && holds(picture.view(node), index, entry) && story.history.afterApplying(node, index, entry);
     if (!story.store.hasCommits || !learns(first.to)) return;
 
-    const end = Math.min(first.arrives + BROADCAST, story.nextBarrier(first.arrives));
+    const end = story.endOfStep(first.arrives, BROADCAST);
     const isNotice = (/** @type {Message} */ one) => announcedCommit(one) >= index;
     const isInTime = (/** @type {Message} */ one) => one.fate === "arrived" && one.arrives >= first.arrives && one.arrives <= end;
     const notices = [first, ...story.messages.filter((one) => one.from === leader && isInTime(one) && isNotice(one))];
@@ -284,7 +284,7 @@ export class Copies {
     for (const { to } of firsts) picture.commit(to, index);
     const flights = firsts.map((one) => flightOf(one, say("commit {index}", { index }), "ask"));
     const values = { leader, index, content: copiedEntryText(/** @type {Entry} */ (entry)), nodes: names(firsts.map((one) => one.to)) };
-    story.add(first.arrives, say("{leader} tells {nodes} that entry {index} ({content}) is committed.", values), flights);
+    story.add(first.arrives, say("{leader} tells {nodes} that entry {index} ({content}) is committed.", values), flights, aboutEntries([/** @type {Entry} */ (entry)]));
   }
 
   /** @param {Message} message */
@@ -326,16 +326,21 @@ function hasOtherBeginning(view, before) {
   return view.log?.first !== before.log?.first || lastIndex(view) < lastIndex(before);
 }
 
+/** @param {Entry[]} entries @param {string} [topic] That of a step about more than no-ops. */
+function aboutEntries(entries, topic) {
+  return { topic: entries.length > 0 && entries.every(({ op }) => op === "noop") ? "no-op" : topic };
+}
+
 /** @param {Entry} entry */
 function copiedEntryText(entry) {
   if (entry.key !== undefined) return writeText(entry);
   return entry.op === "noop" ? "no-op" : say("list of nodes");
 }
 
-/** Names the last write of a copy, which says more than a no-op. @param {Copy} copy */
-function copyLabel({ entries }) {
+/** Names the last write of a copy, which says more than a no-op. @param {{entries: Entry[]}} copy */
+export function copyLabel({ entries }, count = entries.length) {
   const named = entries.findLast((entry) => entry.key !== undefined) ?? entries[0];
-  return entries.length > 1 ? say("{write} and {count} more", { write: copiedEntryText(named), count: entries.length - 1 }) : copiedEntryText(named);
+  return count > 1 ? say("{write} and {count} more", { write: copiedEntryText(named), count: count - 1 }) : copiedEntryText(named);
 }
 
 /** @param {Copy} copy @param {Focus} focus */

@@ -2,6 +2,7 @@
 
 import { groupBy } from "../base/lists.js";
 import { say } from "../base/words.js";
+import { linkFault } from "../recording/links.js";
 import { entryAt } from "../recording/recording.js";
 import { AFTERMATH, SLACK, VIEW_DELAY } from "../recording/times.js";
 import { appendOf, isHeartbeat } from "../recording/traffic.js";
@@ -70,11 +71,16 @@ function firstSign({ messages }, node, term, t) {
   return first ? first.sent - 1 : t;
 }
 
+/** @param {Story} story @param {Message} message */
+function isDroppedByHand({ recording, time }, { from, to, sent, arrives }) {
+  return !time.runsAt(sent) && linkFault(recording.at(arrives).cluster.faults, from, to) === "";
+}
+
 /** Plans a step for the heartbeats that a fault drops, if their receivers then look for another leader. @param {Story} story */
 function planLostHeartbeats(story) {
   const changes = roleChanges(story);
   const leaves = (/** @type {Message} */ { from, to, sent }) => changes.some(({ node, t, before }) => node === to && t > sent && before.leader === from);
-  const lost = story.messages.filter((one) => one.fate === "lost" && isHeartbeat(one) && leaves(one));
+  const lost = story.messages.filter((one) => one.fate === "lost" && isHeartbeat(one) && leaves(one) && !isDroppedByHand(story, one));
 
   for (const [leader, all] of groupBy(lost, (one) => one.from)) {
     const flights = [...groupBy(all, (one) => one.to).values()].map(([one]) => flightOf(one, say("heartbeat"), "ask"));
@@ -82,8 +88,8 @@ function planLostHeartbeats(story) {
 
     // The fault's own step comes first, although the cluster may record its event after the first message that it drops.
     const { sent } = all[0];
-    const t = Math.min(sent + VIEW_DELAY, ...changes.filter((one) => one.t > sent).map((one) => one.t - SLACK));
-    story.plan(t, () => story.add(t, text, flights));
+    const t = Math.min(story.time.together(sent, VIEW_DELAY), ...changes.filter((one) => one.t > sent).map((one) => one.t - SLACK));
+    story.plan(t, () => story.add(t, text, flights, { topic: "timeout" }));
   }
 }
 
@@ -109,7 +115,7 @@ function tellVictory(story, node, view, t) {
   }
 
   const appends = entry && story.focus.showsLogs ? say("It appends an empty entry, a no-op.") : "";
-  story.add(t, sentences(victoryText(story, node, view.term), appends));
+  story.add(t, sentences(victoryText(story, node, view.term), appends), [], { topic: "victory" });
   tellFollowers(story, node, view.term, t);
 }
 
@@ -130,7 +136,7 @@ function victoryText(story, node, term) {
 /** Tells the nodes that begin to follow a leader around `t`, if the picture does not show that yet. @param {Story} story @param {string} leader @param {number} term @param {number} t */
 export function tellFollowers(story, leader, term, t) {
   const { picture, history, recording } = story;
-  const end = Math.min(t + recording.header.cluster.electionTimeoutMs * 1000, story.nextBarrier(t));
+  const end = Math.min(story.time.after(t, recording.header.cluster.electionTimeoutMs * 1000), story.nextBarrier(t));
   const follows = (/** @type {View} */ view) => view.role === "follower" && view.leader === leader && view.term === term;
 
   const followers = [...history.views.keys()].flatMap((node) => {
@@ -154,7 +160,7 @@ export function tellFollowers(story, leader, term, t) {
 
   const nodes = names(followers.map(({ node }) => node));
   const text = followers.length > 1 ? say("{nodes} learn that {leader} leads, and follow it.", { leader, nodes }) : say("{nodes} learns that {leader} leads, and follows it.", { leader, nodes });
-  story.add(followers[0].t, sentences(text, ...replaced), flights);
+  story.add(followers[0].t, sentences(text, ...replaced), flights, replaced.length > 0 ? {} : { topic: "followers" });
 }
 
 /** Tells why a leader gives up, unless it simply follows another one. @param {Story} story @param {string} node @param {View} view @param {number} t */

@@ -113,7 +113,7 @@ function endOfLoss(recording, t, write) {
 
 /** Returns when the leader of an open entry has applied it or dropped it. @param {Recording} recording @param {FoundEntry} found @param {ClientRequest} write */
 function timeOfDecision(recording, { leader, index, entry }, { ended }) {
-  const history = new NodeHistory(recording, ended, ended + MAX_FOLLOWED);
+  const history = new NodeHistory(recording, ended, recording.time.after(ended, MAX_FOLLOWED));
 
   return history.next(leader, 0, (view) => view.commit >= index || !holds(view, index, entry))?.t ?? ended;
 }
@@ -131,7 +131,7 @@ function endOfEntry(recording, { leader, index, entry }, from, answered) {
     return append !== null && message.from === leader && append.prev < index && index <= append.last;
   });
 
-  const history = new NodeHistory(recording, from, copied + aftermathOf(recording));
+  const history = new NodeHistory(recording, from, endOfAftermath(recording, copied));
   const stored = firstTimes(history, (view) => holds(view, index, entry));
   const applied = firstTimes(history, (view) => holds(view, index, entry) && view.commit >= index);
 
@@ -144,7 +144,7 @@ function endOfSiteWrite(recording, write) {
   const isIt = (/** @type {Write} */ one) => one.key === key && one.value === value;
   const copied = endOfCopies(recording, invoked, ended, ({ writes = [] }) => writes.some(isIt));
 
-  const history = new NodeHistory(recording, invoked, copied + aftermathOf(recording));
+  const history = new NodeHistory(recording, invoked, endOfAftermath(recording, copied));
   return Math.max(copied, ...firstTimes(history, (view) => hasWrite(heldAt(view, key), write)));
 }
 
@@ -156,18 +156,18 @@ function endOfSiteWrite(recording, write) {
  * @param {(message: Message) => boolean} isCopy
  */
 function endOfCopies(recording, from, answered, isCopy) {
-  const copies = recording.sentBetween(from, answered + aftermathOf(recording)).filter(isCopy);
+  const copies = recording.sentBetween(from, endOfAftermath(recording, answered)).filter(isCopy);
   const firsts = firstOfEach(copies, (copy) => copy.to);
 
   const ends = firsts.map(({ sent, arrives, fate }) =>
-    fate !== "lost" && arrives < sent + MAX_FOLLOWED ? arrives : sent,
+    fate !== "lost" && arrives < recording.time.after(sent, MAX_FOLLOWED) ? arrives : sent,
   );
   return Math.max(answered, ...ends);
 }
 
-/** A follower may learn of a commit only from the next heartbeat. @param {Recording} recording */
-function aftermathOf({ header }) {
-  return AFTERMATH + (header.cluster.heartbeatMs ?? 0) * 1000;
+/** A follower may learn of a commit only from the next heartbeat. @param {Recording} recording @param {number} t */
+function endOfAftermath({ header, time }, t) {
+  return time.after(t, AFTERMATH + (header.cluster.heartbeatMs ?? 0) * 1000);
 }
 
 /** @param {NodeHistory} history @param {(view: View) => boolean} accepts */
@@ -186,7 +186,11 @@ export function periodOfElection(recording, { node, t }) {
   const next = recording.lanes.get(node)?.find((one) => one.t > t && one.t < t + AFTERMATH);
   const won = [since, next].find((spell) => spell?.condition === "leader")?.t ?? t;
 
-  const history = new NodeHistory(recording, won, won + recording.header.cluster.electionTimeoutMs * 1000);
+  const history = new NodeHistory(
+    recording,
+    won,
+    recording.time.after(won, recording.header.cluster.electionTimeoutMs * 1000),
+  );
   const view = history.of(node)[0]?.view;
   const followed = Math.max(won, ...firstTimes(history, (one) => one.leader === node && one.term === view?.term));
 
@@ -210,7 +214,7 @@ function beginningOfElection(recording, winner, won) {
   const last = recording.events.findLast(
     (one) => one.event === "leader" && one.t < (one.node === winner ? asked : won),
   );
-  const since = Math.max(recording.first, last?.t ?? 0, won - MAX_ELECTION);
+  const since = Math.max(recording.first, last?.t ?? 0, recording.time.after(won, -MAX_ELECTION));
   const during = recording.events.filter((one) => one.t > since && one.t < won);
   const causes = during.filter((one) => CAUSES.includes(one.event) && one.faultKind !== "kill");
 

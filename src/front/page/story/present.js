@@ -42,7 +42,8 @@ export function presentOf(recording, t) {
   surroundingsByRun.set(recording.header, surroundings);
 
   const { focus, flights, struck, exchanges } = surroundings;
-  return { focus, scene: { t, state: withAwaitedNodes(recording, t), flights, progress: 1, struck, exchanges } };
+  const state = withAwaitedNodes(recording, t);
+  return { focus, scene: { t, state, time: state.time, flights, progress: 1, struck, exchanges } };
 }
 
 /** With `sync`, a committed write still waits for every node, and no box would show why. @param {Recording} recording @param {number} t */
@@ -75,8 +76,13 @@ function surroundingsAt(recording, t, before) {
     copies.resume();
   }
 
+  // The picture has these messages already.
+  const travelling = recording.at(t).time?.messages.filter(({ count }) => count) ?? [];
+
   // The picture places the messages anew for each new list.
-  const resting = story.restingFlights([]);
+  const resting = story
+    .restingFlights([])
+    .filter(({ from, to }) => !travelling.some((one) => one.from === from && one.to === to));
   const flights = before && JSON.stringify(before.flights) === JSON.stringify(resting) ? before.flights : resting;
 
   return { t, size: recording.run.size, focus, flights, struck: story.picture.stillStruck(), exchanges };

@@ -35,7 +35,7 @@ export function planRequest(story, request) {
   // The confirmation that an acknowledgement has waited for may be recorded after it, and then tells the answer.
   const answer = () => tellAnswer(story, request, ended);
   const isAcknowledged = request.call !== "get" && isAnsweredAfterApplying(request);
-  story.plan(ended, isAcknowledged ? () => story.plan(Math.min(ended + BROADCAST, Math.max(ended, story.nextBarrier(ended) - 1)), answer) : answer);
+  story.plan(ended, isAcknowledged ? () => story.plan(Math.min(story.time.together(ended, BROADCAST), Math.max(ended, story.nextBarrier(ended) - 1)), answer) : answer);
 }
 
 /** @param {Story} story @param {ToldRequest} request */

@@ -3,6 +3,7 @@
 import { plural } from "../base/format.js";
 import { firstOfEach, groupBy } from "../base/lists.js";
 import { say } from "../base/words.js";
+import { timeLeft } from "../recording/cluster_time.js";
 import { SLACK } from "../recording/times.js";
 import { ballotOf } from "../recording/traffic.js";
 import { victoriesOf } from "./elections.js";
@@ -55,7 +56,7 @@ function roundsOf({ recording, messages }) {
 
 /** Pre-votes and pings change no term, so only a whole timeout tells a new round from a repeat. @param {Recording} recording @param {Round} round @param {Message} request */
 function isNewAttempt(recording, { kind, requests }, { sent }) {
-  return kind !== "vote" && sent - requests[0].sent >= recording.header.cluster.electionTimeoutMs * 1000;
+  return kind !== "vote" && recording.time.between(requests[0].sent, sent) >= recording.header.cluster.electionTimeoutMs * 1000;
 }
 
 /** Returns the rounds that lead to a victory: the last one of each kind before it. @param {Story} story @param {Round[]} rounds */
@@ -84,10 +85,11 @@ export function planRounds(story) {
 
   // A node that pings and does not win only waits for its leader.
   const failed = rounds.filter((round) => round.kind !== "ping" && !winning.includes(round));
-  const hasEnded = (/** @type {Round} */ round) => round.requests.every((one) => one.arrives <= story.until);
+  const hasEnded = (/** @type {Round} */ round) => !story.time.runsAt(story.until) || round.requests.every((one) => one.arrives <= story.until);
   const firsts = firstOfEach(failed.filter(hasEnded), courseOf);
   const hasClient = story.requests.length > 0;
-  const told = [...winning, ...firsts.slice(0, hasClient ? 1 : MAX_FAILED_ROUNDS)];
+  const refused = story.tellsRefusal ? rounds.filter((round) => round.answers.some((one) => one.granted === false)) : [];
+  const told = [...new Set([...winning, ...refused.slice(0, 1), ...firsts.slice(0, hasClient ? 1 : MAX_FAILED_ROUNDS)])];
   for (const round of told) planRound(story, round);
 
   // Beside a client's requests, rounds that change no term would only distract.
@@ -109,8 +111,16 @@ function planRound(story, round) {
   story.plan(asked, () => tellBallot(story, round));
 
   for (const answer of round.answers) {
-    story.plan(Math.max(asked, answer.arrives), () => tellVote(story, round, answer));
+    // The time may stop before an answer arrives, but its sender has decided.
+    const isUnderWay = answer.arrives > story.until && !story.time.runsAt(story.until);
+    const shown = isUnderWay ? { ...answer, arrives: answer.sent, fate: "waiting" } : answer;
+    story.plan(Math.max(asked, shown.arrives), () => tellVote(story, round, shown));
   }
+}
+
+/** @param {Round} round */
+function topicOfRound({ kind }) {
+  return kind === "vote" ? "vote" : "pre-vote";
 }
 
 /** Sums up rounds that get no steps of their own. @param {Story} story @param {Round[]} rounds @param {number} end */
@@ -128,11 +138,11 @@ function tellFurtherRounds(story, rounds, end) {
 
   // The picture shows each candidate in its last round, so all of these rounds must have begun.
   const began = Math.max(...latest.map((round) => round.requests[0].sent));
-  story.add(began, say("{rounds} by {nodes}: still no majority.", values), flights);
+  story.add(began, say("{rounds} by {nodes}: still no majority.", values), flights, { topic: "vote" });
 }
 
-/** @param {Round} round */
-function ballotLabel({ kind, term }) {
+/** @param {{kind: string, term: number}} round */
+export function ballotLabel({ kind, term }) {
   const labels = { ping: say("alive?"), "pre-vote": say("pre-vote? term {term}", { term }), vote: say("vote? term {term}", { term }) };
   return labels[kind];
 }
@@ -152,11 +162,21 @@ export function tellTimeout(story, node, t, isPreVote) {
 
   const since = recording.spell(node, t + SLACK);
   const began = since?.condition === "candidate" ? Math.min(since.t, t) : t;
-  const deadline = recording.at(began - 1).views.get(node)?.deadline ?? Infinity;
   picture.change(node, { role: "candidate", leader: null, votes: [], isPreVote });
 
-  const hasRunOut = deadline <= began + SLACK;
-  story.add(began, hasRunOut ? say("The election timeout of {node} runs out: it has heard no leader.", { node }) : say("{node} tries to become the leader.", { node }));
+  story.add(began, timeoutText(story, node, began), [], { topic: "timeout" });
+}
+
+/** @param {Story} story @param {string} node @param {number} began */
+function timeoutText({ recording, time }, node, began) {
+  const before = recording.at(began - 1);
+  const left = timeLeft(before.time, node);
+  const passed = time.ofAction(began) - time.reached(began - 1);
+  if (left && passed === 0) return say("The election timeout of {node} is ended by hand.", { node });
+
+  const deadline = before.views.get(node)?.deadline ?? Infinity;
+  const hasRunOut = before.time ? (left ?? Infinity) <= passed + SLACK : deadline <= began + SLACK;
+  return hasRunOut ? say("The election timeout of {node} runs out: it has heard no leader.", { node }) : say("{node} tries to become the leader.", { node });
 }
 
 /** @param {Story} story @param {Round} round */
@@ -173,7 +193,7 @@ function tellBallot(story, round) {
   };
   const late = requests.filter((one) => one.fate === "arrived" && story.isSlow(one));
   const flights = requests.map((one) => (late.includes(one) ? story.send(one, ballotLabel(round), "ask") : flightOf(one, ballotLabel(round), "ask")));
-  story.add(sent, sentences(texts[kind], failures(flights)), flights);
+  story.add(sent, sentences(texts[kind], failures(flights)), flights, { topic: topicOfRound(round) });
 
   if (late.length > 0) story.plan(late[0].arrives, () => tellLateBallot(story, late));
 }
@@ -183,7 +203,7 @@ function tellLateBallot(story, requests) {
   const [{ from: node, arrives }] = requests;
   const flights = requests.flatMap((one) => story.finish(one));
 
-  story.add(arrives, say("The late request of {node} reaches {nodes}.", { node, nodes: names(requests.map((one) => one.to)) }), flights);
+  story.add(arrives, say("The late request of {node} reaches {nodes}.", { node, nodes: names(requests.map((one) => one.to)) }), flights, { topic: "vote" });
 }
 
 /** @param {Story} story @param {Round} round @param {Message} answer */
@@ -194,7 +214,8 @@ function tellVote(story, round, answer) {
   const view = picture.view(candidate);
 
   const isOver = view.role !== "candidate" || Boolean(view.isPreVote) !== (kind === "pre-vote") || (kind === "vote" && view.term !== term);
-  if (isOver || 2 * view.votes.length > story.nodeCount) return;
+  const isAwaited = story.tellsRefusal && answer.granted === false && !story.steps.some((step) => step.refusesVote);
+  if (!isAwaited && (isOver || 2 * view.votes.length > story.nodeCount)) return;
 
   const isYes = kind === "ping" || Boolean(ballotOf(answer)?.isGranted);
   if (isYes && kind !== "ping" && fate === "arrived") picture.change(candidate, { votes: [...new Set([...view.votes, node])] });
@@ -203,7 +224,7 @@ function tellVote(story, round, answer) {
   const labels = { ping: say("alive"), "pre-vote": say("yes"), vote: say("vote, term {term}", { term }) };
   const flight = flightOf(answer, isYes ? labels[kind] : say("no"), isYes ? "yes" : "no");
   const text = isYes ? grantText(story, round, node) : say("{node} refuses: {reason}.", { node, reason: refusalReason(story, round, answer) });
-  story.add(arrives, sentences(text, failures([flight])), [flight]);
+  story.add(arrives, sentences(text, failures([flight])), [flight], { topic: topicOfRound(round), refusesVote: !isYes });
 }
 
 /** @param {Story} story @param {Round} round @param {string} node */

@@ -11,6 +11,7 @@ import { asInLog, hasSameValues, heldAt } from "../recording/values.js";
 import { Copies } from "./copies.js";
 import { planElections } from "./elections.js";
 import { planFaults, planLosses } from "./faults.js";
+import { foldSteps } from "./folds.js";
 import { holds, NodeHistory } from "./history.js";
 import { endOfRead, endOfWrite, findEntry, periodOfElection } from "./periods.js";
 import { focusAt } from "./present.js";
@@ -31,7 +32,7 @@ const MAX_RIVALS = 3;
  * A request of a lesson's step.
  * @typedef {{node: string, call: string, key: string, value: string | null, level: string | null, began: number,
  *   ended: number}} CardRequest
- * @typedef {{ended: number, replyDecides?: boolean, waiting?: Message[], requests?: CardRequest[]}} CardPeriod
+ * @typedef {{ended: number, replyDecides?: boolean, decides?: string, waiting?: Message[], requests?: CardRequest[]}} CardPeriod
  * @typedef {(write: {key?: string}, index?: number) => boolean} WriteFilter
  */
 
@@ -46,10 +47,11 @@ export function focusOf({ store }, { keys }) {
  * @param {{began: number, keys: string[], recorded: CardPeriod | null}} card
  */
 export function cardSteps(recording, card) {
-  const { ended = card.began, replyDecides = false, waiting, requests: asked = [] } = card.recorded ?? {};
+  const { ended = card.began, replyDecides = false, decides, waiting, requests: asked = [] } = card.recorded ?? {};
   const focus = focusOf(recording, card);
   const story = new Story(recording, card.began, Math.max(card.began, ended), focus, waiting);
   const requests = asked.map((request) => recordedRequest(recording, request));
+  story.tellsRefusal = decides === "refused-vote";
 
   planBeats(story, requests, ({ key }) => (key === undefined ? focus.showsLogs : focus.keys.includes(key)));
   const steps = story.run(say("This is the cluster before the experiment."));
@@ -57,8 +59,11 @@ export function cardSteps(recording, card) {
   story.end();
 
   const reply = replyDecides ? requests.at(-1)?.lastStep : undefined;
-  steps[reply ?? steps.length - 1].decides = true;
-  return steps;
+  const refusal = story.tellsRefusal ? steps.find((step) => step.refusesVote) : undefined;
+  const deciding = refusal ?? steps[reply ?? steps.length - 1];
+  deciding.decides = true;
+
+  return foldSteps(steps, requests.length > 0);
 }
 
 /**
@@ -230,7 +235,8 @@ function looksDifferent({ picture, focus }, node, view) {
 /** An experiment may show that nothing happens. @param {Story} story */
 function tellQuiet(story) {
   const { recording, until, steps } = story;
-  const quiet = until - steps[steps.length - 1].t;
+  const since = steps.length === 1 ? story.time.reached(story.from) : story.time.ofAction(steps[steps.length - 1].t);
+  const quiet = Math.max(0, story.time.reached(until) - since);
   const isLong = quiet > 2 * recording.header.cluster.electionTimeoutMs * 1000;
 
   if (isLong || steps.length === 1)

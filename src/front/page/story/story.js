@@ -16,6 +16,7 @@ import { NodeHistory } from "./history.js";
 import { Picture } from "./picture.js";
 import { names, sentences } from "./texts.js";
 
+/** @import { TimeState } from "../recording/cluster_time.js" */
 /** @import { Recording, State, View } from "../recording/recording.js" */
 /** @import { Message } from "../recording/traffic.js" */
 /** @import { PendingWrite, ToldRequest } from "./requests.js" */
@@ -27,9 +28,9 @@ import { names, sentences } from "./texts.js";
  * @typedef {{request: string, node: string, answer: string | null, tone: string, invoked?: number}} Exchange
  * A step of a replay: its sentence, and what the picture shows once its flights have arrived.
  * @typedef {{t: number, text: string, state: State, flights: Flight[], struck: Picture["struck"], exchanges: Exchange[],
- *   decides?: boolean}} ReplayStep
+ *   decides?: boolean, topic?: string, refusesVote?: boolean, parts?: ReplayStep[]}} ReplayStep
  * What the picture shows in one frame. `progress` says how far the messages have come, from 0 to 1.
- * @typedef {Omit<ReplayStep, "text"> & {progress: number}} Scene
+ * @typedef {Omit<ReplayStep, "text"> & {progress: number, time?: TimeState | null}} Scene
  * The keys whose values the nodes show, and whether they show their logs.
  * @typedef {{keys: string[], showsLogs: boolean}} Focus
  */
@@ -76,11 +77,14 @@ export class Story {
   pending = [];
   /** @type {ToldRequest[]} */
   requests = [];
+  /** Whether the first refused vote gets a step, even if it changes nothing. */
+  tellsRefusal = false;
 
   /** @param {Recording} recording @param {number} from @param {number} until @param {Focus} focus @param {Message[]} [waiting] */
   constructor(recording, from, until, focus, waiting) {
     this.recording = recording;
     this.store = recording.store;
+    this.time = recording.time;
     this.waiting = waiting;
     this.from = from;
     this.until = until;
@@ -104,7 +108,7 @@ export class Story {
 
   /** Returns the copies that left before the period, for each link. */
   earlierCopies() {
-    const earlier = this.recording.sentBetween(this.from - LOOKBACK, this.from - 1, this.waiting);
+    const earlier = this.recording.sentBetween(this.time.after(this.from, -LOOKBACK), this.from - 1, this.waiting);
     const copies = earlier.filter((one) => one.type === "append" || one.writes);
 
     return groupBy(copies, (one) => `${one.from} ${one.to}`).values();
@@ -130,6 +134,11 @@ export class Story {
     return this.barriers.find((barrier) => barrier > t) ?? this.until;
   }
 
+  /** Returns until when messages may share a step with one at `t`. @param {number} t @param {number} span */
+  endOfStep(t, span) {
+    return Math.min(this.time.together(t, span), this.nextBarrier(t));
+  }
+
   /** Runs all beats, also those that a beat plans. @param {string} opening The sentence of the first step. */
   run(opening) {
     this.add(this.from, opening);
@@ -138,15 +147,15 @@ export class Story {
     return this.steps;
   }
 
-  /** Adds a step that ends in the present picture. @param {number} t @param {string} text @param {Flight[]} [flights] */
-  add(t, text, flights = []) {
+  /** Adds a step that ends in the present picture. @param {number} t @param {string} text @param {Flight[]} [flights] @param {Pick<ReplayStep, "topic" | "refusesVote">} [about] */
+  add(t, text, flights = [], about = {}) {
     const before = this.steps.at(-1)?.t ?? this.from;
     const time = Math.max(t, before);
 
     const shown = [...flights, ...this.restingFlights(flights)];
     const heartbeats = this.heartbeats(before, time, shown);
 
-    this.steps.push({ ...this.pictureAt(time), text, flights: [...shown, ...heartbeats] });
+    this.steps.push({ ...this.pictureAt(time), ...about, text, flights: [...shown, ...heartbeats] });
   }
 
   /** Lets the last step last until the end of the period, whose state it shows. */
@@ -157,6 +166,7 @@ export class Story {
   /** @param {number} t */
   pictureAt(t) {
     const state = this.picture.state.copy();
+    state.time = this.recording.at(t).time;
     for (const [node, recorded] of this.recording.at(t).views) {
       const deadline = this.deadline(node, recorded, t);
       state.views.set(node, { ...this.picture.view(node), deadline, note: this.picture.notes.get(node) });
@@ -201,7 +211,7 @@ export class Story {
   isSlow({ from, to, sent, arrives, fate }) {
     if (fate === "lost") return false;
 
-    const isDelayed = arrives - sent > VIEW_DELAY && linkFault(this.picture.state.cluster.faults, from, to) !== "";
+    const isDelayed = this.time.between(sent, arrives) > VIEW_DELAY && linkFault(this.picture.state.cluster.faults, from, to) !== "";
     return isDelayed || arrives > this.nextBarrier(sent);
   }
 

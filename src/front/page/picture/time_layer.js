@@ -1,0 +1,192 @@
+// @ts-check
+// Draws each message on its link and each timer at its node, while the time is stopped or slow. In the live picture, they
+// are buttons. Each keeps its element while it moves, so a click or the focus does not lose it.
+
+import { byId, set, setText, svg } from "../base/dom.js";
+import { duration, shortened } from "../base/format.js";
+import { say } from "../base/words.js";
+import { describeTravelling } from "../story/travelling.js";
+import { CLOCK, LANE, MAX_TOKEN_LETTERS } from "./flights.js";
+import { boxAround, Labels, textWidth, Way } from "./labels.js";
+import { degrees, wayBetween } from "./places.js";
+
+/** @import { NodeTimer, TimeState, Travelling } from "../recording/cluster_time.js" */
+/** @import { Extent } from "./frame.js" */
+/** @import { Places, Point } from "./places.js" */
+
+/** @typedef {{drop: (message: number) => void, expire: (node: string) => void, command: (...words: string[]) => string}} TimeActions */
+
+/** More labels would cover each other. */
+const MAX_LABELLED = 12;
+
+const PILL_SIZE = 16;
+const TIMER_PILL = { width: 96, height: 22 };
+const SMALL_PILL = { width: 18, height: 18 };
+
+class Pill {
+  title = svg("title");
+  shape = svg("rect", { rx: 11 });
+  label = svg("text", { y: 5.5 });
+  sign = svg("path");
+  group = svg("g", {}, this.title, this.shape, this.label, this.sign);
+  /** @type {(() => void) | null} */
+  action = null;
+
+  constructor() {
+    set(this.group, {
+      // The second half of a double click would hit the message that has taken this place.
+      click: (/** @type {MouseEvent} */ event) => event.detail <= 1 && this.action?.(),
+      keydown: (/** @type {KeyboardEvent} */ event) => this.press(event),
+    });
+  }
+
+  /** @param {KeyboardEvent} event */
+  press(event) {
+    if (event.key !== "Enter" && event.key !== " ") return;
+
+    event.preventDefault();
+    this.action?.();
+  }
+
+  /** @param {{kind: string, centre: Point, extent: Extent, label: string, title: string, action: Pill["action"]}} look */
+  draw({ kind, centre, extent, label, title, action }) {
+    this.action = action;
+
+    set(this.group, {
+      class: `pill ${kind}`,
+      transform: `translate(${centre})`,
+      role: action ? "button" : "img",
+      tabindex: action && 0,
+    });
+    set(this.shape, boxAround([0, 0], extent));
+    setText(this.label, label);
+    setText(this.title, title);
+  }
+}
+
+export class TimeLayer {
+  ways = svg("g", { "aria-hidden": "true" });
+  group = svg("g");
+  /** @type {Map<string, Pill>} */
+  pills = new Map();
+  /** What the last drawing was made from. @type {unknown[]} */
+  causes = [];
+  /** Null where nobody can change the time, as in the past. @type {TimeActions | null} */
+  actions = null;
+
+  /** @param {TimeState | null | undefined} time @param {Places} places @param {Labels} room */
+  draw(time, places, room) {
+    const causes = [time, places, room, this.actions];
+    if (causes.every((cause, at) => cause === this.causes[at])) return;
+    this.causes = causes;
+
+    const labels = new Labels(room.bounds, room.taken);
+    const timers = time?.timers.filter(({ leftUs, isPaused }) => leftUs !== null && !isPaused) ?? [];
+    const news = time?.messages.filter(({ isIdle }) => !isIdle) ?? [];
+    const idle = time?.messages.filter(({ isIdle }) => isIdle) ?? [];
+
+    this.ways.replaceChildren();
+    this.keepOnly([
+      ...timers.map((timer) => this.drawTimer(timer, places, labels)),
+      ...news.map((message, at) => this.drawMessage(message, at < MAX_LABELLED, places, labels)),
+      ...idle.map((message) => this.drawMessage(message, false, places, labels)),
+    ]);
+  }
+
+  /** @param {(Pill | null)[]} drawn */
+  keepOnly(drawn) {
+    for (const [key, pill] of this.pills) {
+      if (drawn.includes(pill)) continue;
+
+      if (pill.group === document.activeElement) byId("time-step")?.focus();
+      pill.group.remove();
+      this.pills.delete(key);
+    }
+  }
+
+  /** @param {string} key */
+  pill(key) {
+    const pill = this.pills.get(key) ?? new Pill();
+    this.pills.set(key, pill);
+
+    if (!pill.group.isConnected) this.group.append(pill.group);
+    return pill;
+  }
+
+  /** @param {NodeTimer} timer @param {Places} places @param {Labels} labels */
+  drawTimer({ node, leftUs }, { centres, plate }, labels) {
+    const place = centres.get(node);
+    if (!place || plate.kind === "dot") return null;
+
+    // In a high ring, a box has no room above it.
+    const [x, y] = place;
+    const inwards = x > labels.bounds.width / 2 ? -1 : 1;
+    /** @type {Point} */
+    const centre =
+      plate.kind === "full" && centres.size <= 5
+        ? [x + (plate.width - TIMER_PILL.width) / 2 - 6, y - plate.height / 2 - 1]
+        : [x + (inwards * (plate.width + TIMER_PILL.width)) / 2, y - (plate.height - TIMER_PILL.height) / 2];
+    labels.taken.push(boxAround(centre, TIMER_PILL));
+
+    const { actions } = this;
+    const time = duration(leftUs);
+    const text = say("the timer of {node}, {time} left", { node, time });
+    const title = actions ? `${say("End {timer}", { timer: text })}\n${actions.command("expire", node)}` : text;
+
+    const pill = this.pill(`timer ${node}`);
+    pill.draw({
+      kind: "timer",
+      centre,
+      extent: TIMER_PILL,
+      label: time,
+      title,
+      action: actions && (() => actions.expire(node)),
+    });
+    set(pill.sign, { d: CLOCK, transform: `translate(${12 - TIMER_PILL.width / 2} 0) scale(.8)` });
+    return pill;
+  }
+
+  /** @param {Travelling} message @param {boolean} hasLabel @param {Places} places @param {Labels} labels */
+  drawMessage(message, hasLabel, places, labels) {
+    const { number, from, to, leftUs, takesUs, isIdle } = message;
+    const way = wayBetween(places, from, to, LANE);
+    if (!way) return null;
+
+    const { actions } = this;
+    const { label: content, tone } = describeTravelling(message);
+    const kind = `flight ${isIdle ? "idle" : tone}`;
+    const label = hasLabel ? `${shortened(content, MAX_TOKEN_LETTERS)} ${way.arrow}` : "";
+    const extent = hasLabel ? { width: textWidth(label, PILL_SIZE) + 16, height: 26 } : SMALL_PILL;
+
+    // Near its sender, the links of a node are too close to each other to tell their messages apart.
+    const progress = 1 - leftUs / Math.max(1, takesUs);
+    const centre = labels.place(way, way.length * (0.35 + 0.5 * progress), extent);
+    this.drawWay(way, centre, kind);
+
+    const text = say("the message from {from} to {to}: {content}, {time} left", {
+      from,
+      to,
+      content,
+      time: duration(leftUs),
+    });
+    const title = actions
+      ? `${say("Drop {message}", { message: text })}\n${actions.command("drop", String(number))}`
+      : text;
+
+    const pill = this.pill(`message ${number}`);
+    pill.draw({ kind, centre, extent, label, title, action: actions && (() => actions.drop(number)) });
+    return pill;
+  }
+
+  /** The arrow runs through its message, also if that has found room only beside the link. @param {Way} way @param {Point} centre @param {string} kind */
+  drawWay(way, centre, kind) {
+    const end = way.point(way.length);
+    const transform = `translate(${end}) rotate(${degrees(new Way(centre, end).angle)})`;
+
+    const behind = svg("path", { class: "way", d: `M${way.from}L${centre}` });
+    const ahead = svg("path", { class: "way ahead", d: `M${centre}L${end}` });
+    this.ways.append(
+      svg("g", { class: kind }, behind, ahead, svg("path", { class: "head", d: "M0 0l-12 -6v12Z", transform })),
+    );
+  }
+}

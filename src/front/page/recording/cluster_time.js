@@ -1,0 +1,85 @@
+// @ts-check
+// Converts between the real time of the records and the time of the cluster, which a user can stop.
+//
+// While the time does not run, a mark follows each change. So what a node does belongs to the next mark, and any other
+// moment to the last one.
+
+import { firstWhere } from "../base/lists.js";
+
+/** @import { Entry } from "./recording.js" */
+/** @import { Message } from "./traffic.js" */
+
+/**
+ * @typedef {Message & {number: number, isIdle: boolean, takesUs: number, leftUs: number, entries?: Entry[]}} Travelling
+ * @typedef {{node: string, leftUs: number | null, isPaused: boolean}} NodeTimer
+ * @typedef {{pace: string, nowUs: number, messages: Travelling[], omitted: number, timers: NodeTimer[]}} TimeState
+ */
+
+/** @param {TimeState | null} time @param {string} node */
+export function timeLeft(time, node) {
+  return time?.timers.find((timer) => timer.node === node)?.leftUs ?? null;
+}
+
+export class ClusterTime {
+  /** `now` counts like the records until the first stop, and `nowUs` is what the cluster has said. */
+  marks = [{ t: 0, now: 0, nowUs: 0, runs: true }];
+
+  /** @param {number} t @param {TimeState} time */
+  mark(t, { pace, nowUs }) {
+    const last = this.marks[this.marks.length - 1];
+    const passed = last.runs ? t - last.t : nowUs - last.nowUs;
+
+    this.marks.push({ t, now: last.now + passed, nowUs, runs: pace === "running" });
+  }
+
+  /** Drops the marks that no moment from `t` on needs. @param {number} t */
+  forget(t) {
+    this.marks.splice(0, this.position(t));
+  }
+
+  /** @param {number} t */
+  position(t) {
+    return Math.max(0, firstWhere(this.marks, (mark) => mark.t > t) - 1);
+  }
+
+  /** @param {number} t */
+  runsAt(t) {
+    return this.marks[this.position(t)].runs;
+  }
+
+  /** Returns the time that the cluster had reached at `t`. @param {number} t */
+  reached(t) {
+    const mark = this.marks[this.position(t)];
+    return mark.runs ? mark.now + t - mark.t : mark.now;
+  }
+
+  /** Returns the time of the cluster for what a node did at `t`. @param {number} t */
+  ofAction(t) {
+    const next = this.marks[firstWhere(this.marks, (mark) => mark.t >= t)];
+    return next && !this.runsAt(t) ? next.now : this.reached(t);
+  }
+
+  /** Returns the time of the cluster between two actions. @param {number} from @param {number} to */
+  between(from, to) {
+    return this.ofAction(to) - this.ofAction(from);
+  }
+
+  /** Returns the last real time at which the cluster had not passed `now`. @param {number} now */
+  realTime(now) {
+    const later = firstWhere(this.marks, (mark) => mark.now > now);
+    const mark = this.marks[Math.max(0, later - 1)];
+    if (mark.runs) return mark.t + now - mark.now;
+
+    return later < this.marks.length ? mark.t : Number.MAX_SAFE_INTEGER;
+  }
+
+  /** Returns the real time at which `span` has passed in the cluster. @param {number} t @param {number} span */
+  after(t, span) {
+    return this.realTime(this.ofAction(t) + span);
+  }
+
+  /** Returns until when things count as happening together with `t`. Two steps never do. @param {number} t @param {number} span */
+  together(t, span) {
+    return this.after(t, this.runsAt(t) ? span : 0);
+  }
+}
