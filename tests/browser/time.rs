@@ -11,23 +11,38 @@ fn write_waits_for_steps_and_its_copy_can_be_dropped() {
     page.click("button", "Stop time");
     page.await_text("the time is stopped");
 
+    // Any node may have won the first election.
+    let roles = "const { latest } = recording;
+        return [...new Set([...latest.leaders(), ...latest.entries.keys()])];";
+    let [leader, missed, reached]: [String; 3] =
+        serde_json::from_value(page.script(roles)).expect("three nodes");
+
     page.click("button", "Put");
     await_answer(&page, "waits for a step …");
-    page.await_one("button", "Drop the message from node-1 to node-3: x = 1");
+    page.await_one(
+        "button",
+        &format!("Drop the message from {leader} to {reached}: x = 1"),
+    );
     accessibility::check(&page);
 
-    page.click("button", "Drop the message from node-1 to node-2: x = 1");
+    page.click(
+        "button",
+        &format!("Drop the message from {leader} to {missed}: x = 1"),
+    );
     let is_dropped =
         "return recording.latest.time.messages.filter((one) => one.count).length === 1";
     page.until("one copy", is_dropped, &[]);
 
     page.click("button", "+10 ms");
-    page.await_one("button", "Drop the message from node-3 to node-1: stored 2");
+    page.await_one(
+        "button",
+        &format!("Drop the message from {reached} to {leader}: stored"),
+    );
     page.click("button", "+10 ms");
     await_answer(&page, "OK");
 
-    page.press("button", "End the timer of node-2", ENTER);
-    page.await_one("button", "node-2, term 1, ASKS FOR PRE-VOTES");
+    page.press("button", &format!("End the timer of {missed}"), ENTER);
+    page.await_text("ASKS FOR PRE-VOTES");
     page.close();
 }
 

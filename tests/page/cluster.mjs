@@ -92,6 +92,12 @@ export class Cluster {
     });
   }
 
+  /** Under Raft, any node may win the first election. */
+  async leadBy(node) {
+    if ((await this.leader()) !== node) await this.run("transfer", node);
+    await this.settle();
+  }
+
   async update() {
     const query = this.recording.last > 0 ? `after=${this.recording.last}` : "from=0";
     const response = await fetch(`${this.control}/api/recording?follow=no&${query}`);

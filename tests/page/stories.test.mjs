@@ -35,7 +35,8 @@ describe("a story", { concurrency: 4 }, () => {
     const write = await stepsOf(cluster, -2);
     const parts = ["Eve (if absent)", "appends", "sends entry", "has no effect", "lock exists already"];
     const [, appended] = inOrder(write, ...parts);
-    assert.deepEqual([...appended.state.views.values()].map(lastIndex), [15, 14, 14]);
+    assert.deepEqual([...appended.state.views.values()].map(lastIndex).sort(), [14, 14, 15]);
+    assert.equal(lastIndex(appended.state.views.get(await cluster.leader())), 15);
     assert.equal(noEffectAt(write.at(-1).state.views.get("node-1"), 15), "condition-failed");
 
     const read = await stepsOf(cluster, -1);

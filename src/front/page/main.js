@@ -118,7 +118,10 @@ function drawRing(_state, t) {
 
   // One screen shows each log only once.
   const showsLogs = shown.focus.showsLogs && !showsTables();
-  ring.timeLayer.actions = viewpoint.moment === null && !playback.isHeld ? timeControls : null;
+
+  // A lesson shows the controls of the time only while a node is selected.
+  const hasControls = !lesson.isShown || viewpoint.selected.length > 0;
+  ring.timeLayer.actions = hasControls && viewpoint.moment === null && !playback.isHeld ? timeControls : null;
   ring.draw(shown.scene, { ...shown.focus, showsLogs }, viewpoint.selected, timeout);
 }
 

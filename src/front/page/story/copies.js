@@ -44,6 +44,12 @@ export class Copies {
   plan() {
     const { story } = this;
 
+    // The time may have stopped before the period with confirmations on their way.
+    const earlier = story.time.runsAt(story.from) ? [] : story.recording.sentBetween(story.time.after(story.from, -AFTERMATH), story.from - 1, story.waiting);
+    for (const message of earlier.filter((one) => one.stored && one.arrives > story.from)) {
+      story.plan(message.arrives, () => this.tellConfirmation({ ...message, sent: message.arrives }));
+    }
+
     for (const message of story.messages) {
       const copy = this.copyOf(message);
       const commit = announcedCommit(message);
@@ -284,7 +290,7 @@ export class Copies {
     for (const { to } of firsts) picture.commit(to, index);
     const flights = firsts.map((one) => flightOf(one, say("commit {index}", { index }), "ask"));
     const values = { leader, index, content: copiedEntryText(/** @type {Entry} */ (entry)), nodes: names(firsts.map((one) => one.to)) };
-    story.add(first.arrives, say("{leader} tells {nodes} that entry {index} ({content}) is committed.", values), flights, aboutEntries([/** @type {Entry} */ (entry)]));
+    story.add(first.arrives, say("{leader} tells {nodes} that entry {index} ({content}) is committed.", values), flights, aboutEntries([/** @type {Entry} */ (entry)], "commit"));
   }
 
   /** @param {Message} message */

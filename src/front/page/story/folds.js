@@ -12,14 +12,19 @@ const FOLDED_TOPICS = [
   ["no-op"],
   ["pre-vote"],
   ["vote"],
-  ["confirmation"],
+  ["read-check"],
+  ["confirmation", "commit", "no-op"],
+  ["read-check", "commit"],
+  ["request", "append"],
   ["timeout", "pre-vote", "vote"],
   ["timeout", "pre-vote", "vote", "victory", "followers", "no-op"],
 ];
 
 /** @param {ReplayStep[]} steps @param {boolean} hasRequests A card without requests is about its election. */
 export function foldSteps(steps, hasRequests) {
-  let folded = steps;
+  // The first refusal explains why an election fails.
+  const refusal = steps.find((step) => step.refusesVote && (step.decides || !hasRequests));
+  let folded = steps.map((step) => (step === refusal ? { ...step, topic: undefined } : step));
 
   for (const topics of hasRequests ? FOLDED_TOPICS : FOLDED_TOPICS.slice(0, -1)) {
     if (folded.findIndex((step) => step.decides) < MAX_STEPS_TO_ANSWER) break;
@@ -30,8 +35,7 @@ export function foldSteps(steps, hasRequests) {
 
 /** @param {ReplayStep[]} steps @param {string[]} topics */
 function runsOfTopics(steps, topics) {
-  const mayFold = (/** @type {ReplayStep} */ { topic = "", refusesVote, decides }) =>
-    topics.includes(topic) && !(refusesVote && decides);
+  const mayFold = (/** @type {ReplayStep} */ { topic = "" }) => topics.includes(topic);
 
   /** @type {ReplayStep[][]} */
   const runs = [];
@@ -54,6 +58,7 @@ function foldRun(run) {
   const kept = victories.length > 0 ? victories : [parts[0], parts[parts.length - 1]];
   const text = kept.map((step) => step.text).join(parts.length > 2 ? " … " : " ");
 
-  const flights = victories.length > 0 ? last.flights.filter(({ fate }) => fate !== "arrived") : last.flights;
+  const moving = run.findLast((step) => step.flights.some((one) => one.tone !== "faint" && !one.wasUnderWay)) ?? last;
+  const flights = victories.length > 0 ? last.flights.filter(({ fate }) => fate !== "arrived") : moving.flights;
   return { ...last, text, flights, parts };
 }

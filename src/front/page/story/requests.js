@@ -65,7 +65,7 @@ function tellRequest(story, request) {
   if (isDead && request.outcome === "refused") request.hasAnswer = false;
 
   story.exchanges = [...story.exchanges, { request: label, node, answer: null, tone: "ask", invoked }];
-  story.add(invoked, sentences(say("A client sends {request} to {node}.", { request: label, node }), failures([flight])), [flight]);
+  story.add(invoked, sentences(say("A client sends {request} to {node}.", { request: label, node }), failures([flight])), [flight], request.call === "get" ? {} : { topic: "request" });
 
   if (request.call === "get") return;
   if (!story.store.hasSites) tellAppend(story, request);
@@ -96,10 +96,10 @@ function tellAppend(story, request) {
   story.pending.push(write);
 
   if (story.mode.replication !== "async" && story.nodeCount > 1) {
-    return story.add(invoked, say("{node} appends the write to its log as entry {index}, and waits for copies.", { node, index }));
+    return story.add(invoked, say("{node} appends the write to its log as entry {index}, and waits for copies.", { node, index }), [], { topic: "append" });
   }
   picture.commit(node, index);
-  story.add(invoked, sentences(say("{node} stores the write, and applies it at once.", { node }), effectText(story, node, index)));
+  story.add(invoked, sentences(say("{node} stores the write, and applies it at once.", { node }), effectText(story, node, index)), [], { topic: "append" });
   if (isAnsweredAfterApplying(request)) tellAnswer(story, request, invoked);
 }
 
@@ -212,6 +212,6 @@ function leaderCheck(leader, messages) {
 function planCheck(story, t, messages, label, tone, text) {
   story.plan(t, () => {
     const flights = messages.map((one) => (one.fate === "lost" ? story.send(one, label, tone) : flightOf(one, label, tone)));
-    story.add(t, sentences(text, failures(flights)), flights);
+    story.add(t, sentences(text, failures(flights)), flights, { topic: "read-check" });
   });
 }

@@ -211,6 +211,9 @@ export class Story {
   isSlow({ from, to, sent, arrives, fate }) {
     if (fate === "lost") return false;
 
+    const isAhead = (/** @type {Message} */ one) => one.from === from && one.to === to && one.fate === "arrived" && one.sent < sent && one.arrives > sent;
+    if (!this.time.runsAt(sent) && [...this.resting.keys()].some(isAhead)) return true;
+
     const isDelayed = this.time.between(sent, arrives) > VIEW_DELAY && linkFault(this.picture.state.cluster.faults, from, to) !== "";
     return isDelayed || arrives > this.nextBarrier(sent);
   }
