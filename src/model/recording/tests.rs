@@ -16,7 +16,10 @@ use crate::replica::protocol::{
 pub(crate) fn read(view: &NodeView) -> NodeView<EntryView> {
     let id = NodeId::nth(1);
     let fields = ViewFields::BuiltIn(view.changes(None));
-    let changes = NewView { fields, data: None };
+    let changes = NewView {
+        fields,
+        details: None,
+    };
     let line = line(
         1,
         &NewContent::View {
