@@ -28,6 +28,10 @@ fn add_module(path: &Path, seen: &mut BTreeSet<PathBuf>, script: &mut String) ->
     let mut code = String::new();
     let mut is_import = false;
     for line in fs::read_to_string(path)?.lines() {
+        if line.starts_with("/** @import ") {
+            continue;
+        }
+
         // An import may take several lines. Its last one names the module.
         is_import |= line.starts_with("import ");
 

@@ -1,8 +1,10 @@
 //! The text of `cluster time`: what is on its way, and what a step has changed.
 
+use crate::base::event::Event;
 use crate::base::event::event_text::{Lang, say};
 use crate::base::types::NodeId;
 use crate::front::views::log_lines::LogStyle;
+use crate::model::wire::log::LogItem;
 use crate::model::wire::time::{
     NodeTimer, TimePace, TimeReport, TimeState, TimedChange, TravellingMessage,
 };
@@ -102,9 +104,13 @@ fn last_words(report: &TimeReport, lang: Lang) -> Option<String> {
             "the log has the other changes ({omitted})",
             "le journal a les autres changements ({omitted})"
         ),
-        None => say!(lang, "nothing has changed", "rien n'a changé"),
+        None => say!(lang, "no node has changed", "aucun nœud n'a changé"),
         Some(last) if last.after_us < report.passed_us => {
-            say!(lang, "nothing else has changed", "rien d'autre n'a changé")
+            say!(
+                lang,
+                "no node has changed since",
+                "aucun nœud n'a changé depuis"
+            )
         }
         Some(_) => return None,
     };
@@ -119,7 +125,7 @@ fn sentences(change: &TimedChange, style: LogStyle) -> Vec<String> {
 
     let mut sentences = Vec::new();
     for TravellingMessage { from, to, text, .. } in &change.arrived {
-        if is_untold(to) {
+        if is_untold(to) || steps_down(change, to) {
             sentences.push(say!(
                 lang,
                 "{to} gets {text} from {from}",
@@ -137,4 +143,11 @@ fn sentences(change: &TimedChange, style: LogStyle) -> Vec<String> {
 
     sentences.extend(lines.iter().map(|line| style.sentence(line)));
     sentences
+}
+
+/// The log does not say who has told a leader of a higher term.
+fn steps_down(change: &TimedChange, node: &NodeId) -> bool {
+    let mut own = change.items.iter().filter(|item| item.node() == Some(node));
+
+    own.any(|item| matches!(item, LogItem::Event(record) if matches!(record.event, Event::SteppedDown { .. })))
 }

@@ -895,7 +895,8 @@ impl Recorder {
 
         // The lock comes first. Otherwise this call could return while another one still carries earlier messages.
         let mut recording = self.0.recording.lock();
-        let (messages, operations) = (self.0.messages.take(), self.take_operations());
+        let messages = self.0.messages.take();
+        let operations = self.take_operations();
         recording.add_traffic(self.now(), messages, operations);
 
         if let Some(waiting) = waiting {

@@ -101,7 +101,8 @@ impl Recorder {
         hasher.write(key.as_str().as_bytes());
         let hash = hasher.finish();
 
-        let (gate, at) = (&self.0.key_gate, micros(self.time(began)));
+        let gate = &self.0.key_gate;
+        let at = micros(self.time(began));
         if !gate.admits(hash, at) {
             return false;
         }

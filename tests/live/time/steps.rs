@@ -9,7 +9,7 @@ use crate::support::{Up, ask, await_that};
 fn step_passes_over_idle_heartbeats_and_says_so() {
     let up = stopped(&["--raft"]);
 
-    assert_eq!(play(&up, "time step"), "+120000 ms  nothing has changed");
+    assert_eq!(play(&up, "time step"), "+120000 ms  no node has changed");
     assert_has(&play(&up, "time"), "node-2  times out in ");
 }
 

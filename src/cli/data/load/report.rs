@@ -132,8 +132,8 @@ impl Report<'_> {
 
     /// Says once why the load pauses.
     pub(super) fn note_pace(&mut self, pace: TimePace) {
-        if let Some(notice) =
-            pace_notice(pace, self.global.cluster_name()).filter(|_| pace != self.pace)
+        if let Some(notice) = pace_notice(pace, self.global.cluster_name())
+            && pace != self.pace
         {
             out::note(self.global, &format!("`load` pauses, because {notice}"));
         }

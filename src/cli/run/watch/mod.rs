@@ -112,7 +112,9 @@ async fn print_from_now(running: &RunningCluster, global: &GlobalArgs) -> Result
 
     let status = running.status().await?;
     let time = running.control.time_or_running().await;
-    if let Some(notice) = pace_notice(time.pace, global.cluster_name()).filter(|_| !global.json) {
+    if let Some(notice) = pace_notice(time.pace, global.cluster_name())
+        && !global.json
+    {
         out::print(&notice)?;
     }
 

@@ -66,8 +66,8 @@ impl Parcel {
             ),
             Body::HeartbeatAck { .. } => say!(
                 lang,
-                "the answer to a heartbeat",
-                "la réponse à un heartbeat"
+                "the answer to a heartbeat (term {term})",
+                "la réponse à un heartbeat (terme {term})"
             ),
             Body::Ping => say!(lang, "a ping", "un ping"),
             Body::Pong { .. } => say!(lang, "the answer to a ping", "la réponse à un ping"),
