@@ -52,6 +52,7 @@ async fn await_first_leader(state: StateFile) {
 
     while let Ok(status) = running.control.status().await
         && is_starting(&status)
+        && running.control.time_or_running().await.runs()
     {
         sleep(POLL_INTERVAL).await;
     }

@@ -715,10 +715,7 @@ impl NodeTask {
             let deadline = timeout.and_then(|time| self.context.clock.alarm(time));
             let deadline = deadline.map(|instant| instant.into_std());
             recorder.end_batch(&self.node, deadline);
-
-            if self.context.clock.stands_still() {
-                recorder.end_interval();
-            }
+            recorder.time_stands_still = self.context.clock.stands_still();
         }
         batch
     }

@@ -36,6 +36,8 @@ pub struct NodeRecorder {
     is_saving: bool,
     /// The deadline after the last batch, on the recorder's clock.
     deadline: Option<Time>,
+    /// No interval ends then, so each change is recorded at once.
+    pub(crate) time_stands_still: bool,
 }
 
 /// What people must see exactly.
@@ -65,6 +67,7 @@ impl NodeRecorder {
             is_behind: false,
             is_saving: false,
             deadline: None,
+            time_stands_still: false,
         }
     }
 
@@ -124,11 +127,6 @@ impl NodeRecorder {
         }
     }
 
-    /// Makes the next view due at once. An interval would not end while the time stands still.
-    pub(crate) fn end_interval(&mut self) {
-        self.next = Time::ZERO;
-    }
-
     /// Records the view of `node` if that is due. `now` is the time on the node's clock.
     pub fn observe(&mut self, node: &Node, now: Time) {
         self.is_saving = false;
@@ -144,7 +142,7 @@ impl NodeRecorder {
         self.last_entry = node.log().last();
         let is_ordinary = landmarks == self.last && !has_truncated && self.facts.is_empty();
         let is_early = is_ordinary && now < self.next;
-        if is_early && self.is_behind {
+        if is_early && self.is_behind && !self.time_stands_still {
             return;
         }
         let view = NodeView {
@@ -153,6 +151,11 @@ impl NodeRecorder {
         };
         // Heartbeats and their responses change nothing at a leader, so they must not make it wake up again.
         let has_changed = self.recorded.as_ref() != Some(&view);
+        let is_early = if self.time_stands_still {
+            is_ordinary && !has_changed && !self.is_behind
+        } else {
+            is_early
+        };
         self.is_behind = is_early && has_changed;
         if is_early {
             return;
@@ -160,7 +163,8 @@ impl NodeRecorder {
         (self.last, self.next) = (landmarks, now + INTERVAL);
         let id = &node.config().id;
         let applied_before = self.recorded.as_ref().map(|before| before.applied);
-        let is_busy = applied_before.is_some_and(|before| view.applied > before + FEW_ENTRIES);
+        let is_busy = !self.time_stands_still
+            && applied_before.is_some_and(|before| view.applied > before + FEW_ENTRIES);
         if has_changed {
             self.recorded = Some(view.clone());
         }

@@ -14,6 +14,12 @@ const LONG_TIMERS: [&str; 2] = ["--heartbeat=2s", "--election-timeout=12s"];
 /// Starts a cluster in which all nodes have `name = Alice`, and stops its time.
 fn stopped(options: &[&str]) -> Up {
     let up = Up::start(&[options, &LONG_TIMERS].concat());
+
+    // On busy cores, another node may win the first election of Raft, or a later term.
+    play(&up, "wait leader --timeout=50s");
+    if up.json(&["status", "--json"])["leader"] != "node-1" {
+        play(&up, "transfer node-1");
+    }
     play(
         &up,
         "put name Alice --timeout=50s; wait equal --timeout=50s",
@@ -38,6 +44,14 @@ fn play(up: &Up, commands: &str) -> String {
 fn step_until(up: &Up, text: &str) {
     let has_come = (0..30).any(|_| play(up, "time step").contains(text));
     assert!(has_come, "no step says: {text}");
+}
+
+fn next_term(up: &Up) -> u64 {
+    let status = up.json(&["status", "--json"]);
+    status["nodes"][0]["answer"]["term"]
+        .as_u64()
+        .expect("a term")
+        + 1
 }
 
 fn messages(up: &Up) -> Vec<Value> {

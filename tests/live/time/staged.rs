@@ -2,7 +2,7 @@
 
 use std::thread;
 
-use super::{assert_has, drop_message, play, step_until, stopped};
+use super::{assert_has, drop_message, next_term, play, step_until, stopped};
 use crate::support::await_that;
 
 #[test]
@@ -24,12 +24,13 @@ fn read_is_stale_until_the_delayed_copy_arrives() {
 #[test]
 fn write_is_lost_with_its_copies_and_its_leader() {
     let up = stopped(&[]);
+    let term = next_term(&up);
     play(&up, "put name Bob");
     drop_message(&up, "append", "node-2");
     drop_message(&up, "append", "node-3");
 
     play(&up, "kill node-1");
-    step_until(&up, "leads term 2");
+    step_until(&up, &format!("leads term {term}"));
     play(&up, "revive node-1");
     step_until(&up, "LOST 1 acknowledged write: name");
 
@@ -39,6 +40,7 @@ fn write_is_lost_with_its_copies_and_its_leader() {
 #[test]
 fn two_candidates_split_the_vote() {
     let up = stopped(&["--raft", "--no-pre-vote", "--no-check-quorum"]);
+    let term = next_term(&up);
 
     let votes = play(
         &up,
@@ -47,11 +49,11 @@ fn two_candidates_split_the_vote() {
 
     assert_has(
         &votes,
-        "node-2 refuses its vote for term 2 to node-3, because it has voted already",
+        &format!("node-2 refuses its vote for term {term} to node-3, because it has voted already"),
     );
     assert_has(
         &votes,
-        "node-3 refuses its vote for term 2 to node-2, because it has voted already",
+        &format!("node-3 refuses its vote for term {term} to node-2, because it has voted already"),
     );
     assert!(!votes.contains("leads"), "{votes}");
     step_until(&up, "leads term");
@@ -65,6 +67,7 @@ fn old_log_gets_no_vote() {
         "--no-pre-vote",
         "--no-check-quorum",
     ]);
+    let term = next_term(&up);
     play(&up, "put name Bob");
     drop_message(&up, "append", "node-3");
 
@@ -75,7 +78,9 @@ fn old_log_gets_no_vote() {
 
     assert_has(
         &votes,
-        "node-2 refuses its vote for term 2 to node-3, because the log of node-3 is behind",
+        &format!(
+            "node-2 refuses its vote for term {term} to node-3, because the log of node-3 is behind"
+        ),
     );
     step_until(&up, "node-2 👑 leads");
 }
@@ -83,11 +88,12 @@ fn old_log_gets_no_vote() {
 #[test]
 fn replaced_leader_takes_a_write_and_never_commits_it() {
     let up = stopped(&["--raft"]);
+    let term = next_term(&up);
     play(&up, "isolate node-1; time step 20ms; time expire node-3");
     drop_message(&up, "pre-vote", "node-2");
     assert_has(
         &play(&up, "time expire node-2; time step 200ms"),
-        "node-2 👑 leads term 2",
+        &format!("node-2 👑 leads term {term}"),
     );
 
     let mut put = up.run(&["put", "name", "Eve", "--to=node-1", "--timeout=50s"]);
@@ -98,7 +104,7 @@ fn replaced_leader_takes_a_write_and_never_commits_it() {
 
     assert_has(
         &play(&up, "heal; time step 10s"),
-        "node-1 follows node-2 in term 2",
+        &format!("node-1 follows node-2 in term {term}"),
     );
     assert!(!client.join().expect("no panic").status.success());
     for node in ["node-1", "node-2", "node-3"] {

@@ -2,7 +2,10 @@
 
 use predicates::str::contains;
 
-use super::{LONG_TIMERS, assert_has, await_message, drop_message, play, step_until, stopped};
+use super::{
+    LONG_TIMERS, assert_has, await_message, drop_message, messages, next_term, play, step_until,
+    stopped,
+};
 use crate::support::{Up, ask, await_that};
 
 #[test]
@@ -33,7 +36,7 @@ fn copy_that_was_delayed_before_the_stop_can_be_dropped() {
     await_message(&up, "append", "node-3");
 
     play(&up, "time stop; kill node-1; partition node-2");
-    while super::messages(&up)
+    while messages(&up)
         .iter()
         .any(|message| message["type"] == "append" && message["to"] == "node-3")
     {
@@ -72,12 +75,15 @@ fn waiting_messages_arrive_when_the_time_is_slow_or_runs() {
 #[test]
 fn ended_timeout_wins_nothing_while_the_others_hear_their_leader() {
     let up = stopped(&["--raft"]);
+    let term = next_term(&up);
 
     let votes = play(&up, "time expire node-3; time step 20ms");
 
     assert_has(
         &votes,
-        "node-2 refuses its pre-vote for term 2 to node-3, because it has heard a leader lately",
+        &format!(
+            "node-2 refuses its pre-vote for term {term} to node-3, because it has heard a leader lately"
+        ),
     );
 }
 
@@ -106,7 +112,7 @@ fn copy_on_a_narrow_link_waits_only_as_long_as_the_fault() {
 
     play(&up, "heal");
     await_that("a short way", || {
-        super::messages(&up)
+        messages(&up)
             .iter()
             .all(|message| message["leftUs"].as_u64() <= Some(10_000))
     });

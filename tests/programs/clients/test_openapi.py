@@ -146,6 +146,9 @@ def test_control():
         api.validate(json.loads(line), {"$ref": "#/components/schemas/LogPage"})
     api.call("POST /api/load", body={"running": False})
     assert api.call("GET /api/load")["running"] is False
+    api.call("POST /api/time", body={"do": "step", "forUs": 100_000})
+    assert api.call("GET /api/time")["pace"] == "stopped"
+    api.call("POST /api/time", body={"do": "run"})
     api.call("POST /api/lesson", body={"do": "leave"})
     api.call("POST /api/lesson", 409, {"do": "again"})
     assert api.call("GET /api/lesson")["card"] is None

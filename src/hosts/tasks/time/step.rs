@@ -28,6 +28,8 @@ const WORK_TIMEOUT: Duration = Duration::from_secs(10);
 /// Meanwhile it looks this often whether another terminal has paused a node, or has changed the pace.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
+const MAX_UNCOLLECTED: usize = 32;
+
 const MAX_CHANGES: usize = 200;
 
 /// What a node says when it has nothing left to do. Its times are on its own clock.
@@ -87,6 +89,8 @@ pub(super) struct TimeStep<'a> {
     /// The end of what the report has of the log.
     position: LogPosition,
     report: TimeReport,
+    /// The messages that have arrived since the recorder last collected them.
+    uncollected: usize,
 }
 
 impl<'a> TimeStep<'a> {
@@ -100,6 +104,7 @@ impl<'a> TimeStep<'a> {
             outlooks: BTreeMap::new(),
             position: LogPosition::default(),
             report: TimeReport::default(),
+            uncollected: 0,
         }
     }
 
@@ -178,6 +183,7 @@ impl<'a> TimeStep<'a> {
                 self.ask_all().await?;
                 continue;
             };
+            self.uncollected += 1;
             if self.ask(&journey.parcel.to).await? {
                 change
                     .arrived
@@ -205,7 +211,10 @@ impl<'a> TimeStep<'a> {
     /// Moves the clock of a node through each of its deadlines, up to its timeout.
     async fn expire(&mut self, node: &NodeId) -> Result<(), Elapsed> {
         let end = self.outlooks.get(node).and_then(|outlook| outlook.timeout);
-        let (Some(end), Ok(slot)) = (end, self.cluster.slot(node)) else {
+        let Some(end) = end else {
+            return Ok(());
+        };
+        let Ok(slot) = self.cluster.slot(node) else {
             return Ok(());
         };
 
@@ -243,7 +252,10 @@ impl<'a> TimeStep<'a> {
         }
 
         // A step sends messages faster than the recorder collects them by itself.
-        if let Some(recorder) = &core.recorder {
+        if let Some(recorder) = &core.recorder
+            && self.uncollected >= MAX_UNCOLLECTED
+        {
+            self.uncollected = 0;
             recorder.collect();
         }
 
