@@ -139,3 +139,41 @@ fn entry_without_effect_is_marked_in_the_boxes_and_in_the_table() {
     accessibility::check(&page);
     page.close();
 }
+
+#[test]
+fn write_without_a_leader_gets_its_own_line() {
+    let (up, page) = still(&["--nodes", "1"]);
+    page.click("button", "Put");
+    await_answer(&page, "OK");
+
+    up.says(&["kill", "node-1"]);
+    page.await_one("button", "node-1, term 1, KILLED");
+    page.click("button", "Put");
+    await_answer(&page, "no leader");
+    page.close();
+}
+
+#[test]
+fn retry_after_a_lost_answer_takes_effect_once() {
+    let (_up, page) = still(&["--raft", "--nodes", "3"]);
+    page.script(
+        "const real = window.fetch;
+         window.fetch = async (url, options) => {
+           const response = await real(url, options);
+           if (options?.method !== 'PUT') return response;
+
+           window.fetch = real;
+           throw new TypeError('Failed to fetch');
+         };",
+    );
+
+    page.click("button", "Put");
+    page.await_one("button", "Retry");
+    assert_eq!(page.script("return clientForm.fields.value.value"), "1");
+
+    page.click("button", "Retry");
+    measure(&page, "the marks", "return all('#ring .void').length === 3");
+    let has_counted = "return clientForm.fields.value.value === '2'";
+    page.until("the next value", has_counted, &[]);
+    page.close();
+}

@@ -100,7 +100,7 @@ export async function post(path, body) {
 }
 
 /** Sends a request of a client to a node, on the node's own port or through the gateway. Fails if the outcome of a write is unknown. */
-export async function ask(node, method, key, query, body, timeRuns) {
+export async function ask(node, method, key, query, content, timeRuns) {
   // Browsers take these for directories, even if they are encoded.
   if (key === "." || key === "..") throw new Refusal(say("{key} cannot be a key: in a URL it means a directory", { key }));
   if (!store.isBuiltIn && !mayChange()) throw new Refusal(say("this page may only look; to read and write, open it with: cluster open"));
@@ -114,7 +114,7 @@ export async function ask(node, method, key, query, body, timeRuns) {
       throw new Refusal(say("not written: {id} is dead", node));
     });
   }
-  const answer = await exchange(path, method, body, timeRuns).catch((error) => {
+  const answer = await exchange(path, method, content, timeRuns).catch((error) => {
     const why = error.name === "TimeoutError" ? say("{id} did not answer within 5 s", node) : say("the connection to {id} failed", node);
     throw isWrite ? outcomeUnknown(why) : new Error(why);
   });
@@ -129,12 +129,13 @@ export async function ask(node, method, key, query, body, timeRuns) {
  * Sends a request, and reads the whole response.
  * @param {string} url
  * @param {string} method
- * @param {string} [body]
+ * @param {{body?: string, idempotencyKey?: string}} [content]
  * @param {() => boolean} [timeRuns] The client waits without a limit while the time of the cluster is stopped or slow.
  */
-async function exchange(url, method, body, timeRuns = () => true) {
+async function exchange(url, method, { body, idempotencyKey } = {}, timeRuns = () => true) {
   const began = performance.now();
-  const headers = url.startsWith("/api/") ? authorization() : undefined;
+  const headers = new Headers(url.startsWith("/api/") ? authorization() : {});
+  if (idempotencyKey) headers.set("Idempotency-Key", idempotencyKey);
 
   const timeout = new AbortController();
   let secondsLeft = ANSWER_SECONDS;

@@ -13,7 +13,7 @@ import { OwnRequest } from "./own_request.js";
 /** @import { NodeEntry, State } from "../recording/recording.js" */
 /** @import { Viewpoint } from "./viewpoint.js" */
 
-/** @typedef {{call: "put" | "get" | "delete", key: string, value?: string, level?: string}} FormRequest */
+/** @typedef {{call: "put" | "get" | "delete", key: string, value?: string, level?: string, idempotencyKey?: string}} FormRequest */
 
 /** Returns JSON text: the given text if it is JSON, otherwise a string, as `cluster put` does. @param {string} text */
 function jsonText(text) {
@@ -95,12 +95,22 @@ function setOptions(select, options) {
   if (options.some((option) => option.value === chosen)) select.value = chosen;
 }
 
+/** Returns nothing for a store that cannot recognise a repeated write. */
+function newIdempotencyKey() {
+  if (!store.isBuiltIn || store.hasSites) return undefined;
+
+  const [number] = crypto.getRandomValues(new Uint32Array(1));
+  return `page-${number.toString(36)}`;
+}
+
 export class ClientForm {
   /** The user's last requests, in order. @type {OwnRequest[]} */
   requests = [];
   /** The call whose command the form shows. */
   call = "put";
   key = "";
+  /** The write of unknown outcome that "Retry" sends again. @type {FormRequest | null} */
+  unsure = null;
 
   /** @param {HTMLFormElement} form @param {Viewpoint} viewpoint @param {() => void} showPresent */
   constructor(form, viewpoint, showPresent) {
@@ -111,7 +121,7 @@ export class ClientForm {
     form.addEventListener("submit", (event) => {
       event.preventDefault();
       showPresent();
-      this.submit(/** @type {FormRequest["call"]} */ (event.submitter?.getAttribute("value") ?? "put"));
+      this.submit(event.submitter?.getAttribute("value") ?? "put");
     });
 
     form.addEventListener("input", () => this.showCommand());
@@ -124,6 +134,14 @@ export class ClientForm {
 
   forget() {
     this.requests = [];
+    this.offerRetry(null);
+  }
+
+  /** @param {FormRequest | null} write */
+  offerRetry(write) {
+    this.unsure = write;
+    byId("retry").hidden = !write;
+    this.showCommand(!write && this.call === "retry" ? "put" : this.call);
   }
 
   /** Chooses a node, and a key unless the user has sent one. @param {string} node @param {string | undefined} key */
@@ -149,48 +167,59 @@ export class ClientForm {
     this.showCommand();
   }
 
-  showCommand(call = this.call) {
-    this.call = call;
-    const { key, value, node, consistency } = this.fields;
+  showCommand(button = this.call) {
+    this.call = button;
+    const { node, consistency } = this.fields;
+    const typed = { call: button, key: this.fields.key.value, value: this.fields.value.value };
+    const repeated = button === "retry" ? this.unsure : null;
+    const { call, key, value } = repeated ?? typed;
 
     // The command would read the value `-` from its standard input.
-    const text = value.value === "-" ? jsonText("-") : value.value;
-    const words = [call, call === "put" ? [key.value, text] : [key.value]];
+    const text = value === "-" ? jsonText("-") : value;
+    const words = [call, call === "put" ? [key, text] : [key]];
     if (node.value) words.push(call === "get" ? "--from" : "--to", node.value);
     if (call === "get" && consistency.value !== "local") words.push("--consistency", consistency.value);
+    if (repeated?.idempotencyKey) words.push("--idempotency-key", repeated.idempotencyKey);
 
     setText(byId("data-command"), commandLine(this.recording.header?.cluster.name, ...words));
   }
 
-  /** @param {FormRequest["call"]} call */
-  async submit(call) {
-    const { key, value, node, consistency } = this.fields;
-    const { latest } = this.recording;
-    this.showCommand(call);
+  /** @param {string} button @returns {FormRequest} */
+  requestFor(button) {
+    const { key, value, consistency } = this.fields;
+    if (button === "retry" && this.unsure) return this.unsure;
+    if (button === "get") return { call: "get", key: key.value, level: consistency.value };
 
-    const target = latest.entries.get(node.value || latest.leaders()[0]);
-    if (!target) return report(say("no node leads now: wait for the election, or choose a node"), true);
-
-    const sent = call === "put" ? jsonText(value.value) : undefined;
-    const answered = this.send(target, {
-      call,
-      key: key.value,
-      value: sent,
-      level: call === "get" ? consistency.value : undefined,
-    });
-
-    if (!latest.time) await answered;
-
-    // The next write gets another value, so that a stale, lost or unknown one can be told from it.
-    if (sent === value.value && /^\d{1,9}$/.test(value.value)) value.value = Number(sent) + 1;
-    this.showCommand();
+    const write = { key: key.value, idempotencyKey: newIdempotencyKey() };
+    return button === "delete" ? { ...write, call: "delete" } : { ...write, call: "put", value: jsonText(value.value) };
   }
 
-  /** @param {NodeEntry} target @param {FormRequest} request */
-  async send(target, request) {
-    const { call, key, value, level } = request;
-    const own = new OwnRequest(this.recording, this.viewpoint.present(), target.id, request);
+  /** @param {string} button */
+  submit(button) {
+    const { latest } = this.recording;
+    this.showCommand(button);
+
+    const request = this.requestFor(button);
+    const target = latest.entries.get(this.fields.node.value || latest.leaders()[0]);
+    const own = new OwnRequest(this.recording, this.viewpoint.present(), target?.id ?? "?", request);
     this.requests = [...this.requests.slice(-2), own];
+    if (target) return this.send(target, request, own);
+
+    own.cancel(say("no leader"));
+    report(say("not sent: no node leads now; choose a node, or try again when one leads"), true);
+  }
+
+  /** The next write gets another value, so that a stale or lost one can be told from it. @param {FormRequest} write */
+  acknowledge(write) {
+    const { value } = this.fields;
+    if (write.value === value.value && /^\d{1,9}$/.test(value.value)) value.value = Number(write.value) + 1;
+
+    this.offerRetry(null);
+  }
+
+  /** @param {NodeEntry} target @param {FormRequest} request @param {OwnRequest} own */
+  async send(target, request, own) {
+    const { call, key, value, level, idempotencyKey } = request;
     report(say("the client waits for {node} …", { node: target.id }));
 
     try {
@@ -200,18 +229,20 @@ export class ClientForm {
         call.toUpperCase(),
         key,
         level ? `?consistency=${level}` : "",
-        value,
+        { body: value, idempotencyKey },
         timeRuns,
       );
       const { short, sentence } = describeResponse(request, target.id, response, this.recording.latest);
       const hasFailed = response.status >= 400;
 
       own.end(short, hasFailed ? "no" : "yes", true);
+      if (call !== "get" && !hasFailed) this.acknowledge(request);
       report(own.isStepped ? sentence : `${sentence} (${response.time.toFixed(0)} ms)`, hasFailed);
     } catch (error) {
       const silence = call === "get" ? say("no answer") : say("outcome unknown");
 
       own.end(error instanceof Refusal ? say("not sent") : silence, "no", false);
+      if (idempotencyKey && !(error instanceof Refusal)) this.offerRetry(request);
       reportFailure(error);
     }
   }

@@ -33,6 +33,8 @@ export function commandLine(cluster, ...words) {
   return ["cluster", ...ordered].map(quoted).join(" ");
 }
 
+const USUAL_DELAY_MS = 200;
+
 const REPAIR = ["heal", THEN, "revive", "all"];
 
 /** Revives the nodes that are dead now. They may have been alive when the page drew the button. @param {Recording} recording */
@@ -43,8 +45,8 @@ async function reviveAll(recording) {
 }
 
 /**
- * The label, the words of the command, and the request.
- * @typedef {[string, string[], () => Promise<any>]} Choice
+ * The label, the words of the command, the request, and whether the user chooses its delay.
+ * @typedef {[string, string[], () => Promise<any>, boolean?]} Choice
  */
 
 /**
@@ -52,7 +54,7 @@ async function reviveAll(recording) {
  * @param {Recording} recording
  * @returns {Choice[]}
  */
-function choices(recording, selected, election) {
+function choices(recording, selected, election, delayMs) {
   const state = recording.latest;
   const node = (id, verb) => post(`/api/nodes/${encodeURIComponent(id)}/${verb}`);
   const fault = (body) => post("/api/faults", { ...body, by: "live page" });
@@ -89,7 +91,7 @@ function choices(recording, selected, election) {
     if (store.hasServers) {
       all.push(
         [say("Refuse connections"), ["client", id, "--outage"], () => fault({ kind: "client", nodes: [id], outage: true })],
-        [say("Delay by 200 ms"), ["client", id, "--delay", "200ms"], () => fault({ kind: "client", nodes: [id], delayMs: 200 })],
+        [say("Delay"), ["client", id, "--delay", `${delayMs}ms`], () => fault({ kind: "client", nodes: [id], delayMs }), true],
         [say("Heal all faults"), ["heal"], () => post("/api/heal", {})],
       );
     }
@@ -103,7 +105,7 @@ function choices(recording, selected, election) {
   }
   const others = state.cluster.nodes.map((one) => one.id).filter((id) => !selected.includes(id));
   /** @type {Choice} */
-  const partition = [say("Partition"), ["partition", selected.join(",")], () => fault({ kind: "partition", groups: [selected] })];
+  const partition = [say("Partition from the rest"), ["partition", selected.join(",")], () => fault({ kind: "partition", groups: [selected] })];
   if (selected.length > 2) return others.length > 0 ? [partition] : [];
   const [a, b] = selected;
   const link = { kind: "links", from: [a], to: [b] };
@@ -113,7 +115,7 @@ function choices(recording, selected, election) {
   const all = [
     [say("Cut the link"), ["cut", a, b], () => fault({ ...link, cut: true })],
     [say("Cut one way"), ["cut", a, b, "--one-way"], () => fault({ ...link, cut: true, oneWay: true })],
-    [say("Delay by 200 ms"), ["link", a, b, "--delay", "200ms"], () => fault({ ...link, delayMs: 200 })],
+    [say("Delay"), ["link", a, b, "--delay", `${delayMs}ms`], () => fault({ ...link, delayMs }), true],
     holdNames.length > 0
       ? [say("Release the copies"), ["heal", ...holdNames], () => post("/api/heal", { names: holdNames })]
       : [say("Hold the copies"), ["link", a, b, "--only", "replicate", "--hold"], () => fault({ ...link, only: ["replicate"], hold: "all" })],
@@ -141,11 +143,19 @@ export async function copy(text) {
   report(say("copied: {text}", { text }));
 }
 
+/** @param {string} cluster @param {string[]} words */
+function commandButton(cluster, words) {
+  const command = commandLine(cluster, ...words);
+  return html("button", { type: "button", class: "command", title: say("Copy this command"), "aria-label": say("Copy: {command}", { command }), click: () => copy(command) }, command);
+}
+
 export class Controls {
   parent = byId("choices");
   title = byId("selection");
   key = "";
   clicked = "";
+  /** It begins empty, because a browser suggests only the delays that match its text. */
+  delay = html("input", { type: "number", min: 1, placeholder: USUAL_DELAY_MS, list: "delays", "aria-label": say("Delay in ms") });
 
   /** @param {Recording} recording @param {() => void} showPresent */
   constructor(recording, showPresent) {
@@ -181,21 +191,35 @@ export class Controls {
     byId("how-to-select").hidden = selected.length > 1 || store.isAttached;
     document.body.classList.toggle("selecting", selected.length > 0);
 
-    const all = choices(this.recording, selected, info.mode.election).filter(([, words]) => store.allows(words));
+    const current = () => choices(this.recording, selected, info.mode.election, Number(this.delay.value || USUAL_DELAY_MS)).filter(([, words]) => store.allows(words));
+    const all = current();
     const title = selected.length === 0 ? say("The cluster") : selected.join(selected.length === 2 ? " ↔ " : ", ");
-    const key = JSON.stringify([title, all.map(([label, words]) => [label, words])]);
+
+    // The rows stay while the user types a delay.
+    const key = JSON.stringify([title, all.map(([label, words, , hasDelay]) => [label, hasDelay || words])]);
     if (key === this.key) return;
     this.key = key;
     setText(this.title, title);
     const focused = [...this.parent.children].findIndex((row) => row.contains(document.activeElement));
-    const rows = all.map((one) => this.row(one, info));
+    const rows = all.map((one, at) => (one[3] ? this.delayRow(() => current()[at], info) : this.row(one, info)));
     const notes = store.isAttached ? [html("li", { class: "note" }, say("An attached cluster gets no faults, because someone else runs its nodes."))] : [];
     this.parent.replaceChildren(...rows, ...notes);
     if (focused >= 0) rows[Math.min(focused, rows.length - 1)]?.querySelector("button").focus();
   }
 
+  /** @param {() => Choice} choice Returns the choice with the delay that the field has now. */
+  delayRow(choice, info) {
+    const [label, words] = choice();
+    const click = () => this.delay.reportValidity() && this.perform(label, choice()[2]);
+    const button = html("button", { type: "button", class: "do", click }, label);
+
+    const input = () => row.lastChild.replaceWith(commandButton(info.name, choice()[1]));
+    const row = html("li", { input }, html("span", { class: "delay" }, button, this.delay, "ms"), commandButton(info.name, words));
+    return row;
+  }
+
+  /** @param {Choice} choice */
   row([label, words, request], info) {
-    const command = commandLine(info.name, ...words);
     // The second half of a double click would hit the button that has replaced this one: "Revive" after "Kill".
     const click = (event) => {
       if (event.detail > 1 && label !== this.clicked) return;
@@ -206,7 +230,7 @@ export class Controls {
       "li",
       {},
       html("button", { type: "button", class: "do", click }, label),
-      html("button", { type: "button", class: "command", title: say("Copy this command"), "aria-label": say("Copy: {command}", { command }), click: () => copy(command) }, command),
+      commandButton(info.name, words),
     );
   }
 }

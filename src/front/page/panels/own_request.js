@@ -67,6 +67,12 @@ export class OwnRequest {
     if (!isFromNode) this.stage = "answered";
   }
 
+  /** Ends a request that has no node to travel to. @param {string} reason */
+  cancel(reason) {
+    this.legs = [];
+    this.end(reason, "no", false);
+  }
+
   /** @param {Flight[]} flights @param {number} lasts @param {Leg["shown"]} [shown] */
   addLeg(flights, lasts, shown) {
     const from = this.legs.at(-1)?.until ?? performance.now();
@@ -117,8 +123,11 @@ export class OwnRequest {
 
     // Only the recording knows whether an answer is stale.
     const recorded = scene.exchanges.find(({ invoked }) => invoked === this.operation?.invoked);
+    const isAnswerLost = this.exchange.tone === "no" && recorded?.answer === "OK";
     const exchange =
-      store.hasValues && recorded?.answer ? { ...recorded, request: this.exchange.request } : this.exchange;
+      store.hasValues && !isAnswerLost && recorded?.answer
+        ? { ...recorded, request: this.exchange.request }
+        : this.exchange;
 
     const time = performance.now();
     this.legs = this.legs.filter((leg) => leg.until > time);

@@ -1,15 +1,18 @@
 // @ts-check
 // The buttons that stop the time of the cluster and step through it, and the report of each step.
 
-import { byId, set, setText } from "../base/dom.js";
+import { byId, html, set, setText } from "../base/dom.js";
 import { duration } from "../base/format.js";
+import { say } from "../base/words.js";
 import { store } from "../recording/store.js";
+import { describeTravelling } from "../story/travelling.js";
 import { post } from "./access.js";
 import { commandLine, report, reportFailure } from "./controls.js";
 
 /** @import { Recording } from "../recording/recording.js" */
 
 const SHORT_STEP_MS = 10;
+const MAX_REPORTED_STEPS = 200;
 
 const PACE_BUTTONS = { stopped: "time-stop", slow: "time-slow", running: "time-run" };
 
@@ -39,7 +42,15 @@ export class TimeControls {
 
   /** @param {number} message */
   drop(message) {
-    this.send({ do: "drop", message });
+    const dropped = this.recording.latest.time?.messages.find(({ number }) => number === message);
+    if (!dropped) return;
+
+    const { from, to } = dropped;
+    const content = describeTravelling(dropped).label;
+    this.send(
+      { do: "drop", message },
+      say("you dropped the message from {from} to {to}: {content}", { from, to, content }),
+    );
   }
 
   /** @param {string} node */
@@ -47,25 +58,44 @@ export class TimeControls {
     this.send({ do: "expire", node });
   }
 
-  /** @param {{do: string, message?: number, node?: string}} request */
-  async send(request) {
+  /** @param {{do: string, message?: number, node?: string}} request @param {string} [done] Its line in the list of steps. */
+  async send(request, done) {
     this.showPresent();
     report("");
 
     try {
       const { lines = [], passedUs } = await post("/api/time", request);
       const span = request.do === "step" ? `+${duration(passedUs)}` : "";
-      setText(byId("time-report"), lines.join("\n") || span);
+      this.addStep([done, ...(lines.length > 0 ? lines : [span])].filter(Boolean));
     } catch (error) {
       reportFailure(error);
     }
+  }
+
+  /** The newest step stands first, like the newest event. @param {string[]} lines */
+  addStep(lines) {
+    if (lines.length === 0) return;
+
+    const list = byId("time-report");
+    list.prepend(html("div", {}, ...lines.map((line) => html("p", {}, line))));
+    list.children[MAX_REPORTED_STEPS]?.remove();
+    list.scrollTop = 0;
+  }
+
+  /** @param {boolean} isStepping */
+  drawSteps(isStepping) {
+    const list = byId("time-report");
+    if (!isStepping && !list.hidden) list.replaceChildren();
+
+    list.hidden = !isStepping || list.childElementCount === 0;
+    byId("more-steps").hidden = list.hidden || list.scrollTop + list.clientHeight >= list.scrollHeight - 2;
   }
 
   draw() {
     const { time } = this.recording.latest;
     byId("pace").hidden = !store.isBuiltIn;
     byId("time-hint").hidden = !time;
-    byId("time-report").hidden = !time || byId("time-report").textContent === "";
+    this.drawSteps(time !== null);
     document.body.classList.toggle("stepping", time !== null);
 
     for (const [pace, id] of Object.entries(PACE_BUTTONS)) {

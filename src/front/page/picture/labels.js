@@ -10,7 +10,7 @@ const RULER = /** @type {CanvasRenderingContext2D} */ (document.createElement("c
 const FONT_FAMILY = getComputedStyle(document.body).fontFamily;
 
 /** The distances between the places that a label tries: along its line, and beside it. */
-const SHIFTS = { along: 8, beside: 12, most: 9 };
+const SHIFTS = { along: 8, beside: 12, most: 16 };
 
 /** An arrow for each eighth of a turn. */
 const ARROWS = "→↘↓↙←↖↑↗";
@@ -98,7 +98,10 @@ export class Labels {
     const obstacles = [...this.taken, ...this.taken, ...avoided];
     let best = { cost: Infinity, point: way.point(wanted) };
 
-    for (let along = wanted % SHIFTS.along; along <= way.length; along += SHIFTS.along) {
+    // Between two close boxes, the only free places lie beyond the ends of the way.
+    const beyond = way.length < 2 * extent.height ? SHIFTS.most * SHIFTS.along : 0;
+
+    for (let along = (wanted % SHIFTS.along) - beyond; along <= way.length + beyond; along += SHIFTS.along) {
       for (let side = -SHIFTS.most; side <= SHIFTS.most; side++) {
         const distance = Math.abs(along - wanted) + 2 * Math.abs(side) * SHIFTS.beside;
         if (distance >= best.cost) continue;

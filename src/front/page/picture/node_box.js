@@ -63,9 +63,11 @@ export function roleWord(state, id) {
 
 /** @param {View} view @param {number} nodes */
 function campaignNote({ votes = [], asked = [], isPreVote }, nodes) {
-  const counts = { votes: votes.length, nodes };
+  const counts = { votes: votes.length, nodes, needed: Math.floor(nodes / 2) + 1 };
   if (votes.length > 0)
-    return isPreVote ? say("{votes} of {nodes} pre-votes", counts) : say("{votes} of {nodes} votes", counts);
+    return isPreVote
+      ? say("{votes} of {nodes} pre-votes, needs {needed}", counts)
+      : say("{votes} of {nodes} votes, needs {needed}", counts);
   if (asked.length > 1) return say("asks {count} nodes", { count: asked.length });
 
   return asked.length === 1 ? say("is {node} alive?", { node: asked[0] }) : "";
@@ -105,7 +107,7 @@ export class NodeBox {
 
     this.term = svg("text", { class: "term", x: x + width - 8, y: y + 23 });
     this.caption = svg("text", { class: "caption", x: x + 50, y: y + 42 });
-    this.detail = svg("text", { class: "detail", y: y + height + 17 });
+    this.detail = svg("text", { class: "detail", y: y + height + 21 });
     this.placeName(shortName, box);
 
     this.group = svg(

@@ -218,7 +218,7 @@ function snapshotSlot(columns) {
 export function logLegend({ width, height }, client) {
   const sample = (/** @type {EntryStage} */ stage) =>
     html("span", {}, html("span", { class: `slot ${stage}` }), stageText(stage));
-  const example = html("span", {}, labelled("#2 t1", say("entry {index}, from term {term}", { index: 2, term: 1 })));
+  const example = html("span", {}, say("Legend: # = entry number, t = term"));
   const samples = html("div", {}, ...(store.hasCommits ? [sample("committed"), sample("uncommitted")] : []));
 
   // The samples need the wider side.

@@ -7,7 +7,7 @@ import { duration, shortened } from "../base/format.js";
 import { say } from "../base/words.js";
 import { describeTravelling } from "../story/travelling.js";
 import { CLOCK, LANE, MAX_TOKEN_LETTERS } from "./flights.js";
-import { boxAround, Labels, textWidth, Way } from "./labels.js";
+import { boxAround, distinctEnd, Labels, textWidth, Way } from "./labels.js";
 import { degrees, wayBetween } from "./places.js";
 
 /** @import { NodeTimer, TimeState, Travelling } from "../recording/cluster_time.js" */
@@ -118,13 +118,19 @@ export class TimeLayer {
     const place = centres.get(node);
     if (!place || plate.kind === "dot") return null;
 
-    // In a high ring, a box has no room above it.
+    // In a high ring, or below the note of another node, a box has no room above it.
     const [x, y] = place;
     const inwards = x > labels.bounds.width / 2 ? -1 : 1;
+    const isBelowNote = [...centres.values()].some(
+      ([otherX, otherY]) =>
+        otherY < y - plate.height &&
+        y - otherY < plate.height + plate.below + TIMER_PILL.height &&
+        Math.abs(otherX - x) < plate.width / 2,
+    );
     /** @type {Point} */
     const centre =
-      plate.kind === "full" && centres.size <= 5
-        ? [x + (plate.width - TIMER_PILL.width) / 2 - 6, y - plate.height / 2 - 1]
+      plate.kind === "full" && centres.size <= 5 && !isBelowNote
+        ? [x + (plate.width - TIMER_PILL.width) / 2 - 6, Math.max(TIMER_PILL.height / 2, y - plate.height / 2 - 6)]
         : [x + (inwards * (plate.width + TIMER_PILL.width)) / 2, y - (plate.height - TIMER_PILL.height) / 2];
     labels.taken.push(boxAround(centre, TIMER_PILL));
 
@@ -153,9 +159,10 @@ export class TimeLayer {
     if (!way) return null;
 
     const { actions } = this;
-    const { label: content, tone } = describeTravelling(message);
+    const { label: content, brief, tone } = describeTravelling(message);
     const kind = `flight ${isIdle ? "idle" : tone}`;
-    const label = hasLabel ? `${shortened(content, MAX_TOKEN_LETTERS)} ${way.arrow}` : "";
+    const ends = [from, to].map((id) => distinctEnd(id, [...places.centres.keys()]));
+    const label = hasLabel ? `${ends.join("→")} ${shortened(brief ?? content, MAX_TOKEN_LETTERS)}` : "";
     const extent = hasLabel ? { width: textWidth(label, PILL_SIZE) + 16, height: 26 } : SMALL_PILL;
 
     // Near its sender, the links of a node are too close to each other to tell their messages apart.

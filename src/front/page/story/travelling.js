@@ -8,7 +8,7 @@ import { ballotLabel } from "./rounds.js";
 
 /** @import { Travelling } from "../recording/cluster_time.js" */
 
-/** @param {Travelling} message @returns {{label: string, tone: string}} */
+/** @param {Travelling} message @returns {{label: string, brief?: string, tone: string}} */
 export function describeTravelling(message) {
   const { type, stored, granted, pre, forTerm = 0 } = message;
 
@@ -17,7 +17,12 @@ export function describeTravelling(message) {
   if (typeof stored === "number") return { label: say("stored {index}", { index: stored }), tone: "yes" };
   if (type === "probe-ack" || type === "heartbeat-ack") return { label: say("alive"), tone: "yes" };
 
-  return { label: travellingRequest(message), tone: "ask" };
+  // Many requests for votes travel at once, so they leave out their term.
+  const label = travellingRequest(message);
+  if (type === "vote") return { label, brief: say("vote?"), tone: "ask" };
+  if (type === "pre-vote") return { label, brief: say("pre-vote?"), tone: "ask" };
+
+  return { label, tone: "ask" };
 }
 
 /** @param {Travelling} message @returns {string} */
