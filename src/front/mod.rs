@@ -5,8 +5,8 @@
 //! | module | contents |
 //! |---|---|
 //! | `testing` | `TestCluster`, the library for tests in Rust |
-//! | `views` | tables, event lines, explanations, pages of reports, and the board of `cluster watch` |
 //! | `control` | the control server |
+//! | `views` | tables, event lines, explanations, pages of reports, and the board of `cluster watch` |
 //! | `lessons` | plays a lesson with its questions, for the page, a file or the terminal |
 //! | `page` | the page that shows a recording or a lesson, live or from a file |
 //! | `words` | the French words of lessons and of their page |

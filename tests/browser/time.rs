@@ -62,3 +62,35 @@ fn held_copy_arrives_when_it_is_released() {
     await_answer(&page, "7");
     page.close();
 }
+
+#[test]
+fn retried_put_takes_effect_once() {
+    let (up, page) = crate::still(&["--raft"]);
+    up.says(&["wait", "equal"]);
+    up.says(&["time", "stop"]);
+    up.says(&["time", "step", "100ms"]);
+    page.await_text("the time is stopped");
+
+    page.click("button", "Put");
+    crate::support::await_that("the copies", || {
+        up.says(&["time"]).matches("(x = 1)").count() == 2
+    });
+    up.says(&["kill", "leader"]);
+    page.await_one("heading", "No leader");
+    page.click("button", "Retry");
+    page.await_text("no node leads now");
+
+    up.says(&["time", "step", "20s"]);
+    up.says(&["time", "run"]);
+    page.until(
+        "a leader",
+        "return recording.latest.leaders().length === 1",
+        &[],
+    );
+    page.click("button", "Retry");
+    page.await_text("acknowledged: x = 1");
+
+    let log = up.says(&["logs"]);
+    assert!(log.contains("the same idempotency key"), "{log}");
+    page.close_despite("net::ERR_");
+}

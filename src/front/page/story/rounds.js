@@ -221,6 +221,9 @@ function tellVote(story, round, answer) {
   if (isYes && kind !== "ping" && fate === "arrived") picture.change(candidate, { votes: [...new Set([...view.votes, node])] });
   if (isYes && kind === "vote") picture.change(node, { role: "follower", term, vote: candidate, leader: null, votes: [], isPreVote: false });
 
+  // A voter also takes the term of a candidate that it refuses.
+  if (!isYes && answer.term === term && picture.view(node).role === "follower" && picture.view(node).term < term) picture.change(node, { term, leader: answer.leader ?? null });
+
   const labels = { ping: say("alive"), "pre-vote": say("yes"), vote: say("vote, term {term}", { term }) };
   const flight = flightOf(answer, isYes ? labels[kind] : say("no"), isYes ? "yes" : "no");
   const text = isYes ? grantText(story, round, node) : say("{node} refuses: {reason}.", { node, reason: refusalReason(story, round, answer) });
