@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Makes board.svg, lesson.png and live.png in scripts/pictures, with the release build or with CLUSTER_BINARY.
+"""Makes board.svg, lesson.png, live.png and chaos.png in scripts/pictures, with the release build or with CLUSTER_BINARY.
 
 `pictures.py board` makes only the first one, which needs no browser. `pictures.py lesson` makes only the second one.
 """
@@ -7,6 +7,7 @@
 import argparse
 import base64
 import subprocess
+import tempfile
 import time
 from pathlib import Path
 
@@ -62,6 +63,18 @@ def make_live(browser: Browser) -> None:
         up.end()
 
 
+def make_chaos(browser: Browser) -> None:
+    """Shows a run of the default mode under random faults."""
+    with tempfile.TemporaryDirectory() as folder:
+        page = f"{folder}/run.html"
+        command = ["chaos", "--sim", "--up", "--nodes 5", "--seed", "1", "--for", "20s", "--html", page]
+        subprocess.run([kit.CLUSTER, *command], capture_output=True, check=True)
+
+        browser.post("/url", {"url": f"file://{page}"})
+        browser.await_element(".node")
+        save_picture(browser, "chaos.png")
+
+
 def make_board() -> None:
     """Shows `watch` under load, a few seconds after the death of the leader."""
     up = kit.Up()
@@ -99,6 +112,7 @@ def main() -> None:
         make_lesson(browser)
         if not options.only:
             make_live(browser)
+            make_chaos(browser)
 
 
 if __name__ == "__main__":
