@@ -9,6 +9,7 @@
 //! | `own_connections` | tells the connections of this process from those of other programs |
 //! | `debug_log` | the log of `CLUSTER_LOG=debug` |
 //! | `event` | events and facts that nodes and clusters report, and their description |
+//! | `error_code` | the codes of errors |
 //! | `shell` | builds the commands that hints suggest, and quotes them |
 //! | `secrets` | masks passwords |
 //! | `waiting` | says what a slow command waits for |
@@ -25,6 +26,7 @@
 
 pub(crate) mod debug_log;
 pub(crate) mod encoding;
+pub(crate) mod error_code;
 pub mod event;
 pub(crate) mod glob;
 pub(crate) mod memory;

@@ -13,6 +13,7 @@ use tokio::io::unix::AsyncFd;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::debug_log::OrLog;
+use crate::base::error_code::ErrorCode;
 use crate::hosts::launch::Launch;
 use crate::hosts::processes::StartError;
 use crate::hosts::servers::ways::Way;
@@ -317,6 +318,6 @@ impl Guard {
             names.join(" --env "),
             names[0]
         );
-        Err(StartError::failed("users-server", message, hint))
+        Err(StartError::failed(ErrorCode::UsersServer, message, hint))
     }
 }

@@ -8,6 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::secrets::{Secrets, mask_passwords};
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::host::NodeHost;
@@ -132,7 +133,7 @@ impl Launch {
     /// `notify` gets what the user should know of a boot that has succeeded.
     pub(crate) async fn boot(self, notify: fn(String)) -> Result<Arc<dyn NodeHost>, StartError> {
         let (options, foreign) = (self.options, |what, hint| {
-            StartError::failed("foreign-disk", what, hint)
+            StartError::failed(ErrorCode::ForeignDisk, what, hint)
         });
         match self.nodes {
             Nodes::BuiltIn => match options.data_dir.as_deref().and_then(processes::stored_engine) {

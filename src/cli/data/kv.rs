@@ -10,6 +10,7 @@ use clap_complete::engine::ArgValueCandidates;
 use serde::Serialize;
 use tokio::time::{Instant, timeout, timeout_at};
 
+use crate::base::error_code::ErrorCode;
 use crate::base::server::{BODY_PIECE, READ_TIMEOUT};
 use crate::base::text::{clean, clean_lines, format_number, join, safe_json};
 use crate::base::types::NodeId;
@@ -189,14 +190,14 @@ pub(crate) async fn delete(args: &Delete, global: &GlobalArgs) -> Result<(), Cli
 pub(crate) fn key(text: &str) -> Result<Key, CliError> {
     if matches!(text, "." | "..") {
         let message = format!("{text:?} cannot be a key: in a URL it means a directory");
-        return Err(CliError::new("invalid-key", message).hint("choose another key"));
+        return Err(CliError::new(ErrorCode::InvalidKey, message).hint("choose another key"));
     }
 
     let bytes = text.len();
     if bytes > MAX_KEY {
         let message = format!("a key of {bytes} bytes is too long: at most {MAX_KEY} are possible");
         let hint = "choose a shorter key, and put the rest into the value";
-        return Err(CliError::new("invalid-key", message).hint(hint));
+        return Err(CliError::new(ErrorCode::InvalidKey, message).hint(hint));
     }
 
     Ok(Key::new(text))
@@ -223,7 +224,10 @@ fn value(args: &Put) -> Result<Value, CliError> {
     }
 
     let Ok(mut text) = String::from_utf8(bytes) else {
-        return Err(CliError::new("invalid-value", "the value is not UTF-8"));
+        return Err(CliError::new(
+            ErrorCode::InvalidValue,
+            "the value is not UTF-8",
+        ));
     };
 
     // Programs such as `echo` end their output with a newline that is not a part of the value.
@@ -252,7 +256,7 @@ fn read_stdin() -> Result<Vec<u8>, CliError> {
     let limit = format_number(MAX_VALUE as u64);
     let message =
         format!("not written: the value has more than {limit} bytes, which no cluster takes");
-    Err(CliError::new("rejected", message)
+    Err(CliError::new(ErrorCode::Rejected, message)
         .hint("write a smaller value, or split it among several keys"))
 }
 
@@ -298,7 +302,7 @@ struct Writer<'a> {
 
 /// Why an attempt failed that another one may follow.
 struct FailedAttempt {
-    code: &'static str,
+    code: ErrorCode,
     why: String,
     /// The leader that the node named.
     leader: Option<String>,
@@ -354,7 +358,7 @@ impl Writer<'_> {
             }
 
             // The answer of a running node explains more than a dead node does.
-            let is_dead = failed.code == "refused";
+            let is_dead = failed.code == ErrorCode::Refused;
             if !is_dead {
                 last_refusal = failed.why;
             }
@@ -452,20 +456,20 @@ impl Writer<'_> {
                     Some(leader) => format!("{id} is a {role}; {leader} leads"),
                     None => format!("{id} is a {role} and knows no leader"),
                 };
-                failed("not-leader", why, leader)
+                failed(ErrorCode::NotLeader, why, leader)
             }
             Err(RequestError::ConnectionRefused) => {
                 let why = format!("{id} is dead, its port refuses connections");
-                failed("refused", why, None)
+                failed(ErrorCode::Refused, why, None)
             }
             Err(RequestError::Unavailable(why)) => {
-                failed("unavailable", format!("{id}: {why}"), None)
+                failed(ErrorCode::Unavailable, format!("{id}: {why}"), None)
             }
 
             // This attempt may have taken effect, or may still do so.
             Err(RequestError::OutcomeUnknown(why) | RequestError::UnexpectedResponse(why)) => {
                 self.why_unknown = format!("{id} took the request ({})", clean(&why));
-                failed("outcome-unknown", why, None)
+                failed(ErrorCode::OutcomeUnknown, why, None)
             }
         }
     }
@@ -481,7 +485,7 @@ impl Writer<'_> {
         let waited = humantime::format_duration(self.timeout());
         let message = format!("no leader within {waited} ({last_refusal})");
         let remedy = target::remedy(self.global, &self.args.peers).await;
-        self.not_written(CliError::new("no-leader", message).hint(remedy))
+        self.not_written(CliError::new(ErrorCode::NoLeader, message).hint(remedy))
     }
 
     fn nothing_to_delete(&self, node: &NodeId) -> CliError {
@@ -521,7 +525,7 @@ impl Writer<'_> {
                 }
             };
         }
-        CliError::new("outcome-unknown", message).hint(hint)
+        CliError::new(ErrorCode::OutcomeUnknown, message).hint(hint)
     }
 
     /// Returns the command that reads `key` from the same nodes.
@@ -538,7 +542,7 @@ fn rejected(node: &NodeId, status: u16, body: &str) -> CliError {
         "not written: {node} refused the write ({status}): {}",
         clean(body)
     );
-    let error = CliError::new("rejected", message);
+    let error = CliError::new(ErrorCode::Rejected, message);
     match status {
         413 => error.hint("the limit is in bytes: write a smaller value, or start a cluster with a larger limit: cluster up --max-value SIZE"),
         _ => error,
@@ -550,7 +554,7 @@ fn check_header(flag: &str, value: Option<&str>) -> Result<(), CliError> {
     match value {
         Some(value) if http::HeaderValue::from_str(value).is_err() => {
             let message = format!("not written: {flag} {value:?} contains a control character");
-            Err(CliError::new("rejected", message).hint("use printable ASCII characters"))
+            Err(CliError::new(ErrorCode::Rejected, message).hint("use printable ASCII characters"))
         }
         _ => Ok(()),
     }
@@ -584,12 +588,12 @@ fn precondition_failed(key: &Key, version: Option<&str>) -> CliError {
         Some(version) => format!("not written: the version of {key:?} is {version}"),
         None => format!("not written: there is no key {key:?}"),
     };
-    CliError::new("precondition-failed", message)
+    CliError::new(ErrorCode::PreconditionFailed, message)
 }
 
 fn no_such_key(key: &Key, node: &NodeId) -> CliError {
     CliError::new(
-        "no-such-key",
+        ErrorCode::NoSuchKey,
         format!("{node} has no key {:?}", key.as_str()),
     )
 }
@@ -830,7 +834,10 @@ async fn get_from_all(
     }
     if looks_like_flag(key.as_str()) {
         let message = format!("found no key {:?}", key.as_str());
-        return Err(explain_flag_to_get(CliError::new("no-such-key", message)));
+        return Err(explain_flag_to_get(CliError::new(
+            ErrorCode::NoSuchKey,
+            message,
+        )));
     }
     Err(CliError::silent(1))
 }
@@ -901,20 +908,25 @@ async fn choose_nodes(
 fn request_failed(node: &NodeId, error: &RequestError, consistency: Consistency) -> CliError {
     match error {
         RequestError::ConnectionRefused => CliError::new(
-            "refused",
+            ErrorCode::Refused,
             format!("{node} is dead, its port refuses connections"),
         )
         .suggest("to restart it", CommandLine::new("revive").operand(node)),
         RequestError::Unavailable(why) if consistency == Consistency::Local => {
-            CliError::new("unavailable", format!("{node}: {why}"))
+            CliError::new(ErrorCode::Unavailable, format!("{node}: {why}"))
         }
-        RequestError::Unavailable(why) => CliError::new("unavailable", format!("{node}: {why}"))
-            .hint("to read the node's own copy, leave --consistency out")
-            .see_status(),
-        RequestError::OutcomeUnknown(why) => CliError::new("silent", format!("{node}: {why}")),
-        RequestError::UnexpectedResponse(body) => {
-            CliError::new("rejected", format!("{node} answered: {}", clean(body)))
+        RequestError::Unavailable(why) => {
+            CliError::new(ErrorCode::Unavailable, format!("{node}: {why}"))
+                .hint("to read the node's own copy, leave --consistency out")
+                .see_status()
         }
+        RequestError::OutcomeUnknown(why) => {
+            CliError::new(ErrorCode::Silent, format!("{node}: {why}"))
+        }
+        RequestError::UnexpectedResponse(body) => CliError::new(
+            ErrorCode::Rejected,
+            format!("{node} answered: {}", clean(body)),
+        ),
     }
 }
 

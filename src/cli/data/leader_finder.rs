@@ -9,6 +9,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use crate::base::error_code::ErrorCode;
 use crate::base::text::clean;
 use crate::base::types::{Index, Role, Term};
 use crate::cli::shared::target::{NODE_TIMEOUT, ROLES_HINT, unknown_node};
@@ -111,7 +112,7 @@ pub(crate) fn no_node_with_role(role: &str) -> CliError {
         role => format!("no node that answers is a {role}"),
     };
 
-    CliError::new("no-such-node", message).see_status()
+    CliError::new(ErrorCode::NoSuchNode, message).see_status()
 }
 
 /// Waits until a new leader has applied what earlier leaders left in its log. Warns if that takes long, because a read may

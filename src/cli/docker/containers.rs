@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use crate::base::error_code::ErrorCode;
 use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, target};
 use crate::client::registry;
@@ -72,14 +73,16 @@ pub(super) fn find<'a>(all: &'a [Container], name: &str) -> Result<&'a Container
             [] => {}
             [container] => return Ok(container),
             _ => {
-                let error =
-                    CliError::new("unknown-node", format!("several containers match {name}"));
+                let error = CliError::new(
+                    ErrorCode::UnknownNode,
+                    format!("several containers match {name}"),
+                );
                 return Err(error.hint("for their ids, type: docker ps -a"));
             }
         }
     }
     Err(CliError::new(
-        "unknown-node",
+        ErrorCode::UnknownNode,
         format!("No such container: {name}"),
     ))
 }

@@ -9,6 +9,7 @@ use std::process::{Command, Stdio};
 
 use clap::Args;
 
+use crate::base::error_code::ErrorCode;
 use crate::cli::shared::CliError;
 use crate::cli::shared::target::RunningCluster;
 use crate::model::wire::services::{ServiceRow, ServiceState};
@@ -68,7 +69,7 @@ impl Exec {
     ) -> Result<(), CliError> {
         if service.state == ServiceState::Paused {
             return Err(CliError::new(
-                "refused",
+                ErrorCode::Refused,
                 format!("{} is paused", service.container),
             ));
         }

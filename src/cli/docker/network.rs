@@ -9,6 +9,7 @@ use clap::Subcommand;
 
 use super::containers::{self, Container, id_of, short};
 use super::listing::{Listing, Record};
+use crate::base::error_code::ErrorCode;
 use crate::base::types::NodeId;
 use crate::cli::shared::CliError;
 use crate::cli::shared::target::RunningCluster;
@@ -92,7 +93,10 @@ fn find_member<'a>(
         .iter()
         .any(|container| container.row.networks.iter().any(is_meant))
     {
-        let error = CliError::new("unknown-network", format!("network {network} not found"));
+        let error = CliError::new(
+            ErrorCode::UnknownNetwork,
+            format!("network {network} not found"),
+        );
         return Err(error.hint("for the names, type: docker network ls"));
     }
 
@@ -100,7 +104,7 @@ fn find_member<'a>(
     match container.row.networks.as_slice() {
         [only] if is_meant(only) => Ok(container),
         networks if !networks.iter().any(is_meant) => Err(CliError::new(
-            "refused",
+            ErrorCode::Refused,
             format!("the Compose file does not connect {name} to the network {network}"),
         )),
         _ => Err(CliError::usage(format!(
@@ -124,7 +128,7 @@ async fn disconnect(container: &Container, all: &[Container]) -> Result<(), CliE
             "container {} is not connected to the network",
             container.row.container
         );
-        return Err(CliError::new("refused", message));
+        return Err(CliError::new(ErrorCode::Refused, message));
     }
 
     let cluster = &container.cluster;
@@ -163,7 +167,7 @@ async fn connect(container: &Container) -> Result<(), CliError> {
             "endpoint with name {} already exists in the network",
             container.row.container
         );
-        return Err(CliError::new("refused", message));
+        return Err(CliError::new(ErrorCode::Refused, message));
     }
 
     heal(&container.cluster, faults).await

@@ -16,6 +16,7 @@ use super::logs::Logs;
 use super::network::Network;
 use super::shell::{self, DOCKER, DOCKER_COMPOSE};
 use super::{Change, Grace, KillSignal, ps, refusals};
+use crate::base::error_code::ErrorCode;
 use crate::cli::shared::runtime::block_on;
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::model::faults::DiskDamage;
@@ -202,7 +203,7 @@ impl Change {
         let Container { cluster, row } = container;
         if let Some(why) = self.refusal(row.state) {
             return Err(CliError::new(
-                "refused",
+                ErrorCode::Refused,
                 format!("container {} {why}", row.container),
             ));
         }

@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use super::containers::{self, id_of, short};
 use super::listing::{Listing, Record};
+use crate::base::error_code::ErrorCode;
 use crate::base::text::{format_count, join};
 use crate::cli::run::status;
 use crate::cli::shared::target::RunningCluster;
@@ -155,7 +156,7 @@ impl OfProject {
         let is_unknown = |name: &&String| all.iter().all(|row| row.service != **name);
         if let Some(name) = self.services.iter().find(is_unknown) {
             return Err(CliError::new(
-                "unknown-node",
+                ErrorCode::UnknownNode,
                 format!("no such service: {name}"),
             ));
         }

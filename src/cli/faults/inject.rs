@@ -7,6 +7,7 @@ use clap::Args;
 use clap_complete::engine::{ArgValueCandidates, CompletionCandidate};
 use tokio::time::{Instant, sleep};
 
+use crate::base::error_code::ErrorCode;
 use crate::base::event::Event;
 use crate::base::text::{clean, format_count};
 use crate::base::types::{NodeId, Role};
@@ -408,7 +409,7 @@ async fn paused_by_role(role: &Target, running: &RunningCluster) -> Result<Vec<N
         false => Ok(paused),
         true => {
             let message = format!("no node is paused that was paused as {role}");
-            Err(CliError::new("not-paused", message)
+            Err(CliError::new(ErrorCode::NotPaused, message)
                 .suggest("to see paused nodes", CommandLine::new("faults"))
                 .suggest("to resume them", CommandLine::new("resume").arg("all")))
         }
@@ -834,9 +835,11 @@ async fn inject_with(
 /// Explains why the server refused a request about faults.
 pub(crate) fn request_error(running: &RunningCluster, error: ControlError) -> CliError {
     match error {
-        ControlError::Rejected(detail) if detail.code == "usage" => CliError::usage(detail.message),
-        ControlError::Rejected(detail) if detail.code == "unknown-fault" => {
-            CliError::new("unknown-fault", detail.message)
+        ControlError::Rejected(detail) if detail.has(ErrorCode::Usage) => {
+            CliError::usage(detail.message)
+        }
+        ControlError::Rejected(detail) if detail.has(ErrorCode::UnknownFault) => {
+            CliError::new(ErrorCode::UnknownFault, detail.message)
                 .suggest("to see all faults", CommandLine::new("faults"))
         }
         error => running.to_error(error),
@@ -935,7 +938,8 @@ async fn wait_after_fault(
                 "the fault was injected, but the cluster has not settled within {waited}: \
                 --wait needs {quiet_time} in which no node changes its leader"
             );
-            return Err(CliError::new("timeout", message).suggest("see", CommandLine::new("watch")));
+            return Err(CliError::new(ErrorCode::Timeout, message)
+                .suggest("see", CommandLine::new("watch")));
         }
         let events = running.ask(running.control.events(seq, false)).await?;
         for record in events.collect().await {

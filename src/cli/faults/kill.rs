@@ -12,6 +12,7 @@ use futures_util::stream::FuturesOrdered;
 use serde::Serialize;
 use tokio::time::timeout_at;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::text::join;
 use crate::base::types::{NodeId, Term};
 use crate::cli::faults::catch_up;
@@ -324,7 +325,7 @@ impl<'a> NodeChanger<'a> {
         };
         let message = format!("{node} was not {what} within {limit}; this may still happen");
 
-        CliError::new("timeout", message)
+        CliError::new(ErrorCode::Timeout, message)
             .see_status()
             .suggest("a fault may slow its disk, see", CommandLine::new("faults"))
     }
@@ -475,9 +476,8 @@ async fn check_targets(
     {
         let message = format!("dead nodes have no role, so none of them is the {role}");
         let revive_all = CommandLine::new("revive").arg("all");
-        return Err(
-            CliError::new("no-such-node", message).suggest("give the node's name, or", revive_all)
-        );
+        return Err(CliError::new(ErrorCode::NoSuchNode, message)
+            .suggest("give the node's name, or", revive_all));
     }
     Ok(())
 }
@@ -496,11 +496,11 @@ async fn check_leader_exists(
     if !shows_roles {
         let nodes = join(status.nodes.iter().map(|row| &row.id), ", ");
         let hint = format!("name a node ({nodes}), or write random");
-        return Err(CliError::new("unsupported", condition::NO_ROLES).hint(hint));
+        return Err(CliError::new(ErrorCode::Unsupported, condition::NO_ROLES).hint(hint));
     }
 
     let wait = CommandLine::new("wait").arg("leader");
-    Err(CliError::new("no-leader", "there is no leader").suggest("wait for one", wait))
+    Err(CliError::new(ErrorCode::NoLeader, "there is no leader").suggest("wait for one", wait))
 }
 
 /// Returns the nodes that the target `all` selects.
@@ -537,7 +537,7 @@ async fn resolve_roles(
         } else {
             "no node is dead".to_owned()
         };
-        CliError::new("no-such-node", message)
+        CliError::new(ErrorCode::NoSuchNode, message)
     })
 }
 

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use clap_complete::ArgValueCandidates;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::text::clean;
 use crate::cli::faults::inject::{class_candidates, parse_names, request_error};
 use crate::cli::shared::args::duration;
@@ -135,17 +136,17 @@ async fn fired(
         match triggers.into_iter().find(|trigger| trigger.name == name) {
             None => {
                 return Err(CliError::new(
-                    "refused",
+                    ErrorCode::Refused,
                     format!("{name} was removed before it fired"),
                 ));
             }
             Some(state) if state.injected.is_some() => return Ok(state),
             Some(state) if state.error.is_some() => {
-                return Err(CliError::new("refused", state.to_string()));
+                return Err(CliError::new(ErrorCode::Refused, state.to_string()));
             }
             Some(state) if began.elapsed() >= limit => {
                 let message = format!("not within {}: {state}", humantime::format_duration(limit));
-                return Err(CliError::new("timeout", message)
+                return Err(CliError::new(ErrorCode::Timeout, message)
                     .suggest("to remove it", CommandLine::new("heal")));
             }
             Some(_) => tokio::time::sleep(POLL_INTERVAL).await,

@@ -9,6 +9,7 @@ use clap::Args;
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::task;
 use crate::base::text::join;
 use crate::base::types::Mode;
@@ -263,7 +264,7 @@ async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, CliError> {
     let result = tokio::task::spawn_blocking(work).await;
-    result.map_err(|error| CliError::new("simulation-failed", error.to_string()))
+    result.map_err(|error| CliError::new(ErrorCode::SimulationFailed, error.to_string()))
 }
 
 fn show(

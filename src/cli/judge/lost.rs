@@ -6,6 +6,7 @@ use clap::Args;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
+use crate::base::error_code::ErrorCode;
 use crate::base::event::LostWrite;
 use crate::base::text::clean;
 use crate::base::value::Key;
@@ -116,7 +117,12 @@ async fn await_check(
     running: &RunningCluster,
     store: &StoreInfo,
 ) -> Result<UncheckedWrites, CliError> {
-    let refuse = |why| CliError::new("unsupported", format!("lost writes are not checked: {why}"));
+    let refuse = |why| {
+        CliError::new(
+            ErrorCode::Unsupported,
+            format!("lost writes are not checked: {why}"),
+        )
+    };
     let chaos = |error: CliError| error.suggest("to judge a workload", CommandLine::new("chaos"));
     let visible = Visible::of(Some(store));
     if store.subject().has_operator() {

@@ -8,6 +8,7 @@ use clap::Args;
 use clap::builder::Resettable;
 use serde_json::json;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::event::event_text::Lang;
 use crate::base::text::clean;
 use crate::check::history::Call;
@@ -409,7 +410,7 @@ async fn play_live(
     }
     booted.stop().await;
     out::detail(global, "the cluster is down");
-    let failed = |why| CliError::new("run-failed", why);
+    let failed = |why| CliError::new(ErrorCode::RunFailed, why);
     Ok((
         played.map_err(failed)?,
         recorded,

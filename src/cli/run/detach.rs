@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use tracing::debug;
 
 use crate::base::debug_log::{self, OrLog};
+use crate::base::error_code::ErrorCode;
 use crate::base::shell;
 use crate::cli::run::started::{Started, way_to_end};
 use crate::cli::run::up::CLIENTS_REACH;
@@ -284,7 +285,7 @@ impl<'a> Boot<'a> {
         // This fails only if the process has just ended.
         self.child.kill().or_log("kill the background process");
         let message = format!("the cluster did not start within {limit:?}");
-        Err(CliError::new("boot-failed", message)
+        Err(CliError::new(ErrorCode::BootFailed, message)
             .hint(format!("see its log: {}", self.log.path().display())))
     }
 
@@ -326,7 +327,7 @@ pub(super) fn background_command(log: &NewLog) -> std::io::Result<Command> {
 }
 
 pub(crate) fn failed_project(why: &str) -> CliError {
-    CliError::new("boot-failed", why)
+    CliError::new(ErrorCode::BootFailed, why)
         .hint("correct that, and then type: cluster compose up --build")
 }
 
@@ -369,7 +370,7 @@ fn no_leader(running: &RunningCluster, status: &ClusterStatus) -> CliError {
     let why = status.warnings.join("; ");
     let message =
         format!("cluster {name} runs in the background (pid {pid}), but has no leader: {why}");
-    CliError::new("no-leader", message)
+    CliError::new(ErrorCode::NoLeader, message)
 }
 
 /// Says what each of a user's own programs believes, and names the usual cause.
@@ -406,7 +407,7 @@ pub(crate) fn child_error(log: &str, code: Option<i32>) -> CliError {
         .and_then(|line| serde_json::from_str(line).ok())
     {
         let ErrorBody { error } = error;
-        let cli_error = CliError::new("boot-failed", error.message);
+        let cli_error = CliError::new(ErrorCode::BootFailed, error.message);
         return match error.hint {
             Some(hint) => cli_error.hint(hint),
             None => cli_error,
@@ -420,5 +421,5 @@ pub(crate) fn child_error(log: &str, code: Option<i32>) -> CliError {
     let exit = code
         .and_then(|code| u8::try_from(code).ok())
         .filter(|code| *code != 0);
-    CliError::new("boot-failed", message).with_exit(exit.unwrap_or(1))
+    CliError::new(ErrorCode::BootFailed, message).with_exit(exit.unwrap_or(1))
 }

@@ -10,6 +10,7 @@ use futures_util::future::join_all;
 use serde::Serialize;
 use tokio::time::Instant;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::shell::{quote_path, unless_default};
 use crate::base::types::NodeId;
 use crate::cli::run::running_process::RunningProcess;
@@ -253,9 +254,8 @@ async fn wait_for_end(running: &RunningCluster, process: &RunningProcess) -> Res
         if Instant::now() > deadline {
             let waited = humantime::format_duration(SHUTDOWN_TIMEOUT);
             let message = format!("cluster {name} (pid {pid}) did not stop within {waited}");
-            return Err(
-                CliError::new("timeout", message).hint(format!("end its process: kill {pid}"))
-            );
+            return Err(CliError::new(ErrorCode::Timeout, message)
+                .hint(format!("end its process: kill {pid}")));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

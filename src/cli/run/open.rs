@@ -5,6 +5,7 @@ use std::process::{Command, Stdio};
 
 use clap::Args;
 
+use crate::base::error_code::ErrorCode;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 
 /// Open the live page of the cluster in a browser
@@ -29,7 +30,7 @@ pub(crate) async fn run(args: &Open, global: &GlobalArgs) -> Result<(), CliError
         return out::print(&address);
     }
     open_in_browser(&address).map_err(|why| {
-        CliError::new("no-browser", why)
+        CliError::new(ErrorCode::NoBrowser, why)
             .hint(format!("open this address, within two minutes: {address}"))
     })?;
     out::note(global, &format!("opened {}", running.state.control));

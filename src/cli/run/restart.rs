@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::base::debug_log::OrLog;
+use crate::base::error_code::ErrorCode;
 use crate::base::shell::quote_path;
 use crate::base::types::NodeId;
 use crate::cli::run::copies::{self, Doubt};
@@ -134,7 +135,12 @@ impl Risk {
         // A relative path starts at the folder of `up`, which need not be ours.
         let shown = self.status.info.storage.as_ref().map(PathBuf::from);
         let found = typed.or(shown.filter(|path| path.is_absolute()));
-        found.ok_or_else(|| CliError::new("disk", "the full path of the data directory is unknown"))
+        found.ok_or_else(|| {
+            CliError::new(
+                ErrorCode::Disk,
+                "the full path of the data directory is unknown",
+            )
+        })
     }
 }
 
@@ -169,7 +175,7 @@ fn copy_directory(data: &Path) -> Result<PathBuf, CliError> {
     let output = command.output().map_err(failed)?;
     if !output.status.success() {
         return Err(CliError::new(
-            "disk",
+            ErrorCode::Disk,
             String::from_utf8_lossy(&output.stderr).trim(),
         ));
     }

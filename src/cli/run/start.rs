@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::path::Path;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::shell::{quote_path, unless_default};
 use crate::base::text::join;
 use crate::base::types::{Election, NodeId, Replication};
@@ -286,5 +287,5 @@ fn missing_folder(record: &StoppedCluster, what: &str) -> CliError {
 
 fn cannot_start(record: &StoppedCluster, what: &str) -> CliError {
     let message = format!("cluster {} cannot start: {what}", record.name);
-    CliError::new("system", message)
+    CliError::new(ErrorCode::System, message)
 }

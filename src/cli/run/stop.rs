@@ -7,6 +7,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::shell::{quote_path, unless_default};
 use crate::base::types::NodeId;
 use crate::cli::run::copies::{self, Doubt};
@@ -207,7 +208,7 @@ fn nodes_with_files(
         "cluster {name} was not stopped: its files in {} are gone",
         quote_path(data)
     );
-    Err(CliError::new("disk", message).hint(format!(
+    Err(CliError::new(ErrorCode::Disk, message).hint(format!(
         "to save the keys that its nodes still have: {export} FILE; then, to remove it: {down}"
     )))
 }
@@ -223,7 +224,7 @@ fn not_stopped(error: CliError, name: &str) -> CliError {
 }
 
 fn unsaved(error: &registry::RegistryError, name: &str, data: Option<PathBuf>) -> CliError {
-    let error = not_stopped(CliError::new("system", error.to_string()), name);
+    let error = not_stopped(CliError::new(ErrorCode::System, error.to_string()), name);
     let Some(data) = data else { return error };
 
     let start = CommandLine::new("start").in_cluster(Some(name));

@@ -2,6 +2,7 @@
 
 use tokio_util::sync::CancellationToken;
 
+use crate::base::error_code::ErrorCode;
 use crate::cli::run::stop;
 use crate::cli::run::up::CLIENTS_REACH;
 use crate::cli::shared::client_command::{ClientCommand, Signals, exit_code};
@@ -52,10 +53,11 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     cluster.stop_gently().await;
     let saved = up.html.as_ref().map(|file| match &recording {
         Some(recording) => out::write(file, &page::saved_in_its_language(recording)),
-        None => Err(
-            CliError::new("no-recording", "the cluster has no recording for --html")
-                .hint("leave out --record 0"),
-        ),
+        None => Err(CliError::new(
+            ErrorCode::NoRecording,
+            "the cluster has no recording for --html",
+        )
+        .hint("leave out --record 0")),
     });
     CliError::after_verdict(exit_code(status.map_err(not_started)?), global.json, saved)
 }

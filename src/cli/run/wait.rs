@@ -7,6 +7,7 @@ use clap::Args;
 use clap_complete::engine::ArgValueCandidates;
 use tokio::time::Instant;
 
+use crate::base::error_code::ErrorCode;
 use crate::cli::run::status::{self, status_table};
 use crate::cli::shared::args::duration;
 use crate::cli::shared::target::{Peers, unknown_node};
@@ -16,7 +17,7 @@ use crate::client::cluster_status::{Remedy, runs_separately};
 use crate::client::control::ControlError;
 use crate::model::faults::target::Target;
 use crate::model::wire::control::ClusterStatus;
-use crate::model::wire::store::{NOT_OBSERVED, StoreInfo};
+use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
 use crate::model::wire::visible::{Visible, WithStore};
 use crate::trials::harness::cluster_observation::ClusterObservation;
@@ -81,7 +82,7 @@ fn resolve_role(name: &str, status: &ClusterStatus) -> Result<String, CliError> 
     };
 
     let node = status.resolve(&role, getrandom::u64().unwrap_or_default());
-    let node = node.map_err(|error| CliError::new("no-such-node", error.to_string()))?;
+    let node = node.map_err(|error| CliError::new(ErrorCode::NoSuchNode, error.to_string()))?;
     Ok(node.to_string())
 }
 
@@ -99,7 +100,7 @@ pub(crate) async fn run(args: &Wait, global: &GlobalArgs) -> Result<(), CliError
     let store = store.as_ref();
     if !Visible::of(store).roles && conditions.iter().any(Condition::needs_roles) {
         let why = store.and_then(|store| store.explain_unknown_api());
-        let error = CliError::new("unsupported", why.unwrap_or(NO_ROLES.to_owned()));
+        let error = CliError::new(ErrorCode::Unsupported, why.unwrap_or(NO_ROLES.to_owned()));
         return Err(error.hint("wait for NODE=up or NODE=killed"));
     }
 
@@ -111,7 +112,7 @@ pub(crate) async fn run(args: &Wait, global: &GlobalArgs) -> Result<(), CliError
     let status = poll_until(first, global, &args.peers, limit, async |status| {
         let is_equal = if conditions.contains(&Condition::Equal) {
             let compared = compare(status, store, global).await?.transpose();
-            compared.ok_or_else(|| CliError::new("unsupported", NOT_COMPARED))?
+            compared.ok_or_else(|| CliError::new(ErrorCode::Unsupported, NOT_COMPARED))?
         } else {
             Ok(false)
         };
@@ -148,7 +149,9 @@ async fn compare(
     }
     let running = target::find_running(global)?;
     match running.control.has_equal_data().await {
-        Err(ControlError::Rejected(error)) if error.code == NOT_OBSERVED => Ok(Err(error.message)),
+        Err(ControlError::Rejected(error)) if error.has(ErrorCode::NotObserved) => {
+            Ok(Err(error.message))
+        }
         answer => answer.map(Ok).map_err(|error| running.to_error(error)),
     }
 }
@@ -193,7 +196,7 @@ pub(crate) async fn poll_until(
             let message = format!(
                 "the condition did not hold within {limit}: {condition}; the status now:\n{table}"
             );
-            let error = CliError::new("timeout", message);
+            let error = CliError::new(ErrorCode::Timeout, message);
             // No command can revive nodes that run as separate processes.
             let remedy = Remedy::find(&status).filter(|_| peers.peers.is_empty());
             return Err(match remedy.map(Remedy::advice) {

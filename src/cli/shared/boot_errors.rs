@@ -1,6 +1,7 @@
 //! Adds hints and exit codes to the reasons why a cluster does not start. Many commands start a cluster, so a hint asks
 //! `typed_command` before it names a flag.
 
+use crate::base::error_code::ErrorCode;
 use crate::base::shell::{CommandLine, quote_path};
 use crate::cli::shared::{CliError, typed_command};
 use crate::client::registry::{self, RegistryError, UnsafeReason};
@@ -70,18 +71,18 @@ impl From<RegistryError> for CliError {
             } else {
                 String::new()
             };
-            CliError::new("name-taken", message).hint(format!(
+            CliError::new(ErrorCode::NameTaken, message).hint(format!(
                 "{end}{rename}; to revive its dead nodes: {revive}"
             ))
         }
         RegistryError::Untrusted {
             path,
             why: UnsafeReason::Mode(_),
-        } => CliError::new("no-state-directory", message)
+        } => CliError::new(ErrorCode::NoStateDirectory, message)
             .hint(format!("if only you use this directory: chmod 700 {}", quote_path(&path))),
         RegistryError::Untrusted { .. }
         | RegistryError::Directory { .. }
-        | RegistryError::Write { .. } => CliError::new("no-state-directory", message).hint(
+        | RegistryError::Write { .. } => CliError::new(ErrorCode::NoStateDirectory, message).hint(
             "use your own directory, in every terminal: mkdir -p ~/.cluster; export XDG_RUNTIME_DIR=~/.cluster",
         ),
     }
@@ -92,23 +93,23 @@ impl From<BootError> for CliError {
     fn from(error: BootError) -> CliError {
         let message = error.to_string();
         match error {
-        BootError::PortTaken { node, .. } => CliError::new("port-taken", message).hint(other_ports(&node)),
+        BootError::PortTaken { node, .. } => CliError::new(ErrorCode::PortTaken, message).hint(other_ports(&node)),
         BootError::Listen { .. } => {
             let hint = match typed_command::spell("--host 127.0.0.1 --port 4201") {
                 Some(flags) => format!("choose another address, such as: {flags}"),
                 None => "check that this machine lets you listen on that address".to_owned(),
             };
-            CliError::new("cannot-listen", message).hint(hint)
+            CliError::new(ErrorCode::CannotListen, message).hint(hint)
         }
-        BootError::Descriptors(few) => CliError::new("too-few-descriptors", message)
+        BootError::Descriptors(few) => CliError::new(ErrorCode::TooFewDescriptors, message)
             .hint(format!("raise the limit: ulimit -n {}", few.needed)),
-        BootError::MemberMismatch { .. } => CliError::new("other-members", message)
+        BootError::MemberMismatch { .. } => CliError::new(ErrorCode::OtherMembers, message)
             .hint(format!("leave --nodes out to start the existing nodes{}; {OTHER_SIZE}", or_other_directory())),
-        BootError::ModeChange { .. } => CliError::new("damaged", message).hint(
+        BootError::ModeChange { .. } => CliError::new(ErrorCode::Damaged, message).hint(
             "start the cluster without mode options, and repair that node as the status says; then change the mode",
         ),
         BootError::Disk(error) => disk_failure(&error),
-        BootError::Random(_) => CliError::new("system", message),
+        BootError::Random(_) => CliError::new(ErrorCode::System, message),
     }
     }
 }
@@ -117,9 +118,9 @@ impl From<BootError> for CliError {
 pub(crate) fn disk_failure(error: &DiskError) -> CliError {
     let message = error.to_string();
     match error {
-        DiskError::InUse { .. } => CliError::new("in-use", message)
+        DiskError::InUse { .. } => CliError::new(ErrorCode::InUse, message)
             .hint(format!("stop the other cluster (see: cluster ls){}", or_other_directory())),
-        DiskError::TooNew { .. } => CliError::new("too-new", message)
+        DiskError::TooNew { .. } => CliError::new(ErrorCode::TooNew, message)
             .hint("nothing was changed; use the version of cluster that wrote it"),
         DiskError::WrongNode { path, found, .. } => {
             let (place, right) = (quote_path(path), path.with_file_name(found));
@@ -130,25 +131,25 @@ pub(crate) fn disk_failure(error: &DiskError) -> CliError {
                     "stop both nodes, and exchange the two: mv {place} {place}.moved; mv {right} {place}; mv {place}.moved {right}"
                 ),
             };
-            CliError::new("foreign-disk", message).hint(format!(
+            CliError::new(ErrorCode::ForeignDisk, message).hint(format!(
                 "nothing was changed; each directory in --data-dir must have the name of its node: {command}"
             ))
         }
-        DiskError::OldCopy { .. } => CliError::new("old-copy", message)
+        DiskError::OldCopy { .. } => CliError::new(ErrorCode::OldCopy, message)
             .hint("nothing was changed; put the newer directory back; or, to give up what was written since, move this one alone into a new --data-dir"),
-        DiskError::WrongCluster { .. } => CliError::new("foreign-disk", message)
+        DiskError::WrongCluster { .. } => CliError::new(ErrorCode::ForeignDisk, message)
             .hint("put the directory that this node had in its place"),
         DiskError::Damaged { path, .. } if path.ends_with("nodes.json") => {
-            CliError::new("damaged", message).hint(
+            CliError::new(ErrorCode::Damaged, message).hint(
                 "nothing was changed; move this file away, and start \
                 again: it is rebuilt from the directories of the nodes",
             )
         }
-        DiskError::Damaged { .. } => CliError::new("damaged", message).hint(
+        DiskError::Damaged { .. } => CliError::new(ErrorCode::Damaged, message).hint(
             "nothing was changed, and no node was started; restore the \
             directory from a backup, or data that only this node has is lost",
         ),
-        DiskError::Io { .. } => CliError::new("disk", message)
+        DiskError::Io { .. } => CliError::new(ErrorCode::Disk, message)
             .hint("check that you may write to the directory, and that the disk has free space"),
     }
 }
@@ -159,7 +160,7 @@ impl From<StartError> for CliError {
             StartError::Boot(error) => error.into(),
             StartError::Registry(error) => error.into(),
             StartError::Node { failure, hint } => {
-                CliError::new("boot-failed", failure.to_string()).hint(hint)
+                CliError::new(ErrorCode::BootFailed, failure.to_string()).hint(hint)
             }
             StartError::Invalid { message, hint } => CliError::usage(message).hint(hint),
             StartError::Failed {

@@ -4,20 +4,17 @@ use std::fmt::Display;
 use std::io::{self, IsTerminal};
 use std::process::ExitCode;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::secrets::mask_passwords;
 use crate::base::text::{clean, for_terminal, safe_json};
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::report::UNKNOWN;
 use crate::cli::shared::{GlobalArgs, typed_command};
 use crate::model::wire::control::{ErrorBody, ErrorDetail};
-use crate::model::wire::pace::TIME_STOPPED;
-
-/// The error code for a closed stdout.
-const BROKEN_PIPE: &str = "broken-pipe";
 
 #[derive(Debug)]
 pub(crate) struct CliError {
-    code: &'static str,
+    code: ErrorCode,
     message: String,
     hint: Vec<Advice>,
     exit: u8,
@@ -54,7 +51,7 @@ impl Advice {
 
 impl CliError {
     /// Creates an error with exit code 1: the command failed.
-    pub(crate) fn new(code: &'static str, message: impl Into<String>) -> CliError {
+    pub(crate) fn new(code: ErrorCode, message: impl Into<String>) -> CliError {
         CliError {
             code,
             message: message.into(),
@@ -68,7 +65,7 @@ impl CliError {
     pub(crate) fn usage(message: impl Into<String>) -> CliError {
         CliError {
             exit: 2,
-            ..CliError::new("usage", message)
+            ..CliError::new(ErrorCode::Usage, message)
         }
     }
 
@@ -76,20 +73,20 @@ impl CliError {
     pub(crate) fn no_cluster(message: impl Into<String>) -> CliError {
         CliError {
             exit: 3,
-            ..CliError::new("no-cluster", message)
+            ..CliError::new(ErrorCode::NoCluster, message)
         }
     }
 
     /// Wraps an error of the operating system. `failure` says what did not work: `cannot read stdin`.
     pub(crate) fn system(failure: &str, error: &dyn Display) -> CliError {
-        CliError::new("system", format!("{failure}: {error}"))
+        CliError::new(ErrorCode::System, format!("{failure}: {error}"))
     }
 
     /// Creates an error without a message, for a command whose output on stdout already explains its exit code.
     pub(crate) fn silent(exit: u8) -> CliError {
         CliError {
             exit,
-            ..CliError::new("silent", "")
+            ..CliError::new(ErrorCode::Silent, "")
         }
     }
 
@@ -97,7 +94,7 @@ impl CliError {
     fn broken_pipe() -> CliError {
         CliError {
             exit: 0,
-            ..CliError::new(BROKEN_PIPE, "")
+            ..CliError::new(ErrorCode::BrokenPipe, "")
         }
     }
 
@@ -144,11 +141,11 @@ impl CliError {
     }
 
     pub(crate) fn is_time_stopped(&self) -> bool {
-        self.code == TIME_STOPPED
+        self.code == ErrorCode::TimeStopped
     }
 
     pub(super) fn is_broken_pipe(&self) -> bool {
-        self.code == BROKEN_PIPE
+        self.code == ErrorCode::BrokenPipe
     }
 
     /// Ignores a closed stdout. The verdict, and so the exit code, does not depend on it.
@@ -237,7 +234,7 @@ fn print_error(json: bool, error: &CliError) {
     let _ = match json {
         true => {
             let detail = ErrorDetail {
-                code: error.code.to_owned(),
+                code: error.code.to_string(),
                 message,
                 hint,
             };

@@ -3,6 +3,7 @@
 use std::pin::Pin;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use crate::base::error_code::ErrorCode;
 use crate::cli::shared::CliError;
 
 /// The work of a command. All commands share this type, so the compiler builds the runtime's code once and not for
@@ -24,7 +25,7 @@ pub(crate) fn serve(work: CommandFuture) -> Result<(), CliError> {
     if SystemTime::now() < UNIX_EPOCH {
         // The HTTP library panics when it writes such a date.
         let error = CliError::new(
-            "clock",
+            ErrorCode::Clock,
             "the clock of this machine shows a time before 1970",
         );
         return Err(error.hint("set the clock, then try again"));

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use clap::Args;
 
+use crate::base::error_code::ErrorCode;
 use crate::cli::shared::CliError;
 use crate::cli::shared::boot_errors::disk_failure;
 use crate::cli::shared::mode_args::ProtocolArgs;
@@ -53,7 +54,7 @@ impl SiteArgs {
                 Some(_) => CliError::usage(format!("--leaders does not work with {why}"))
                     .hint("leave one of the two out"),
                 None => CliError::new(
-                    "foreign-disk",
+                    ErrorCode::ForeignDisk,
                     format!(
                         "--data-dir holds a multi-leader cluster, which does not work with {why}"
                     ),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::shell;
 use crate::base::text::join;
 use crate::base::types::NodeId;
@@ -181,37 +182,41 @@ impl RunningCluster {
         let StateFile { name, pid, .. } = &self.state;
         match error {
             ControlError::Rejected(detail) => {
-                let code = match detail.code.as_str() {
-                    "unknown-node" => "unknown-node",
-                    "unauthorized" => "unauthorized",
-                    "stopping" => "stopping",
-                    "unsupported" => "unsupported",
-                    "outcome-unknown" => "outcome-unknown",
-                    _ => "refused",
-                };
+                let kept = [
+                    ErrorCode::UnknownNode,
+                    ErrorCode::Unauthorized,
+                    ErrorCode::Stopping,
+                    ErrorCode::Unsupported,
+                    ErrorCode::OutcomeUnknown,
+                ];
+                let code = kept
+                    .into_iter()
+                    .find(|code| detail.has(*code))
+                    .unwrap_or(ErrorCode::Refused);
+
                 let error = CliError::new(code, detail.message);
                 let hint = match code {
                     // The server's hint is for programs that send requests themselves.
-                    "unauthorized" => Some(format!(
+                    ErrorCode::Unauthorized => Some(format!(
                         "the state file of cluster {name} holds another token: to get a new one, restart the cluster"
                     )),
                     _ => detail.hint,
                 };
                 match hint {
-                    Some(_) if code == "outcome-unknown" => error.see_status(),
+                    Some(_) if code == ErrorCode::OutcomeUnknown => error.see_status(),
                     Some(hint) => error.hint(hint),
                     None => error,
                 }
             }
             ControlError::TimedOut if is_suspended(*pid) => CliError::new(
-                "suspended",
+                ErrorCode::Suspended,
                 format!("cluster {name} (pid {pid}) is suspended and does not answer"),
             )
             .hint(format!(
                 "to continue it: kill -CONT {pid}, or type fg in its terminal"
             )),
             ControlError::TimedOut => CliError::new(
-                "silent",
+                ErrorCode::Silent,
                 format!("cluster {name} (pid {pid}) does not answer"),
             )
             .hint(format!(
@@ -222,7 +227,7 @@ impl RunningCluster {
                 let response: String = response.chars().take(80).collect();
                 let version = &self.state.version;
                 CliError::new(
-                    "strange",
+                    ErrorCode::Strange,
                     format!(
                         "cannot read the response of cluster {name} (version {version}): {response}"
                     ),
@@ -254,7 +259,7 @@ impl RunningCluster {
             "{cluster} runs, but closed the connection before it answered; if you asked for a change, it may have \
             taken effect"
         );
-        CliError::new("outcome-unknown", message).see_status()
+        CliError::new(ErrorCode::OutcomeUnknown, message).see_status()
     }
 
     /// Describes the store, unless it is the built-in one. That one answers even if its control server does not.
@@ -285,10 +290,10 @@ impl RunningCluster {
         let mut nodes = self.state.nodes.clone();
         if let Some(store) = self.started_store().await? {
             if let Some(why) = store.explain_unknown_api() {
-                return Err(CliError::new("unsupported", why));
+                return Err(CliError::new(ErrorCode::Unsupported, why));
             }
             if let Some(why) = store.subject().operation_refusal() {
-                return Err(CliError::new("unsupported", why));
+                return Err(CliError::new(ErrorCode::Unsupported, why));
             }
             for node in &mut nodes {
                 node.url = self.control.gateway_url(&node.id);
@@ -352,7 +357,7 @@ impl RunningCluster {
             .await?
             .and_then(|store| store.explain_unknown_api())
         {
-            Some(why) => Err(CliError::new("unsupported", why)),
+            Some(why) => Err(CliError::new(ErrorCode::Unsupported, why)),
             None => Ok(()),
         }
     }
@@ -392,7 +397,7 @@ pub(crate) async fn resolve_node(name: &str, running: &RunningCluster) -> Result
 
     let seed = getrandom::u64().unwrap_or_default();
     let node = running.status().await?.resolve(&role, seed);
-    node.map_err(|error| CliError::new("no-such-node", error.to_string()).see_status())
+    node.map_err(|error| CliError::new(ErrorCode::NoSuchNode, error.to_string()).see_status())
 }
 
 /// Returns the error for a cluster without any node that answers. Its process may be suspended.
@@ -402,7 +407,7 @@ pub(crate) async fn no_answer_error(global: &GlobalArgs, peers: &Peers) -> CliEr
         Some(running) if is_suspended(running.state.pid) => {
             running.to_error(ControlError::TimedOut)
         }
-        _ => CliError::new("no-node", "no node answers").hint(remedy(global, peers).await),
+        _ => CliError::new(ErrorCode::NoNode, "no node answers").hint(remedy(global, peers).await),
     }
 }
 
@@ -506,7 +511,7 @@ pub(crate) fn unknown_node<'a>(name: &str, ids: impl Iterator<Item = &'a NodeId>
         few => join(few, ", "),
     };
     CliError::new(
-        "unknown-node",
+        ErrorCode::UnknownNode,
         format!("unknown node {name:?} (nodes: {ids}){advice}"),
     )
 }

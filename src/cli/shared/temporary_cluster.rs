@@ -10,6 +10,7 @@ use tempfile::{Builder, TempDir};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::event::event_text::Lang;
 use crate::cli::shared::boot_errors::CONTROL_SERVER;
 use crate::cli::shared::notices::{self, notify};
@@ -141,7 +142,7 @@ impl TemporaryCluster {
         self.stop().await;
         let message = format!("the cluster elected no leader within {limit:?}");
         let hint = failover.and(Some(ELECTION_HINT));
-        Err(StartError::new("boot-failed", message, hint))
+        Err(StartError::new(ErrorCode::BootFailed, message, hint))
     }
 
     /// Boots a cluster, and returns once its nodes answer. They may never elect a leader.

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 
+use crate::base::error_code::ErrorCode;
 use crate::base::types::Replication;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::Peers;
@@ -19,7 +20,6 @@ use crate::client::control::ControlClient;
 use crate::client::registry;
 use crate::front::views::pace::{pace_advice, pace_notice};
 use crate::front::views::time::pace_text;
-use crate::model::wire::pace::TIME_STOPPED;
 use crate::model::wire::time::{TimePace, TimeState};
 
 /// A person needs this long to type some steps in another terminal.
@@ -89,7 +89,7 @@ impl<'a> TimeWatch<'a> {
         if state.pace == TimePace::Stopped {
             let message = format!("{unmet}, and {}", pace_text(state.pace));
             let advice = pace_advice(state.pace, self.global.cluster_name());
-            return Err(CliError::new(TIME_STOPPED, message).hint(advice));
+            return Err(CliError::new(ErrorCode::TimeStopped, message).hint(advice));
         }
 
         self.note(state.pace);
@@ -159,5 +159,5 @@ pub(crate) fn require_running(state: &TimeState) -> Result<(), CliError> {
     }
 
     let run = CommandLine::new("time").arg("run");
-    Err(CliError::new(TIME_STOPPED, pace_text(state.pace)).suggest("first type", run))
+    Err(CliError::new(ErrorCode::TimeStopped, pace_text(state.pace)).suggest("first type", run))
 }

@@ -23,7 +23,7 @@ impl ControlClient {
     }
 
     /// Returns whether the running nodes hold the same data; `None` if the cluster cannot read all of it. A read that
-    /// fails for now gives an error with the code `NOT_OBSERVED`.
+    /// fails for now gives an error with the code `not-observed`.
     pub(crate) async fn has_equal_data(&self) -> Result<Option<bool>, ControlError> {
         self.call(Method::POST, "/api/equal").await
     }

@@ -16,6 +16,7 @@ use reqwest::{Client, Method, RequestBuilder, Response};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::types::NodeId;
 use crate::base::value::Key;
 use crate::client::data::encode_key;
@@ -113,7 +114,7 @@ impl ControlClient {
     pub(crate) async fn store(&self) -> Result<Option<StoreInfo>, ControlError> {
         match self.call(Method::GET, "/api/store").await {
             // An older server has only the built-in store.
-            Err(ControlError::Rejected(detail)) if detail.code == "unknown-route" => Ok(None),
+            Err(ControlError::Rejected(detail)) if detail.has(ErrorCode::UnknownRoute) => Ok(None),
             answer => answer,
         }
     }
@@ -395,7 +396,7 @@ fn unanswered_change() -> ControlError {
     let message = "outcome unknown: the cluster took the request and does not answer; the change may have \
         taken effect, or may still do so";
     ControlError::Rejected(ErrorDetail {
-        code: "outcome-unknown".to_owned(),
+        code: ErrorCode::OutcomeUnknown.to_string(),
         message: message.to_owned(),
         hint: Some("see: cluster status".to_owned()),
     })

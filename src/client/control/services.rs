@@ -2,6 +2,7 @@
 
 use reqwest::Method;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::types::NodeId;
 use crate::client::control::{ControlClient, ControlError};
 use crate::model::wire::services::{Entrance, Replaced, Replacement, ServiceList, ServiceRow};
@@ -12,7 +13,9 @@ impl ControlClient {
         match self.call(Method::GET, "/api/services").await {
             Ok(ServiceList { services }) => Ok(services),
             // An older server lacks this route.
-            Err(ControlError::Rejected(detail)) if detail.code == "unknown-route" => Ok(Vec::new()),
+            Err(ControlError::Rejected(detail)) if detail.has(ErrorCode::UnknownRoute) => {
+                Ok(Vec::new())
+            }
             Err(error) => Err(error),
         }
     }

@@ -32,6 +32,7 @@ use super::dockerfile::{self, Dockerfile};
 use super::layers;
 use super::runs::RESULTS;
 use super::service::Build;
+use crate::base::error_code::ErrorCode;
 use crate::base::text::clean_lines;
 use crate::hosts::processes::StartError;
 use crate::os::namespaces;
@@ -100,7 +101,7 @@ fn invalid_context(why: &anyhow::Error) -> StartError {
 
 fn failed_build(why: String) -> StartError {
     let hint = "install what is missing, or correct that line or your code; then build again";
-    StartError::failed("build-failed", why, hint)
+    StartError::failed(ErrorCode::BuildFailed, why, hint)
 }
 
 /// Lets `build` use its image, and builds that if `building` asks for it.

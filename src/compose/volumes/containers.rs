@@ -21,6 +21,7 @@ use super::names::VolumeName;
 use super::places::{Use, uses};
 use super::records::{LIST, List, State, StoredRecords};
 use super::{KEPT, Volumes, with_part};
+use crate::base::error_code::ErrorCode;
 use crate::base::shell::quote_path;
 use crate::compose::building;
 use crate::compose::plan::{Action, Plan};
@@ -139,7 +140,7 @@ impl Volumes {
     pub(in crate::compose) fn failed(&self, error: &io::Error) -> StartError {
         let why = format!("cannot use {}: {error}", quote_path(&self.folder));
         let hint = "stop the project, and check that you may write there";
-        StartError::failed("disk", why, hint)
+        StartError::failed(ErrorCode::Disk, why, hint)
     }
 
     fn try_prepare(

@@ -12,6 +12,7 @@ use http::{HeaderValue, Method, StatusCode, header};
 use http_body_util::{BodyExt, Limited};
 
 use crate::base::encoding::without_byte_order_mark;
+use crate::base::error_code::ErrorCode;
 use crate::base::server::{ClientConnection, READ_TIMEOUT};
 use crate::base::sync::Mutex;
 use crate::front::control::{Shared, error_response, json};
@@ -63,7 +64,12 @@ pub(super) async fn create_ticket<E: Engine>(State(shared): Shared<E>) -> Respon
         Ok(ticket) => json(StatusCode::OK, &Ticket { ticket }),
         Err(error) => {
             let message = format!("the system gives no random numbers: {error}");
-            error_response(StatusCode::INTERNAL_SERVER_ERROR, "system", message, None)
+            error_response(
+                StatusCode::INTERNAL_SERVER_ERROR,
+                ErrorCode::System,
+                message,
+                None,
+            )
         }
     }
 }
@@ -80,7 +86,12 @@ pub(super) async fn redeem_ticket<E: Engine>(State(shared): Shared<E>, ticket: S
 /// Returns a 401, which must name a scheme (RFC 9110, §15.5.2).
 fn unauthorized(message: String, hint: &str) -> Response {
     let hint = Some(hint.to_owned());
-    let mut response = error_response(StatusCode::UNAUTHORIZED, "unauthorized", message, hint);
+    let mut response = error_response(
+        StatusCode::UNAUTHORIZED,
+        ErrorCode::Unauthorized,
+        message,
+        hint,
+    );
     let challenge = HeaderValue::from_static("Bearer realm=\"cluster\"");
     response
         .headers_mut()
@@ -133,7 +144,7 @@ pub(super) async fn authorize<E: Engine>(
             "use http://127.0.0.1:{}, or localhost with the port that you forward to it",
             shared.hosts.0.port()
         ));
-        return error_response(StatusCode::FORBIDDEN, "foreign-host", message, hint);
+        return error_response(StatusCode::FORBIDDEN, ErrorCode::ForeignHost, message, hint);
     }
     // A ticket is a credential of its own.
     let changes = request.method() == Method::POST && request.uri().path() != SESSION;
@@ -150,7 +161,7 @@ pub(super) async fn authorize<E: Engine>(
         let message = format!(
             "the body of the request is longer than {MAX_BODY} bytes, or did not come in time"
         );
-        return error_response(StatusCode::BAD_REQUEST, "usage", message, None);
+        return error_response(StatusCode::BAD_REQUEST, ErrorCode::Usage, message, None);
     };
     if let Some(client) = &client {
         client.set_busy(true);
@@ -158,7 +169,12 @@ pub(super) async fn authorize<E: Engine>(
     // The client may have given up while this process was suspended.
     if client.is_some_and(|client| client.has_left()) {
         let message = "the client closed its connection before the request was executed".to_owned();
-        return error_response(StatusCode::REQUEST_TIMEOUT, "client-left", message, None);
+        return error_response(
+            StatusCode::REQUEST_TIMEOUT,
+            ErrorCode::ClientLeft,
+            message,
+            None,
+        );
     }
 
     let body = body.to_bytes();

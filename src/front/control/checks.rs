@@ -8,12 +8,12 @@ use axum::response::Response;
 use http::StatusCode;
 use tokio::time::timeout;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::types::NodeId;
 use crate::client::cluster_status::why_unobserved;
 use crate::front::control::{Shared, error_response, gateway, json};
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::engine::Engine;
-use crate::model::wire::store::NOT_OBSERVED;
 use crate::stores::digest::are_equal;
 
 /// The answer must arrive before the timeout of a command's request.
@@ -30,7 +30,12 @@ pub(super) async fn equal<E: Engine>(State(shared): Shared<E>) -> Response {
     let is_equal = async { has_equal_data(shared.other_store()?).await };
     match is_equal.await.transpose() {
         Ok(is_equal) => json(StatusCode::OK, &is_equal),
-        Err(why) => error_response(StatusCode::SERVICE_UNAVAILABLE, NOT_OBSERVED, why, None),
+        Err(why) => error_response(
+            StatusCode::SERVICE_UNAVAILABLE,
+            ErrorCode::NotObserved,
+            why,
+            None,
+        ),
     }
 }
 

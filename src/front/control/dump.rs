@@ -5,6 +5,7 @@ use axum::extract::{Path, Request, State};
 use axum::response::Response;
 use http::{Method, StatusCode};
 
+use crate::base::error_code::ErrorCode;
 use crate::base::server::ClientConnection;
 use crate::base::types::NodeId;
 use crate::base::value::Key;
@@ -113,7 +114,7 @@ async fn write(
 }
 
 fn bad_request(message: String) -> Response {
-    error_response(StatusCode::BAD_REQUEST, "usage", message, None)
+    error_response(StatusCode::BAD_REQUEST, ErrorCode::Usage, message, None)
 }
 
 /// Uses JSON, which people can read, wherever it leads back to the same bytes.

@@ -7,6 +7,7 @@ use axum::extract::{Path, State};
 use axum::response::Response;
 use http::StatusCode;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::types::NodeId;
 use crate::front::control::{
     ControlState, Shared, change_node, error_response, json, roles, run_change,
@@ -88,7 +89,12 @@ pub(super) async fn heal<E: Engine>(State(shared): Shared<E>, body: Bytes) -> Re
 pub(super) fn invalid_json(error: &serde_json::Error) -> Response {
     let message = format!("invalid request body: {error}");
     let hint = "for each kind and its fields: cluster manual --schema control-api".to_owned();
-    error_response(StatusCode::BAD_REQUEST, "usage", message, Some(hint))
+    error_response(
+        StatusCode::BAD_REQUEST,
+        ErrorCode::Usage,
+        message,
+        Some(hint),
+    )
 }
 
 pub(super) async fn pause<E: Engine>(

@@ -8,6 +8,7 @@ use axum::extract::{Request, State};
 use axum::response::Response;
 use http::StatusCode;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::server::reachable;
 use crate::client::control::ControlClient;
 use crate::front::control::{ControlState, Shared, auth, error_response, json};
@@ -27,13 +28,18 @@ pub(super) async fn request<E: Engine>(State(shared): Shared<E>, body: Bytes) ->
         Ok(request) => request,
         Err(error) => {
             let message = format!("the body is no request for a lesson: {error}");
-            return error_response(StatusCode::BAD_REQUEST, "usage", message, None);
+            return error_response(StatusCode::BAD_REQUEST, ErrorCode::Usage, message, None);
         }
     };
 
     match shared.desk.request(request) {
         Ok(()) => json(StatusCode::OK, &shared.desk.state()),
-        Err(why) => error_response(StatusCode::CONFLICT, "refused", why.to_owned(), None),
+        Err(why) => error_response(
+            StatusCode::CONFLICT,
+            ErrorCode::Refused,
+            why.to_owned(),
+            None,
+        ),
     }
 }
 

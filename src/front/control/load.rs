@@ -11,6 +11,7 @@ use http::StatusCode;
 use tokio::time::timeout;
 use tracing::debug;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::server::reachable;
 use crate::client::control::ControlClient;
 use crate::front::control::{ControlState, Shared, error_response, json, query_status};
@@ -35,11 +36,11 @@ pub(super) async fn switch<E: Engine>(State(shared): Shared<E>, body: Bytes) -> 
         Ok(request) => request,
         Err(error) => {
             let message = format!("the body is not {{\"running\":true}} or false: {error}");
-            return error_response(StatusCode::BAD_REQUEST, "usage", message, None);
+            return error_response(StatusCode::BAD_REQUEST, ErrorCode::Usage, message, None);
         }
     };
     if let Some(why) = refusal(&shared).filter(|_| request.running) {
-        return error_response(StatusCode::CONFLICT, "refused", why, None);
+        return error_response(StatusCode::CONFLICT, ErrorCode::Refused, why, None);
     }
 
     shared.is_load_wanted.send_replace(request.running);

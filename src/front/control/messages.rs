@@ -7,6 +7,7 @@ use axum::response::Response;
 use http::StatusCode;
 use serde::Serialize;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::sync::Mutex;
 use crate::front::control::recording::no_recording;
 use crate::front::control::{ControlState, Shared, error_response, json, panicked, query_number};
@@ -98,7 +99,7 @@ pub(super) async fn restart<E: Engine>(
     let Some(seconds @ ..=MAX_SECONDS) = query_number(query.as_deref(), "seconds") else {
         let message = format!("seconds must be a number from 0 to {MAX_SECONDS}");
         let hint = Some("add ?seconds=60, or ?seconds=0 to end the list".to_owned());
-        return error_response(StatusCode::BAD_REQUEST, "usage", message, hint);
+        return error_response(StatusCode::BAD_REQUEST, ErrorCode::Usage, message, hint);
     };
     let Some(recorder) = shared.engine.recorder() else {
         return no_recording();

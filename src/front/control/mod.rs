@@ -47,6 +47,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tower::ServiceExt;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::event::Event;
 use crate::base::server::{ClientConnection, Connections};
 use crate::base::task;
@@ -386,7 +387,7 @@ async fn kill<E: Engine>(
         let message = format!(
             "unknown disk damage {query:?}: use disk=lose-unsynced, disk=tear-tail or disk=wipe"
         );
-        return error_response(StatusCode::BAD_REQUEST, "usage", message, None);
+        return error_response(StatusCode::BAD_REQUEST, ErrorCode::Usage, message, None);
     };
     change_node(
         &shared,
@@ -512,16 +513,16 @@ where
 fn engine_error<E: Engine>(shared: &ControlState<E>, error: &EngineError) -> Response {
     let (status, code) = match error {
         EngineError::UnknownNode(name) => return unknown_node(shared, name),
-        EngineError::UnknownFaults { .. } => (StatusCode::NOT_FOUND, "unknown-fault"),
-        EngineError::InvalidRequest(_) => (StatusCode::BAD_REQUEST, "usage"),
+        EngineError::UnknownFaults { .. } => (StatusCode::NOT_FOUND, ErrorCode::UnknownFault),
+        EngineError::InvalidRequest(_) => (StatusCode::BAD_REQUEST, ErrorCode::Usage),
         EngineError::System { .. } | EngineError::PartlyHealed { .. } => {
-            (StatusCode::INTERNAL_SERVER_ERROR, "system")
+            (StatusCode::INTERNAL_SERVER_ERROR, ErrorCode::System)
         }
-        EngineError::Stopping => (StatusCode::CONFLICT, "stopping"),
-        EngineError::Abandoned => (StatusCode::REQUEST_TIMEOUT, "client-left"),
-        EngineError::Refused(_) => (StatusCode::CONFLICT, "refused"),
-        EngineError::OutcomeUnknown(_) => (StatusCode::GATEWAY_TIMEOUT, "outcome-unknown"),
-        EngineError::Unsupported(_) => (StatusCode::NOT_IMPLEMENTED, "unsupported"),
+        EngineError::Stopping => (StatusCode::CONFLICT, ErrorCode::Stopping),
+        EngineError::Abandoned => (StatusCode::REQUEST_TIMEOUT, ErrorCode::ClientLeft),
+        EngineError::Refused(_) => (StatusCode::CONFLICT, ErrorCode::Refused),
+        EngineError::OutcomeUnknown(_) => (StatusCode::GATEWAY_TIMEOUT, ErrorCode::OutcomeUnknown),
+        EngineError::Unsupported(_) => (StatusCode::NOT_IMPLEMENTED, ErrorCode::Unsupported),
     };
     let hint = match error {
         EngineError::Unsupported(_) if shared.other_store().is_none() => {
@@ -537,7 +538,12 @@ fn engine_error<E: Engine>(shared: &ControlState<E>, error: &EngineError) -> Res
 
 fn panicked(what: &str) -> Response {
     let message = format!("{what} failed because of a bug: see the log of the program");
-    error_response(StatusCode::INTERNAL_SERVER_ERROR, "internal", message, None)
+    error_response(
+        StatusCode::INTERNAL_SERVER_ERROR,
+        ErrorCode::Internal,
+        message,
+        None,
+    )
 }
 
 async fn keep<E: Engine>(State(shared): Shared<E>) -> Response {
@@ -579,7 +585,7 @@ async fn wrong_method(method: Method) -> Response {
     let hint = Some("use a method that the Allow header lists".to_owned());
     error_response(
         StatusCode::METHOD_NOT_ALLOWED,
-        "wrong-method",
+        ErrorCode::WrongMethod,
         message,
         hint,
     )
@@ -588,7 +594,12 @@ async fn wrong_method(method: Method) -> Response {
 async fn unknown_route() -> Response {
     let message = "unknown route".to_owned();
     let hint = "for the routes: cluster manual --schema control-api".to_owned();
-    error_response(StatusCode::NOT_FOUND, "unknown-route", message, Some(hint))
+    error_response(
+        StatusCode::NOT_FOUND,
+        ErrorCode::UnknownRoute,
+        message,
+        Some(hint),
+    )
 }
 
 fn unknown_node<E: Engine>(shared: &ControlState<E>, name: &str) -> Response {
@@ -604,12 +615,12 @@ fn unknown_node<E: Engine>(shared: &ControlState<E>, name: &str) -> Response {
     };
     let name: String = name.chars().take(80).collect();
     let message = format!("unknown node {name:?} (nodes: {ids})");
-    error_response(StatusCode::NOT_FOUND, "unknown-node", message, None)
+    error_response(StatusCode::NOT_FOUND, ErrorCode::UnknownNode, message, None)
 }
 
 pub(crate) fn error_response(
     status: StatusCode,
-    code: &str,
+    code: ErrorCode,
     message: String,
     hint: Option<String>,
 ) -> Response {
@@ -617,7 +628,7 @@ pub(crate) fn error_response(
         status,
         &ErrorBody {
             error: ErrorDetail {
-                code: code.to_owned(),
+                code: code.to_string(),
                 message,
                 hint,
             },

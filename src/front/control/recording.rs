@@ -13,6 +13,7 @@ use http::{StatusCode, header};
 use tokio::sync::{Notify, broadcast};
 use tokio::time::{Instant, timeout_at};
 
+use crate::base::error_code::ErrorCode;
 use crate::base::event::event_text::Lang;
 use crate::base::event::{Event, Loss};
 use crate::base::sync::Mutex;
@@ -321,5 +322,5 @@ pub(super) async fn stream<E: Engine>(
 pub(super) fn no_recording() -> Response {
     let message = "this cluster records nothing".to_owned();
     let hint = Some("start one with a recording: cluster up --record 64MiB".to_owned());
-    error_response(StatusCode::NOT_FOUND, "no-recording", message, hint)
+    error_response(StatusCode::NOT_FOUND, ErrorCode::NoRecording, message, hint)
 }

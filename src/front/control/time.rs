@@ -5,6 +5,7 @@ use axum::extract::State;
 use axum::response::Response;
 use http::StatusCode;
 
+use crate::base::error_code::ErrorCode;
 use crate::front::control::{
     Shared, engine_error, error_response, json, run_change, unknown_route,
 };
@@ -34,7 +35,7 @@ pub(super) async fn change<E: Engine>(State(shared): Shared<E>, body: Bytes) -> 
         Ok(request) => request,
         Err(error) => {
             let message = format!("the body is not a request such as {{\"do\":\"stop\"}}: {error}");
-            return error_response(StatusCode::BAD_REQUEST, "usage", message, None);
+            return error_response(StatusCode::BAD_REQUEST, ErrorCode::Usage, message, None);
         }
     };
 

@@ -8,6 +8,7 @@ use axum::response::Response;
 use http::StatusCode;
 use tokio::time::{Instant, sleep};
 
+use crate::base::error_code::ErrorCode;
 use crate::base::shell::unless_default;
 use crate::front::control::{
     ControlState, Shared, checks, engine_error, error_response, json, query_status, roles,
@@ -17,7 +18,6 @@ use crate::front::views::pace::pace_notice;
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::engine::{Engine, EngineError};
 use crate::model::wire::key::decode_parameter;
-use crate::model::wire::pace::TIME_STOPPED;
 use crate::model::wire::time::TimePace;
 use crate::model::wire::visible::Visible;
 use crate::trials::harness::cluster_observation::ClusterObservation;
@@ -118,7 +118,7 @@ async fn poll<E: Engine>(
             let message = format!("the condition does not hold: {unmet}");
             return Ok(error_response(
                 StatusCode::CONFLICT,
-                TIME_STOPPED,
+                ErrorCode::TimeStopped,
                 message,
                 notice,
             ));
@@ -132,7 +132,7 @@ async fn poll<E: Engine>(
             let message = format!("the condition did not hold within {limit}: {unmet}; now: {now}");
             return Ok(error_response(
                 StatusCode::GATEWAY_TIMEOUT,
-                "timeout",
+                ErrorCode::Timeout,
                 message,
                 notice,
             ));

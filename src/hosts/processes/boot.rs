@@ -7,6 +7,7 @@ use futures_util::future::{join_all, try_join_all};
 use tokio::sync::{MutexGuard, watch};
 
 use crate::base::debug_log::OrLog;
+use crate::base::error_code::ErrorCode;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::boot::random_seed;
@@ -31,8 +32,6 @@ use crate::os::process::{self, OutputLog};
 use crate::programs::files::has_changed;
 use crate::stores::routes::{HttpNode, RoutesClient, TrialError};
 use crate::stores::{Endpoint, StoreClient, StoreClients, etcd, postgres, program, redis};
-
-pub(super) const ROUTES_FAILED: &str = "routes-failed";
 
 /// The nodes of a cluster, while its boot holds their locks.
 type Nodes<'a> = [MutexGuard<'a, NodeProcesses>];
@@ -220,10 +219,10 @@ pub(super) async fn try_routes(environment: &Environment) -> Result<(), StartErr
     let tried = tried.await;
     let notices = tried.map_err(|error| match error {
         TrialError::Routes(why) => {
-            StartError::failed(ROUTES_FAILED, why, environment.spec.with_advice(ROUTES_HINT))
+            StartError::failed(ErrorCode::RoutesFailed, why, environment.spec.with_advice(ROUTES_HINT))
         }
         TrialError::NoSteadyLeader => StartError::failed(
-            "boot-failed",
+            ErrorCode::BootFailed,
             "the leader kept changing without any fault, so cluster could not try the routes".to_owned(),
             "let the leader send several heartbeats in each election timeout; on a busy machine, close other programs or make that timeout longer",
         ),
@@ -238,7 +237,7 @@ fn refuse_shared_data(spec: &EngineSpec, began: SystemTime) -> Result<(), StartE
     let mut paths = nodes.iter().flat_map(|node| &node.fixed_paths);
     match paths.find(|fixed| has_changed(&fixed.path, began)) {
         Some(fixed) => Err(StartError::failed(
-            "boot-failed",
+            ErrorCode::BootFailed,
             format!(
                 "the nodes have written into {} of this machine",
                 fixed.path.display()

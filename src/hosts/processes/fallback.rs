@@ -20,11 +20,12 @@ use futures_util::future::try_join_all;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::base::debug_log::OrLog;
+use crate::base::error_code::ErrorCode;
 use crate::base::text::{clean, clean_lines, cut};
 use crate::base::types::Role;
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::host::NodeHost;
-use crate::hosts::processes::boot::{ROUTES_FAILED, boot_once};
+use crate::hosts::processes::boot::boot_once;
 use crate::hosts::processes::failure::Cause;
 use crate::hosts::processes::own_program::TRY_PRIVATE;
 use crate::hosts::processes::{EngineSpec, StartError};
@@ -289,7 +290,7 @@ fn agree(all: &[NodeStatus]) -> bool {
 fn may_come_from_network(error: &StartError) -> bool {
     match error {
         StartError::Node { .. } => true,
-        StartError::Failed { code, .. } => *code == ROUTES_FAILED,
+        StartError::Failed { code, .. } => *code == ErrorCode::RoutesFailed,
         StartError::Boot(_) | StartError::Registry(_) | StartError::Invalid { .. } => false,
     }
 }

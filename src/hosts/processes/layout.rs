@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::error_code::ErrorCode;
 use crate::base::shell::quote_path;
 use crate::base::text::format_count;
 use crate::hosts::cluster::boot::{random_seed, reserve_port};
@@ -87,7 +88,7 @@ pub(crate) fn claim_port() -> Result<(u16, ReservedPort, UdpSocket), StartError>
         PORTS.start, PORTS.end
     );
     Err(StartError::failed(
-        "port-taken",
+        ErrorCode::PortTaken,
         message,
         "stop other clusters (cluster ls), or raise ulimit -n",
     ))
@@ -138,12 +139,12 @@ fn reserve_client_port(
     let is_fixed = spec.only_runs() && is_published(spec, position);
     reserved.map_err(|error| match error {
         BootError::PortTaken { .. } if is_fixed => StartError::failed(
-            "port-taken",
+            ErrorCode::PortTaken,
             error.to_string(),
             explain_published_port(port),
         ),
         BootError::Listen { .. } if is_fixed => StartError::failed(
-            "cannot-listen",
+            ErrorCode::CannotListen,
             error.to_string(),
             explain_published_port(port),
         ),
@@ -370,7 +371,7 @@ impl Layout {
             let reserve = |port| {
                 reserve_port(loopback(port), spec.id(position).as_str()).map_err(|error| {
                     let hint = "the nodes in this --data-dir know each other by their ports: free that port";
-                    StartError::failed("port-taken", error.to_string(), hint)
+                    StartError::failed(ErrorCode::PortTaken, error.to_string(), hint)
                 })
             };
             let mut fronts = ReservedFronts::new();
@@ -399,7 +400,7 @@ fn unusable(path: &Path) -> impl Fn(io::Error) -> StartError {
     move |error| {
         let message = format!("cannot use {}: {error}", quote_path(path));
         StartError::failed(
-            "disk",
+            ErrorCode::Disk,
             message,
             "check that you may write there, and that the disk has free space",
         )
@@ -410,7 +411,7 @@ fn lock(root: &Path) -> Result<File, StartError> {
     let file = File::open(root).map_err(unusable(root))?;
     let in_use = |_| {
         StartError::failed(
-            "in-use",
+            ErrorCode::InUse,
             format!("another cluster uses {}", quote_path(root)),
             OTHER_DIRECTORY,
         )
@@ -437,7 +438,7 @@ fn stored_ports(
         network,
     } = read_manifest(root).map_err(|error| {
         refuse(
-            "foreign-disk",
+            ErrorCode::ForeignDisk,
             format!(
                 "is not empty, and cluster did not make it for an engine ({MANIFEST}: {error})"
             ),
@@ -447,7 +448,7 @@ fn stored_ports(
     let has_ports = |ports: &NodePorts| recipe.ports().all(|name| ports.contains_key(name));
     if engine != recipe.name || !nodes.iter().all(has_ports) {
         return Err(refuse(
-            "foreign-disk",
+            ErrorCode::ForeignDisk,
             format!("holds the data of another recipe, called {engine}"),
         ));
     }
@@ -457,7 +458,7 @@ fn stored_ports(
             "holds the data of nodes that need --network {}",
             network.name()
         );
-        return Err(refuse("other-network", why));
+        return Err(refuse(ErrorCode::OtherNetwork, why));
     }
     match wanted {
         Some(wanted) if wanted != nodes.len() && !nodes.is_empty() => {
@@ -466,7 +467,11 @@ fn stored_ports(
                 "{} holds the data of {stored}, not of {wanted}",
                 quote_path(root)
             );
-            Err(StartError::failed("other-members", message, OTHER_SIZE))
+            Err(StartError::failed(
+                ErrorCode::OtherMembers,
+                message,
+                OTHER_SIZE,
+            ))
         }
         _ => Ok(nodes),
     }

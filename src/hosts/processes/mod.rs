@@ -35,6 +35,7 @@ pub(crate) use layout::{stored_engine, stored_network};
 pub(crate) use services::Rereader;
 pub(crate) use spec::EngineSpec;
 
+use crate::base::error_code::ErrorCode;
 use crate::client::registry::RegistryError;
 use crate::hosts::cluster::BootError;
 
@@ -52,7 +53,7 @@ pub(crate) enum StartError {
     Invalid { message: String, hint: String },
     #[error("{message}")]
     Failed {
-        code: &'static str,
+        code: ErrorCode,
         message: String,
         hint: Option<String>,
     },
@@ -64,7 +65,7 @@ impl StartError {
         StartError::Invalid { message, hint }
     }
 
-    pub(crate) fn new(code: &'static str, message: String, hint: Option<&str>) -> StartError {
+    pub(crate) fn new(code: ErrorCode, message: String, hint: Option<&str>) -> StartError {
         let hint = hint.map(str::to_owned);
         StartError::Failed {
             code,
@@ -73,7 +74,7 @@ impl StartError {
         }
     }
 
-    pub(crate) fn failed(code: &'static str, message: String, hint: impl AsRef<str>) -> StartError {
+    pub(crate) fn failed(code: ErrorCode, message: String, hint: impl AsRef<str>) -> StartError {
         StartError::new(code, message, Some(hint.as_ref()))
     }
 
@@ -81,11 +82,11 @@ impl StartError {
         let message = format!("this system does not allow private networks: {why}");
         let hint =
             "use --network shared; for the systems that allow them, see: cluster manual compose";
-        StartError::failed("no-namespaces", message, hint)
+        StartError::failed(ErrorCode::NoNamespaces, message, hint)
     }
 
     /// Wraps an error of the operating system. `failure` says what did not work.
     pub(crate) fn system(failure: &str, error: &dyn std::fmt::Display) -> StartError {
-        StartError::new("system", format!("{failure}: {error}"), None)
+        StartError::new(ErrorCode::System, format!("{failure}: {error}"), None)
     }
 }

@@ -7,6 +7,7 @@ use std::os::unix::fs::{PermissionsExt, fchown, lchown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::shell::quote_path;
 use crate::hosts::processes::recipe::ProcessRecipe;
 use crate::hosts::processes::{EngineSpec, StartError};
@@ -90,7 +91,7 @@ impl EngineSpec {
                 "install it, or add its directory to PATH".to_owned(),
                 |how| format!("install it: {how}"),
             );
-            StartError::failed("not-installed", message, hint)
+            StartError::failed(ErrorCode::NotInstalled, message, hint)
         })
     }
 
@@ -105,7 +106,7 @@ impl EngineSpec {
                 self.recipe.name
             );
             StartError::failed(
-                "boot-failed",
+                ErrorCode::BootFailed,
                 message,
                 "create that user, or name another `user` in a copy of the recipe",
             )
@@ -139,7 +140,7 @@ pub(super) fn check_reach(root: &Path, user: Option<User>) -> Result<(), StartEr
     let closed = quote_path(closed);
     let message = format!("root runs this engine as another user, who may not enter {closed}");
     Err(StartError::failed(
-        "disk",
+        ErrorCode::Disk,
         message,
         format!("choose another --data-dir, or type: chmod o+x {closed}"),
     ))

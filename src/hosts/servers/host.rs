@@ -8,6 +8,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::Servers;
+use crate::base::error_code::ErrorCode;
 use crate::base::event::Event;
 use crate::base::rng::Rng;
 use crate::base::task;
@@ -108,7 +109,7 @@ impl Servers {
             }
             let cannot_listen = |error| {
                 StartError::failed(
-                    "cannot-listen",
+                    ErrorCode::CannotListen,
                     format!("cannot listen for {id}: {error}"),
                     "choose another --port",
                 )

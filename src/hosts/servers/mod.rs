@@ -28,6 +28,7 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::sync::OnceCell;
 use tokio::time::timeout;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::secrets::Secrets;
 use crate::base::sync::Mutex;
 use crate::hosts::processes::StartError;
@@ -224,7 +225,7 @@ impl Server {
                 self.name()
             );
             StartError::failed(
-                "server-down",
+                ErrorCode::ServerDown,
                 message,
                 "start that server, or correct its host and its port",
             )

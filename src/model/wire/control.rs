@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::error_code::ErrorCode;
 use crate::base::event::{Event, LostWrite};
 use crate::base::types::{Election, Index, Mode, NodeId, Replication, Term};
 use crate::model::faults::DiskDamage;
@@ -394,6 +395,12 @@ pub struct ErrorDetail {
     /// What to type next, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hint: Option<String>,
+}
+
+impl ErrorDetail {
+    pub(crate) fn has(&self, code: ErrorCode) -> bool {
+        self.code == code.to_string()
+    }
 }
 
 /// `POST /api/keep`.

@@ -6,9 +6,6 @@ use serde::Serialize;
 
 use crate::model::wire::time::{TimePace, TimeState};
 
-/// The code of each error that stopped or slow time causes.
-pub(crate) const TIME_STOPPED: &str = "time-stopped";
-
 pub(crate) const NO_VERDICT: &str =
     "the verdict is unknown, because the time was stopped or slowed during the run";
 

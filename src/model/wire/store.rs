@@ -17,9 +17,6 @@ use crate::model::wire::triggers::{Moment, RequestFault};
 /// Marks the gateway's answer for a node whose port refuses connections.
 pub(crate) const REFUSED_HEADER: &str = "x-cluster-refused";
 
-/// The code of the error that says why the data of a node could not be read.
-pub(crate) const NOT_OBSERVED: &str = "not-observed";
-
 /// Why a cluster takes no operations through the gateway.
 pub(crate) const NO_CLIENT: &str = "this cluster has no store client; for your own program, describe its API in a file: cluster up --exec COMMAND --routes FILE; for an engine, use its own client, or add [client] to its recipe";
 

@@ -3,9 +3,10 @@
 
 use std::time::{Duration, Instant};
 
+use crate::base::error_code::ErrorCode;
 use crate::client::control::{ControlClient, ControlError};
 use crate::model::wire::messages::Traffic;
-use crate::model::wire::store::{NOT_OBSERVED, StoreInfo};
+use crate::model::wire::store::StoreInfo;
 use crate::trials::chaos::not_checked::{Check, NotChecked};
 use crate::trials::chaos::trial::PlannedRun;
 use crate::trials::harness::condition::NOT_COMPARED;
@@ -104,7 +105,8 @@ impl CommandEvidence<'_> {
                 Ok(Some(true)) => return true,
                 Ok(None) => return false,
                 Ok(Some(false)) if may_wait => {}
-                Err(ControlError::Rejected(error)) if may_wait && error.code == NOT_OBSERVED => {}
+                Err(ControlError::Rejected(error))
+                    if may_wait && error.has(ErrorCode::NotObserved) => {}
                 Ok(Some(false)) => {
                     state.not_converged = Some("the nodes do not hold the same data".to_owned());
                     return true;

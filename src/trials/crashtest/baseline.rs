@@ -18,6 +18,7 @@ use super::listening::says_port_is_taken;
 use super::point::PointList;
 use super::servers::{ServerPool, ServerSet};
 use super::trace::{Trace, traced_run};
+use crate::base::error_code::ErrorCode;
 use crate::base::text::format_duration;
 use crate::trials::points::run::{RunError, indented};
 use crate::trials::points::schedule::{MIN_LIMIT, Progress};
@@ -84,7 +85,7 @@ fn failed_without_faults(failure: &Failure, pool: &ServerPool) -> RunError {
         failure.ending,
         indented(&failure.error.excerpt)
     );
-    RunError::failed("fails-without-faults", message, hint)
+    RunError::failed(ErrorCode::FailsWithoutFaults, message, hint)
 }
 
 fn check_requests(trace: &Trace, pool: &ServerPool) -> Result<(), RunError> {
@@ -107,7 +108,7 @@ fn check_requests(trace: &Trace, pool: &ServerPool) -> Result<(), RunError> {
         "{place}. If it has another address, for example from a file, it has just run against that server"
     );
     Err(RunError::failed(
-        "no-requests",
+        ErrorCode::NoRequests,
         format!("the command sent no request to {}", unused.name()),
         hint,
     ))
@@ -116,7 +117,7 @@ fn check_requests(trace: &Trace, pool: &ServerPool) -> Result<(), RunError> {
 pub(super) fn no_change() -> RunError {
     let message = "the command changes nothing that is compared, so no fault could show".to_owned();
     RunError::failed(
-        "no-change",
+        ErrorCode::NoChange,
         message,
         "let --before leave work for it to do, and check --only and --ignore; keys that expire soon, and values that differ between runs without faults, show no change",
     )

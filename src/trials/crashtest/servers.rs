@@ -15,6 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::Setup;
 use super::comparison::{State, lines};
+use crate::base::error_code::ErrorCode;
 use crate::client::registry::StateFile;
 use crate::hosts::launch::{Launch, Nodes};
 use crate::model::wire::triggers::Protocol;
@@ -64,11 +65,13 @@ impl From<ContentsError> for RunError {
     fn from(error: ContentsError) -> RunError {
         match error {
             ContentsError::TooLarge => RunError::failed(
-                "too-large",
+                ErrorCode::TooLarge,
                 error.to_string(),
                 "let --before create less data, or choose tables and keys with --only",
             ),
-            ContentsError::Server(_) => RunError::new("server-failed", error.to_string(), None),
+            ContentsError::Server(_) => {
+                RunError::new(ErrorCode::ServerFailed, error.to_string(), None)
+            }
         }
     }
 }
@@ -112,7 +115,7 @@ impl ServerSet {
         for node in &self.clusters[position].state.nodes {
             let foreign = || {
                 RunError::failed(
-                    "unsupported",
+                    ErrorCode::Unsupported,
                     format!("{} does not listen on 127.0.0.1", node.id),
                     "leave out --host",
                 )
@@ -254,7 +257,7 @@ impl<'a> ServerPool<'a> {
             .succeed(
                 self.setup.budget.first_limit(),
                 &|line| self.setup.mask(line),
-                "before-failed",
+                ErrorCode::BeforeFailed,
                 hint,
             )
             .await
@@ -298,7 +301,13 @@ impl<'a> ServerPool<'a> {
             _ => servers.stop().await,
         }
         let result = result.map(|it| it.map(|(value, _)| value));
-        result.unwrap_or_else(|| Err(RunError::new("interrupted", "interrupted".to_owned(), None)))
+        result.unwrap_or_else(|| {
+            Err(RunError::new(
+                ErrorCode::Interrupted,
+                "interrupted".to_owned(),
+                None,
+            ))
+        })
     }
 
     /// Stops all servers, and forgets the data of `--before`.
@@ -332,7 +341,12 @@ impl<'a> ServerPool<'a> {
             |line: &str| self.setup.mask(line),
         );
         let ending = running
-            .succeed(self.setup.budget.first_limit(), &mask, "check-failed", hint)
+            .succeed(
+                self.setup.budget.first_limit(),
+                &mask,
+                ErrorCode::CheckFailed,
+                hint,
+            )
             .await;
         Ok(ending.map(|()| servers.state(Vec::new())))
     }
@@ -380,14 +394,19 @@ impl<'a> ServerPool<'a> {
         let (hint, mask) = ("it must print the state, and exit with 0", |line: &str| {
             self.setup.mask(line)
         });
-        let ending = running.succeed(self.setup.budget.first_limit(), &mask, "state-failed", hint);
+        let ending = running.succeed(
+            self.setup.budget.first_limit(),
+            &mask,
+            ErrorCode::StateFailed,
+            hint,
+        );
         // The pipe closes at the limit, and that ends the command.
         let reading = async { stdout.take(MAX_STATE_BYTES).read_to_end(&mut output).await };
         let (ending, _) = tokio::join!(ending, reading);
         if output.len() as u64 == MAX_STATE_BYTES {
             let message = "the command of --state printed 64 MiB or more".to_owned();
             return Err(RunError::failed(
-                "too-large",
+                ErrorCode::TooLarge,
                 message,
                 "let it print only what matters",
             ));

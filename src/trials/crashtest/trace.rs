@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
 use super::execution::{CommandRunner, Execution, Failure, Passages};
+use crate::base::error_code::ErrorCode;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::requests::{LoggedRequest, MAX_LOGGED_REQUESTS};
 use crate::model::wire::effect::Effect;
@@ -182,7 +183,7 @@ pub(super) async fn traced_run(
     if log.len() == MAX_LOGGED_REQUESTS {
         let message = "the command sent 100,000 requests or more".to_owned();
         return Err(RunError::failed(
-            "too-large",
+            ErrorCode::TooLarge,
             message,
             "give it less work: a few rows or jobs show the same bugs",
         ));

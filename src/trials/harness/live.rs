@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+use crate::base::error_code::ErrorCode;
 use crate::base::task;
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
@@ -276,7 +277,9 @@ impl ClusterDriver for LiveDriver {
         for name in names {
             let healed = self.request_healing(Some(vec![name.clone()])).await;
             result = result.and(match healed {
-                Err(ControlError::Rejected(detail)) if detail.code == "unknown-fault" => Ok(()),
+                Err(ControlError::Rejected(detail)) if detail.has(ErrorCode::UnknownFault) => {
+                    Ok(())
+                }
                 healed => healed.map_err(describe_error),
             });
         }

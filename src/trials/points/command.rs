@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::process::Command;
 use tokio::time::timeout;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::types::NodeId;
 use crate::os::process::{Guardian, OutputLog, Process, WaitsForTerminal, describe_exit};
 use crate::trials::points::errors::{Cause, StatedError};
@@ -63,7 +64,7 @@ impl Running {
                 self.process.kill().await;
                 let message = format!("{} {waits}", self.name);
                 Err(RunError::failed(
-                    "needs-terminal",
+                    ErrorCode::NeedsTerminal,
                     message,
                     WaitsForTerminal::HINT,
                 ))
@@ -107,7 +108,7 @@ impl Running {
         &self,
         limit: Duration,
         mask: Mask<'_>,
-        code: &'static str,
+        code: ErrorCode,
         hint: &str,
     ) -> Result<(), RunError> {
         let ending = self.ending(limit).await?;

@@ -1,5 +1,6 @@
 //! How a run gets its data, and what follows from that.
 
+use crate::base::error_code::ErrorCode;
 use crate::hosts::launch::{Launch, Nodes};
 use crate::trials::points::run::{Run, RunError, indented};
 use crate::trials::points::traffic::has_turns;
@@ -54,7 +55,7 @@ impl RunData {
                 );
                 let hint =
                     "all runs share the server, so reset its data before each: --before COMMAND";
-                return RunError::new("not-repeatable", message, Some(hint));
+                return RunError::new(ErrorCode::NotRepeatable, message, Some(hint));
             }
             (RunData::Shared, 0) => {
                 "first make it pass through the proxy: cluster up --env NAME -- COMMAND; if it needs fresh data, add --before COMMAND"
@@ -67,6 +68,6 @@ impl RunData {
                 "first make it pass on a healthy cluster: cluster up … -- COMMAND"
             }
         };
-        RunError::new("command-failed", what, Some(hint))
+        RunError::new(ErrorCode::CommandFailed, what, Some(hint))
     }
 }

@@ -9,13 +9,14 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::base::debug_log::OrLog;
+use crate::base::error_code::ErrorCode;
 use crate::base::event::event_text::Lang;
 use crate::hosts::launch::Launch;
 use crate::hosts::processes::StartError;
 use crate::hosts::servers::Servers;
 use crate::model::engine::{Caller, EngineError};
 use crate::model::recording::Recorder;
-use crate::model::wire::pace::{NO_VERDICT, TIME_STOPPED};
+use crate::model::wire::pace::NO_VERDICT;
 use crate::model::wire::triggers::Trigger;
 use crate::os::process::Guardian;
 use crate::trials::harness::cluster_observation::ClusterObservation;
@@ -202,7 +203,13 @@ impl<'a> Runner<'a> {
         let running = async {
             let run = Box::pin(self.run_on(&cluster, trigger, limit));
             let run = cluster.control.unless_time_stops(0, run).await;
-            run.unwrap_or_else(|| Err(RunError::new(TIME_STOPPED, NO_VERDICT.to_owned(), None)))
+            run.unwrap_or_else(|| {
+                Err(RunError::new(
+                    ErrorCode::TimeStopped,
+                    NO_VERDICT.to_owned(),
+                    None,
+                ))
+            })
         };
         let run = stop.run_until_cancelled(running).await;
         cluster.stop().await;
@@ -218,7 +225,9 @@ impl<'a> Runner<'a> {
             self.setup.launch.mask(line)
         });
         let hint = "it must succeed whatever the run before it has left";
-        running.succeed(limit, &mask, "before-failed", hint).await
+        running
+            .succeed(limit, &mask, ErrorCode::BeforeFailed, hint)
+            .await
     }
 
     async fn run_on(
@@ -230,12 +239,12 @@ impl<'a> Runner<'a> {
         let settled = timeout(BOOT_TIMEOUT, let_first_node_lead(cluster)).await;
         if settled.is_err() {
             let message = "the cluster did not settle on its first leader".to_owned();
-            return Err(RunError::new("boot-failed", message, None));
+            return Err(RunError::new(ErrorCode::BootFailed, message, None));
         }
         let (core, subject) = (cluster.host().core(), cluster.host().subject());
         self.run_before(cluster).await?;
         let unsupported =
-            |error: EngineError| RunError::new("unsupported", error.to_string(), None);
+            |error: EngineError| RunError::new(ErrorCode::Unsupported, error.to_string(), None);
         let armed = trigger.map(|trigger| core.arm_for_seen_request(trigger.clone()));
         let armed = armed.transpose().map_err(unsupported)?;
         core.net.requests().begin_log();
@@ -254,7 +263,7 @@ impl<'a> Runner<'a> {
         }
         if let Some(error) = ours().and_then(|state| state.error) {
             let message = format!("the fault could not be injected: {error}");
-            return Err(RunError::new("refused", message, None));
+            return Err(RunError::new(ErrorCode::Refused, message, None));
         }
         if trigger.is_none() {
             // This looks for bypasses now, and the store then lists them.
@@ -262,14 +271,18 @@ impl<'a> Runner<'a> {
         }
         if core.net.requests().unwatched().not_accepted > 0 {
             let message = "your server stopped accepting connections".to_owned();
-            return Err(RunError::failed("server-down", message, "start it again"));
+            return Err(RunError::failed(
+                ErrorCode::ServerDown,
+                message,
+                "start it again",
+            ));
         }
         let store = store_facts(cluster);
         if let Some(bypass) = store.bypasses.first()
             && trigger.is_some_and(|trigger| trigger.fault.affects_node())
         {
             let message = format!("the fault may have missed a part of the node: {bypass}");
-            return Err(RunError::new("refused", message, None));
+            return Err(RunError::new(ErrorCode::Refused, message, None));
         }
         Ok(Run {
             requests: core.net.requests().log(),

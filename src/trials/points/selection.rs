@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::rng::Rng;
 use crate::base::text::{cut, format_count, join};
 use crate::hosts::cluster::requests::{LoggedRequest, MAX_LOGGED_REQUESTS};
@@ -132,12 +133,20 @@ fn check_requests(launch: &Launch, requests: &[LoggedRequest]) -> Result<(), Run
                 ),
             ),
         };
-        return Err(RunError::new("no-request", message.to_owned(), Some(&hint)));
+        return Err(RunError::new(
+            ErrorCode::NoRequest,
+            message.to_owned(),
+            Some(&hint),
+        ));
     }
     if requests.len() >= MAX_LOGGED_REQUESTS {
         let message = format!("the command sent {MAX_LOGGED_REQUESTS} requests or more");
         let hint = "sweep a shorter test, or use: cluster chaos -- COMMAND";
-        return Err(RunError::new("too-many-requests", message, Some(hint)));
+        return Err(RunError::new(
+            ErrorCode::TooManyRequests,
+            message,
+            Some(hint),
+        ));
     }
     Ok(())
 }
@@ -155,7 +164,7 @@ fn no_point(wanted: &Wanted, requests: &[LoggedRequest]) -> RunError {
     } else {
         "requests count from 1; only a write to the built-in store has the moment logged, turns and errors have answered in place of applied, and isolate needs two nodes"
     };
-    RunError::new("no-point", message, Some(hint))
+    RunError::new(ErrorCode::NoPoint, message, Some(hint))
 }
 
 /// Shows some methods and keys that would select a request.

@@ -11,6 +11,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
+use crate::base::error_code::ErrorCode;
 use crate::hosts::launch::Launch;
 use crate::hosts::servers::written::is_url_of_libpq;
 use crate::model::wire::control::NodeAddress;
@@ -44,11 +45,13 @@ impl Role {
     /// Returns the command that may have failed because of its URL.
     ///
     /// A command that succeeds without a request gets no further run, because it may have written to the user's server.
-    fn of_error(code: &str) -> Option<Role> {
+    fn of_error(code: ErrorCode) -> Option<Role> {
         match code {
-            "before-failed" => Some(Role::Before),
-            "fails-without-faults" | "command-failed" => Some(Role::Command),
-            "state-failed" | "check-failed" | "no-change" => Some(Role::Reader),
+            ErrorCode::BeforeFailed => Some(Role::Before),
+            ErrorCode::FailsWithoutFaults | ErrorCode::CommandFailed => Some(Role::Command),
+            ErrorCode::StateFailed | ErrorCode::CheckFailed | ErrorCode::NoChange => {
+                Some(Role::Reader)
+            }
             _ => None,
         }
     }
@@ -194,7 +197,7 @@ impl UrlForms {
         let RunError::Failed { code, message, .. } = &error else {
             return Err(error);
         };
-        let Some(failed) = Role::of_error(code).filter(|_| self.has_postgres) else {
+        let Some(failed) = Role::of_error(*code).filter(|_| self.has_postgres) else {
             return Err(error);
         };
 

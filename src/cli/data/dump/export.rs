@@ -10,6 +10,7 @@ use serde_json::json;
 
 use super::export_source::{Source, incomplete};
 use super::{Cluster, is_standard_stream, progress_of};
+use crate::base::error_code::ErrorCode;
 use crate::base::text::{format_count, safe_json};
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::target::Peers;
@@ -107,7 +108,7 @@ pub(crate) async fn run(args: &Export, global: &GlobalArgs) -> Result<(), CliErr
             "{} was not written: such a copy replaces no earlier export",
             file.display()
         );
-        return Err(CliError::new("incomplete", message).hint("name a new file"));
+        return Err(CliError::new(ErrorCode::Incomplete, message).hint("name a new file"));
     }
 
     let count = save(&mut source, file, global).await?;
@@ -169,7 +170,7 @@ async fn save(
     };
     let count = tokio::select! {
         count = copy(source, partial.as_file_mut(), failed, global) => count,
-        () = interrupted => Err(CliError::new("interrupted", "interrupted").with_exit(130)),
+        () = interrupted => Err(CliError::new(ErrorCode::Interrupted, "interrupted").with_exit(130)),
     };
     let count =
         count.map_err(|error| error.context(&format!("{} was not written", file.display())))?;

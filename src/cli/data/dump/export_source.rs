@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use tokio::time::{Instant, sleep};
 
 use super::{Cluster, LEADER_TIMEOUT, POLL_INTERVAL, REQUEST_TIMEOUT, reason};
+use crate::base::error_code::ErrorCode;
 use crate::base::text::join;
 use crate::base::types::{Mode, NodeId};
 use crate::cli::data::leader_finder::{self, NodeAnswers};
@@ -228,7 +229,7 @@ impl<'a> Source<'a> {
 }
 
 pub(super) fn incomplete(why: String) -> CliError {
-    CliError::new("incomplete", format!("the export stopped: {why}"))
+    CliError::new(ErrorCode::Incomplete, format!("the export stopped: {why}"))
         .hint("--from NODE exports the copy of one node as it is, and --prefix chooses other keys")
         .see_status()
 }

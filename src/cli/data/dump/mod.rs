@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use crate::base::error_code::ErrorCode;
 use crate::base::types::NodeId;
 use crate::cli::data::leader_finder::NodeAnswers;
 use crate::cli::shared::progress::ProgressLine;
@@ -89,7 +90,8 @@ impl<'a> Cluster<'a> {
             sleep(POLL_INTERVAL).await;
         }
         let message = format!("no leader within {}", humantime::format_duration(patience));
-        Err(CliError::new("no-leader", message).hint(target::remedy(self.global, self.peers).await))
+        Err(CliError::new(ErrorCode::NoLeader, message)
+            .hint(target::remedy(self.global, self.peers).await))
     }
 
     fn has(&self, id: &NodeId) -> bool {

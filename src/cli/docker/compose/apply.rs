@@ -5,6 +5,7 @@
 
 use super::boot::{Reading, Setup};
 use super::project::{Project, RunningProject, file_of};
+use crate::base::error_code::ErrorCode;
 use crate::base::text::join;
 use crate::cli::docker::{Change, Nodes, network};
 use crate::cli::run::down;
@@ -41,14 +42,14 @@ impl Project {
             }
             Refusal::NoContainers => {
                 let message = format!("{} has no container to start", self.name());
-                CliError::new("refused", message).hint(format!("to make them: {up}"))
+                CliError::new(ErrorCode::Refused, message).hint(format!("to make them: {up}"))
             }
             Refusal::Changed(names) => {
                 let message = format!(
                     "cannot start {} again, because the file has other settings now",
                     join(&names, ", ")
                 );
-                CliError::new("refused", message).hint(format!(
+                CliError::new(ErrorCode::Refused, message).hint(format!(
                     "undo that change; or, for new containers that keep only their volumes: {}",
                     up.operands(&names)
                 ))

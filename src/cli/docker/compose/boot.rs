@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use super::Dialect;
 use super::apply::Outcome;
 use super::project::{Project, RunningProject, values_of};
+use crate::base::error_code::ErrorCode;
 use crate::base::shell::quote_path;
 use crate::base::text::{clean_lines, name_of};
 use crate::cli::docker::Grace;
@@ -260,7 +261,7 @@ impl Project {
                 let hint = format!(
                     "remove that data: {removal}; or name another project: cluster compose -p NAME up"
                 );
-                Err(CliError::new("other-network", message).hint(hint))
+                Err(CliError::new(ErrorCode::OtherNetwork, message).hint(hint))
             }
             (Some(network), _) | (None, Some(network)) => Ok(network),
             (None, None) => Ok(self.best_network()),

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::{Dialect, ProjectCommand};
+use crate::base::error_code::ErrorCode;
 use crate::base::shell::{CommandLine, quote_path};
 use crate::base::text::{clean_lines, join};
 use crate::base::types::NodeId;
@@ -392,7 +393,7 @@ impl RunningProject {
     pub(super) fn find(&self, name: &str) -> Result<&ServiceRow, CliError> {
         self.lookup(name).ok_or_else(|| {
             let names = join(self.services.iter().map(|row| &row.service), ", ");
-            CliError::new("unknown-node", format!("no such service: {name}"))
+            CliError::new(ErrorCode::UnknownNode, format!("no such service: {name}"))
                 .hint(format!("the services are {names}"))
         })
     }

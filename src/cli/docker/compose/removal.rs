@@ -8,6 +8,7 @@ use super::boot::Setup;
 use super::project::{Project, RunningProject};
 use super::{Down, Rm};
 use crate::base::debug_log::OrLog;
+use crate::base::error_code::ErrorCode;
 use crate::base::text::join;
 use crate::cli::docker::Grace;
 use crate::cli::run::down;
@@ -214,6 +215,6 @@ fn confirm(args: &Rm, names: &str) -> Result<(), CliError> {
     if answer.trim().to_lowercase().starts_with('y') {
         return Ok(());
     }
-    Err(CliError::new("refused", "nothing was removed")
+    Err(CliError::new(ErrorCode::Refused, "nothing was removed")
         .hint("to remove without a question: cluster compose rm -f"))
 }

@@ -13,6 +13,7 @@ use super::apply::Outcome;
 use super::boot::Setup;
 use super::project::{Project, RunningProject};
 use crate::base::debug_log::OrLog;
+use crate::base::error_code::ErrorCode;
 use crate::cli::docker::Grace;
 use crate::cli::run::detach::Awaited;
 use crate::cli::run::started::Place;
@@ -188,7 +189,8 @@ impl Project {
         }
 
         let logs = self.command_line().arg("logs");
-        Err(CliError::new("boot-failed", crashes.join("; ")).hint(format!("to see why: {logs}")))
+        Err(CliError::new(ErrorCode::BootFailed, crashes.join("; "))
+            .hint(format!("to see why: {logs}")))
     }
 
     pub(super) fn refuse_other_cluster(&self) -> Result<(), CliError> {
@@ -197,7 +199,7 @@ impl Project {
         };
 
         let name = self.name();
-        Err(CliError::new("name-taken", other).hint(format!(
+        Err(CliError::new(ErrorCode::NameTaken, other).hint(format!(
             "stop that one: cluster stop {name}; or give this one another name: export COMPOSE_PROJECT_NAME={name}-2"
         )))
     }
@@ -306,7 +308,7 @@ impl Project {
             .into_iter()
             .filter(|row| row.state == ServiceState::Created);
         match blocked.filter_map(|row| row.problem).next() {
-            Some(problem) => Err(CliError::new("boot-failed", problem).hint(format!(
+            Some(problem) => Err(CliError::new(ErrorCode::BootFailed, problem).hint(format!(
                 "the other services run on; to stop them: {}",
                 self.command_line().arg("stop")
             ))),

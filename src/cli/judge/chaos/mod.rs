@@ -15,10 +15,11 @@ use futures_util::FutureExt;
 use futures_util::future::FusedFuture;
 use tokio_util::sync::CancellationToken;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::event::event_text::Lang;
 use crate::base::task;
 use crate::cli::shared::time_watch::require_running;
-use crate::model::wire::pace::{NO_VERDICT, TIME_STOPPED};
+use crate::model::wire::pace::NO_VERDICT;
 use crate::trials::chaos::trial::{ChaosResult, PlannedRun, PlayError, PlayedRun};
 
 use crate::cli::judge::chaos::planning::ClusterConfig;
@@ -453,7 +454,7 @@ async fn end_without_verdict(playing: impl FusedFuture, is_temporary: bool) -> C
 
     let has_ended =
         playing.is_terminated() || tokio::time::timeout(HEALING_TIME, playing).await.is_ok();
-    let mut error = CliError::new(TIME_STOPPED, NO_VERDICT);
+    let mut error = CliError::new(ErrorCode::TimeStopped, NO_VERDICT);
     if is_temporary {
         return error;
     }
@@ -468,7 +469,7 @@ async fn end_without_verdict(playing: impl FusedFuture, is_temporary: bool) -> C
 
 impl From<PlayError> for CliError {
     fn from(PlayError(why): PlayError) -> CliError {
-        CliError::new("chaos-failed", why)
+        CliError::new(ErrorCode::ChaosFailed, why)
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::text::{format_count, format_number};
 use crate::cli::judge::sim::inspected_run::InspectedRun;
 use crate::cli::judge::sim::search_config::SearchConfig;
@@ -59,7 +60,7 @@ impl SearchReport<'_> {
         let mut summary = Summary::new(self.result(), !self.is_complete, lines.join("\n"), &json);
         summary.name = "random faults".to_owned();
         if let Some(why) = self.why_inconclusive().filter(|_| self.is_kept()) {
-            let error = CliError::new("too-little", why);
+            let error = CliError::new(ErrorCode::TooLittle, why);
             let hint = "so the good result proves nothing; to see what happened: --stats";
             summary.errors.push(if self.global.json {
                 error

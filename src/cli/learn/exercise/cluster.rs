@@ -8,6 +8,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use tokio_util::sync::CancellationToken;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::event::event_text::Lang;
 use crate::base::types::{Config, Mode, RaftOptions};
 use crate::cli::shared::command_line::{CommandLine, format_duration};
@@ -50,7 +51,7 @@ impl ExerciseCluster {
         down: CancellationToken,
     ) -> Result<ExerciseCluster, CliError> {
         let name_lock = registry::claim_name(&name()).map_err(|error| {
-            CliError::new("name-taken", error.to_string())
+            CliError::new(ErrorCode::NameTaken, error.to_string())
                 .hint("another exercise is running; stop it with Ctrl-C in its terminal")
         })?;
 

@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
+use crate::base::error_code::ErrorCode;
 use crate::cli::learn::exercise::cluster::ExerciseCluster;
 use crate::cli::learn::exercise::lesson_error;
 use crate::cli::run::open::open_in_browser;
@@ -48,14 +49,17 @@ async fn open_page(desk: &Desk, cluster: &ExerciseCluster) -> Result<Infallible,
             break control;
         }
         if let Some(failure) = desk.failure() {
-            return Err(CliError::new("boot-failed", failure));
+            return Err(CliError::new(ErrorCode::BootFailed, failure));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     };
 
     let ticket = control.ticket().await;
     let ticket = ticket.map_err(|error| {
-        CliError::new("silent", format!("the cluster does not answer: {error:?}"))
+        CliError::new(
+            ErrorCode::Silent,
+            format!("the cluster does not answer: {error:?}"),
+        )
     })?;
     let address = format!("{url}/#ticket={ticket}");
 

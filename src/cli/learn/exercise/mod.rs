@@ -12,6 +12,7 @@ use std::sync::Arc;
 use clap::Args;
 use tokio_util::sync::CancellationToken;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::event::event_text::Lang;
 use crate::base::text::{for_terminal, name_of};
 use crate::base::types::Mode;
@@ -350,10 +351,10 @@ fn lesson_error(error: LessonError, lang: Lang) -> CliError {
         LessonError::Start(error) => (*error).into(),
         LessonError::Unexpected(what) => {
             let message = say_with(lang, "this is not the expected result: {what}", what);
-            CliError::new("unexpected-result", message)
+            CliError::new(ErrorCode::UnexpectedResult, message)
         }
         LessonError::Cluster(_) | LessonError::Left => {
-            CliError::new("run-failed", error.to_string())
+            CliError::new(ErrorCode::RunFailed, error.to_string())
         }
     }
 }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::shell::quote_path;
 use crate::cli::judge::run::read_file;
 use crate::cli::shared::{CliError, GlobalArgs, out};
@@ -63,7 +64,10 @@ pub(super) fn write_built_in(directory: &Path, global: &GlobalArgs) -> Result<()
         .map(|(name, _)| directory.join(name))
         .collect();
     if let Some(path) = paths.iter().find(|path| path.symlink_metadata().is_ok()) {
-        let error = CliError::new("exists", format!("{} exists already", path.display()));
+        let error = CliError::new(
+            ErrorCode::Exists,
+            format!("{} exists already", path.display()),
+        );
         return Err(error.hint("nothing was written; choose another folder"));
     }
     let folder = quote_path(directory);

@@ -8,6 +8,7 @@ use clap::{Args, ValueEnum};
 use serde_json::json;
 
 use crate::base::debug_log::OrLog;
+use crate::base::error_code::ErrorCode;
 use crate::base::shell::quote_path;
 use crate::cli::shared::command_line::{CommandLine, name_of};
 use crate::cli::shared::{CliError, GlobalArgs, out};
@@ -96,7 +97,7 @@ fn cannot_create(path: &Path, error: &io::Error) -> CliError {
     let path = path.display();
     if error.kind() == ErrorKind::AlreadyExists {
         let message = format!("{path} already exists, and init overwrites nothing");
-        return CliError::new("exists", message);
+        return CliError::new(ErrorCode::Exists, message);
     }
     CliError::system(&format!("cannot create {path}"), error)
 }

@@ -110,6 +110,7 @@ pub(super) const SCHEMAS: &[Schema] = &[
         "the control API, and `status --json`",
         "front/control/openapi.json"
     ),
+    schema!("error-code", "the `code` of an error"),
     schema!("chaos", "the result of `chaos --json`"),
     schema!("hunt", "the result of `chaos --hunt --json`"),
     schema!("crashtest", "the result of `crashtest --json`"),

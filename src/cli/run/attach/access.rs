@@ -8,6 +8,7 @@ use clap::{ArgAction, Args, ValueHint};
 use crossterm::terminal;
 use serde::{Deserialize, Serialize};
 
+use crate::base::error_code::ErrorCode;
 use crate::cli::shared::CliError;
 use crate::cli::shared::report::INTERRUPTED;
 use crate::stores::etcd::{self, Credentials, Remote, Tls};
@@ -108,7 +109,7 @@ impl Access {
             .zip(self.password)
             .map(|(user, password)| Credentials { user, password });
         let remote = etcd::remote(&self.endpoints, &tls, credentials).await;
-        remote.map_err(|why| CliError::new("boot-failed", why))
+        remote.map_err(|why| CliError::new(ErrorCode::BootFailed, why))
     }
 }
 

@@ -12,6 +12,7 @@ use clap::Args;
 
 use self::access::Access;
 use crate::base::debug_log::OrLog;
+use crate::base::error_code::ErrorCode;
 use crate::base::event::event_text::Lang;
 use crate::base::text::clean;
 use crate::cli::run::detach;
@@ -122,9 +123,8 @@ async fn start(args: &Attach, access: &Access, global: &GlobalArgs) -> Result<St
             "a cluster called {} is running already (pid {})",
             running.name, running.pid
         );
-        return Err(
-            CliError::new("name-taken", message).hint("give this one another name: --cluster NAME")
-        );
+        return Err(CliError::new(ErrorCode::NameTaken, message)
+            .hint("give this one another name: --cluster NAME"));
     }
     let log = NewLog::create(&name)?;
     let mut child = spawn(args, access, &name, &log)
@@ -132,7 +132,7 @@ async fn start(args: &Attach, access: &Access, global: &GlobalArgs) -> Result<St
     let state = tokio::select! {
         state = published_state(&name, &mut child, &log) => state,
         () = shutdown.wait() => Err(CliError::silent(INTERRUPTED)),
-        () = tokio::time::sleep(BOOT_TIMEOUT) => Err(CliError::new("boot-failed", format!("cannot attach within {BOOT_TIMEOUT:?}"))),
+        () = tokio::time::sleep(BOOT_TIMEOUT) => Err(CliError::new(ErrorCode::BootFailed, format!("cannot attach within {BOOT_TIMEOUT:?}"))),
     };
     if state.is_err() {
         // Both calls fail only if the process has already ended.

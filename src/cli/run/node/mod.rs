@@ -8,6 +8,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::event::Event;
 use crate::base::types::{Config, DiskId, Election, Mode, NodeId};
 use crate::cli::run::node::peer_list::PeerList;
@@ -129,7 +130,7 @@ impl Node {
         {
             let known: Vec<&str> = meta.members.iter().map(NodeId::as_str).collect();
             return Err(CliError::new(
-                "other-members",
+                ErrorCode::OtherMembers,
                 format!(
                     "{} belongs to a cluster of {}, but --peers names other nodes",
                     directory.display(),
@@ -157,10 +158,10 @@ impl Node {
 /// Explains why the node's disk cannot be used. The disk was not changed. The other nodes may still have the data.
 fn unreadable(error: DiskError) -> CliError {
     match error {
-        DiskError::Damaged { .. } => CliError::new("damaged", error.to_string()).hint(
+        DiskError::Damaged { .. } => CliError::new(ErrorCode::Damaged, error.to_string()).hint(
             "nothing was changed; if other nodes have the data, move this node's directory to another place and start the node with --lost-disk: it copies their data",
         ),
-        DiskError::OldCopy { .. } => CliError::new("old-copy", error.to_string()).hint(
+        DiskError::OldCopy { .. } => CliError::new(ErrorCode::OldCopy, error.to_string()).hint(
             "nothing was changed; put the newer directory back; or move this one to another place and start the node with --lost-disk: it copies the data of the others",
         ),
         _ => disk_failure(&error),
@@ -202,7 +203,7 @@ pub(crate) async fn run(node: &Node, global: &GlobalArgs) -> Result<(), CliError
     let shown = tokio::select! {
         shown = show(node, global, &events, may_be_new, &mut shutdown, force_voter) => shown,
         Some(why) = crash => Err(CliError::new(
-            "crashed",
+            ErrorCode::Crashed,
             format!("{} crashed because of a bug in this program: {why}", node.id),
         )
         .hint("to restart the node, type the same command again")),

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::base::error_code::ErrorCode;
 use crate::cli::shared::CliError;
 use crate::cli::shared::target::RunningCluster;
 use crate::client::control::ControlError;
@@ -18,7 +19,7 @@ pub(super) async fn is_running(running: &RunningCluster) -> bool {
 /// Stops the load if it runs, and otherwise starts it. Says what was done, or why this cluster has no load.
 pub(super) async fn toggle(running: &RunningCluster) -> Result<String, CliError> {
     let before = match running.control.load().await {
-        Err(ControlError::Rejected(detail)) if detail.code == "unknown-route" => {
+        Err(ControlError::Rejected(detail)) if detail.has(ErrorCode::UnknownRoute) => {
             return Ok(
                 "an older version runs this cluster; in another terminal, type: cluster load"
                     .to_owned(),

@@ -15,6 +15,7 @@ use std::time::{Duration, SystemTime};
 use clap::Args;
 use clap_complete::engine::ArgValueCandidates;
 
+use crate::base::error_code::ErrorCode;
 use crate::base::event::Event;
 use crate::base::types::NodeId;
 use crate::cli::run::status::status_table;
@@ -218,7 +219,7 @@ async fn pause_unless_gone(running: &RunningCluster) -> Result<(), CliError> {
     if !registry::is_running(&running.state) {
         let StateFile { name, pid, .. } = &running.state;
         let message = format!("cluster {name} (pid {pid}) crashed, or was killed");
-        return Err(CliError::new("crashed", message));
+        return Err(CliError::new(ErrorCode::Crashed, message));
     }
 
     tokio::time::sleep(RECONNECT_PAUSE).await;

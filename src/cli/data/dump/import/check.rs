@@ -13,6 +13,7 @@ use super::input::{Budget, Input};
 use super::repeats::{Repeats, SeenKeys};
 use super::sink::Sink;
 use super::{Import, etcd, json, sheet};
+use crate::base::error_code::ErrorCode;
 use crate::base::text::format_count;
 use crate::cli::data::dump::flaw::Flaw;
 use crate::cli::data::dump::lines::Lines;
@@ -287,7 +288,7 @@ fn failure(name: &str, format: Format, problems: Problems, stop: Option<Stop>) -
 
     let problems = problems.join("\n  ");
     let message = format!("nothing was imported from {name}:\n  {problems}");
-    CliError::new("invalid-input", message).hint(hint)
+    CliError::new(ErrorCode::InvalidInput, message).hint(hint)
 }
 
 fn advice(format: Format) -> &'static str {

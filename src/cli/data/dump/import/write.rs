@@ -10,6 +10,7 @@ use tokio::time::timeout;
 
 use super::check::Checked;
 use super::sink::{Cause, Failure, Sink};
+use crate::base::error_code::ErrorCode;
 use crate::base::text::{format_count, format_number};
 use crate::cli::data::dump::lines::Lines;
 use crate::cli::data::dump::{Cluster, progress_of};
@@ -144,7 +145,7 @@ impl Writer<'_> {
             ""
         };
         let message = format!("the import stopped after {}{more}: {why}", self.share());
-        CliError::new("incomplete", message)
+        CliError::new(ErrorCode::Incomplete, message)
     }
 
     fn interrupted(&self) -> CliError {
@@ -152,7 +153,7 @@ impl Writer<'_> {
             "the import was interrupted after {}, and may have written some more",
             self.share()
         );
-        CliError::new("interrupted", message)
+        CliError::new(ErrorCode::Interrupted, message)
             .hint("the written keys stay; it is safe to repeat the import")
             .with_exit(130)
     }
