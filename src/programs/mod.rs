@@ -4,6 +4,7 @@
 //! A [`Program`] has [`Files`], [`ServiceSettings`] and a [`Placement`]. The placement holds the command for one kind of
 //! network: [`Rewritten`] for the shared one, or [`Isolation`] for a private one.
 //!
+//! `files`, `copying` and `removal` copy the files of a program, and remove those copies.
 //! `env_file` and `variables` read files of variables, for a Compose project and for `--env-file`.
 
 mod build_lines;
