@@ -40,7 +40,8 @@ enum Step {
         old: String,
         new: String,
     },
-    /// Leave a command running. It follows the comment `<!-- background -->`.
+    /// Leave a command running. It follows the comment `<!-- background -->`, or stands in
+    /// `<!-- running COMMAND -->`.
     Start { command: String },
     /// Run a command, and compare its output. `…` stands for any text. The comment `<!-- exit N -->` gives the exit
     /// code of the commands in its block.
@@ -58,6 +59,10 @@ fn steps(readme: &str) -> Vec<Step> {
     while let Some(line) = lines.next() {
         if let Some(comment) = line.strip_prefix("<!-- ") {
             note = comment.trim_end_matches(" -->");
+            if let Some(command) = note.strip_prefix("running ") {
+                let command = command.to_owned();
+                steps.push(Step::Start { command });
+            }
         } else if let Some(language) = line.strip_prefix("```") {
             let block: Vec<&str> = lines.by_ref().take_while(|line| *line != "```").collect();
             if let Some(name) = note.strip_prefix("file ") {
