@@ -29,7 +29,6 @@ use crate::model::wire::control::{ClusterStatus, NodeAddress};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::outcome::Outcome;
 
-const TIME_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Set a key
@@ -363,13 +362,7 @@ impl Writer<'_> {
                 last_refusal = failed.why;
             }
 
-            // A control server that does not answer must not delay the write.
-            if let Ok(Err(error)) = timeout(
-                TIME_CHECK_TIMEOUT,
-                self.time.check("no leader takes the write"),
-            )
-            .await
-            {
+            if let Err(error) = self.time.check("no leader takes the write").await {
                 return Err(self.not_written(error));
             }
 
@@ -511,8 +504,13 @@ impl Writer<'_> {
         let mut message = format!(
             "outcome unknown: {why}; the write of {key:?} may have taken effect, or may still do so"
         );
+        let when = if self.time.is_delayed() {
+            "after more steps of the time"
+        } else {
+            "once there is a leader"
+        };
         let mut hint = format!(
-            "once there is a leader, read the key (with raft, add --consistency linearizable): {}",
+            "{when}, read the key (with raft, add --consistency linearizable): {}",
             self.get_command(key)
         );
         if let Some(idempotency_key) = &self.options.idempotency_key {

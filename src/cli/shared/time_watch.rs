@@ -25,6 +25,9 @@ use crate::model::wire::time::{TimePace, TimeState};
 /// A person needs this long to type some steps in another terminal.
 pub(crate) const STEP_PATIENCE: Duration = Duration::from_secs(60);
 
+/// A control server that does not answer must not delay a request to the nodes for long.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+
 const LOOK_INTERVAL: Duration = Duration::from_millis(150);
 
 pub(crate) struct TimeWatch<'a> {
@@ -62,10 +65,12 @@ impl<'a> TimeWatch<'a> {
     }
 
     pub(crate) async fn state(&self) -> TimeState {
-        match self.control() {
-            Some(control) => control.time_or_running().await,
-            None => TimeState::default(),
-        }
+        let Some(control) = self.control() else {
+            return TimeState::default();
+        };
+
+        let state = timeout(ANSWER_TIMEOUT, control.time_or_running()).await;
+        state.unwrap_or_default()
     }
 
     /// Whether the command has had to wait for stopped or slow time.
