@@ -165,7 +165,7 @@ fn timeline_covers_no_button_in_a_low_window() {
            const top = document.elementFromPoint(x + width / 2, y + height / 2);
            return top !== null && !button.contains(top);
          };
-         const buttons = document.querySelectorAll('#panel button:not([hidden]), #data button');
+         const buttons = document.querySelectorAll('#panel button:not([hidden]), #data button:not([hidden])');
          return [...buttons].filter(isCovered).map((one) => one.textContent);",
     );
     assert_eq!(covered, serde_json::json!([]));

@@ -77,7 +77,8 @@ fn data_of_several_leaders_has_siblings_and_no_deleted_key() {
         up.says(&command.split(' ').collect::<Vec<_>>());
     }
 
-    let cart = json!({"count": 1, "keys": [{"key": "cart", "value": r#""milk" | "eggs""#}]});
+    let values = [r#""milk""#, r#""eggs""#];
+    let cart = json!({"count": 1, "keys": [{"key": "cart", "value": values.join(" | "), "values": values}]});
     await_data(&up, "node-1", &cart);
     await_data(&up, "node-4", &cart);
 }

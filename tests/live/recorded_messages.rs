@@ -44,6 +44,17 @@ fn await_message(up: &Up, text: &str, fate: &str) -> Value {
     find().expect("the message")
 }
 
+/// Returns the writes of a copy without their timestamps, which differ in each run.
+fn writes_of(copy: &Value) -> Value {
+    let mut writes = copy["writes"].clone();
+
+    for write in writes.as_array_mut().expect("a list") {
+        let stamp = write.as_object_mut().expect("an object").remove("stamp");
+        assert!(stamp.is_some(), "{copy}");
+    }
+    writes
+}
+
 #[test]
 fn several_leaders_record_each_message_with_its_fate() {
     let up = with_siblings();
@@ -56,7 +67,7 @@ fn several_leaders_record_each_message_with_its_fate() {
     );
     assert_eq!(copy["kind"], "entries");
     assert_eq!(
-        copy["writes"],
+        writes_of(&copy),
         json!([{"key": "color", "value": "\"green\""}])
     );
     let receipt = await_message(&up, "node-3 → node-1: copy stored", "arrived");
@@ -65,7 +76,7 @@ fn several_leaders_record_each_message_with_its_fate() {
 
     run_all(&up, &["isolate node-2", "delete color --to node-1"]);
     let delete = await_message(&up, r#"node-1 → node-2: copy of delete "color""#, "lost");
-    assert_eq!(delete["writes"], json!([{"key": "color"}]));
+    assert_eq!(writes_of(&delete), json!([{"key": "color"}]));
 
     run_all(&up, &["kill node-4"]);
     let heartbeat = await_message(&up, "node-3 → node-4: heartbeat", "unheard");
@@ -91,7 +102,7 @@ fn copy_has_three_writes_at_most_and_cuts_long_values() {
         {"key": "b", "value": "1"},
         {"key": "c", "value": "1"},
     ]);
-    assert_eq!(copy["writes"], writes);
+    assert_eq!(writes_of(&copy), writes);
 }
 
 #[test]
@@ -308,7 +319,7 @@ fn delayed_copy_between_sites_waits_and_is_lost_with_its_sender() {
 
     let copy = lesson.waiting("Wait", r#"node-1 → node-3: copy of "color"="green""#);
     assert_eq!(
-        copy["writes"],
+        writes_of(copy),
         json!([{"key": "color", "value": "\"green\""}])
     );
     assert_eq!(lesson.end_of(copy)["fate"], "lost");

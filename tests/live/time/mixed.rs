@@ -82,7 +82,7 @@ impl Clients<'_> {
         } else {
             (
                 "read",
-                ["get", "x", "--consistency=linearizable", timeout],
+                ["get", "x", "--consistency", "linearizable"],
                 Value::Null,
             )
         };
@@ -90,6 +90,7 @@ impl Clients<'_> {
         self.note(number, "invoke", call, &value);
         let output = cluster_in(self.home, &words).output().expect("the binary");
         assert!(output.status.code().is_some(), "{words:?} hangs");
+        assert_ne!(output.status.code(), Some(USAGE_ERROR), "{words:?}");
 
         let is_done = output.status.success();
         if is_done && call == "read" {
@@ -147,6 +148,7 @@ fn run_any_command(up: &Up, rng: &mut Rng) {
 fn play_at_random(mode: &str, seed: u64) -> (Up, String) {
     println!("{mode}, seed {seed}");
     let up = Up::start(&[mode, STEADY[0], STEADY[1]]);
+    let is_raft = mode == "--raft";
     let mut rng = Rng::new(seed);
     let clients = &Clients {
         home: up.home.path(),
@@ -156,6 +158,8 @@ fn play_at_random(mode: &str, seed: u64) -> (Up, String) {
 
     thread::scope(|scope| {
         for number in 2..26 {
+            // Only Raft has linearizable reads.
+            let number = if is_raft { number } else { 2 * number };
             scope.spawn(move || clients.operate(number, "--timeout=3s"));
             run_any_command(&up, &mut rng);
             run_any_command(&up, &mut rng);
@@ -163,9 +167,10 @@ fn play_at_random(mode: &str, seed: u64) -> (Up, String) {
         play(&up, "time run; heal; revive all");
     });
 
-    play(&up, "wait equal --timeout=50s");
-    let has_read = clients.operate(1, "--timeout=50s");
-    assert!(has_read || mode != "--raft");
+    play(&up, "wait leader equal --timeout=50s");
+    if is_raft {
+        assert!(clients.operate(1, "--timeout=50s"));
+    }
 
     let history = String::from_iter(
         clients
