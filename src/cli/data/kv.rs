@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::Args;
 use clap_complete::engine::ArgValueCandidates;
 use serde::Serialize;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use crate::base::error_code::ErrorCode;
 use crate::base::server::{BODY_PIECE, READ_TIMEOUT};
