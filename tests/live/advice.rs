@@ -56,7 +56,7 @@ fn stray_node_or_port_gets_the_line_with_from_or_to() {
 
 #[test]
 fn port_of_a_running_node_names_that_node() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let error = refusal(&up.home, &format!("get a --endpoints {}", up.url(3)));
     assert!(
         error.contains("type: cluster get a --from node-3\n"),

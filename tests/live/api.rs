@@ -8,7 +8,7 @@ use crate::support::{self, Up, ask, ask_with, await_that, connect, raw};
 
 #[test]
 fn responses_have_the_fields_of_the_chapter_in_its_order() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let (leader, follower) = (up.url(1), up.url(2));
     let refusal = format!(
         r#"{{"error":"Not the leader","currentRole":"follower","leaderId":"node-1","leaderUrl":"{leader}"}}"#
@@ -255,7 +255,7 @@ fn half_open_clients_do_not_block_others() {
 
 #[test]
 fn kill_resets_connections_and_the_port_refuses() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let url = up.url(1);
     let mut idle = connect(&url);
     let mut busy = connect(&url);
@@ -277,7 +277,7 @@ fn kill_resets_connections_and_the_port_refuses() {
 
 #[test]
 fn web_page_cannot_send_messages_of_a_leader() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let body = br#"{"type":"heartbeat","leaderId":"evil","term":9}"#;
     let page = ask_with(
         &up.url(2),
@@ -418,7 +418,7 @@ fn client_that_closes_its_sending_side_still_gets_the_response() {
 
 #[test]
 fn request_is_not_executed_if_its_client_has_left() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let (url, state) = (up.url(1), up.state());
     let control = state["control"].as_str().expect("a URL");
     let token = state["token"].as_str().expect("a token");

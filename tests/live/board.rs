@@ -115,7 +115,7 @@ impl Drop for Terminal {
 
 #[test]
 fn keys_kill_the_leader_and_revive_it() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let mut terminal = Terminal::watch(up.home.path());
     terminal.shows("♛ node-1 leads term 1");
     terminal.types("x");
@@ -140,7 +140,7 @@ fn keys_kill_the_leader_and_revive_it() {
 
 #[test]
 fn key_starts_and_stops_the_load_that_another_board_shows() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let mut first = Terminal::watch(up.home.path());
     let mut second = Terminal::watch(up.home.path());
 
@@ -161,7 +161,7 @@ fn key_starts_and_stops_the_load_that_another_board_shows() {
 
 #[test]
 fn many_writes_share_one_line_and_the_kill_stays() {
-    let up = Up::start(&[CALM]);
+    let up = Up::steady(&[CALM]);
     let terminal = Terminal::watch(up.home.path());
     up.says(&["kill", "node-3"]);
     terminal.shows("killed: its port refuses connections");
@@ -187,7 +187,7 @@ fn many_writes_share_one_line_and_the_kill_stays() {
 
 #[test]
 fn board_follows_the_size_of_the_terminal() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let terminal = Terminal::watch(up.home.path());
     for (cols, rows) in [(30, 8), (120, 40)] {
         let mut parser = terminal.parser.lock().expect("a screen");
@@ -204,7 +204,7 @@ fn board_follows_the_size_of_the_terminal() {
 
 #[test]
 fn signals_restore_the_terminal() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let mut terminal = Terminal::watch(up.home.path());
     // Ctrl-Z, and Ctrl-C after the return.
     terminal.types("\x1a");
@@ -229,7 +229,7 @@ fn signals_restore_the_terminal() {
 
 #[test]
 fn board_waits_for_a_cluster_that_has_stopped() {
-    let mut up = Up::start(&[]);
+    let mut up = Up::steady(&[]);
     let terminal = Terminal::watch(up.home.path());
     up.says(&["down"]);
     terminal.shows("cluster default has stopped");
@@ -251,7 +251,7 @@ fn board_waits_for_a_cluster_that_has_stopped() {
 
 #[test]
 fn without_the_token_keys_say_why_they_do_nothing() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let file = up.home.path().join("cluster/default.json");
     let state = std::fs::read_to_string(&file).expect("a state file");
     let token = up.state()["token"].as_str().expect("a token").to_owned();
@@ -266,13 +266,13 @@ fn without_the_token_keys_say_why_they_do_nothing() {
 
 #[test]
 fn lines_replace_the_board_on_request_and_without_a_recording() {
-    let up = Up::start(&["--record", "0"]);
+    let up = Up::steady(&["--record", "0"]);
     let mut terminal = Terminal::open(up.home.path());
     terminal.types(&format!("{BINARY} watch\r"));
     terminal.shows("this cluster records nothing");
     terminal.shows("node-1 leads term 1");
     terminal.types("\x03");
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let mut terminal = Terminal::open(up.home.path());
     terminal.types(&format!("{BINARY} watch --plain\r"));
     terminal.shows("node-1 leads term 1");

@@ -167,7 +167,7 @@ fn up_with_too_few_descriptors_names_the_required_number() {
 
 #[test]
 fn cluster_name_is_unique_and_required_if_several_run() {
-    let first = Up::start(&[]);
+    let first = Up::steady(&[]);
     let same = first
         .run(&["up", "--port", "0", "--control-port", "0"])
         .assert()
@@ -234,7 +234,7 @@ fn sigterm_during_boot_leaves_no_state_file() {
 
 #[test]
 fn killed_cluster_is_no_longer_found() {
-    let mut up = Up::start(&[]);
+    let mut up = Up::steady(&[]);
     up.signal("KILL");
     up.ended();
     assert!(up.state_files().contains(&"default.json".to_owned()));
@@ -244,7 +244,7 @@ fn killed_cluster_is_no_longer_found() {
 
 #[test]
 fn suspended_cluster_error_says_how_to_continue_it() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     up.signal("STOP");
     let failed = up.run(&["status"]).assert().code(1);
     up.signal("CONT");
@@ -259,7 +259,7 @@ fn suspended_cluster_error_says_how_to_continue_it() {
 
 #[test]
 fn write_without_an_answer_has_unknown_outcome() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     up.signal("STOP");
     let failed = up
         .run(&["put", "k", "v", "--to", "node-1", "--timeout", "300ms"])
@@ -275,7 +275,7 @@ fn write_without_an_answer_has_unknown_outcome() {
 
 #[test]
 fn commands_without_a_leader_hint_at_revive_and_get_reads_the_latest_data() {
-    let up = Up::start(&["--raft"]);
+    let up = Up::steady(&["--raft"]);
     let fails = |arguments: &[&str]| {
         let failed = up.run(arguments).assert().code(1);
         String::from_utf8_lossy(&failed.get_output().stderr).into_owned()
@@ -355,7 +355,7 @@ fn temporary(home: &Home) -> std::path::PathBuf {
 #[test]
 fn state_directory_that_other_users_can_change_is_refused() {
     use std::os::unix::fs::{PermissionsExt, symlink};
-    let running = Up::start(&[]);
+    let running = Up::steady(&[]);
     let up = ["up", "--detach", "--port", "0", "--control-port", "0"];
     let refused = |home: &Home, reason: &str, advice: &str| {
         for command in [
@@ -418,7 +418,7 @@ fn second_cluster_with_the_same_name_does_not_change_the_first_log() {
 
 #[test]
 fn hints_for_separate_nodes_repeat_their_addresses() {
-    let up = Up::start(&["--raft"]);
+    let up = Up::steady(&["--raft"]);
     let peers = up.url(1);
     up.says(&["kill", "node-1"]);
     let failed = up.run(&["get", "k", "--peers", &peers]).assert().code(1);
@@ -446,7 +446,7 @@ fn runtime_directory_hides_the_clusters_of_the_temporary_directory() {
 
 #[test]
 fn timeout_names_the_conditions_that_do_not_hold() {
-    let up = Up::start(&["--cluster", "two"]);
+    let up = Up::steady(&["--cluster", "two"]);
     let error = |line: &str| {
         let words: Vec<&str> = line.split(' ').collect();
         let failed = up
@@ -480,7 +480,7 @@ fn timeout_names_the_conditions_that_do_not_hold() {
 
 #[test]
 fn hint_for_a_dead_node_fits_the_way_it_was_reached() {
-    let up = Up::start(&["--cluster", "two"]);
+    let up = Up::steady(&["--cluster", "two"]);
     up.says(&["kill", "node-2"]);
     let peers = format!("node-2={}", up.url(2));
     for (target, hint) in [

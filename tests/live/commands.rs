@@ -190,7 +190,7 @@ fn aliases_work_and_wrong_commands_hint_at_the_right_ones() {
 
 #[test]
 fn write_to_a_chosen_follower_reports_its_refusal() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let refused = up
         .run(&["put", "k", "v", "--to", "node-2"])
         .assert()
@@ -210,7 +210,7 @@ fn write_to_a_chosen_follower_reports_its_refusal() {
 
 #[test]
 fn nodes_are_killed_by_name_and_by_role() {
-    let up = Up::start(&["--nodes", "5"]);
+    let up = Up::steady(&["--nodes", "5"]);
     assert_eq!(up.says(&["kill", "node-5"]), "node-5 killed");
     assert_eq!(up.says(&["kill", "node-5"]), "node-5 was dead already");
     assert_eq!(up.json(&["kill", "node-5", "--json"])[0]["changed"], false);
@@ -237,7 +237,7 @@ fn nodes_are_killed_by_name_and_by_role() {
 
 #[test]
 fn kill_all_also_kills_paused_nodes() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     up.says(&["pause", "node-2"]);
     let killed = up.says(&["kill", "all"]);
     assert_eq!(killed, "node-1 killed\nnode-2 killed\nnode-3 killed");
@@ -330,7 +330,7 @@ fn control_characters_are_escaped_on_a_terminal_but_not_in_a_pipe() {
 
 #[test]
 fn watch_fails_if_the_cluster_crashes() {
-    let mut up = Up::start(&[]);
+    let mut up = Up::steady(&[]);
     let mut process = Command::new(BINARY);
     clean(&mut process, up.home.path());
     let watch = process
@@ -351,7 +351,7 @@ fn watch_fails_if_the_cluster_crashes() {
 
 #[test]
 fn watch_and_logs_end_when_stdout_is_closed() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     for command in ["watch", "logs -f"] {
         let mut process = Command::new(BINARY);
         clean(&mut process, up.home.path());
@@ -368,7 +368,7 @@ fn watch_and_logs_end_when_stdout_is_closed() {
 
 #[test]
 fn empty_cluster_name_is_ignored() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     up.run(&["status"])
         .env("CLUSTER_NAME", "")
         .assert()
@@ -413,7 +413,7 @@ fn interrupted_start_in_the_background_leaves_no_cluster() {
 
 #[test]
 fn wait_shows_the_status_after_its_timeout() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     up.run(&["wait", "node-2=follower", "equal"])
         .assert()
         .success();
@@ -432,7 +432,7 @@ fn wait_shows_the_status_after_its_timeout() {
 
 #[test]
 fn watch_shows_status_and_every_event_until_the_cluster_stops() {
-    let mut up = Up::start(&[]);
+    let mut up = Up::steady(&[]);
     let mut process = Command::new(BINARY);
     clean(&mut process, up.home.path());
     let mut watch = process
@@ -518,7 +518,7 @@ fn logs_show_events_of_a_background_cluster() {
 
 #[test]
 fn up_prints_events_as_json_lines() {
-    let up = Up::start(&["--json"]);
+    let up = Up::steady(&["--json"]);
     await_that("a leader's event", || {
         up.printed().contains("\"event\":\"leader\"")
     });
@@ -530,7 +530,7 @@ fn up_prints_events_as_json_lines() {
 
 #[test]
 fn colours_are_not_printed_to_a_pipe_unless_requested() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     assert!(!up.says(&["logs"]).contains('\x1b'));
     assert!(up.says(&["logs", "--color", "always"]).contains('\x1b'));
     assert!(!up.says(&["logs", "--color", "never"]).contains('\x1b'));
@@ -538,7 +538,7 @@ fn colours_are_not_printed_to_a_pipe_unless_requested() {
 
 #[test]
 fn shells_complete_the_names_of_running_nodes() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     for shell in ["bash", "zsh", "fish"] {
         assert!(
             up.says(&["completions", shell]).contains("COMPLETE"),
@@ -575,7 +575,7 @@ fn server_under_nohup_outlives_its_terminal() {
 
 #[test]
 fn down_returns_once_the_process_has_ended() {
-    let mut up = Up::start(&[]);
+    let mut up = Up::steady(&[]);
     up.says(&["down"]);
     let ended = up.child.try_wait().expect("our child");
     assert!(ended.is_some(), "it still runs");
@@ -593,7 +593,7 @@ fn logs_and_wait_take_roles() {
 
 #[test]
 fn sim_reports_its_counts_under_their_old_names_too() {
-    let met = Up::start(&[]).json(&["sim", "--seed", "1", "--json"])["met"].take();
+    let met = Up::steady(&[]).json(&["sim", "--seed", "1", "--json"])["met"].take();
     assert!(met["a message doubled"].is_u64());
     assert_eq!(met["a message doubled"], met["a duplicated message"]);
 }

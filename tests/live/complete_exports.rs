@@ -31,7 +31,7 @@ fn assert_fails_and_keeps(mut export: crate::support::Command, file: &Path, why:
 fn export_and_reads_after_a_restart_have_the_acknowledged_write() {
     let data = tempfile::tempdir().unwrap();
     let data = data.path().to_str().unwrap();
-    let up = Up::start(&["--raft", "--data-dir", data, "--election-timeout", "2s"]);
+    let up = Up::steady(&["--raft", "--data-dir", data, "--election-timeout", "2s"]);
     up.says(&["put", "a", "1"]);
     up.says(&["link", "all", "--only", "replicate", "--delay", "700ms"]);
 
@@ -46,7 +46,7 @@ fn export_and_reads_after_a_restart_have_the_acknowledged_write() {
 
 #[test]
 fn export_at_a_leader_that_is_cut_off_fails_and_keeps_the_file() {
-    let up = Up::start(&["--raft", "--no-check-quorum"]);
+    let up = Up::steady(&["--raft", "--no-check-quorum"]);
     let file = good_export(&up);
     let old_leader = leader(&up);
 
@@ -92,7 +92,7 @@ fn leader_that_cannot_apply_its_log_exports_nothing_and_reads_warn() {
 
 #[test]
 fn leader_without_its_disk_exports_nothing() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let file = good_export(&up);
 
     up.says(&["wait", "equal"]);
@@ -105,7 +105,7 @@ fn leader_without_its_disk_exports_nothing() {
 
 #[test]
 fn leader_of_a_site_without_its_disk_exports_nothing() {
-    let up = Up::start(&["--nodes", "4", "--leaders", "2"]);
+    let up = Up::steady(&["--nodes", "4", "--leaders", "2"]);
     up.says(&["put", "a", "1"]);
     up.says(&["wait", "equal"]);
     let file = up.home.path().join("keys.jsonl");
@@ -129,7 +129,7 @@ fn leader_of_a_site_without_its_disk_exports_nothing() {
 
 #[test]
 fn export_without_raft_names_the_nodes_that_may_have_other_writes() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     up.says(&["put", "a", "1"]);
     up.says(&["kill", "node-3"]);
 

@@ -25,7 +25,7 @@ fn send(url: &str, method: &str, path: &str, headers: &str, body: &str) -> Answe
 #[test]
 fn write_with_an_old_version_is_refused() {
     for flags in [&["--raft"][..], &[]] {
-        let up = Up::start(flags);
+        let up = Up::steady(flags);
         let leader = up.json(&["status", "--json"])["leader"].clone();
         let n: usize = leader.as_str().and_then(|id| id[5..].parse().ok()).unwrap();
         let url = &up.url(n);
@@ -71,7 +71,7 @@ fn write_with_an_old_version_is_refused() {
 
 #[test]
 fn version_survives_snapshots_and_a_change_of_leader() {
-    let up = Up::start(&["--raft", "--snapshot-every", "5"]);
+    let up = Up::steady(&["--raft", "--snapshot-every", "5"]);
     up.says(&["put", "k", "first"]);
     let version = up.says(&["get", "k", "--only-version"]);
     for n in 0..40 {
@@ -100,7 +100,7 @@ fn version_survives_snapshots_and_a_change_of_leader() {
 
 #[test]
 fn write_with_idempotency_key_takes_effect_once_despite_a_new_leader() {
-    let up = Up::start(&["--raft"]);
+    let up = Up::steady(&["--raft"]);
     up.says(&["put", "n", "0"]);
     let version = up.says(&["get", "n", "--only-version"]);
     let write = [

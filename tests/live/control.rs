@@ -26,7 +26,7 @@ fn request(up: &Up, method: &str, path: &str, headers: &str) -> (u16, String) {
 
 #[test]
 fn changes_need_the_token_and_reads_do_not() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let bearer = format!("Authorization: Bearer {}\r\n", control(&up).1);
     for path in [
         "/api/nodes/node-1/kill",
@@ -64,7 +64,7 @@ fn changes_need_the_token_and_reads_do_not() {
 
 #[test]
 fn refusals_name_the_allowed_methods_and_the_scheme() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     for (method, path, status, header) in [
         ("GET", "/api/down", 405, "allow: POST"),
         ("DELETE", "/api/faults", 405, "allow: GET,HEAD,POST"),
@@ -89,7 +89,7 @@ fn call(up: &Up, method: &str, path: &str, status: u16) -> serde_json::Value {
 
 #[test]
 fn routes_of_nodes_take_roles() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let node =
         |path, status| call(&up, "POST", &format!("/api/nodes/{path}"), status)["node"].take();
     node("all/kill", 400);
@@ -106,7 +106,7 @@ fn routes_of_nodes_take_roles() {
 
 #[test]
 fn changes_of_members_take_roles() {
-    let up = Up::start(&["--raft", "--nodes", "5"]);
+    let up = Up::steady(&["--raft", "--nodes", "5"]);
     let leader = || {
         up.says(&["put", "k", "1", "--retry"]);
         up.json(&["wait", "leader", "equal", "--json"])["leader"].take()
@@ -132,7 +132,7 @@ fn changes_of_members_take_roles() {
 
 #[test]
 fn messages_are_listed_by_number_from_a_restart_until_its_end() {
-    let up = Up::start(&["--replication", "sync"]);
+    let up = Up::steady(&["--replication", "sync"]);
     let list = |from: u64| call(&up, "GET", &format!("/api/messages?from={from}"), 200);
     let appends = |label: &str| {
         let noted = list(0)["noted"].as_array().expect("a list").clone();
@@ -164,7 +164,7 @@ fn messages_are_listed_by_number_from_a_restart_until_its_end() {
 
 #[test]
 fn foreign_host_header_is_refused() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let answer = raw(
         &control(&up).0,
         b"GET /api/status HTTP/1.1\r\nHost: evil.example\r\nConnection: close\r\n\r\n",
@@ -177,7 +177,7 @@ fn foreign_host_header_is_refused() {
 
 #[test]
 fn events_are_numbered_and_resumable() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let ids = |answer: &str| -> Vec<u64> {
         answer
             .lines()
@@ -195,7 +195,7 @@ fn events_are_numbered_and_resumable() {
 
 #[test]
 fn status_works_when_all_nodes_are_dead() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     up.says(&["kill", "all"]);
     let status = up.json(&["status", "--json"]);
     assert_eq!(
@@ -229,7 +229,7 @@ fn messages_are_counted() {
 #[cfg_attr(not(target_os = "linux"), ignore = "only Linux has 127.0.0.2")]
 #[test]
 fn control_server_stays_on_loopback_when_the_nodes_are_open_to_a_network() {
-    let up = Up::start(&["--host", "0.0.0.0"]);
+    let up = Up::steady(&["--host", "0.0.0.0"]);
     let url = control(&up).0;
     let port = url.strip_prefix("http://127.0.0.1:").expect("loopback");
     let node = up.url(1).replace("0.0.0.0", "127.0.0.2");
@@ -240,7 +240,7 @@ fn control_server_stays_on_loopback_when_the_nodes_are_open_to_a_network() {
         stderr.contains("warning") && stderr.contains("/internal"),
         "{stderr}"
     );
-    let open = Up::start(&["--control-host", "0.0.0.0"]);
+    let open = Up::steady(&["--control-host", "0.0.0.0"]);
     // A machine without a network has no address to name.
     let has_network = std::net::UdpSocket::bind("0.0.0.0:0")
         .and_then(|socket| socket.connect("192.0.2.1:9"))
@@ -259,7 +259,7 @@ fn control_server_stays_on_loopback_when_the_nodes_are_open_to_a_network() {
 
 #[test]
 fn page_runs_only_its_own_script() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let (status, page) = request(&up, "GET", "/", "");
     assert_eq!(status, 200);
     let policy = page
@@ -287,7 +287,7 @@ fn records(up: &Up, query: &str) -> Vec<serde_json::Value> {
 
 #[test]
 fn recording_keeps_no_inputs_by_default() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     up.says(&["put", "name", "Alice"]);
     assert!(records(&up, "")[0]["inputsFrom"].is_null());
     assert!(!up.says(&["status"]).contains("every input"));
@@ -316,7 +316,7 @@ fn inputs_that_cannot_be_recorded_are_refused() {
 
 #[test]
 fn recording_shows_writes_and_kills_and_can_be_continued() {
-    let up = Up::start(&["--record-inputs"]);
+    let up = Up::steady(&["--record-inputs"]);
     up.says(&["put", "</script>", "<b>"]);
     up.says(&["kill", "node-3"]);
     // The recorder samples the counts of writes and the states of the nodes later than it gets the event.
@@ -364,7 +364,7 @@ fn recording_shows_writes_and_kills_and_can_be_continued() {
 
 #[test]
 fn recording_shows_that_a_node_with_a_full_disk_takes_no_part() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     up.says(&["disk", "node-1", "--full"]);
     // The leader notices when it writes.
     let _ = up.run(&["put", "k", "v", "--timeout", "2s"]).output();
@@ -378,7 +378,7 @@ fn recording_shows_that_a_node_with_a_full_disk_takes_no_part() {
 #[test]
 fn saved_page_has_each_operation_and_message() {
     const KEY: &str = "</script>";
-    let up = Up::start(&["--nodes", "3"]);
+    let up = Up::steady(&["--nodes", "3"]);
     up.says(&["put", KEY, "old"]);
     let read = || up.run(&["get", KEY, "--from", "node-3"]).output();
     await_that("node-3 has the first value", || {
@@ -427,7 +427,7 @@ fn saved_page_has_each_operation_and_message() {
 
 #[test]
 fn saved_page_has_the_recording_and_no_secret() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     up.says(&["put", "k", "</script><!--"]);
     let file = up.home.path().join("run.html");
     let name = file.to_str().expect("a name");
@@ -441,7 +441,7 @@ fn saved_page_has_the_recording_and_no_secret() {
 
 #[test]
 fn cluster_without_a_recording_says_how_to_get_one() {
-    let up = Up::start(&["--record", "0"]);
+    let up = Up::steady(&["--record", "0"]);
     let (status, answer) = request(&up, "GET", "/api/recording", "");
     assert_eq!(status, 404);
     assert!(
@@ -452,7 +452,7 @@ fn cluster_without_a_recording_says_how_to_get_one() {
 
 #[test]
 fn address_that_open_prints_gives_the_token_once() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let address = up.says(&["open", "--print"]);
     let ticket = address.trim().rsplit_once("/#ticket=").expect("a ticket").1;
     let redeem = || {

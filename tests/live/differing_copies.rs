@@ -96,7 +96,7 @@ fn stop_promises_no_data_of_programs_without_files() {
 
 #[test]
 fn wiped_disk_is_no_copy_and_a_saved_log_is_not_ours() {
-    let up = crate::support::Up::start(&[
+    let up = crate::support::Up::steady(&[
         "--nodes=2",
         "--replication=sync",
         crate::stop_and_start::CALM,

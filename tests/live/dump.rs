@@ -78,7 +78,7 @@ fn bad_line_is_named_and_nothing_is_written() {
 
 #[test]
 fn failed_export_leaves_the_old_file() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("keys.jsonl");
     std::fs::write(&file, "old").unwrap();

@@ -72,7 +72,7 @@ fn acknowledged_writes_survive_a_crash_in_every_mode() {
         &["--replication", "sync"],
     ] {
         let (_directory, data) = directory();
-        let start = |nodes: &[&str]| Up::start(&[flags, &["--data-dir", &data], nodes].concat());
+        let start = |nodes: &[&str]| Up::steady(&[flags, &["--data-dir", &data], nodes].concat());
         let up = start(&["--nodes", "3"]);
         for n in 0..30 {
             up.says(&["put", &format!("k{}", n % 10), &n.to_string()]);
@@ -95,7 +95,7 @@ fn acknowledged_writes_survive_a_crash_in_every_mode() {
 #[test]
 fn directory_accepts_one_process_and_only_its_own_members() {
     let (_directory, data) = directory();
-    let up = Up::start(&["--raft", "--data-dir", &data]);
+    let up = Up::steady(&["--raft", "--data-dir", &data]);
     up.says(&["put", "k", "v"]);
     let home = TempDir::new().expect("a directory");
     let second = [
@@ -121,12 +121,12 @@ fn directory_accepts_one_process_and_only_its_own_members() {
         "{message}"
     );
     // Without flags, the directory keeps its mode.
-    let up = Up::start(&["--data-dir", &data]);
+    let up = Up::steady(&["--data-dir", &data]);
     let table = up.says(&["status"]);
     assert!(table.contains("raft + quorum"), "{table}");
     crash(up);
     // Another mode is allowed, and an event reports it.
-    let up = Up::start(&["--data-dir", &data, "--election", "lowest-id"]);
+    let up = Up::steady(&["--data-dir", &data, "--election", "lowest-id"]);
     assert!(
         up.says(&["logs"])
             .contains("runs in lowest-id + async; its disk was last used in raft + quorum"),
@@ -139,7 +139,7 @@ fn directory_accepts_one_process_and_only_its_own_members() {
 #[test]
 fn directory_of_a_newer_version_is_refused() {
     let (_directory, data) = directory();
-    crash(Up::start(&["--data-dir", &data]));
+    crash(Up::steady(&["--data-dir", &data]));
     let meta = Path::new(&data).join("node-2/meta.json");
     let text = fs::read_to_string(&meta).expect("text");
     // Another version may have a checksum in a different format, or none.
@@ -160,7 +160,7 @@ fn torn_log_is_truncated_and_a_damaged_log_stops_only_its_own_node() {
     for mode in [&["--raft"][..], &[]] {
         let (_directory, data) = directory();
         let flags = [&["--data-dir", &data], mode].concat();
-        let up = Up::start(&flags);
+        let up = Up::steady(&flags);
         for n in 0..20 {
             up.says(&["put", &format!("k{n}"), "v"]);
         }
@@ -170,7 +170,7 @@ fn torn_log_is_truncated_and_a_damaged_log_stops_only_its_own_node() {
         let intact = fs::read(&log).expect("a log");
         // A crash can leave half a record at the end.
         fs::write(&log, [&intact[..], &intact[..20]].concat()).expect("to write");
-        let up = Up::start(&flags);
+        let up = Up::steady(&flags);
         up.run(&["wait", "equal"]).assert().success();
         assert_eq!(up.says(&["get", "k19", "--from", "node-1"]), "v");
         crash(up);
@@ -180,7 +180,7 @@ fn torn_log_is_truncated_and_a_damaged_log_stops_only_its_own_node() {
         let middle = damaged.len() / 3;
         damaged[middle] ^= 4;
         fs::write(&log, &damaged).expect("to write");
-        let up = Up::start(&flags);
+        let up = Up::steady(&flags);
         up.run(&["wait", "leader"]).assert().success();
         assert_eq!(up.says(&["get", "k19"]), "v");
         let status = up.says(&["status"]);
@@ -206,7 +206,7 @@ fn torn_log_is_truncated_and_a_damaged_log_stops_only_its_own_node() {
         crash(up);
         // The same while the cluster is down.
         fs::remove_dir_all(Path::new(&data).join("node-1")).expect("to remove");
-        let up = Up::start(&flags);
+        let up = Up::steady(&flags);
         await_that("it has caught up", || {
             up.says(&["logs", "node-1"]).contains("has recovered")
         });
@@ -219,12 +219,12 @@ fn torn_log_is_truncated_and_a_damaged_log_stops_only_its_own_node() {
 #[test]
 fn members_survive_a_restart() {
     let (_directory, data) = directory();
-    let up = Up::start(&["--raft", "--data-dir", &data]);
+    let up = Up::steady(&["--raft", "--data-dir", &data]);
     up.says(&["put", "k", "v"]);
     up.says(&["add"]);
     up.says(&["remove", "node-1"]);
     crash(up);
-    let up = Up::start(&["--raft", "--data-dir", &data]);
+    let up = Up::steady(&["--raft", "--data-dir", &data]);
     let names: Vec<String> = up.json(&["ls", "--json"])[0]["nodes"]
         .as_array()
         .into_iter()
@@ -238,7 +238,7 @@ fn members_survive_a_restart() {
     // The disk of an added node is gone. The cluster knows that the node had one, so it does not vote before it has
     // caught up.
     fs::remove_dir_all(Path::new(&data).join("node-5")).expect("to remove");
-    let up = Up::start(&["--raft", "--data-dir", &data]);
+    let up = Up::steady(&["--raft", "--data-dir", &data]);
     assert!(up.says(&["logs", "node-5"]).contains("lost its disk"));
     up.run(&["wait", "equal"]).assert().success();
     await_that("it votes again", || {
@@ -252,7 +252,7 @@ fn members_survive_a_restart() {
 fn nodes_with_different_histories_converge_when_the_mode_changes_to_raft() {
     let (_directory, data) = directory();
     let flags = ["--data-dir", &data, "--snapshot-every", "10"];
-    let up = Up::start(&[&flags[..], &["--election", "lowest-id"]].concat());
+    let up = Up::steady(&[&flags[..], &["--election", "lowest-id"]].concat());
     let put = |key: &str, count: usize| {
         for n in 0..count {
             up.says(&["put", &format!("{key}{n}"), key]);
@@ -270,7 +270,7 @@ fn nodes_with_different_histories_converge_when_the_mode_changes_to_raft() {
     put("others", 12);
     up.run(&["wait", "equal"]).assert().success();
     crash(up);
-    let up = Up::start(&["--data-dir", &data, "--raft"]);
+    let up = Up::steady(&["--data-dir", &data, "--raft"]);
     up.run(&["wait", "equal"]).assert().success();
     let from = |node: &str| {
         let key = "others11";
@@ -296,7 +296,7 @@ fn acknowledged_writes_survive_a_power_failure_in_raft() {
     let (_directory, data) = directory();
     let on_disk: &[&str] = &["--raft", "--data-dir", &data];
     for flags in [on_disk, &["--raft"]] {
-        let up = Up::start(flags);
+        let up = Up::steady(flags);
         for n in 0..20 {
             up.says(&["put", &format!("k{n}"), &n.to_string()]);
         }
@@ -314,7 +314,7 @@ fn acknowledged_writes_survive_a_power_failure_in_raft() {
 
 #[test]
 fn writes_that_only_a_destroyed_disk_held_are_reported_as_lost() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     up.says(&["put", "shared", "1"]);
     up.run(&["wait", "equal"]).assert().success();
     up.says(&["kill", "node-2"]);
@@ -339,7 +339,7 @@ fn writes_that_only_a_destroyed_disk_held_are_reported_as_lost() {
 #[test]
 fn directory_deleted_while_the_cluster_runs_counts_as_a_lost_disk() {
     let (_directory, data) = directory();
-    let up = Up::start(&["--data-dir", &data]);
+    let up = Up::steady(&["--data-dir", &data]);
     let lost = |count: u64| {
         let reported = || up.json(&["status", "--json"])["lost"]["count"] == count;
         await_that("the loss is reported", reported);
@@ -507,7 +507,7 @@ fn full_disk_stops_only_its_own_node() {
 #[test]
 fn all_acknowledged_writes_are_reported_when_all_disks_are_destroyed() {
     let (_folder, data) = directory();
-    let up = Up::start(&["--raft", "--data-dir", &data]);
+    let up = Up::steady(&["--raft", "--data-dir", &data]);
     for key in ["a", "b", "c"] {
         up.says(&["put", key, "1", "--retry"]);
     }
@@ -520,13 +520,13 @@ fn all_acknowledged_writes_are_reported_when_all_disks_are_destroyed() {
 #[test]
 fn write_with_unknown_outcome_is_not_lost_after_a_restart_in_sync_mode() {
     let (_folder, data) = directory();
-    let mut up = Up::start(&["--replication", "sync", "--data-dir", &data]);
+    let mut up = Up::steady(&["--replication", "sync", "--data-dir", &data]);
     up.says(&["put", "a", "1"]);
     up.says(&["kill", "node-1", "--wait"]);
     up.run(&["put", "u", "1"]).assert().code(1);
     up.says(&["down"]);
     assert_eq!(up.ended(), Some(0));
-    let up = Up::start(&["--data-dir", &data]);
+    let up = Up::steady(&["--data-dir", &data]);
     up.says(&["wait", "equal"]);
     assert_eq!(up.json(&["status", "--json"])["lost"]["count"], 0);
 }
@@ -534,7 +534,7 @@ fn write_with_unknown_outcome_is_not_lost_after_a_restart_in_sync_mode() {
 #[test]
 fn write_in_flight_when_its_leader_loses_its_disk_is_not_lost() {
     // The followers do not elect another leader before the write arrives, since they would then refuse it.
-    let up = Up::start(&["--election-timeout", "60s"]);
+    let up = Up::steady(&["--election-timeout", "60s"]);
     up.says(&["link", "from", "leader", "--delay", "2s"]);
     up.says(&["put", "k", "v"]);
     up.says(&["kill", "leader", "--wipe"]);
@@ -554,7 +554,7 @@ fn write_in_flight_when_its_leader_loses_its_disk_is_not_lost() {
 #[test]
 fn writes_on_deleted_directories_are_lost_by_name() {
     let (_directory, data) = directory();
-    let up = Up::start(&["--data-dir", &data]);
+    let up = Up::steady(&["--data-dir", &data]);
     up.says(&["put", "one", "1"]);
     up.says(&["put", "two", "2"]);
     up.says(&["kill", "all"]);
@@ -570,7 +570,7 @@ fn writes_on_deleted_directories_are_lost_by_name() {
 
 #[test]
 fn missing_write_is_lost_if_its_node_returns_to_a_leader_without_it() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     up.says(&["kill", "node-2"]);
     up.says(&["kill", "node-3"]);
     up.says(&["put", "k", "v"]);
@@ -591,7 +591,7 @@ fn missing_write_is_lost_if_its_node_returns_to_a_leader_without_it() {
 
 #[test]
 fn revive_does_not_wait_for_data_that_no_disk_has() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     up.says(&["put", "k", "v"]);
     up.says(&["kill", "all", "--wipe"]);
     up.run(&["revive", "node-2", "--wait"]).assert().success();
@@ -654,7 +654,7 @@ fn directory_of_another_cluster_stops_only_its_own_node() {
     let (_directory, data) = directory();
     let (_other_directory, other) = directory();
     for (data, key) in [(&data, "ours"), (&other, "theirs")] {
-        let up = Up::start(&["--data-dir", data]);
+        let up = Up::steady(&["--data-dir", data]);
         up.says(&["put", key, "v"]);
         up.run(&["wait", "equal"]).assert().success();
         crash(up);
@@ -663,7 +663,7 @@ fn directory_of_another_cluster_stops_only_its_own_node() {
     fs::rename(place(&data), Path::new(&data).join("aside")).expect("to move");
     fs::remove_file(Path::new(&data).join("node-1.synced")).expect("to remove");
     fs::rename(place(&other), place(&data)).expect("to move");
-    let up = Up::start(&["--data-dir", &data]);
+    let up = Up::steady(&["--data-dir", &data]);
     let status = up.says(&["status"]);
     assert!(
         status.contains("holds the data of another cluster"),
@@ -688,7 +688,7 @@ fn damage(data: &str, node: &str) {
 #[test]
 fn user_learns_what_is_gone_with_a_majority_of_the_logs_and_can_go_back_to_a_kept_one() {
     let (directory, data) = directory();
-    let mut up = Up::start(&["--raft", "--data-dir", &data]);
+    let mut up = Up::steady(&["--raft", "--data-dir", &data]);
     let put = |up: &Up, keys: std::ops::Range<usize>| {
         for n in keys {
             up.says(&["put", &format!("k{n}"), "v", "--retry"]);
@@ -802,7 +802,7 @@ fn kept_directory_of_any_node_can_be_started_alone_in_every_mode() {
         let (directory, data) = directory();
         let place = Path::new(&data).join(node);
         let kept = directory.path().join("kept");
-        let up = Up::start(&[&["--data-dir", &data], flags].concat());
+        let up = Up::steady(&[&["--data-dir", &data], flags].concat());
         let mode = up.json(&["status", "--json"])["mode"].clone();
         let is_old = |up: &Up| {
             await_that("all nodes vote", || {
@@ -847,7 +847,7 @@ fn kept_directory_of_any_node_can_be_started_alone_in_every_mode() {
 #[test]
 fn kept_directory_under_the_name_of_another_node_starts_no_new_cluster() {
     let (_directory, data) = directory();
-    let up = Up::start(&["--data-dir", &data]);
+    let up = Up::steady(&["--data-dir", &data]);
     up.says(&["put", "k", "v"]);
     crash(up);
     let (_other_directory, old) = directory();
@@ -873,7 +873,7 @@ fn mode_in_which_a_write_was_made_decides_whether_it_is_lost() {
     for (before, after, lost) in [("async", "sync", 1), ("quorum", "async", 0)] {
         for is_crash in [false, true] {
             let (_directory, data) = directory();
-            let up = Up::start(&["--replication", before, "--data-dir", &data]);
+            let up = Up::steady(&["--replication", before, "--data-dir", &data]);
             up.says(&["kill", "node-2", "node-3"]);
             // Only `async` acknowledges this write.
             up.run(&["put", "alone", "1"]).assert().code(1 - lost);
@@ -881,7 +881,7 @@ fn mode_in_which_a_write_was_made_decides_whether_it_is_lost() {
             up.says(&["revive", "node-2", "node-3", "--wait"]);
             up.says(&["put", "later", "1", "--retry"]);
             end(up, is_crash);
-            let up = Up::start(&["--replication", after, "--data-dir", &data]);
+            let up = Up::steady(&["--replication", after, "--data-dir", &data]);
             up.says(&["wait", "equal"]);
             assert_eq!(up.says(&["keys"]), "later");
             let count = &up.json(&["lost", "--json"])["count"];
@@ -897,7 +897,7 @@ fn writes_on_disks_that_vanish_with_their_marks_between_two_runs_are_reported() 
         (true, "! perhaps lost"),
     ] {
         let (_directory, data) = directory();
-        let up = Up::start(&["--raft", "--data-dir", &data]);
+        let up = Up::steady(&["--raft", "--data-dir", &data]);
         up.says(&["kill", "node-3", "--wait"]);
         for key in ["a", "b"] {
             up.says(&["put", key, "1", "--retry"]);
@@ -917,7 +917,7 @@ fn writes_on_disks_that_vanish_with_their_marks_between_two_runs_are_reported() 
 #[test]
 fn older_copy_of_one_raft_node_and_its_mark_costs_no_write_at_the_next_start() {
     let (_directory, data) = directory();
-    let up = Up::start(&["--raft", "--data-dir", &data]);
+    let up = Up::steady(&["--raft", "--data-dir", &data]);
     up.says(&["put", "old", "1", "--retry"]);
     up.says(&["wait", "equal"]);
     up.says(&["kill", "node-1", "node-2"]);
@@ -930,7 +930,7 @@ fn older_copy_of_one_raft_node_and_its_mark_costs_no_write_at_the_next_start() {
     for (path, content) in copy {
         fs::write(path, content).expect("to restore");
     }
-    let up = Up::start(&["--data-dir", &data, "--election-timeout", "10s"]);
+    let up = Up::steady(&["--data-dir", &data, "--election-timeout", "10s"]);
     up.says(&["wait", "node-2=follower"]);
     assert_eq!(
         up.says(&["get", "new", "--consistency", "linearizable"]),
@@ -949,10 +949,10 @@ fn run_all(up: &Up, commands: &str) {
 fn members_that_raft_added_count_in_the_other_elections() {
     for election in ["lowest-id", "bully"] {
         let (_directory, data) = directory();
-        let up = Up::start(&["--raft", "--nodes", "1", "--data-dir", &data]);
+        let up = Up::steady(&["--raft", "--nodes", "1", "--data-dir", &data]);
         run_all(&up, "add; add; kill node-1 --wait; put a 1 --retry");
         end(up, false);
-        let up = Up::start(&[
+        let up = Up::steady(&[
             "--data-dir",
             &data,
             "--election",
@@ -974,7 +974,7 @@ fn members_that_raft_added_count_in_the_other_elections() {
 #[test]
 fn kept_directory_can_be_started_alone_after_the_members_have_changed() {
     let (directory, data) = directory();
-    let up = Up::start(&["--raft", "--data-dir", &data]);
+    let up = Up::steady(&["--raft", "--data-dir", &data]);
     run_all(
         &up,
         "put a 1 --retry; add; add; wait equal; remove node-1; remove node-2; wait equal",
@@ -989,20 +989,20 @@ fn kept_directory_can_be_started_alone_after_the_members_have_changed() {
         fs::rename(kept.expect("its disk").path(), old.join(node)).expect("to move");
         let old = old.to_str().expect("text");
         if node == "node-3" {
-            let up = Up::start(&["--election", "bully", "--data-dir", old]);
+            let up = Up::steady(&["--election", "bully", "--data-dir", old]);
             await_that("all nodes have recovered", || {
                 !up.says(&["status"]).contains("recovering")
             });
             end(up, false);
         }
-        let up = Up::start(&["--raft", "--data-dir", old]);
+        let up = Up::steady(&["--raft", "--data-dir", old]);
         run_all(&up, "put b 1 --retry; wait equal; get a");
     }
 }
 
 #[test]
 fn cluster_whose_first_members_were_removed_can_start_again_without_any_disk() {
-    let up = Up::start(&["--raft"]);
+    let up = Up::steady(&["--raft"]);
     run_all(
         &up,
         "add; add; remove node-1; remove node-2; kill all --wipe; revive all --bootstrap --wait",
@@ -1013,12 +1013,12 @@ fn cluster_whose_first_members_were_removed_can_start_again_without_any_disk() {
 #[test]
 fn disk_that_missed_a_change_of_mode_does_not_undo_it() {
     let (_directory, data) = directory();
-    end(Up::start(&["--data-dir", &data]), false);
+    end(Up::steady(&["--data-dir", &data]), false);
     let meta = Path::new(&data).join("node-1/meta.json");
     let old = fs::read(&meta).expect("a file");
-    end(Up::start(&["--raft", "--data-dir", &data]), false);
+    end(Up::steady(&["--raft", "--data-dir", &data]), false);
     fs::write(&meta, old).expect("to restore");
-    let up = Up::start(&["--data-dir", &data]);
+    let up = Up::steady(&["--data-dir", &data]);
     assert_eq!(up.json(&["status", "--json"])["mode"]["election"], "raft");
 }
 
@@ -1026,14 +1026,14 @@ fn disk_that_missed_a_change_of_mode_does_not_undo_it() {
 fn lost_disk_with_a_shorter_but_different_log_is_reported() {
     for (is_crash, report) in [(false, "✗ 1 acknowledged write"), (true, "! perhaps lost")] {
         let (_directory, data) = directory();
-        let up = Up::start(&["--data-dir", &data]);
+        let up = Up::steady(&["--data-dir", &data]);
         run_all(
             &up,
             "partition node-1 --wait; put a 1 --to node-1; put b 1; put c 1",
         );
         end(up, is_crash);
         fs::remove_dir_all(format!("{data}/node-1")).expect("a directory");
-        let lost = Up::start(&["--data-dir", &data]).says(&["lost"]);
+        let lost = Up::steady(&["--data-dir", &data]).says(&["lost"]);
         assert!(lost.contains(report), "{lost}");
     }
 }
@@ -1041,7 +1041,7 @@ fn lost_disk_with_a_shorter_but_different_log_is_reported() {
 #[test]
 fn node_that_led_terms_alone_and_missed_the_change_to_raft_erases_no_committed_write() {
     let (_directory, data) = directory();
-    let up = Up::start(&["--data-dir", &data]);
+    let up = Up::steady(&["--data-dir", &data]);
     up.says(&["kill", "node-2", "node-3"]);
     for _ in 0..4 {
         run_all(
@@ -1056,13 +1056,13 @@ fn node_that_led_terms_alone_and_missed_the_change_to_raft_erases_no_committed_w
     fs::remove_file(place.join("meta.json")).expect("a file");
     assert!(refused(&data, &["--raft"]).contains("cannot change the mode"));
     fs::remove_dir_all(&place).expect("a directory");
-    let up = Up::start(&["--raft", "--data-dir", &data]);
+    let up = Up::steady(&["--raft", "--data-dir", &data]);
     up.says(&["put", "committed", "1", "--retry"]);
     end(up, false);
     for (path, content) in copy {
         fs::write(path, content).expect("to restore");
     }
-    let up = Up::start(&["--data-dir", &data]);
+    let up = Up::steady(&["--data-dir", &data]);
     run_all(
         &up,
         "wait node-1=follower equal; get committed --consistency linearizable",
@@ -1072,19 +1072,19 @@ fn node_that_led_terms_alone_and_missed_the_change_to_raft_erases_no_committed_w
 #[test]
 fn lost_disk_without_an_acknowledged_write_of_its_own_is_no_loss() {
     let (_directory, data) = directory();
-    let up = Up::start(&["--replication", "quorum", "--data-dir", &data]);
+    let up = Up::steady(&["--replication", "quorum", "--data-dir", &data]);
     up.says(&["kill", "node-2", "node-3"]);
     up.run(&["put", "unknown", "1"]).assert().code(1);
     end(up, false);
     fs::remove_dir_all(format!("{data}/node-1")).expect("a directory");
-    let lost = Up::start(&["--data-dir", &data]).says(&["lost"]);
+    let lost = Up::steady(&["--data-dir", &data]).says(&["lost"]);
     assert!(lost.starts_with('✓'), "{lost}");
 }
 
 #[test]
 fn cluster_that_lost_all_directories_keeps_its_nodes_and_mode_and_reports_the_loss() {
     let (_directory, data) = directory();
-    let up = Up::start(&["--raft", "--nodes", "2", "--data-dir", &data]);
+    let up = Up::steady(&["--raft", "--nodes", "2", "--data-dir", &data]);
     up.says(&["put", "a", "1", "--retry"]);
     crash(up);
     for node in ["node-1", "node-2"] {
@@ -1174,7 +1174,7 @@ fn data_directory_of_each_format_opens_whole() {
         copy_directory(&fixtures.join(name), Path::new(&data));
         // The second start reads what this version has made of the directory.
         for k0 in ["12", "99"] {
-            let up = Up::start(&["--data-dir", &data]);
+            let up = Up::steady(&["--data-dir", &data]);
             up.says(&["wait", "equal"]);
             let status = up.says(&["status"]);
             assert!(

@@ -270,7 +270,7 @@ fn lesson_goes_on_after_the_student_has_stopped_the_time() {
 
 #[test]
 fn tour_that_is_left_lets_the_time_run() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let state = up.state();
     let control = state["control"].as_str().expect("a URL");
     let token = state["token"].as_str().expect("a token");
@@ -518,7 +518,7 @@ fn terminal_prints_the_rule_of_the_mode_before_the_first_question() {
 
 #[test]
 fn commands_name_the_exercise_while_another_cluster_runs() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let mut exercise = up.run(&["exercise", "stale-read", "--step"]);
     let done = exercise.write_stdin("\n").assert().success();
 

@@ -64,7 +64,7 @@ fn forwarded_port_takes_only_loopback_names_and_a_change_needs_the_token() {
 
 #[test]
 fn event_id_of_an_earlier_process_gives_all_events() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
 
     // This process has an event 2 too, but has not sent it.
     for id in [2, 1_000_000] {
@@ -83,7 +83,7 @@ fn event_id_of_an_earlier_process_gives_all_events() {
 #[test]
 fn byte_order_mark_is_skipped_and_other_encodings_are_named() {
     for flags in STORES {
-        let up = Up::start(flags);
+        let up = Up::steady(flags);
         let put = |body: &[u8]| ask(&up.url(1), "PUT", "/key/k", body);
 
         assert_eq!(put("\u{feff}\"é\"".as_bytes()).0, 200);
@@ -109,7 +109,7 @@ fn byte_order_mark_is_skipped_and_other_encodings_are_named() {
 #[test]
 fn page_may_send_any_header_to_a_node() {
     for flags in STORES {
-        let up = Up::start(flags);
+        let up = Up::steady(flags);
         let (_, head, _) = ask(&up.url(1), "OPTIONS", "/key/k", b"");
 
         assert!(head.contains("cache-control, authorization, *"), "{head}");

@@ -109,7 +109,7 @@ fn has_event(second: &Value, kind: &str) -> bool {
 
 #[test]
 fn lost_writes_and_stale_reads_agree_with_the_cluster() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     up.says(&["put", "load-1", "mine"]);
     let mut load = Load::start(&up, &["--rate", "50"]);
     for node in ["node-2", "node-3"] {
@@ -225,7 +225,7 @@ fn each_acknowledged_write_is_in_the_log() {
 
 #[test]
 fn text_has_a_dash_for_what_it_cannot_know() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     up.says(&["kill", "all"]);
 
     let text = up.says(&["load", "--for", "300ms"]);
@@ -256,7 +256,7 @@ fn each_due_write_is_counted_while_no_node_answers() {
 
 #[test]
 fn writes_replace_their_siblings() {
-    let up = Up::start(&["--nodes", "4", "--leaders", "2", "--conflicts", "siblings"]);
+    let up = Up::steady(&["--nodes", "4", "--leaders", "2", "--conflicts", "siblings"]);
     let mut load = Load::start(&up, &["--rate", "50"]);
     load.await_second(|second| count(second, "acknowledged") > 5);
     let keys = up.says(&["keys"]);
@@ -276,7 +276,7 @@ fn writes_replace_their_siblings() {
 
 #[test]
 fn nodes_of_the_user_keep_no_key_and_have_no_count_of_losses() {
-    let up = Up::start(&[CALM]);
+    let up = Up::steady(&[CALM]);
     let peers = [1, 2, 3].map(|number| up.url(number)).join(",");
 
     let summary = Load::start(&up, &["--peers", &peers]).finish();
@@ -287,7 +287,7 @@ fn nodes_of_the_user_keep_no_key_and_have_no_count_of_losses() {
 
 #[test]
 fn load_goes_on_after_stop_and_start() {
-    let mut up = Up::start(&[]);
+    let mut up = Up::steady(&[]);
     let mut load = Load::start(&up, &[]);
 
     up.says(&["stop"]);
@@ -322,7 +322,7 @@ fn wrong_rate_names_the_right_ones() {
 
 #[test]
 fn switch_of_the_control_server_needs_the_token() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let state = up.state();
     let control = state["control"].as_str().unwrap();
     let token = format!(
@@ -358,7 +358,7 @@ fn load_deletes_its_own_keys_and_no_others() {
 
 #[test]
 fn late_copies_give_stale_reads_again_and_again() {
-    let up = Up::start(&[CALM]);
+    let up = Up::steady(&[CALM]);
     up.says(&[
         "link",
         "from",
@@ -387,7 +387,7 @@ fn writes_do_not_wait_for_earlier_answers() {
 
 #[test]
 fn split_brain_puts_writes_at_risk_and_each_load_counts_its_own_losses() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let mut first = Load::start(&up, &[]);
     up.says(&["isolate", "node-1"]);
     first.await_second(|second| has_event(second, "leader"));
@@ -413,7 +413,7 @@ fn split_brain_puts_writes_at_risk_and_each_load_counts_its_own_losses() {
 
 #[test]
 fn refusals_come_with_their_reason() {
-    let up = Up::start(&[CALM]);
+    let up = Up::steady(&[CALM]);
 
     let text = up.says(&["load", "--peers", &up.url(2), "--for", "2s"]);
 

@@ -171,7 +171,7 @@ fn removal_is_refused_if_it_would_leave_no_majority() {
 
 #[test]
 fn members_cannot_change_in_other_modes() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     for arguments in [
         &["add"][..],
         &["remove", "node-3"],

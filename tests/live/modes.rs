@@ -211,7 +211,7 @@ fn without_a_majority_only_lowest_id_has_a_leader() {
 
 #[test]
 fn leader_without_majority_steps_down_and_reports_why() {
-    let up = Up::start(&["--raft"]);
+    let up = Up::steady(&["--raft"]);
     up.says(&["kill", "follower"]);
     up.says(&["kill", "follower"]);
     await_that("it steps down", || {
@@ -266,7 +266,7 @@ fn flags_that_disable_a_safeguard_require_raft() {
     }
     let both = ["up", "--raft", "--election", "bully"];
     support::cluster_in(home.path(), &both).assert().code(2);
-    let up = Up::start(&[
+    let up = Up::steady(&[
         "--raft",
         "--no-pre-vote",
         "--no-check-quorum",
@@ -304,7 +304,7 @@ fn nodes_of_different_modes_refuse_each_other_and_report_it_once() {
 
 #[test]
 fn chapter_messages_are_refused_in_raft() {
-    let up = Up::start(&["--raft"]);
+    let up = Up::steady(&["--raft"]);
     let heartbeat = br#"{"type":"heartbeat","leaderId":"node-9","term":99,"timestamp":1}"#;
     let map = br#"{"type":"replicate","leaderId":"node-9","term":99,"data":{"k":1}}"#;
     for (path, body) in [

@@ -10,7 +10,7 @@ use crate::support::{Home, Up, ask, ask_with, await_that, cluster_in};
 const SPLIT: [&str; 4] = ["partition", "node-1,node-2", "/", "node-3,node-4"];
 
 fn two_sites(more: &[&str]) -> Up {
-    Up::start(&[&["--nodes", "4", "--leaders", "2"], more].concat())
+    Up::steady(&[&["--nodes", "4", "--leaders", "2"], more].concat())
 }
 
 fn with_siblings(more: &[&str]) -> Up {
@@ -244,7 +244,7 @@ fn data_directory_keeps_its_cluster_and_refuses_others() {
         );
     }
     assert_eq!(listing(data.path()), before);
-    let up = Up::start(&["--data-dir", path]);
+    let up = Up::steady(&["--data-dir", path]);
     assert_eq!(
         read(&up.url(1), "cart")["siblings"],
         json!(["milk", "eggs"])
@@ -256,7 +256,7 @@ fn data_directory_keeps_its_cluster_and_refuses_others() {
 fn directory_of_the_built_in_store_is_refused() {
     let data = tempfile::tempdir().unwrap();
     let path = data.path().to_str().unwrap();
-    let mut up = Up::start(&["--data-dir", path]);
+    let mut up = Up::steady(&["--data-dir", path]);
     up.says(&["down"]);
     up.ended();
     let before = listing(data.path());

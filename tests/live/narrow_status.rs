@@ -25,7 +25,7 @@ fn present_status(up: &Up, width: usize) -> String {
 #[test]
 fn each_node_has_one_line_with_its_state_and_role_at_any_width() {
     for flags in [&["--nodes", "4"][..], &["--nodes", "4", "--leaders", "2"]] {
-        let up = Up::start(&[flags, &[CALM]].concat());
+        let up = Up::steady(&[flags, &[CALM]].concat());
         up.says(&["kill", "node-4"]);
 
         for width in (30..=54).step_by(3).chain([40, 80]) {
@@ -52,7 +52,7 @@ fn each_node_has_one_line_with_its_state_and_role_at_any_width() {
 
 #[test]
 fn links_become_a_list_if_their_matrix_is_too_wide() {
-    let up = Up::start(&["--nodes", "5", CALM]);
+    let up = Up::steady(&["--nodes", "5", CALM]);
     assert!(status(&up, 40).ends_with("\nall links are healthy\n"));
 
     up.says(&["cut", "node-2", "node-3,node-4", "--one-way"]);

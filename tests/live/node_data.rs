@@ -31,7 +31,7 @@ fn await_data(up: &Up, node: &str, expected: &Value) {
 
 #[test]
 fn data_is_bounded_and_outlasts_a_kill_but_not_a_wipe() {
-    let up = Up::start(&["--nodes", "3"]);
+    let up = Up::steady(&["--nodes", "3"]);
     let put = |key: &str, value: &str| {
         let path = format!("/key/{key}");
         assert_eq!(ask(&up.url(1), "PUT", &path, value.as_bytes()).0, 200);
@@ -63,7 +63,7 @@ fn data_is_bounded_and_outlasts_a_kill_but_not_a_wipe() {
 
 #[test]
 fn data_of_several_leaders_has_siblings_and_no_deleted_key() {
-    let up = Up::start(&["--nodes", "4", "--leaders", "2", "--conflicts", "siblings"]);
+    let up = Up::steady(&["--nodes", "4", "--leaders", "2", "--conflicts", "siblings"]);
     for command in [
         "put apple 1 --to node-1",
         "delete apple --to node-1",

@@ -6,7 +6,7 @@ use crate::support::{Home, Up, cluster_in};
 
 #[test]
 fn number_finds_its_node_in_every_command() {
-    let up = Up::start(&["--raft"]);
+    let up = Up::steady(&["--raft"]);
 
     for (line, expected) in [
         ("kill 2", "node-2 killed"),

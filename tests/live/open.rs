@@ -29,7 +29,7 @@ fn install(folder: &Path, name: &str, exit_code: u8) {
 
 #[test]
 fn open_tries_the_commands_of_browser() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let open = |browser| up.run(&["open"]).env("BROWSER", browser).assert();
     for (browser, start) in [
         ("echo", "http://"),
@@ -45,7 +45,7 @@ fn open_tries_the_commands_of_browser() {
 
 #[test]
 fn open_falls_back_to_the_programs_of_wsl_until_one_succeeds() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let control = up.state()["control"].as_str().unwrap().to_owned();
     let address = regex_lite::Regex::new(&format!(r"{control}/#ticket=[\w-]+")).unwrap();
 

@@ -32,7 +32,7 @@ fn running_nodes(up: &Up) -> u64 {
 
 #[test]
 fn change_is_finished_when_the_pipe_is_closed() {
-    let up = Up::start(&["--nodes", "5"]);
+    let up = Up::steady(&["--nodes", "5"]);
 
     for (arguments, running) in [
         (&["kill", "all"][..], 0),
@@ -49,7 +49,7 @@ fn change_is_finished_when_the_pipe_is_closed() {
 
 #[test]
 fn change_is_finished_when_the_disk_is_full_and_the_error_follows() {
-    let up = Up::start(&["--nodes", "5"]);
+    let up = Up::steady(&["--nodes", "5"]);
 
     let output = run_with_stdout(&up, &["kill", "all"], full_disk());
 

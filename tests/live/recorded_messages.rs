@@ -8,7 +8,7 @@ const ONE_LEADER: &str = "nodes = 3\nelection-timeout = \"5s\"";
 const TWO_LEADERS: &str = "nodes = 4\nleaders = 2\nelection-timeout = \"5s\"";
 
 fn with_siblings() -> Up {
-    Up::start(&["--nodes", "4", "--leaders", "2", "--conflicts", "siblings"])
+    Up::steady(&["--nodes", "4", "--leaders", "2", "--conflicts", "siblings"])
 }
 
 /// Runs commands that must succeed. Their words contain no spaces.

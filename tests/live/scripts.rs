@@ -39,7 +39,7 @@ fn only_commands_that_need_a_cluster_wait_for_one() {
 #[test]
 fn revived_node_has_caught_up_unless_a_note_says_otherwise() {
     for mode in [&[][..], &["--raft"], &["--election", "bully"]] {
-        let up = Up::start(mode);
+        let up = Up::steady(mode);
         for value in ["1", "2", "3"] {
             let killed = up.json(&["kill", "follower", "--wait", "--json"]);
             let node = killed[0]["node"].as_str().unwrap();
@@ -55,7 +55,7 @@ fn revived_node_has_caught_up_unless_a_note_says_otherwise() {
 
 #[test]
 fn revive_behind_a_fault_succeeds_and_names_the_flag_that_waits() {
-    let up = Up::start(&["--election-timeout", "1m"]);
+    let up = Up::steady(&["--election-timeout", "1m"]);
     up.says(&["kill", "node-3"]);
     up.says(&[
         "link",
@@ -77,7 +77,7 @@ fn revive_behind_a_fault_succeeds_and_names_the_flag_that_waits() {
 
 #[test]
 fn put_to_dead_nodes_names_revive_while_it_waits() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     up.says(&["kill", "all"]);
 
     let mut put = Command::new(BINARY);
@@ -100,7 +100,7 @@ fn put_to_dead_nodes_names_revive_while_it_waits() {
 
 #[test]
 fn unknown_outcome_is_said_once() {
-    let up = Up::start(&["--replication", "sync", "--write-timeout", "100ms"]);
+    let up = Up::steady(&["--replication", "sync", "--write-timeout", "100ms"]);
     up.says(&["kill", "node-3"]);
 
     let error = notes(&up, &["put", "k", "1"], 1);

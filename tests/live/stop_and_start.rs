@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use crate::durability::copy_directory;
 use crate::macos_ports::build_library;
-use crate::support::{self, BINARY, Home, await_that, cluster_in};
+use crate::support::{self, BINARY, Home, STEADY, await_that, cluster_in};
 
 /// On a busy machine, a follower may suspect a leader that lives. The election can lose a write, by design. This flag
 /// prevents it. The first leader still comes at once, except with Raft, whose votes may split.
@@ -55,9 +55,10 @@ impl User {
 
     pub fn up(&self, flags: &str) -> Assert {
         let needs_elections = flags.contains("--raft") || flags.contains(FAILOVER);
-        let calm = if needs_elections { "" } else { CALM };
+        let calm = format!("{CALM} {}", STEADY[0]);
+        let timers = if needs_elections { "" } else { &calm };
 
-        self.run(&format!("up -d --port 0 --control-port 0 {calm} {flags}"))
+        self.run(&format!("up -d --port 0 --control-port 0 {timers} {flags}"))
             .success()
     }
 

@@ -40,7 +40,7 @@ impl Terminal {
 }
 
 fn stopped(flags: &[&str]) -> Up {
-    let up = Up::start(flags);
+    let up = Up::steady(flags);
     up.says(&["put", "name", "Alice", "--retry", PATIENT]);
     up.says(&["wait", "leader", "equal", PATIENT]);
     up.says(&["time", "stop"]);
@@ -113,7 +113,7 @@ fn step_completes_the_requests_that_wait() {
 
 #[test]
 fn stop_ends_a_wait_and_a_judge() {
-    let up = Up::start(&[CALM]);
+    let up = Up::steady(&[CALM]);
     let mut wait = Terminal::run(&up, &["wait", "node-1=killed", "--timeout=10m"]);
 
     let chaos = up

@@ -168,9 +168,17 @@ impl Up {
         Up::spawn(Home::new(), arguments).with_leader()
     }
 
-    /// Starts a cluster like [`Up::start`], with the timers [`STEADY`].
+    /// Starts a cluster like [`Up::start`], with the timers [`STEADY`]. The arguments may set another election timeout.
     pub fn steady(arguments: &[&str]) -> Up {
-        Up::start(&[arguments, &STEADY].concat())
+        let [heartbeat, timeout] = STEADY;
+        let is_timeout = |word: &&str| word.starts_with("--election-timeout");
+
+        let mut all_arguments = [arguments, &[heartbeat]].concat();
+        if !arguments.iter().any(is_timeout) {
+            all_arguments.push(timeout);
+        }
+
+        Up::start(&all_arguments)
     }
 
     /// Starts up to nine nodes like [`Up::start`], for a test that needs a port after the cluster has closed it. With

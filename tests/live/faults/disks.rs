@@ -8,7 +8,7 @@ use crate::support::{Up, ask, await_that};
 
 fn on_disk(home: &Path) -> Up {
     let data = home.join("data");
-    Up::start(&["--raft", "--data-dir", &data.to_string_lossy()])
+    Up::steady(&["--raft", "--data-dir", &data.to_string_lossy()])
 }
 
 /// Runs a write that must fail, and returns its error.
@@ -29,7 +29,7 @@ fn slow_disk_delays_acknowledgements_in_memory_and_in_files() {
     let long_timeout = ["--election-timeout", "10s"];
     let in_files = ["--data-dir", data.to_str().expect("a path")];
     for flags in [&[][..], &in_files] {
-        let up = Up::start(&[&long_timeout, flags].concat());
+        let up = Up::steady(&[&long_timeout, flags].concat());
         let output = up.says(&["disk", "leader", "--slow", "300ms"]);
         assert!(
             output.contains("each synced write takes 300ms longer"),
@@ -70,7 +70,7 @@ fn node_with_a_full_disk_returns_when_there_is_space() {
 #[test]
 fn node_with_a_failed_sync_works_again_after_a_restart() {
     let home = tempfile::TempDir::new().expect("a directory");
-    let memory = Up::start(&[]);
+    let memory = Up::steady(&[]);
     for up in [&memory, &on_disk(home.path())] {
         up.says(&["disk", "leader", "--fail-fsync"]);
         let output = fails_to_put(up);
@@ -84,7 +84,7 @@ fn node_with_a_failed_sync_works_again_after_a_restart() {
 #[test]
 fn node_returns_by_itself_after_a_short_disk_failure() {
     let home = tempfile::TempDir::new().expect("a directory");
-    let memory = Up::start(&["--raft"]);
+    let memory = Up::steady(&["--raft"]);
     for up in [&memory, &on_disk(home.path())] {
         up.says(&["put", "before", "1"]);
         up.says(&["disk", "leader", "--fail-fsync"]);
@@ -106,7 +106,7 @@ fn node_returns_by_itself_after_a_short_disk_failure() {
 
 #[test]
 fn node_with_a_failed_disk_does_not_wait_for_its_delayed_messages() {
-    let up = Up::start(&["--raft"]);
+    let up = Up::steady(&["--raft"]);
     let status = up.json(&["status", "--json"]);
     let leader = status["leader"].as_str().expect("a leader");
     // The disk comes first. After the election that the delay causes, the node may never write again.
@@ -175,7 +175,7 @@ fn torn_log_is_truncated_without_losing_acknowledged_writes() {
 
 #[test]
 fn log_in_memory_cannot_be_corrupted() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let refused = up
         .run(&["disk", "node-2", "--corrupt-tail"])
         .assert()
@@ -189,7 +189,7 @@ fn log_in_memory_cannot_be_corrupted() {
 fn waiting_ends_when_a_slow_disk_is_healed_or_its_node_is_killed() {
     // A leader that waits for its disk repeats its heartbeats only for a limited time. The long timeout prevents an
     // election.
-    let up = Up::start(&["--election-timeout", "10s"]);
+    let up = Up::steady(&["--election-timeout", "10s"]);
     let put = || {
         let url = up.url(1);
         std::thread::spawn(move || ask(&url, "PUT", "/key/k", b"1").0)

@@ -33,7 +33,7 @@ fn delayed_replication_makes_a_follower_stale_without_an_election() {
 
 #[test]
 fn write_in_sync_mode_waits_for_the_delay_in_both_directions() {
-    let up = Up::start(&SYNC);
+    let up = Up::steady(&SYNC);
     up.says(&["link", "node-1", "node-3", "--delay", "150ms"]);
     let both = time_to_put(&up, 1, "a", "1");
     assert!(both >= Duration::from_millis(300), "{both:?}");
@@ -63,7 +63,7 @@ fn delayed_messages_do_not_delay_each_other() {
 
 #[test]
 fn jitter_delays_messages() {
-    let up = Up::start(&SYNC);
+    let up = Up::steady(&SYNC);
     up.says(&["link", "node-1", "node-2", "--jitter", "200ms"]);
     let put = |n| time_to_put(&up, 1, &format!("k{n}"), "1");
     let took = median((0..9).map(put).collect());
@@ -72,7 +72,7 @@ fn jitter_delays_messages() {
 
 #[test]
 fn reordered_message_is_delayed() {
-    let up = Up::start(&SYNC);
+    let up = Up::steady(&SYNC);
     up.says(&["link", "node-1", "node-2", "--reorder", "100%"]);
     let put = |n| time_to_put(&up, 1, &format!("k{n}"), "1");
     let took = median((0..15).map(put).collect());
@@ -81,7 +81,7 @@ fn reordered_message_is_delayed() {
 
 #[test]
 fn lost_message_does_not_arrive() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     up.says(&[
         "link",
         "to",
@@ -160,7 +160,7 @@ fn loss_can_be_limited_to_votes() {
 
 #[test]
 fn loss_can_be_limited_to_heartbeats() {
-    let up = Up::start(&["--raft"]);
+    let up = Up::steady(&["--raft"]);
     up.says(&["transfer", "node-1"]);
     up.says(&[
         "link",
@@ -191,7 +191,7 @@ fn client_delay_does_not_affect_peers() {
 
 #[test]
 fn seed_determines_which_requests_are_lost() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let url = format!("{}/key/k", up.url(2));
     let request = r#"{"kind":"client","nodes":["node-2"],"loss":40,"seed":7}"#;
     let answered = || -> Vec<bool> {
@@ -228,7 +228,7 @@ fn leader_without_clients_continues_to_lead() {
 
 #[test]
 fn waiting_messages_leave_when_limited_bandwidth_is_healed() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     up.says(&[
         "link",
         "from",

@@ -4,7 +4,7 @@ use crate::support::{Up, await_that};
 
 #[test]
 fn lost_command_names_the_fault_the_leaders_and_the_values() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     assert!(
         up.says(&["lost"])
             .starts_with("✓ no acknowledged write was lost")
@@ -49,7 +49,7 @@ fn lost_command_names_the_fault_the_leaders_and_the_values() {
 
 #[test]
 fn write_on_a_wiped_disk_is_lost_because_of_the_disk() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     up.says(&["kill", "node-2"]);
     up.says(&["kill", "node-3"]);
     up.says(&["put", "x", "1"]);
@@ -67,7 +67,7 @@ fn write_is_kept_if_the_run_is_repeated_without_the_fault_that_lost_names() {
         ("delay-1", "link node-2 node-3 --delay 5ms"),
     ];
     let play = |left_out: &str| {
-        let up = Up::start(&[]);
+        let up = Up::steady(&[]);
         for (_, command) in faults.iter().filter(|(name, _)| *name != left_out) {
             up.says(&command.split(' ').collect::<Vec<_>>());
         }
@@ -93,7 +93,7 @@ fn lost_knows_each_key_that_status_names_after_a_restart() {
     let directory = tempfile::tempdir().expect("a directory");
     let data = directory.path().join("data");
     let flags = ["--data-dir", data.to_str().expect("a path")];
-    let mut up = Up::start(&flags);
+    let mut up = Up::steady(&flags);
     up.says(&["isolate", "node-1"]);
     up.says(&["put", "k", "v", "--to", "node-1"]);
     up.says(&["kill", "node-1", "--wait"]);
@@ -101,7 +101,7 @@ fn lost_knows_each_key_that_status_names_after_a_restart() {
     up.says(&["down"]);
     up.ended();
 
-    let up = Up::start(&flags);
+    let up = Up::steady(&flags);
     await_that("status names the key", || {
         up.says(&["status"]).contains("1 acknowledged write: k")
     });
@@ -122,7 +122,7 @@ fn lost_knows_each_key_that_status_names_after_a_restart() {
 
 #[test]
 fn lost_shows_values_as_they_were_written() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let values = ["12e4567", "123456789012345678901234567890"];
     up.says(&["kill", "node-2", "node-3"]);
     for value in values {

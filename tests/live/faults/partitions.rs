@@ -1,6 +1,7 @@
 //! Partitions and cut links: a write on one side does not reach the other.
 
 use super::{active_faults, await_held, holds, leader, status_of};
+use crate::stop_and_start::CALM;
 use crate::support::Up;
 
 /// Writes to the leader node-1. The nodes in `those` must receive the write, and the nodes in `not` must not.
@@ -22,7 +23,7 @@ fn assert_reaches_only(up: &Up, key: &str, those: &[usize], not: &[usize]) {
 
 #[test]
 fn partition_causes_two_leaders_and_lost_writes_in_lowest_id() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let output = up.says(&["partition", "node-1", "/", "node-2,node-3", "--wait"]);
     assert!(
         output.starts_with("partition-1: node-1 / node-2, node-3:")
@@ -48,7 +49,7 @@ fn partition_causes_two_leaders_and_lost_writes_in_lowest_id() {
 
 #[test]
 fn each_lost_write_is_counted_once() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     up.says(&["put", "k", "0"]);
     up.says(&["partition", "node-1,node-2", "/", "node-3", "--wait"]);
     up.says(&["put", "kept", "1", "--to", "node-3"]);
@@ -81,7 +82,7 @@ fn each_lost_write_is_counted_once() {
 
 #[test]
 fn nodes_that_are_not_named_form_another_group_of_a_partition() {
-    let up = Up::start(&["--nodes", "5"]);
+    let up = Up::steady(&["--nodes", "5", CALM]);
     up.says(&["partition", "node-1,node-4", "/", "node-3"]);
     assert_reaches_only(&up, "k", &[4], &[2, 3, 5]);
     let list = up.json(&["faults", "--json"]);
@@ -92,7 +93,7 @@ fn nodes_that_are_not_named_form_another_group_of_a_partition() {
 
 #[test]
 fn only_the_majority_accepts_writes_in_raft() {
-    let up = Up::start(&["--raft"]);
+    let up = Up::steady(&["--raft"]);
     let output = up.says(&["partition", "--isolate-leader", "--wait"]);
     assert!(output.contains("leader means node-"), "{output}");
     let old = output
@@ -111,7 +112,7 @@ fn only_the_majority_accepts_writes_in_raft() {
 
 #[test]
 fn one_way_partition_drops_only_messages_of_the_first_group() {
-    let up = Up::start(&["--replication", "sync", "--write-timeout", "500ms"]);
+    let up = Up::steady(&["--replication", "sync", "--write-timeout", "500ms"]);
     // Node-2 receives the write, but its responses are lost.
     up.says(&["partition", "node-2", "/", "node-1,node-3", "--one-way"]);
     let put = up
@@ -125,7 +126,7 @@ fn one_way_partition_drops_only_messages_of_the_first_group() {
 
 #[test]
 fn random_partition_splits_off_the_smaller_half() {
-    let up = Up::start(&["--nodes", "5"]);
+    let up = Up::steady(&["--nodes", "5", CALM]);
     let injected = up.json(&["partition", "--random", "--json"]);
     let groups = injected["set"][0]["groups"]
         .as_array()
@@ -149,7 +150,7 @@ fn random_partition_splits_off_the_smaller_half() {
 
 #[test]
 fn bridge_connects_two_halves() {
-    let up = Up::start(&["--nodes", "5"]);
+    let up = Up::steady(&["--nodes", "5", CALM]);
     up.says(&["partition", "--bridge", "node-3"]);
     assert_reaches_only(&up, "k", &[2, 3], &[4, 5]);
     up.run(&["heal", "--wait"]).assert().success();
@@ -157,7 +158,7 @@ fn bridge_connects_two_halves() {
 
 #[test]
 fn node_in_a_ring_reaches_only_its_neighbours() {
-    let up = Up::start(&["--nodes", "5"]);
+    let up = Up::steady(&["--nodes", "5", CALM]);
     up.says(&["partition", "--ring"]);
     assert_reaches_only(&up, "k", &[2, 5], &[3, 4]);
     up.run(&["heal", "--wait"]).assert().success();
@@ -165,7 +166,7 @@ fn node_in_a_ring_reaches_only_its_neighbours() {
 
 #[test]
 fn isolated_nodes_do_not_hear_each_other() {
-    let up = Up::start(&["--nodes", "4"]);
+    let up = Up::steady(&["--nodes", "4", CALM]);
     up.says(&["isolate", "node-3", "node-4"]);
     assert_reaches_only(&up, "k", &[2], &[3, 4]);
     let matrix = up.says(&["status", "--links"]);
@@ -179,7 +180,7 @@ fn isolated_nodes_do_not_hear_each_other() {
 
 #[test]
 fn leader_that_hears_no_majority_steps_down_in_raft() {
-    let up = Up::start(&["--raft"]);
+    let up = Up::steady(&["--raft"]);
     let old = leader(&up);
     let output = up.says(&["isolate", "leader", "--deaf", "--wait"]);
     assert!(output.contains("deaf"), "{output}");
@@ -191,7 +192,7 @@ fn leader_that_hears_no_majority_steps_down_in_raft() {
 #[test]
 fn leader_that_hears_no_majority_is_replaced_in_all_modes() {
     for election in ["lowest-id", "bully"] {
-        let up = Up::start(&["--election", election, "--replication", "quorum"]);
+        let up = Up::steady(&["--election", election, "--replication", "quorum"]);
         up.says(&["isolate", "leader", "--deaf", "--wait"]);
         // The old leader still leads its term, but can commit nothing.
         assert_eq!(
@@ -204,7 +205,7 @@ fn leader_that_hears_no_majority_is_replaced_in_all_modes() {
 
 #[test]
 fn leader_that_cannot_send_is_replaced_and_follows() {
-    let up = Up::start(&["--raft"]);
+    let up = Up::steady(&["--raft"]);
     let old = leader(&up);
     up.says(&["isolate", "leader", "--mute", "--wait"]);
     let new = leader(&up);
@@ -216,7 +217,7 @@ fn leader_that_cannot_send_is_replaced_and_follows() {
 #[test]
 fn cut_affects_only_its_own_link() {
     // Prevents an election on a slow machine, in which the write would be lost.
-    let up = Up::start(&["--election-timeout", "60s"]);
+    let up = Up::steady(&["--election-timeout", "60s"]);
     up.says(&["cut", "node-1", "node-2"]);
     assert_reaches_only(&up, "k", &[3], &[2]);
     up.says(&["cut", "node-1", "node-3", "--one-way"]);
@@ -231,7 +232,7 @@ fn cut_affects_only_its_own_link() {
 #[test]
 fn one_link_of_a_partition_can_be_healed() {
     // The other nodes elect no leader of their own meanwhile.
-    let up = Up::start(&["--election-timeout", "30s"]);
+    let up = Up::steady(&["--election-timeout", "30s"]);
     up.says(&["partition", "node-1"]);
     let output = up.says(&["heal", "node-1", "node-3"]);
     assert!(output.contains("partition-1 is eased"), "{output}");
@@ -241,7 +242,7 @@ fn one_link_of_a_partition_can_be_healed() {
 
 #[test]
 fn partition_of_names_without_a_slash_explains_how_to_separate_them() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let output = up.says(&["partition", "node-2", "node-3"]);
     assert!(
         output.starts_with("partition-1: node-2, node-3 / node-1:"),
@@ -257,7 +258,7 @@ fn partition_of_names_without_a_slash_explains_how_to_separate_them() {
 /// Starts a raft cluster that node-1 leads. A node can be added while one voter is cut off only if there are at least
 /// four: the others must be a majority without the new node.
 fn led_by_node_1(nodes: &str) -> Up {
-    let up = Up::start(&["--raft", "--nodes", nodes]);
+    let up = Up::steady(&["--raft", "--nodes", nodes]);
     up.says(&["transfer", "node-1"]);
     up
 }

@@ -3,7 +3,7 @@ use crate::support::Up;
 
 #[test]
 fn raft_failover_shows_its_pre_votes_and_votes() {
-    let up = Up::start(&["--raft"]);
+    let up = Up::steady(&["--raft"]);
     play(&up, "kill leader --wait");
 
     let expected = [
@@ -22,7 +22,7 @@ fn raft_failover_shows_its_pre_votes_and_votes() {
 
 #[test]
 fn voter_says_that_it_refuses_an_old_log() {
-    let up = Up::start(&["--raft"]);
+    let up = Up::steady(&["--raft"]);
 
     // node-2 has the write, and never gets a vote, because its messages do not arrive.
     play(
@@ -45,7 +45,7 @@ fn voter_says_that_it_refuses_an_old_log() {
 
 #[test]
 fn log_says_why_the_lowest_id_does_not_lead() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
 
     // Neither node may lead before the other one runs, so both restart while their clocks are slow.
     play(
@@ -62,7 +62,7 @@ fn log_says_why_the_lowest_id_does_not_lead() {
 
 #[test]
 fn end_of_a_pause_stands_before_what_the_node_does_next() {
-    let up = Up::start(&[crate::stop_and_start::CALM]);
+    let up = Up::steady(&[crate::stop_and_start::CALM]);
     play(&up, "pause node-3; put a 1 --to node-1; resume node-3");
 
     let copy = "[node-3] stores a = 1";

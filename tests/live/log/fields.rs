@@ -59,7 +59,7 @@ fn used_values(up: &Up, node: &str, key: &str) -> Option<Value> {
 
 #[test]
 fn operations_and_messages_have_typed_fields_whatever_their_text_looks_like() {
-    let up = Up::start(&[CALM, "--replication=sync"]);
+    let up = Up::steady(&[CALM, "--replication=sync"]);
     up.says(&["put", "a=b", "meet 6@noon ✓"]);
     up.run(&["put", "a=b", "2", "--if-absent"])
         .assert()
@@ -90,7 +90,7 @@ fn operations_and_messages_have_typed_fields_whatever_their_text_looks_like() {
 #[test]
 fn dead_node_shows_its_value_of_a_key_that_comes_into_use() {
     for mode in ["--replication=async", "--leaders=2"] {
-        let up = Up::start(&[CALM, "--nodes=4", mode]);
+        let up = Up::steady(&[CALM, "--nodes=4", mode]);
         play(&up, "put old 7");
         for number in 0..32 {
             play(&up, &format!("put k{number} 1"));
@@ -111,7 +111,7 @@ fn dead_node_shows_its_value_of_a_key_that_comes_into_use() {
 
 #[test]
 fn held_copy_is_listed_until_its_fault_ends() {
-    let up = Up::start(&[CALM]);
+    let up = Up::steady(&[CALM]);
     play(&up, "link node-1 node-3 --only replicate --hold; put a 1");
     await_records(
         &up,
@@ -133,7 +133,7 @@ fn held_copy_is_listed_until_its_fault_ends() {
 #[test]
 fn load_marks_its_requests_and_brings_no_key_into_use() {
     for mode in ["--replication=async", "--leaders=2"] {
-        let up = Up::start(&[CALM, "--nodes=4", mode]);
+        let up = Up::steady(&[CALM, "--nodes=4", mode]);
         play(&up, "load --for 1s");
         await_records(&up, &[json!({"operation": {"isLoad": true}})]);
 

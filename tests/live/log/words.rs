@@ -26,7 +26,7 @@ fn lose_a_write(up: &Up) {
 
 #[test]
 fn raft_node_asks_for_pre_votes() {
-    let up = Up::start(&["--raft"]);
+    let up = Up::steady(&["--raft"]);
     play(&up, "kill leader");
 
     assert!(recorded(&up, "election", "text").ends_with("asks for pre-votes"));
@@ -35,7 +35,7 @@ fn raft_node_asks_for_pre_votes() {
 
 #[test]
 fn asynchronous_write_is_lost_without_nested_brackets_and_never_committed() {
-    let up = Up::start(&[TIMEOUT]);
+    let up = Up::steady(&[TIMEOUT]);
     play(&up, "put before 1");
     lose_a_write(&up);
 
@@ -49,7 +49,7 @@ fn asynchronous_write_is_lost_without_nested_brackets_and_never_committed() {
 
 #[test]
 fn french_cluster_has_a_french_page_and_recording() {
-    let up = Up::start(&[TIMEOUT, "--lang", "fr"]);
+    let up = Up::steady(&[TIMEOUT, "--lang", "fr"]);
     lose_a_write(&up);
 
     for kind in ["fault-set", "fault-undone"] {

@@ -4,7 +4,7 @@ use crate::support::{Home, Up, ask, await_that, cluster_in};
 
 #[test]
 fn up_and_logs_show_a_write_at_the_leader_and_then_at_each_follower() {
-    let up = Up::start(&[CALM]);
+    let up = Up::steady(&[CALM]);
     play(&up, "put name Alice; delete name; wait equal; kill node-3");
 
     let log = up.says(&["logs"]);
@@ -31,7 +31,7 @@ fn copies_stand_before_the_kill_in_each_form_of_the_log() {
         ("--course", "Replicated"),
         ("--record=1MiB", "stores"),
     ] {
-        let up = Up::start(&[CALM, flag]);
+        let up = Up::steady(&[CALM, flag]);
         play(&up, "put a 1; put b 1; put c 1; wait equal; kill node-1");
 
         let log = up.says(&["logs"]);
@@ -56,7 +56,7 @@ fn copies_stand_before_the_kill_in_each_form_of_the_log() {
 
 #[test]
 fn write_whose_condition_fails_is_not_shown_as_committed() {
-    let up = Up::start(&[CALM, "--replication=quorum"]);
+    let up = Up::steady(&[CALM, "--replication=quorum"]);
     play(&up, "put lock Ann");
     up.run(&["put", "lock", "Eve", "--if-absent"])
         .assert()
@@ -80,7 +80,7 @@ fn write_whose_condition_fails_is_not_shown_as_committed() {
 
 #[test]
 fn each_write_of_a_flood_is_named_or_counted_on_its_side_of_a_kill() {
-    let up = Up::start(&[CALM]);
+    let up = Up::steady(&[CALM]);
     let leader = up.url(1);
     let flood =
         |count| (0..count).for_each(|_| assert_eq!(ask(&leader, "PUT", "/key/k", b"1").0, 200));
@@ -107,7 +107,7 @@ fn stored_writes(log: &str, node: &str) -> u64 {
 
 #[test]
 fn keys_and_values_are_cut_and_cannot_control_the_terminal() {
-    let up = Up::start(&[CALM]);
+    let up = Up::steady(&[CALM]);
     up.says(&[
         "put",
         "a\x1b[31m\r\n",
@@ -125,7 +125,7 @@ fn keys_and_values_are_cut_and_cannot_control_the_terminal() {
 
 #[test]
 fn cluster_without_a_recording_names_no_write() {
-    let up = Up::start(&[CALM, "--record=0"]);
+    let up = Up::steady(&[CALM, "--record=0"]);
     play(&up, "put password secret");
 
     let log = log_with(&up, "stores 1 entry from node-1") + &up.printed();
@@ -154,7 +154,7 @@ fn file_of_a_background_cluster_names_no_write_but_logs_does() {
 
 #[test]
 fn write_reaches_the_other_site_in_french() {
-    let up = Up::start(&[CALM, "--nodes=4", "--leaders=2", "--lang=fr"]);
+    let up = Up::steady(&[CALM, "--nodes=4", "--leaders=2", "--lang=fr"]);
     play(&up, "put ville Lyon --to node-1");
 
     let copy = r#"[node-4] stocke ville = "Lyon" de node-"#;
@@ -167,7 +167,7 @@ fn write_reaches_the_other_site_in_french() {
 #[test]
 fn old_leader_discards_its_entry_before_it_stores_the_next() {
     // Without this check, the leader takes the write however late it comes.
-    let up = Up::start(&["--raft", "--no-check-quorum", "--election-timeout=2s"]);
+    let up = Up::steady(&["--raft", "--no-check-quorum", "--election-timeout=2s"]);
     let old = up.json(&["status", "--json"])["leader"]
         .as_str()
         .expect("a leader")
