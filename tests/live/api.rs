@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::process::Stdio;
 
-use crate::support::{self, Up, ask, ask_with, await_that, connect, raw};
+use crate::support::{self, Up, ask, ask_with, await_that, connect, raw, shown_on_failure};
 
 #[test]
 fn responses_have_the_fields_of_the_chapter_in_its_order() {
@@ -484,6 +484,7 @@ fn half_open_clients_exhaust_neither_connections_nor_disk_files() {
     );
     let mut process = std::process::Command::new("bash");
     support::clean(&mut process, home.path());
+    process.stderr(shown_on_failure());
     process.args(["-c", &script]).stdout(Stdio::null());
     let child = process.spawn().expect("bash");
     let up = Up {

@@ -10,8 +10,8 @@ use serde_json::Value as Json;
 use tempfile::TempDir;
 
 use crate::support::{
-    BINARY, GENTLE, PATIENT, STEADY, TIMEOUT, Up, await_that, clean, cluster_in, connect, signal,
-    unread,
+    BINARY, GENTLE, PATIENT, STEADY, TIMEOUT, Up, await_that, clean, cluster_in, connect,
+    shown_on_failure, signal, unread,
 };
 
 fn chaos(home: &TempDir, arguments: &[&str]) -> crate::support::Command {
@@ -55,6 +55,7 @@ impl OpenRun {
     fn start(up: &Up, arguments: &[&str]) -> OpenRun {
         let mut process = Process::new(BINARY);
         clean(&mut process, up.home.path());
+        process.stderr(shown_on_failure());
         process.args(words("chaos -q --json --for 10m --seed 7 --faults crash"));
         process.args(GENTLE).args(arguments);
         let run = OpenRun(process.stdout(Stdio::piped()).spawn().expect("the binary"));

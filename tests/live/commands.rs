@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Command, Stdio};
 
-use crate::support::{self, BINARY, Home, Up, await_that, clean, cluster_in};
+use crate::support::{self, BINARY, Home, Up, await_that, clean, cluster_in, shown_on_failure};
 
 const COMMANDS: [&str; 33] = [
     "up",
@@ -271,6 +271,7 @@ fn in_terminal(up: &Up, arguments: &[&str]) -> String {
         .open(name.expect("text"));
     let mut process = Command::new(BINARY);
     clean(&mut process, up.home.path());
+    process.stderr(shown_on_failure());
     let child = process
         .args(arguments)
         .stdout(slave.expect("a terminal"))
@@ -355,6 +356,7 @@ fn watch_and_logs_end_when_stdout_is_closed() {
     for command in ["watch", "logs -f"] {
         let mut process = Command::new(BINARY);
         clean(&mut process, up.home.path());
+        process.stderr(shown_on_failure());
         process.args(command.split(' ')).stdout(Stdio::piped());
         let mut child = process.spawn().expect("the binary");
 
@@ -435,6 +437,7 @@ fn watch_shows_status_and_every_event_until_the_cluster_stops() {
     let mut up = Up::steady(&[]);
     let mut process = Command::new(BINARY);
     clean(&mut process, up.home.path());
+    process.stderr(shown_on_failure());
     let mut watch = process
         .args(["watch", "--json"])
         .stdout(Stdio::piped())

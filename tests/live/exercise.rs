@@ -11,7 +11,9 @@ use portable_pty::{CommandBuilder, PtySize, native_pty_system};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::support::{BINARY, Home, Up, ask, ask_with, await_that, clean, cluster_in, signal};
+use crate::support::{
+    BINARY, Home, Up, ask, ask_with, await_that, clean, cluster_in, shown_on_failure, signal,
+};
 
 /// An exercise takes much less time than this.
 const TOUR: Duration = Duration::from_secs(240);
@@ -610,6 +612,7 @@ fn end_of_input_or_ctrl_c_ends_an_exercise_and_leaves_nothing() {
     let home = TempDir::new().expect("a directory");
     let mut process = Command::new(BINARY);
     clean(&mut process, home.path());
+    process.stderr(shown_on_failure());
     process.args(["exercise", "1", "--step"]);
     let child = process.stdin(Stdio::piped()).stdout(Stdio::null()).spawn();
     let mut child = child.expect("the binary");
@@ -648,6 +651,7 @@ fn other_terminals_can_change_and_stop_the_cluster_of_an_exercise() {
     let home = TempDir::new().expect("a directory");
     let mut process = Command::new(BINARY);
     clean(&mut process, home.path());
+    process.stderr(shown_on_failure());
     process.args(["exercise", "1", "--mode", "raft", "--step"]);
     let child = process.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
     let mut child = child.expect("the binary");

@@ -5,7 +5,7 @@ use std::net::{TcpListener, TcpStream};
 use std::process::{Command, Stdio};
 use std::sync::mpsc;
 
-use crate::support::{self, BINARY, TIMEOUT, Up, ask, await_that, clean};
+use crate::support::{self, BINARY, TIMEOUT, Up, ask, await_that, clean, shown_on_failure};
 
 #[test]
 fn node_follows_a_chapter_leader_in_both_spellings() {
@@ -191,6 +191,7 @@ fn chapter_follower_receives_heartbeats_and_whole_maps() {
     let port = crate::support::free_ports(1);
     let mut process = Command::new(BINARY);
     clean(&mut process, home.path());
+    process.stderr(shown_on_failure());
     let arguments = [
         "node",
         "--id",

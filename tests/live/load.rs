@@ -7,7 +7,9 @@ use std::time::Instant;
 use serde_json::Value;
 
 use crate::stop_and_start::CALM;
-use crate::support::{self, BINARY, Home, TIMEOUT, Up, ask, ask_with, await_that, cluster_in};
+use crate::support::{
+    self, BINARY, Home, TIMEOUT, Up, ask, ask_with, await_that, cluster_in, shown_on_failure,
+};
 
 /// A running `cluster load --json`.
 struct Load {
@@ -21,6 +23,7 @@ impl Load {
     fn start(up: &Up, flags: &[&str]) -> Load {
         let mut command = Command::new(BINARY);
         support::clean(&mut command, up.home.path());
+        command.stderr(shown_on_failure());
         command.args(["load", "--json"]).args(flags);
 
         let mut child = command.stdout(Stdio::piped()).spawn().unwrap();

@@ -1,6 +1,6 @@
 //! The eight steps and the first exercise of the course chapter, with the real binary.
 
-use crate::support::{self, Up, await_that, get};
+use crate::support::{self, Up, await_that, get, shown_on_failure};
 
 #[test]
 fn killed_leader_is_replaced_and_returns_as_a_follower() {
@@ -86,6 +86,7 @@ fn node_processes_form_one_cluster() {
             .collect();
         let mut process = std::process::Command::new(support::BINARY);
         support::clean(&mut process, home.path());
+        process.stderr(shown_on_failure());
         process
             .arg("node")
             .env("NODE_ID", format!("node-{}", at + 1))

@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 
 use serde_json::Value;
 
-use crate::support::{BINARY, Home, await_that, clean, cluster_in};
+use crate::support::{BINARY, Home, await_that, clean, cluster_in, shown_on_failure};
 
 /// Exercise 4, which has three clusters. It waits at its first prompt.
 pub(crate) struct WaitingExercise(Child);
@@ -15,6 +15,7 @@ impl WaitingExercise {
     pub(crate) fn start(home: &Path) -> WaitingExercise {
         let mut command = Command::new(BINARY);
         clean(&mut command, home);
+        command.stderr(shown_on_failure());
         command.args(["exercise", "4", "--step"]);
         let child = command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn();
         let exercise = WaitingExercise(child.expect("the binary"));
@@ -49,6 +50,7 @@ fn lines_go_on_in_the_next_cluster_and_end_with_the_exercise() {
 
     let mut command = Command::new(BINARY);
     clean(&mut command, home.path());
+    command.stderr(shown_on_failure());
     command.args(["watch", "--json"]).stdout(Stdio::piped());
     let mut watch = command.spawn().expect("the binary");
     let output = BufReader::new(watch.stdout.take().expect("its output"));

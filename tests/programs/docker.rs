@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 
 use crate::support::{
-    BINARY, Home, STEADY, await_that, clean, cluster_in, curl, free_urls, signal,
+    BINARY, Home, STEADY, await_that, clean, cluster_in, curl, free_urls, shown_on_failure, signal,
 };
 
 /// A terminal in the folder `Shop`.
@@ -141,6 +141,7 @@ fn chapter_runs_on_a_project_and_ctrl_c_stops_it() {
     let script = "echo my own line; exec cluster node --heartbeat 250ms --election-timeout 4s";
     shell.project(3, script, "");
     clean(&mut command, shell.0.path());
+    command.stderr(shown_on_failure());
     let command = command
         .args(["compose", "up", "--build"])
         .current_dir(shell.path(""));

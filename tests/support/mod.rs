@@ -7,7 +7,7 @@ pub mod command;
 
 use std::fmt::Display;
 use std::fs::File;
-use std::io::{Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpStream, UdpSocket};
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
@@ -79,6 +79,20 @@ pub fn clean(process: &mut Process, home: &Path) {
     process.env("XDG_RUNTIME_DIR", home).env("TMPDIR", home);
     // The tests load the machine themselves, and still need the verdicts of `grade`.
     process.env("CLUSTER_MAX_LOAD", "inf");
+}
+
+/// Returns an output for a child, whose lines appear only if this test fails. Cargo hides what the threads of a test
+/// print, but not what its children print.
+pub fn shown_on_failure() -> Stdio {
+    let (reader, writer) = std::io::pipe().expect("a pipe");
+
+    std::thread::spawn(move || {
+        for line in BufReader::new(reader).split(b'\n').map_while(Result::ok) {
+            eprintln!("{}", String::from_utf8_lossy(&line));
+        }
+    });
+
+    writer.into()
 }
 
 /// A directory for state files. When it is dropped, clusters that still run in the background are killed, even if the

@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
 use super::{assert_has, files_below, json, run};
-use crate::support::{BINARY, GENTLE, Home, STEADY, clean, signal};
+use crate::support::{BINARY, GENTLE, Home, STEADY, clean, shown_on_failure, signal};
 
 #[test]
 fn command_gets_the_cluster_and_owns_the_output_and_the_exit_code() {
@@ -54,6 +54,7 @@ fn signals_reach_the_command() {
     ] {
         let (home, mut up) = (Home::new(), Command::new(BINARY));
         clean(&mut up, home.path());
+        up.stderr(shown_on_failure());
         let up = up.args(["up", "--", "sh", "-c", &format!("{trap}; {waits}")]);
         let mut up = up.stdout(Stdio::piped()).spawn().unwrap();
         BufReader::new(up.stdout.take().unwrap())

@@ -4,12 +4,13 @@ use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
 use super::{PYTHON, assert_has, file, json, run};
-use crate::support::{BINARY, Home, Up, ask, clean};
+use crate::support::{BINARY, Home, Up, ask, clean, shown_on_failure};
 
 #[test]
 fn up_in_json_names_its_control_server_and_outlives_its_reader() {
     let (home, mut up) = (Home::new(), Command::new(BINARY));
     clean(&mut up, home.path());
+    up.stderr(shown_on_failure());
     let mut up = up
         .args(["up", "--json", "--port=0", "--control-port=0"])
         .stdout(Stdio::piped())

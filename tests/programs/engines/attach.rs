@@ -10,7 +10,7 @@ use predicates::str::contains;
 use serde_json::Value;
 use tokio::net::TcpSocket;
 
-use crate::support::{BINARY, Home, await_that, clean, cluster_in, signal};
+use crate::support::{BINARY, Home, await_that, clean, cluster_in, shown_on_failure, signal};
 
 const PASSWORD: &str = "-s3cret:wörd";
 
@@ -292,6 +292,7 @@ fn load_leaves_no_key_and_claims_no_count_of_losses() {
 
     let mut command = Command::new(BINARY);
     clean(&mut command, etcd.home.path());
+    command.stderr(shown_on_failure());
     command.args(["load", "--for", "1m", "--json"]);
     let mut load = command.stdout(Stdio::piped()).spawn().unwrap();
     let lines = BufReader::new(load.stdout.take().unwrap()).lines();

@@ -7,7 +7,9 @@ use std::process::{Command, Stdio};
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::Value as Json;
 
-use crate::support::{BINARY, Home, Up, await_that, clean, descendants, process_state};
+use crate::support::{
+    BINARY, Home, Up, await_that, clean, descendants, process_state, shown_on_failure,
+};
 
 /// Wraps a server in a shell, which prints escapes and invalid UTF-8, and has a second child.
 const WRAPPED: &str = r#"
@@ -25,6 +27,7 @@ fn start() -> Up {
     fs::write(&recipe, WRAPPED).unwrap();
     let mut command = Command::new(BINARY);
     clean(&mut command, home.path());
+    command.stderr(shown_on_failure());
     command
         .args(["up", "--port", "0", "--control-port", "0", "--engine"])
         .arg(recipe);
@@ -75,6 +78,7 @@ fn logs_merges_the_escaped_output_of_one_node_with_its_events() {
     let file = up.home.path().join("followed");
     let mut command = Command::new(BINARY);
     clean(&mut command, up.home.path());
+    command.stderr(shown_on_failure());
     command
         .args(["logs", "-f", "node-2"])
         .stdout(fs::File::create(&file).unwrap());

@@ -2,7 +2,7 @@
 
 use std::process::{Command, Stdio};
 
-use crate::support::{BINARY, Up, await_that, clean, signal};
+use crate::support::{BINARY, Up, await_that, clean, shown_on_failure, signal};
 
 #[test]
 fn interrupted_run_removes_its_keys_and_no_others() {
@@ -10,6 +10,7 @@ fn interrupted_run_removes_its_keys_and_no_others() {
     up.says(&["put", "mine", "1"]);
     let mut command = Command::new(BINARY);
     clean(&mut command, up.home.path());
+    command.stderr(shown_on_failure());
     command.args(["chaos", "-q", "--for", "1m", "--seed", "7"]);
     let mut chaos = command.stdout(Stdio::null()).spawn().unwrap();
     await_that("keys are written once", || {

@@ -11,7 +11,9 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use crate::support::{BINARY, Home, await_that, clean, cluster_in, curl, free_ports};
+use crate::support::{
+    BINARY, Home, await_that, clean, cluster_in, curl, free_ports, shown_on_failure,
+};
 
 const DOCKERFILE: &str =
     "FROM python\nWORKDIR /app\nCOPY . .\nENV PORT=8000\nCMD [\"python3\", \"node.py\"]";
@@ -276,6 +278,7 @@ fn commands_reach_a_project_whose_start_is_under_way() {
     );
     let mut command = Command::new(BINARY);
     clean(&mut command, lab.home.path());
+    command.stderr(shown_on_failure());
     command.args(["compose", "--network", "shared", "up"]);
     let mut up = command
         .current_dir(&lab.folder)
@@ -362,6 +365,7 @@ fn foreground_up_shows_the_last_line_of_a_service_and_calls_its_end_a_stop() {
 
     let mut command = Command::new(BINARY);
     clean(&mut command, lab.home.path());
+    command.stderr(shown_on_failure());
     command.args(["compose", "--network", "shared", "up"]);
     command.current_dir(&lab.folder).stdout(Stdio::piped());
     let mut up = command.spawn().unwrap();

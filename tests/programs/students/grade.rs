@@ -268,6 +268,7 @@ fn interrupt_leaves_no_process_and_no_directory() {
         let grading = student
             .command(&["--exec", &program, "-q"])
             .stdout(Stdio::piped())
+            .stderr(crate::support::shown_on_failure())
             .spawn()
             .unwrap();
         await_that("the nodes run", || {
