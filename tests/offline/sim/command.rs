@@ -141,6 +141,24 @@ fn change(path: &str, from: &str, to: &str) {
 }
 
 #[test]
+fn search_of_an_earlier_version_is_resumed_only_if_its_runs_are_the_same() {
+    let folder = tempfile::TempDir::new().expect("a directory");
+    let path = folder.path().join("search.json");
+    let file = path.to_str().expect("a path");
+    let search = |seeds: &str| sim(&["--raft", "--for=2s", "--seeds", seeds, "--resume", file]);
+
+    search("1").success();
+    let saved = std::fs::read_to_string(file).expect("the saved search");
+
+    for (version, code) in [("0.3.0", 0), ("0.2.0", 2)] {
+        let earlier = saved.replace(env!("CARGO_PKG_VERSION"), version);
+        std::fs::write(file, earlier).expect("a file");
+
+        search("2").code(code);
+    }
+}
+
+#[test]
 fn search_is_resumed_only_with_the_same_seeds_and_a_consistent_file() {
     let folder = TempDir::new().expect("a folder");
     let file = folder.path().join("state.json");

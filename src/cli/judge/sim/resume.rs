@@ -15,6 +15,10 @@ use crate::cli::shared::command_line::CommandLine;
 use crate::model::plan::Plan;
 use crate::sim::Tally;
 
+/// In these versions, a seed gives the same run, so each can continue a search of another. Remove the earlier ones when
+/// `tests/offline/sim/traces.tsv` changes.
+const VERSIONS_WITH_SAME_RUNS: [&str; 2] = ["0.3.0", env!("CARGO_PKG_VERSION")];
+
 /// The progress of a search.
 #[derive(Serialize, Deserialize)]
 struct SavedSearch {
@@ -44,7 +48,7 @@ pub(super) fn read(
     let state: SavedSearch = parse(file)?;
     // A file of an earlier build has the other name of the flag.
     if state.command.replace("--time ", "--for ") != config.flags
-        || state.version != env!("CARGO_PKG_VERSION")
+        || !VERSIONS_WITH_SAME_RUNS.contains(&state.version.as_str())
     {
         return Err(CliError::usage(format!(
             "{} belongs to another search: {} (version {})",
