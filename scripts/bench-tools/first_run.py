@@ -1,11 +1,13 @@
 """The row `first-run`: how long a newcomer waits, from a clean clone to the first write, and to a green `cargo test`.
 
-It runs the first `cargo run` line of the README at HEAD. The crates are downloaded beforehand.
+It runs the first `cargo run` line of the README at HEAD. The crates are downloaded beforehand. With `--base`, it
+then does the same for that commit, and gives the ratio.
 """
 
 import argparse
 import os
 import re
+import resource
 import shlex
 import subprocess
 import tempfile
@@ -20,23 +22,36 @@ FREE_PORTS = ["--port", "0", "--control-port", "0"]
 POLL_SECONDS = 0.2
 
 
-def first_run(_options: argparse.Namespace) -> None:
-    with fresh_clone() as clone:
+def first_run(options: argparse.Namespace) -> None:
+    total = time_of_both_commands("HEAD")
+
+    kibibytes = resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss
+    gigabytes = kibibytes * 1024 / 1e9
+    report("first-run", "HEAD: memory of the largest process", f"{gigabytes:.2f} GB", "at most 4 GB", gigabytes <= 4)
+
+    if options.base:
+        ratio = total / time_of_both_commands(options.base)
+        report("first-run", f"both commands, beside {options.base}", f"{ratio:.2f}", "at most 1.05", ratio <= 1.05)
+
+
+def time_of_both_commands(commit: str) -> float:
+    with fresh_clone(commit) as clone:
         first_write = time_of_first_write(clone)
 
         began = time.perf_counter()
         tests = subprocess.run(["cargo", "test", "-q", "--no-fail-fast"], cwd=clone, check=False, stdout=2)
         total = first_write + time.perf_counter() - began
 
-    report("first-run", "to the first acknowledged write", f"{first_write:.0f} s", "-", None)
-    report("first-run", "to the end of `cargo test`", f"{total:.0f} s", "all pass", tests.returncode == 0)
+    report("first-run", f"{commit}: to the first acknowledged write", f"{first_write:.0f} s", "-", None)
+    report("first-run", f"{commit}: to the end of `cargo test`", f"{total:.0f} s", "all pass", tests.returncode == 0)
+    return total
 
 
 @contextmanager
-def fresh_clone() -> Iterator[str]:
-    """Yields a folder with the files of HEAD, whose crates are downloaded."""
+def fresh_clone(commit: str = "HEAD") -> Iterator[str]:
+    """Yields a folder with the files of a commit, whose crates are downloaded."""
     with tempfile.TemporaryDirectory() as clone:
-        files = subprocess.run(["git", "archive", "HEAD"], cwd=kit.ROOT, check=True, stdout=subprocess.PIPE)
+        files = subprocess.run(["git", "archive", commit], cwd=kit.ROOT, check=True, stdout=subprocess.PIPE)
         subprocess.run(["tar", "-x", "-C", clone], input=files.stdout, check=True)
         subprocess.run(["cargo", "fetch", "--locked", "-q"], cwd=clone, check=True)
         yield clone

@@ -1,0 +1,56 @@
+"""The rows `tests` and `browser-tests`: whether the tests pass every time.
+
+A pair has two runs. One is a background job of a script, which ignores SIGINT, beside four busy processes. The other runs
+in the foreground, without them. The output of each run stays in target/repeated-tests.
+"""
+
+import argparse
+import subprocess
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import kit
+from kit import report
+
+BUSY_PROCESSES = 4
+LOGS = Path(kit.ROOT, "target/repeated-tests")
+
+
+def plain(options: argparse.Namespace) -> None:
+    repeat("tests", "cargo test", options.pairs)
+
+
+def browser(options: argparse.Namespace) -> None:
+    repeat("browser-tests", "RUST_TEST_THREADS=2 cargo test --profile checked --test browser", options.pairs)
+
+
+def repeat(row: str, command: str, pairs: int) -> None:
+    subprocess.run(["sh", "-c", f"{command} --quiet --no-run"], cwd=kit.ROOT, check=True)
+    LOGS.mkdir(parents=True, exist_ok=True)
+
+    for pair in range(1, pairs + 1):
+        with busy_cores():
+            run(row, f"{row}-{pair}-busy", f"{command} & wait $!")
+
+        run(row, f"{row}-{pair}", command)
+
+
+def run(row: str, name: str, script: str) -> None:
+    began = time.perf_counter()
+    with (LOGS / f"{name}.log").open("wb") as log:
+        tests = subprocess.run(["sh", "-c", script], cwd=kit.ROOT, check=False, stdout=log, stderr=log)
+    seconds = time.perf_counter() - began
+
+    report(row, name, f"{seconds:.0f} s", "all pass", tests.returncode == 0)
+
+
+@contextmanager
+def busy_cores() -> Iterator[None]:
+    processes = [subprocess.Popen(["sh", "-c", "while :; do :; done"]) for _ in range(BUSY_PROCESSES)]
+    try:
+        yield
+    finally:
+        for process in processes:
+            kit.end(process)
