@@ -32,7 +32,7 @@ use crate::model::wire::faults::{
 };
 use crate::model::wire::services::ServiceState;
 use crate::model::wire::visible::Visible;
-use crate::trials::harness::condition::{NO_ROLES, POLL_INTERVAL};
+use crate::trials::harness::condition::{NO_ROLES, POLL_INTERVAL, pause_after_poll};
 
 /// Partition the nodes into groups that cannot reach each other
 ///
@@ -922,10 +922,27 @@ async fn wait_after_fault(
     let time = TimeWatch::new(global, &Peers::default());
     let mut last_change = Instant::now();
     let mut last_change_us = time.state().await.now_us;
+    let mut pause = POLL_INTERVAL;
+
     loop {
+        sleep(pause).await;
+
+        let asked = Instant::now();
+        let events = running.ask(running.control.events(seq, false)).await?;
+        let records = events.collect().await;
         let now = time
             .check("the fault was injected, but the cluster has not settled")
             .await?;
+        pause = pause_after_poll(asked.elapsed());
+
+        for record in records {
+            seq = record.seq;
+            if is_leadership_change(&record.event) {
+                last_change = Instant::now();
+                last_change_us = now.now_us;
+            }
+        }
+
         let passed = Duration::from_micros(now.now_us.saturating_sub(last_change_us));
         if last_change.elapsed() >= quiet_time && (now.stops == 0 || passed >= quiet_time) {
             break;
@@ -941,15 +958,6 @@ async fn wait_after_fault(
             return Err(CliError::new(ErrorCode::Timeout, message)
                 .suggest("see", CommandLine::new("watch")));
         }
-        let events = running.ask(running.control.events(seq, false)).await?;
-        for record in events.collect().await {
-            seq = record.seq;
-            if is_leadership_change(&record.event) {
-                last_change = Instant::now();
-                last_change_us = now.now_us;
-            }
-        }
-        sleep(POLL_INTERVAL).await;
     }
     match global.json {
         true => Ok(()),

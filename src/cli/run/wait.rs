@@ -23,7 +23,7 @@ use crate::model::wire::visible::{Visible, WithStore};
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::condition::{
     Condition, NO_ROLES, NOT_COMPARED, NodeCondition, POLL_INTERVAL, default_timeout, is_called,
-    with_cause,
+    pause_after_poll, with_cause,
 };
 
 /// Wait for a leader, for equal data, or for the state of a node
@@ -186,6 +186,8 @@ pub(crate) async fn poll_until(
 ) -> Result<ClusterStatus, CliError> {
     let time = TimeWatch::new(global, peers);
     let mut status = first;
+    let mut pause = POLL_INTERVAL;
+
     while let Some(condition) = unmet(&status).await? {
         time.check(&format!("the condition does not hold ({condition})"))
             .await?;
@@ -204,8 +206,11 @@ pub(crate) async fn poll_until(
                 None => error,
             });
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
+        tokio::time::sleep(pause).await;
+
+        let asked = Instant::now();
         status = target::status(global, peers).await?;
+        pause = pause_after_poll(asked.elapsed());
     }
     Ok(status)
 }

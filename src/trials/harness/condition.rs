@@ -13,8 +13,15 @@ use crate::model::wire::subject::Subject;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const MAX_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Returns the pause after a poll that took this long. On a slow machine, frequent polls would delay the nodes that they
+/// wait for.
+pub(crate) fn pause_after_poll(took: Duration) -> Duration {
+    (3 * took).clamp(POLL_INTERVAL, MAX_POLL_INTERVAL)
+}
 
 pub(crate) const NOT_COMPARED: &str = "the data of the nodes is not compared: cluster cannot list the keys of this store, or that takes more than 3 s";
 
