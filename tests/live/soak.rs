@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
@@ -18,6 +19,7 @@ use crate::support::{self, Up};
 const CLIENTS: usize = 8;
 
 const KEYS_PER_CLIENT: u64 = 20;
+const SEARCH_PAUSE: Duration = Duration::from_millis(20);
 
 /// What a client knows about one of its keys.
 #[derive(Debug, Clone, Copy, Default)]
@@ -85,6 +87,9 @@ fn write(
     let mut connection = None;
     while !stop.load(Ordering::Relaxed) {
         let Some(open_connection) = &mut connection else {
+            // Clients that search without a pause would delay the election that they wait for.
+            std::thread::sleep(SEARCH_PAUSE);
+
             node_index += 1;
             connection = PutConnection::open(&urls[node_index % urls.len()]);
             continue;
@@ -144,8 +149,14 @@ fn under_load(
             let (urls, stop, acknowledged) = (&urls, &stop, &acknowledged);
             scope.spawn(move || write(urls, client, known, stop, acknowledged));
         }
-        inject_faults(&acknowledged);
+
+        // The scope waits for the clients, so they must stop after a failed assertion too.
+        let injected = catch_unwind(AssertUnwindSafe(|| inject_faults(&acknowledged)));
         stop.store(true, Ordering::Relaxed);
+
+        if let Err(panic) = injected {
+            resume_unwind(panic);
+        }
     });
     acknowledged.into_inner()
 }
@@ -160,7 +171,7 @@ fn acknowledged_writes_survive_killing_the_process_under_load() {
     for round in 0..rounds {
         // Small snapshots, so that some kills interrupt one.
         let flags = ["--raft", "--data-dir", &data, "--snapshot-every", "500"];
-        let mut up = Up::start(&flags);
+        let mut up = Up::steady(&flags);
         unacknowledged += compare(&up, &known, &format!("round {round}"));
         // A different number of writes in each round, so that the kills come at different moments.
         let min_writes = 300 + 97 * (round % 7);

@@ -5,7 +5,7 @@
 
 use cluster::rng::Rng;
 
-use crate::support::{Up, ask, await_that, get};
+use crate::support::{PATIENT, Up, ask, await_that, get};
 
 const SEED: u64 = 1;
 const RANDOM_VALUES: usize = 6;
@@ -143,7 +143,14 @@ fn events_and_losses_show_each_value_as_it_was_written() {
     let mut values = values();
     values.retain(|(_, value)| value.len() <= SHORT);
 
-    up.says(&["partition", "node-1", "/", "node-2,node-3", "--wait"]);
+    up.says(&[
+        "partition",
+        "node-1",
+        "/",
+        "node-2,node-3",
+        "--wait",
+        PATIENT,
+    ]);
     for (key, value) in &values {
         let put = up.says(&["put", key, value, "--to", "node-1"]);
         assert_eq!(put, format!("{key} = {value}  (node-1)"));

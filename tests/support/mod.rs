@@ -42,9 +42,17 @@ pub const GENTLE: [&str; 2] = ["--rate=4", "--clients=4"];
 /// Polls until a condition holds. For conditions outside of this process, such as files, which cause no event here.
 pub fn await_that(what: impl Display, mut holds: impl FnMut() -> bool) {
     let deadline = Instant::now() + TIMEOUT;
-    while !holds() {
+
+    loop {
+        let asked = Instant::now();
+        if holds() {
+            return;
+        }
         assert!(Instant::now() < deadline, "timed out waiting for: {what}");
-        std::thread::sleep(Duration::from_millis(5));
+
+        // A condition that starts a process must leave the cores to the cluster and to the other tests.
+        let pause = 3 * asked.elapsed();
+        std::thread::sleep(pause.clamp(Duration::from_millis(5), Duration::from_millis(250)));
     }
 }
 

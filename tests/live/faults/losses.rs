@@ -1,6 +1,6 @@
 //! `cluster lost` explains why acknowledged writes were lost.
 
-use crate::support::{Up, await_that};
+use crate::support::{PATIENT, Up, await_that};
 
 #[test]
 fn lost_command_names_the_fault_the_leaders_and_the_values() {
@@ -11,7 +11,14 @@ fn lost_command_names_the_fault_the_leaders_and_the_values() {
     );
     up.says(&["put", "x", "1"]);
     up.says(&["put", "kept", "1"]);
-    up.says(&["partition", "node-1", "/", "node-2,node-3", "--wait"]);
+    up.says(&[
+        "partition",
+        "node-1",
+        "/",
+        "node-2,node-3",
+        "--wait",
+        PATIENT,
+    ]);
     up.says(&["put", "x", "<2>", "--to", "node-1"]);
     up.says(&["delete", "kept", "--to", "node-1"]);
     up.says(&["put", "x", "3", "--to", "node-2"]);

@@ -4,13 +4,13 @@ use std::io::{Read, Write};
 use std::time::{Duration, Instant};
 
 use super::{active_faults, await_held, leader, logged, status_of};
-use crate::support::{TIMEOUT, Up, await_that, connect};
+use crate::support::{PATIENT, TIMEOUT, Up, await_that, connect};
 
 #[test]
 fn paused_leader_accepts_connections_without_answering_and_is_replaced() {
     let up = Up::steady(&["--raft"]);
     let old = leader(&up);
-    let output = up.says(&["pause", "leader", "--wait"]);
+    let output = up.says(&["pause", "leader", "--wait", PATIENT]);
     assert!(
         output.contains("expect: the others consider it dead"),
         "{output}"
@@ -51,7 +51,7 @@ fn reads_do_not_wait_for_a_paused_node() {
     let up = Up::steady(&[]);
     up.says(&["put", "k", "1"]);
     await_held(&up, 2, "k");
-    up.says(&["pause", "node-1", "--wait"]);
+    up.says(&["pause", "node-1", "--wait", PATIENT]);
     let start = Instant::now();
     assert_eq!(up.says(&["get", "k"]), "1");
     assert_eq!(up.says(&["keys"]), "k");

@@ -2,7 +2,7 @@
 
 use super::{active_faults, await_held, holds, leader, status_of};
 use crate::stop_and_start::CALM;
-use crate::support::Up;
+use crate::support::{PATIENT, Up};
 
 /// Writes to the leader node-1. The nodes in `those` must receive the write, and the nodes in `not` must not.
 fn assert_reaches_only(up: &Up, key: &str, those: &[usize], not: &[usize]) {
@@ -24,7 +24,14 @@ fn assert_reaches_only(up: &Up, key: &str, those: &[usize], not: &[usize]) {
 #[test]
 fn partition_causes_two_leaders_and_lost_writes_in_lowest_id() {
     let up = Up::steady(&[]);
-    let output = up.says(&["partition", "node-1", "/", "node-2,node-3", "--wait"]);
+    let output = up.says(&[
+        "partition",
+        "node-1",
+        "/",
+        "node-2,node-3",
+        "--wait",
+        PATIENT,
+    ]);
     assert!(
         output.starts_with("partition-1: node-1 / node-2, node-3:")
             && output.ends_with("node-1 leads term 1, node-2 leads term 2"),
@@ -51,7 +58,14 @@ fn partition_causes_two_leaders_and_lost_writes_in_lowest_id() {
 fn each_lost_write_is_counted_once() {
     let up = Up::steady(&[]);
     up.says(&["put", "k", "0"]);
-    up.says(&["partition", "node-1,node-2", "/", "node-3", "--wait"]);
+    up.says(&[
+        "partition",
+        "node-1,node-2",
+        "/",
+        "node-3",
+        "--wait",
+        PATIENT,
+    ]);
     up.says(&["put", "kept", "1", "--to", "node-3"]);
     for value in ["1", "2", "3"] {
         up.says(&["put", "k", value, "--to", "node-1"]);
@@ -94,7 +108,7 @@ fn nodes_that_are_not_named_form_another_group_of_a_partition() {
 #[test]
 fn only_the_majority_accepts_writes_in_raft() {
     let up = Up::steady(&["--raft"]);
-    let output = up.says(&["partition", "--isolate-leader", "--wait"]);
+    let output = up.says(&["partition", "--isolate-leader", "--wait", PATIENT]);
     assert!(output.contains("leader means node-"), "{output}");
     let old = output
         .split("isolate-1: node-")
@@ -182,7 +196,7 @@ fn isolated_nodes_do_not_hear_each_other() {
 fn leader_that_hears_no_majority_steps_down_in_raft() {
     let up = Up::steady(&["--raft"]);
     let old = leader(&up);
-    let output = up.says(&["isolate", "leader", "--deaf", "--wait"]);
+    let output = up.says(&["isolate", "leader", "--deaf", "--wait", PATIENT]);
     assert!(output.contains("deaf"), "{output}");
     assert_ne!(status_of(&up, old)["role"], "leader");
     let log = up.says(&["logs"]);
@@ -193,7 +207,7 @@ fn leader_that_hears_no_majority_steps_down_in_raft() {
 fn leader_that_hears_no_majority_is_replaced_in_all_modes() {
     for election in ["lowest-id", "bully"] {
         let up = Up::steady(&["--election", election, "--replication", "quorum"]);
-        up.says(&["isolate", "leader", "--deaf", "--wait"]);
+        up.says(&["isolate", "leader", "--deaf", "--wait", PATIENT]);
         // The old leader still leads its term, but can commit nothing.
         assert_eq!(
             up.says(&["put", "k", "v"]),
@@ -207,7 +221,7 @@ fn leader_that_hears_no_majority_is_replaced_in_all_modes() {
 fn leader_that_cannot_send_is_replaced_and_follows() {
     let up = Up::steady(&["--raft"]);
     let old = leader(&up);
-    up.says(&["isolate", "leader", "--mute", "--wait"]);
+    up.says(&["isolate", "leader", "--mute", "--wait", PATIENT]);
     let new = leader(&up);
     assert_ne!(new, old);
     // The old leader still receives messages, so it follows the new one.

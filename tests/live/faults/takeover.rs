@@ -5,7 +5,7 @@ use crate::support::Up;
 
 #[test]
 fn wait_ends_after_the_highest_id_has_taken_over() {
-    let up = Up::steady(&["--election", "bully"]);
+    let up = Up::start(&["--election", "bully"]);
     for commands in [
         "kill node-3 --wait; revive node-3 --wait",
         "kill node-3 --wait; start node-3; wait leader",
