@@ -5,7 +5,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `server` | HTTP connections and their limits |
-//! | `task` | starts Tokio tasks |
+//! | `task` | starts Tokio tasks, and joins futures |
 //! | `own_connections` | tells the connections of this process from those of other programs |
 //! | `debug_log` | the log of `CLUSTER_LOG=debug` |
 //! | `event` | events and facts that nodes and clusters report, and their description |

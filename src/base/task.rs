@@ -7,7 +7,9 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 
 use futures_util::FutureExt;
+use futures_util::future::{MaybeDone, maybe_done};
 use tokio::task::JoinHandle;
+use tokio_util::task::TaskTracker;
 
 /// Runs `work` in a task of its own.
 ///
@@ -15,6 +17,51 @@ use tokio::task::JoinHandle;
 /// `cargo llvm-lines` shows.
 pub fn spawn<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
     tokio::spawn(work.boxed())
+}
+
+/// Like [`spawn`], for a task that `tracker` waits for.
+pub(crate) fn spawn_in<T: Send + 'static>(
+    tracker: &TaskTracker,
+    work: impl Future<Output = T> + Send + 'static,
+) {
+    tracker.spawn(work.boxed());
+}
+
+/// Runs some futures side by side, and returns their results in the same order.
+///
+/// Each wake polls all of them, so use `join_all` for hundreds. For that function, the compiler builds a scheduler anew at
+/// each call, which costs the first build much memory.
+pub(crate) fn join_few<F: Future>(futures: impl IntoIterator<Item = F>) -> JoinFew<F> {
+    let mut joined = Vec::new();
+    for future in futures {
+        joined.push(Box::pin(maybe_done(future)));
+    }
+
+    JoinFew(joined)
+}
+
+#[must_use]
+pub(crate) struct JoinFew<F: Future>(Vec<Pin<Box<MaybeDone<F>>>>);
+
+impl<F: Future> Future for JoinFew<F> {
+    type Output = Vec<F::Output>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        let mut are_all_done = true;
+        for future in &mut self.0 {
+            are_all_done &= future.as_mut().poll(context).is_ready();
+        }
+        if !are_all_done {
+            return Poll::Pending;
+        }
+
+        let mut results = Vec::new();
+        for future in &mut self.0 {
+            results.push(future.as_mut().take_output().expect("it is done"));
+        }
+
+        Poll::Ready(results)
+    }
 }
 
 /// How often [`repolling`] polls before it lets other tasks run.
@@ -106,6 +153,17 @@ mod tests {
             context.waker().wake_by_ref();
             Poll::Pending
         })
+    }
+
+    #[tokio::test]
+    async fn joined_futures_run_side_by_side_and_keep_their_order() {
+        let barrier = &tokio::sync::Barrier::new(3);
+        let futures = (1..=3).map(|number| async move {
+            barrier.wait().await;
+            number
+        });
+
+        assert_eq!(join_few(futures).await, [1, 2, 3]);
     }
 
     #[test]

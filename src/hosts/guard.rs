@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::base::debug_log::OrLog;
 use crate::base::error_code::ErrorCode;
+use crate::base::task;
 use crate::hosts::launch::Launch;
 use crate::hosts::processes::StartError;
 use crate::hosts::servers::ways::Way;
@@ -291,7 +292,7 @@ impl Guard {
         let stopped = interrupted.child_token();
         for (_, listener) in &self.0 {
             let (listener, stopped) = (listener.clone(), stopped.clone());
-            tokio::spawn(async move {
+            task::spawn(async move {
                 listener.readable().await.or_log("wait for a connection");
                 stopped.cancel();
             });

@@ -7,7 +7,6 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::{Args, Parser, Subcommand};
-use futures_util::future::join_all;
 
 use super::compose::{self, Dialect};
 use super::containers::{self, Container};
@@ -17,6 +16,7 @@ use super::network::Network;
 use super::shell::{self, DOCKER, DOCKER_COMPOSE};
 use super::{Change, Grace, KillSignal, ps, refusals};
 use crate::base::error_code::ErrorCode;
+use crate::base::task::join_few;
 use crate::cli::shared::runtime::block_on;
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::model::faults::DiskDamage;
@@ -168,7 +168,7 @@ impl Names {
         out::defer_errors();
         let all = containers::all().await?;
         let apply = async |name: &String| change.apply(containers::find(&all, name)?).await;
-        let results = join_all(self.names.iter().map(apply)).await;
+        let results = join_few(self.names.iter().map(apply)).await;
 
         let mut result = Ok(());
         for (name, changed) in self.names.iter().zip(results) {

@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use futures_util::future::join_all;
 use serde::Serialize;
 use tokio::time::Instant;
 
 use crate::base::error_code::ErrorCode;
 use crate::base::shell::{quote_path, unless_default};
+use crate::base::task::join_few;
 use crate::base::types::NodeId;
 use crate::cli::run::running_process::RunningProcess;
 use crate::cli::run::turn;
@@ -272,7 +272,7 @@ pub(crate) async fn stop_services(
 
     for group in start_order(ids, &services).iter().rev() {
         // The next step of the caller ends a service that this request has missed, or says so.
-        join_all(group.iter().map(|id| running.control.stop(id, grace))).await;
+        join_few(group.iter().map(|id| running.control.stop(id, grace))).await;
     }
     Ok(())
 }

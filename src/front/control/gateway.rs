@@ -7,12 +7,12 @@ use std::time::Duration;
 use axum::body::to_bytes;
 use axum::extract::{Request, State};
 use axum::response::Response;
-use futures_util::future::join_all;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use serde_json::json as object;
 
 use crate::base::encoding::without_byte_order_mark;
 use crate::base::server::{ClientConnection, READ_TIMEOUT};
+use crate::base::task::join_few;
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::client::cluster_status;
@@ -57,7 +57,7 @@ pub(super) async fn store<E: Engine>(State(shared): Shared<E>) -> Response {
 pub(super) async fn rows(host: &dyn NodeHost) -> Vec<NodeRow> {
     let observer = host.store_clients().map(|clients| clients.observer);
     let nodes = host.desired_states().into_iter();
-    join_all(nodes.map(|node| row(observer.as_deref(), node))).await
+    join_few(nodes.map(|node| row(observer.as_deref(), node))).await
 }
 
 async fn row(observer: Option<&dyn StoreClient>, node: DesiredState) -> NodeRow {

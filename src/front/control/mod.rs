@@ -197,7 +197,10 @@ async fn serve_with<E: Engine>(
             let client = connections
                 .accept(&listener, &CancellationToken::new())
                 .await;
-            tasks.spawn(serve_connection(client, router.clone(), closing.clone()));
+            task::spawn_in(
+                &tasks,
+                serve_connection(client, router.clone(), closing.clone()),
+            );
         }
     };
     let stopped = async {

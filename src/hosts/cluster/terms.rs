@@ -8,10 +8,9 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use tokio::time::{sleep, timeout};
 
-use crate::base::task;
+use crate::base::task::{self, join_few};
 use crate::base::types::NodeId;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::requests::RequestWatch;
@@ -34,7 +33,7 @@ impl RequestWatch {
         task::spawn(async move {
             while watch.waits(&name) && host.strong_count() > 0 {
                 sleep(POLL_INTERVAL).await;
-                join_all(nodes.iter().map(|node| watch.before_message(node))).await;
+                join_few(nodes.iter().map(|node| watch.before_message(node))).await;
             }
             drop(watch.firing.lock().await);
             watch.term_watches.fetch_sub(1, Ordering::SeqCst);

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use futures_util::future::{join_all, try_join_all};
+use futures_util::future::try_join_all;
 use tokio::sync::{MutexGuard, watch};
 
 use crate::base::debug_log::OrLog;
 use crate::base::error_code::ErrorCode;
+use crate::base::task::join_few;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::boot::random_seed;
@@ -139,7 +140,7 @@ fn failed(spec: &EngineSpec, failure: NodeFailure) -> StartError {
 async fn boot_nodes(host: &ProcessHost) -> Result<(), StartError> {
     let environment = &host.environment;
     let began = SystemTime::now();
-    let mut nodes = join_all(host.nodes().iter().map(|slot| slot.processes.lock())).await;
+    let mut nodes = join_few(host.nodes().iter().map(|slot| slot.processes.lock())).await;
 
     let started = async {
         let beside = async { Ok(host.start_beside().await?) };
@@ -179,7 +180,7 @@ async fn wait_for_status(
     nodes: &Nodes<'_>,
 ) -> Result<bool, NodeFailure> {
     let nodes = Vec::from_iter(nodes.iter().filter(|node| !node.running.is_empty()));
-    let lacks = join_all(nodes.iter().map(|node| node.wait_for_status())).await;
+    let lacks = join_few(nodes.iter().map(|node| node.wait_for_status())).await;
     let lack = lacks.iter().flatten().flatten().next().cloned();
     for (node, answer) in nodes.iter().zip(lacks) {
         // If one program has other routes, the answers of the others do not matter.

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use futures_util::future::{join_all, select_all};
+use futures_util::future::select_all;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::DropGuard;
 
@@ -13,7 +13,7 @@ use crate::base::event::Event;
 use crate::base::event::event_text::Lang;
 use crate::base::rng::Rng;
 use crate::base::sync::Mutex as SyncMutex;
-use crate::base::task;
+use crate::base::task::{self, join_few};
 use crate::base::types::{NodeId, Term};
 use crate::hosts::cluster::boot::random_seed;
 use crate::hosts::cluster::core::ClusterCore;
@@ -290,7 +290,7 @@ impl ProcessHost {
                 };
                 slot.processes.lock().await.stop(grace).await;
             };
-            join_all(slots.iter().map(stop)).await;
+            join_few(slots.iter().map(stop)).await;
         }
 
         let escapes = self.environment.escapes.borrow().clone();
@@ -591,7 +591,7 @@ impl ProcessControl for ProcessHost {
         slot.set_desired(false, None);
         self.core.end_pause_of_killed(id);
         // The fronts stay open, so that a leader can hand over to its peers.
-        let ending = join_all(processes.running.iter().map(|it| it.stop(grace)));
+        let ending = join_few(processes.running.iter().map(|it| it.stop(grace)));
         tokio::select! {
             _ = self.tasks.stopping.run_until_cancelled(ending) => {}
             () = services.until_kill_is_wanted(slot.position) => {}

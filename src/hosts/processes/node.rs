@@ -8,11 +8,11 @@ use std::process::ExitStatus;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use tokio::process::{ChildStdin, Command};
 use tokio::sync::watch;
 use tracing::debug;
 
+use crate::base::task::join_few;
 use crate::base::text::{clean, cut};
 use crate::base::types::NodeId;
 use crate::hosts::cluster::sockets::{self, ReservedPort};
@@ -521,9 +521,9 @@ impl NodeProcesses {
     pub(super) async fn set_paused(&mut self, is_paused: bool) {
         self.is_paused = is_paused;
         if is_paused {
-            join_all(self.running.iter().map(Process::pause)).await;
+            join_few(self.running.iter().map(Process::pause)).await;
         } else {
-            join_all(self.running.iter().map(Process::resume)).await;
+            join_few(self.running.iter().map(Process::resume)).await;
         }
         self.note_escapes();
     }
@@ -547,13 +547,13 @@ impl NodeProcesses {
         if let Some(private) = &self.environment.private {
             private.switch.close(self.position).await;
         }
-        join_all(self.fronts.values().map(Front::close)).await;
+        join_few(self.fronts.values().map(Front::close)).await;
     }
 
     /// Closes the fronts first, so that a client never connects to a node that is already dead.
     pub(super) async fn kill(&mut self) {
         self.close_fronts().await;
-        join_all(self.running.iter().map(Process::kill)).await;
+        join_few(self.running.iter().map(Process::kill)).await;
         // Without a subreaper, only its port reveals a daemon.
         if !reaches_descendants() && listens(self.backend(CLIENT_PORT)).await {
             let sentence = format!("a process of {} still listens after its kill", self.id);
@@ -565,7 +565,7 @@ impl NodeProcesses {
     /// Ends the node for good, and frees its ports. Its processes have `grace` to stop by themselves.
     pub(super) async fn stop(&mut self, grace: Duration) {
         self.close_fronts().await;
-        join_all(self.running.iter().map(|process| process.stop(grace))).await;
+        join_few(self.running.iter().map(|process| process.stop(grace))).await;
         self.forget_processes();
         self.fronts.clear();
         self.is_stopped = true;

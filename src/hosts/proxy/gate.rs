@@ -6,9 +6,8 @@
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 
-use futures_util::future::join_all;
-
 use super::{Front, Postgres, Proxy, Senders};
+use crate::base::task::join_few;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::net::Network;
 use crate::hosts::cluster::requests::RequestWatch;
@@ -51,6 +50,6 @@ impl Gate {
 
     /// Resets all connections. Nothing that waits in the gate arrives.
     pub(crate) async fn close(&self) {
-        join_all(self.fronts.iter().map(Front::close)).await;
+        join_few(self.fronts.iter().map(Front::close)).await;
     }
 }

@@ -3,7 +3,6 @@
 use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
-use futures_util::future::join_all;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -11,7 +10,7 @@ use super::Servers;
 use crate::base::error_code::ErrorCode;
 use crate::base::event::Event;
 use crate::base::rng::Rng;
-use crate::base::task;
+use crate::base::task::{self, join_few};
 use crate::base::types::NodeId;
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::boot::{self, random_seed, reserve_port};
@@ -225,7 +224,7 @@ impl NodeHost for ServerHost {
     async fn stop(&self) {
         self.core.report(None, Event::Stopping);
         self.stopping.cancel();
-        join_all(self.fronts.iter().map(Front::close)).await;
+        join_few(self.fronts.iter().map(Front::close)).await;
         self.notices.close();
         self.notices.wait().await;
     }

@@ -15,6 +15,7 @@ use tokio::time::timeout;
 use crate::base::encoding::without_byte_order_mark;
 use crate::base::event::Event;
 use crate::base::server::{ClientConnection, WRITE_TIMEOUT};
+use crate::base::task;
 use crate::base::types::EntryId;
 use crate::base::value::{Key, Value};
 use crate::hosts::sites::link::{HEARTBEAT_PATH, REPLICATE_PATH};
@@ -53,7 +54,7 @@ pub(super) fn serve(node: &Arc<Node>, listener: TcpListener) {
                 .connections
                 .accept(&listener, &server.stop)
                 .await;
-            server.tasks.spawn(serve_connection(server.clone(), client));
+            task::spawn_in(&server.tasks, serve_connection(server.clone(), client));
         }
     });
 }

@@ -15,6 +15,7 @@ use tokio_util::task::TaskTracker;
 use crate::base::event::Event;
 use crate::base::server::Connections;
 use crate::base::sync::Mutex;
+use crate::base::task;
 use crate::base::types::{NodeId, Role};
 use crate::base::value::Key;
 use crate::hosts::cluster::ClusterOptions;
@@ -103,7 +104,7 @@ impl Node {
             states.insert(self.id.clone(), self.state.clone());
         }
 
-        self.tasks.spawn(self.clone().save_changes(log));
+        task::spawn_in(&self.tasks, self.clone().save_changes(log));
         let node = self.clone();
         self.spawn(async move { node.pause.task.run(node.send_messages()).await });
         self.spawn(self.clone().record_late_views());
@@ -112,7 +113,7 @@ impl Node {
     /// Runs `work` until the node is killed, and not while it is paused.
     pub(super) fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
         let (stop, gate) = (self.stop.clone(), self.pause.network.clone());
-        self.tasks.spawn(async move {
+        task::spawn_in(&self.tasks, async move {
             tokio::select! {
                 biased;
                 () = stop.cancelled() => {}

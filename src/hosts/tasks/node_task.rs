@@ -88,7 +88,7 @@ pub(super) fn start_reporting(
         panic_guard.clone(),
     );
     let server = http::serve(setup.listener, service, stop.clone(), tasks.clone());
-    tasks.spawn(panic_guard.clone().run(server));
+    task::spawn_in(&tasks, panic_guard.clone().run(server));
     let transport = Transport::new(
         node.config(),
         setup.peers,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{join_all, select_ok};
+use futures_util::future::select_ok;
 use reqwest::Url;
 use serde_json::json;
 
@@ -16,6 +16,7 @@ use super::member::Member;
 use super::tls::{self, Tls};
 use super::{Etcd, id_as_name, names};
 use crate::base::sync::Mutex;
+use crate::base::task::join_few;
 use crate::base::text::{join, join_names};
 use crate::base::types::NodeId;
 use crate::stores::StoreClient;
@@ -59,12 +60,12 @@ pub(crate) async fn remote(
     let connections = urls
         .into_iter()
         .map(|url| Connection::new(url, http.clone(), credentials.clone()));
-    let contacts = join_all(connections.map(Contact::make)).await;
+    let contacts = join_few(connections.map(Contact::make)).await;
     let (cluster_id, listed) = one_cluster(&contacts)?;
     let readable = check_user(&contacts, credentials.as_ref()).await?;
     warnings.extend(describe_limits(&readable));
     let members = name_endpoints(&contacts, listed, &mut warnings);
-    join_all(
+    join_few(
         contacts
             .iter()
             .map(|contact| within(TIMEOUT, contact.prepare_probes(&readable))),

@@ -10,13 +10,14 @@
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use futures_util::future::{join_all, try_join_all};
+use futures_util::future::try_join_all;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::answer::Answer;
 use super::no_write::{self, Leadership};
 use super::request::{Request, Route};
 use super::{Routes, RoutesClient};
+use crate::base::task::join_few;
 use crate::base::text::clean;
 use crate::base::types::{NodeId, Role};
 use crate::base::value::{Key, Value};
@@ -371,7 +372,7 @@ impl Trial<'_> {
     async fn learn_absence(&self, key: &Key) {
         for route in [&self.routes.get].into_iter().chain(&self.routes.delete) {
             let nodes = self.client.transport.ids();
-            for exchange in join_all(nodes.map(|node| self.send(node, route, key, None))).await {
+            for exchange in join_few(nodes.map(|node| self.send(node, route, key, None))).await {
                 let answer = exchange
                     .answer
                     .ok()

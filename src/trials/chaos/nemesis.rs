@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use futures_util::future::join_all;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::debug_log::OrLog;
 use crate::base::rng::mix;
 use crate::base::sync::Mutex;
+use crate::base::task::join_few;
 use crate::base::types::NodeId;
 use crate::model::faults::target::Target;
 use crate::model::faults::{DiskDamage, Fault, fault_text, of_links};
@@ -234,7 +234,7 @@ impl Nemesis {
         let healed = self.driver.heal(&injected.names).await;
         let nodes = injected.fault.node_ids();
         // The processes of one node may wait for those of another.
-        let revived = join_all(nodes.iter().map(|node| async move {
+        let revived = join_few(nodes.iter().map(|node| async move {
             match injected.fault {
                 Fault::Kill { .. } | Fault::CorruptTail { .. } => {
                     self.driver.revive(node, false).await
@@ -266,7 +266,7 @@ impl Nemesis {
         let numbers: Vec<u32> = self.active.lock().keys().copied().collect();
         if self.driver.subject().is_behind_gateway() {
             // A revived node may wait for the end of another fault.
-            join_all(numbers.into_iter().map(|number| self.heal_fault(number))).await;
+            join_few(numbers.into_iter().map(|number| self.heal_fault(number))).await;
         } else {
             for number in numbers {
                 self.heal_fault(number).await;

@@ -15,11 +15,11 @@
 use std::slice;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::base::debug_log::OrLog;
 use crate::base::event::event_text::{Lang, say};
+use crate::base::task::join_few;
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::client::control::ControlClient;
@@ -259,7 +259,7 @@ impl Probe<'_> {
 
         let began = Instant::now();
         while began.elapsed() < limit {
-            let results = join_all(readers.iter().map(|node| self.send(node, &read))).await;
+            let results = join_few(readers.iter().map(|node| self.send(node, &read))).await;
             for (node, result) in readers.iter().zip(results) {
                 match result {
                     OperationResult::Value(Some((value, _))) if value == *wanted => {

@@ -9,13 +9,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use futures_util::future::join_all;
 use tokio::io::AsyncReadExt;
 use tokio_util::sync::CancellationToken;
 
 use super::Setup;
 use super::comparison::{State, lines};
 use crate::base::error_code::ErrorCode;
+use crate::base::task::join_few;
 use crate::client::registry::StateFile;
 use crate::hosts::launch::{Launch, Nodes};
 use crate::model::wire::triggers::Protocol;
@@ -171,7 +171,7 @@ impl ServerSet {
     }
 
     async fn stop(self) {
-        join_all(self.clusters.into_iter().map(TemporaryCluster::stop)).await;
+        join_few(self.clusters.into_iter().map(TemporaryCluster::stop)).await;
     }
 }
 
@@ -312,13 +312,13 @@ impl<'a> ServerPool<'a> {
 
     /// Stops all servers, and forgets the data of `--before`.
     pub(super) async fn clear(&mut self) {
-        join_all(self.free.take().into_iter().map(ServerSet::stop)).await;
+        join_few(self.free.take().into_iter().map(ServerSet::stop)).await;
         std::mem::take(&mut self.original).stop().await;
         self.subjects = self.setup.subjects.to_vec();
     }
 
     pub(crate) async fn stop(self) {
-        join_all(self.free.into_inner().into_iter().map(ServerSet::stop)).await;
+        join_few(self.free.into_inner().into_iter().map(ServerSet::stop)).await;
         self.original.stop().await;
         self.guardian.stop().await;
     }

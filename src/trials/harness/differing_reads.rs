@@ -7,8 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use futures_util::future::join_all;
-
+use crate::base::task::join_few;
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::check::history::{Call, Completion};
@@ -53,7 +52,7 @@ pub(super) async fn read_each_node<D: ClusterDriver>(
         let reads = batch
             .iter()
             .map(|key| ask(driver, key, &nodes, leader.as_ref(), strongest));
-        let answers = join_all(reads).await;
+        let answers = join_few(reads).await;
         let lacks_answer = answers.iter().any(|it| it.of_nodes.contains(&None));
         all.extend(answers);
         // A silent node would cost a timeout for each batch.
@@ -89,7 +88,7 @@ async fn ask_leader_again<D: ClusterDriver>(
         .zip(all.chunks_mut(CONCURRENT_READS))
     {
         let reads = (keys.iter()).map(|key| ask(driver, key, &[], Some(leader), strongest));
-        for (answers, again) in batch.iter_mut().zip(join_all(reads).await) {
+        for (answers, again) in batch.iter_mut().zip(join_few(reads).await) {
             (answers.at, answers.of_leader) = (again.at, again.of_leader);
         }
     }
@@ -110,7 +109,7 @@ async fn ask<D: ClusterDriver>(
 ) -> Answers {
     let text = |value: Option<Value>| value.as_ref().map_or("null", Value::as_str).to_owned();
     let (key, read) = (Key::new(key), OperationKind::Read(strongest));
-    let local = join_all(nodes.iter().map(|node| driver.read_local(node, &key))).await;
+    let local = join_few(nodes.iter().map(|node| driver.read_local(node, &key))).await;
     let mut of_leader = None;
     if let Some(leader) = leader
         && let OperationResult::Value(found) = driver.execute(leader, &key, &read).await

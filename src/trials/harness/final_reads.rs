@@ -2,8 +2,7 @@
 
 use std::ops::Range;
 
-use futures_util::future::join_all;
-
+use crate::base::task::join_few;
 use crate::base::types::{Mode, NodeId};
 use crate::base::value::Key;
 use crate::check::history::Call;
@@ -152,7 +151,7 @@ impl<D: ClusterDriver> Reads<'_, D> {
         consistency: Consistency,
     ) -> Vec<OpenRead> {
         let (driver, read) = (self.driver, OperationKind::Read(consistency));
-        let results = join_all(open.iter().map(|(_, key)| driver.execute(node, key, &read))).await;
+        let results = join_few(open.iter().map(|(_, key)| driver.execute(node, key, &read))).await;
         let mut still_open = Vec::new();
         for ((number, key), result) in open.into_iter().zip(results) {
             match result {

@@ -2,9 +2,8 @@
 //!
 //! Nothing revives a node that has crashed or has failed to start, so such a node ends the wait at once.
 
-use futures_util::future::join_all;
-
 use crate::base::event::Event;
+use crate::base::task::join_few;
 use crate::base::text::{clean, clean_lines, cut};
 use crate::base::types::Mode;
 use crate::base::value::{Key, Value};
@@ -92,7 +91,7 @@ async fn restart_all<D: ClusterDriver>(
         return Ok(());
     }
     // One node may wait for another. If a start fails, the next poll shows whether the node is the cause.
-    let started = join_all(observed.nodes.iter().map(|node| restart(driver, node))).await;
+    let started = join_few(observed.nodes.iter().map(|node| restart(driver, node))).await;
     for (node, started) in observed.nodes.iter().zip(started) {
         let has_crashed = node.state == Liveness::Crashed;
         let failure = observed.failures.get(&node.id);
@@ -144,7 +143,7 @@ async fn check<D: ClusterDriver>(
         }
     }
     for batch in keys.chunks(CONCURRENT_READS) {
-        let compared = join_all(batch.iter().map(|key| compare(driver, observed, key))).await;
+        let compared = join_few(batch.iter().map(|key| compare(driver, observed, key))).await;
         compared.into_iter().collect::<Result<(), _>>()?;
         *keys = &keys[batch.len()..];
     }

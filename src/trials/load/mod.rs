@@ -90,8 +90,10 @@ impl Shared {
 
     /// Runs `work` until the traffic stops.
     fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
-        self.tasks
-            .spawn(self.stop.clone().run_until_cancelled_owned(work));
+        task::spawn_in(
+            &self.tasks,
+            self.stop.clone().run_until_cancelled_owned(work),
+        );
     }
 
     async fn look_at_time(&self) {
@@ -155,16 +157,18 @@ impl Traffic {
         };
 
         if let Some(interval) = rate.interval() {
-            shared
-                .tasks
-                .spawn(pace::run(shared.clone(), Instant::now(), interval, clients));
+            task::spawn_in(
+                &shared.tasks,
+                pace::run(shared.clone(), Instant::now(), interval, clients),
+            );
         } else {
             for _ in 0..clients {
                 // With one pool of connections, these clients would wait for its lock.
                 let client = DataClient::new(RESPONSE_TIMEOUT)?;
-                shared
-                    .tasks
-                    .spawn(writer::write_without_pause(shared.clone(), client));
+                task::spawn_in(
+                    &shared.tasks,
+                    writer::write_without_pause(shared.clone(), client),
+                );
             }
         }
 

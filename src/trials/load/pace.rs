@@ -7,6 +7,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep_until};
 
 use super::{Shared, TIME_INTERVAL, writer};
+use crate::base::task;
 
 /// A write that is this late is skipped. Otherwise a long wait would end in a flood.
 const MOST_DELAY: Duration = Duration::from_millis(250);
@@ -63,7 +64,7 @@ pub(super) async fn run(shared: Arc<Shared>, began: Instant, interval: Duration,
         schedule.next += interval;
 
         let writing = shared.clone();
-        shared.tasks.spawn(async move {
+        task::spawn_in(&shared.tasks, async move {
             writer::write(&writing, &writing.client).await;
             drop(client);
         });

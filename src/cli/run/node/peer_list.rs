@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 
+use crate::base::task::join_few;
 use crate::base::types::NodeId;
 use crate::cli::shared::{CliError, target};
 use crate::hosts::tasks::transport::authority;
@@ -56,7 +56,7 @@ impl PeerList {
         let lookups = given
             .into_iter()
             .map(|peer| Peer::resolve(peer.id, peer.url));
-        let mut peers = join_all(lookups).await;
+        let mut peers = join_few(lookups).await;
         peers.sort_by_key(|peer| peer.id.is_address());
         Ok(PeerList {
             own_id,

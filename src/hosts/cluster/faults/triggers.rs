@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use tracing::debug;
 
 use crate::base::event::Event;
-use crate::base::task;
+use crate::base::task::{self, join_few};
 use crate::base::types::NodeId;
 use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::cluster::faults::check_duration;
@@ -83,7 +82,7 @@ impl ClusterCore {
         if !self.is_urgent() {
             host.check_links().await?;
         }
-        let terms = join_all(nodes.iter().map(|node| host.term_of(node))).await;
+        let terms = join_few(nodes.iter().map(|node| host.term_of(node))).await;
         trigger.old_term = terms.into_iter().flatten().max().ok_or_else(|| {
             EngineError::Refused(
                 "none of these nodes tells its term; arm the trigger while one of them runs"

@@ -3,11 +3,11 @@
 use std::sync::Weak;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use tokio::time::sleep;
 
 use super::{PortHistory, TrackedService};
 use crate::base::event::event_text::Lang;
+use crate::base::task::join_few;
 use crate::hosts::processes::boot::{connect, try_routes};
 use crate::hosts::processes::host::ProcessHost;
 use crate::hosts::processes::node::Environment;
@@ -122,7 +122,7 @@ impl Environment {
                 failure.describe(Lang::En)
             ))
         };
-        let failures = join_all(nodes.iter().map(ask)).await;
+        let failures = join_few(nodes.iter().map(ask)).await;
 
         match failures.into_iter().flatten().next() {
             Some(why) => Finding::Unknown(why),

@@ -15,13 +15,13 @@ use std::io;
 use std::net::{SocketAddr, SocketAddrV4};
 use std::time::{Duration, Instant};
 
-use futures_util::future::join_all;
 use tracing::debug;
 
 use super::packet::Packet;
 use super::waiting::WaitingSyns;
 use super::{Member, Switch};
 use crate::base::debug_log::OrLog;
+use crate::base::task::join_few;
 use crate::hosts::cluster::sockets::ReservedPort;
 use crate::hosts::proxy::Front;
 use crate::hosts::proxy::sender::Sender;
@@ -63,7 +63,7 @@ impl Reception {
 
     pub(super) async fn close(&mut self) {
         self.is_open = false;
-        join_all(self.fronts.values().map(|used| used.front.close())).await;
+        join_few(self.fronts.values().map(|used| used.front.close())).await;
     }
 
     fn remove_idle_fronts(&mut self) {

@@ -25,6 +25,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::base::server::{ClientConnection, WRITE_TIMEOUT};
+use crate::base::task;
 use crate::base::types::{Config, Mode, NodeId};
 use crate::hosts::cluster::net::Network;
 use crate::hosts::tasks::crash::PanicGuard;
@@ -116,11 +117,14 @@ pub(super) async fn serve(
         loop {
             let client = connections.accept(&listener, &stop).await;
             let panic_guard = service.panic_guard.clone();
-            tasks.spawn(panic_guard.run(serve_connection(
-                client,
-                service.clone(),
-                pause_gate.clone(),
-            )));
+            task::spawn_in(
+                &tasks,
+                panic_guard.run(serve_connection(
+                    client,
+                    service.clone(),
+                    pause_gate.clone(),
+                )),
+            );
         }
     };
     tokio::select! {

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use futures_util::future::try_join_all;
 
 use crate::base::rng::mix;
+use crate::base::task::join_few;
 use crate::base::types::NodeId;
 use crate::model::faults::target::Target;
 use crate::model::faults::{DiskDamage, Fault, LinkExtras, of_links};
@@ -268,7 +269,7 @@ impl<D: ClusterDriver> Player<'_, D> {
         let starts = nodes
             .iter()
             .map(|node| self.driver.revive(node, force_voter));
-        let results = futures_util::future::join_all(starts).await;
+        let results = join_few(starts).await;
         self.await_start(&nodes).await?;
         for (node, result) in nodes.into_iter().zip(results) {
             result?;
