@@ -33,6 +33,7 @@ impl Terminal {
         let pair = pair.expect("a terminal");
         let mut shell = CommandBuilder::new("bash");
         shell.args(["--norc", "--noprofile", "-i"]);
+        shell.cwd(home);
         shell.env_clear();
         let path = std::env::var("PATH").expect("a path");
         for (name, value) in [("PATH", path.as_str()), ("TERM", "xterm"), ("PS1", "$ ")] {

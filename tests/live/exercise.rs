@@ -679,6 +679,7 @@ fn input_after_the_menu_choice_goes_to_the_exercise() {
     // The menu accepts a choice only on a terminal.
     let mut command = CommandBuilder::new(BINARY);
     command.args(["exercise", "--step"]);
+    command.cwd(home.path());
     for (name, value) in process.get_envs() {
         match value {
             Some(value) => command.env(name, value),

@@ -518,6 +518,7 @@ fn manual_on_terminal(topic: &str, pager: &str) -> String {
     let mut command = CommandBuilder::new(BINARY);
     command.args(["manual", topic, "--color", "never"]);
     command.env("PAGER", pager);
+    command.cwd("/");
     let mut child = pair.slave.spawn_command(command).expect("the binary");
     drop(pair.slave);
     let (mut screen, mut shown) = (

@@ -224,6 +224,7 @@ mod tests {
         let mut command = CommandBuilder::new(std::env::current_exe().expect("this program"));
         let test = "cli::run::watch::screen::tests::panics_while_it_fills_the_terminal";
         command.args(["--ignored", "--exact", "--nocapture", test]);
+        command.cwd("/");
         let mut child = terminal.slave.spawn_command(command).expect("a child");
         drop(terminal.slave);
         let mut output = Vec::new();
