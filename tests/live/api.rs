@@ -418,7 +418,7 @@ fn client_that_closes_its_sending_side_still_gets_the_response() {
 
 #[test]
 fn request_is_not_executed_if_its_client_has_left() {
-    let up = Up::steady(&[]);
+    let up = Up::start(&[]);
     let (url, state) = (up.url(1), up.state());
     let control = state["control"].as_str().expect("a URL");
     let token = state["token"].as_str().expect("a token");

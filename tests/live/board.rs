@@ -4,12 +4,13 @@ use std::fmt;
 use std::io::{Read, Write};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
+use std::time::Instant;
 
 use portable_pty::{Child, CommandBuilder, MasterPty, PtySize, native_pty_system};
 use vt100::Parser;
 
 use crate::stop_and_start::CALM;
-use crate::support::{BINARY, Up, ask, await_that, descendants, kill, signal};
+use crate::support::{BINARY, TIMEOUT, Up, ask, await_that, descendants, kill, signal};
 
 /// A terminal in which a shell runs.
 struct Terminal {
@@ -176,14 +177,19 @@ fn many_writes_share_one_line_and_the_kill_stays() {
     terminal.shows("stores k0 = 1 from node-1");
 
     // The log names a write that follows a pause, so the writes go on until the board has only their count.
-    let mut next = 1..;
-    await_that(format_args!("one line on this screen:\n{terminal}"), || {
-        next.by_ref().take(5).for_each(put);
+    let has_only_count = || {
         let contents = terminal.contents();
         contents.matches("node-1 took ").count() == 1
             && !contents.contains("stores")
             && contents.contains("killed: its port refuses connections")
-    });
+    };
+    let deadline = Instant::now() + TIMEOUT;
+    let mut next = 1..;
+
+    while !has_only_count() {
+        assert!(Instant::now() < deadline, "not one line:\n{terminal}");
+        next.by_ref().take(5).for_each(put);
+    }
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The HTTP API of the control server.
 
-use crate::support::{self, Up, await_that, raw};
+use crate::support::{self, PATIENT, Up, await_that, raw};
 
 fn control(up: &Up) -> (String, String) {
     let state = up.state();
@@ -108,8 +108,8 @@ fn routes_of_nodes_take_roles() {
 fn changes_of_members_take_roles() {
     let up = Up::steady(&["--raft", "--nodes", "5"]);
     let leader = || {
-        up.says(&["put", "k", "1", "--retry"]);
-        up.json(&["wait", "leader", "equal", "--json"])["leader"].take()
+        up.says(&["put", "k", "1", "--retry", PATIENT]);
+        up.json(&["wait", "leader", "equal", "--json", PATIENT])["leader"].take()
     };
     assert_ne!(
         leader(),

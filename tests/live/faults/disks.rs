@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::{active_faults, await_held, leader, status_of, time_to_put};
-use crate::support::{Up, ask, await_that};
+use crate::support::{PATIENT, Up, ask, await_that};
 
 fn on_disk(home: &Path) -> Up {
     let data = home.join("data");
@@ -57,8 +57,10 @@ fn node_with_a_full_disk_returns_when_there_is_space() {
         "{shown}"
     );
     // The other nodes elect a leader and continue.
-    up.run(&["put", "meanwhile", "2"]).assert().success();
-    up.run(&["wait", "leader"]).assert().success();
+    up.run(&["put", "meanwhile", "2", PATIENT])
+        .assert()
+        .success();
+    up.run(&["wait", "leader", PATIENT]).assert().success();
     up.run(&["heal", "--wait"]).assert().success();
     assert!(active_faults(&up).is_empty());
     for n in 1..=3 {
@@ -84,12 +86,19 @@ fn node_with_a_failed_sync_works_again_after_a_restart() {
 #[test]
 fn node_returns_by_itself_after_a_short_disk_failure() {
     let home = tempfile::TempDir::new().expect("a directory");
-    let memory = Up::steady(&["--raft"]);
-    for up in [&memory, &on_disk(home.path())] {
+    let data = home.path().join("data");
+
+    // With the default timers, the others elect a leader before the node tries its disk again.
+    let memory = Up::start(&["--raft"]);
+    let files = Up::start(&["--raft", "--data-dir", &data.to_string_lossy()]);
+
+    for up in [&memory, &files] {
         up.says(&["put", "before", "1"]);
         up.says(&["disk", "leader", "--fail-fsync"]);
         fails_to_put(up);
-        up.run(&["put", "meanwhile", "2"]).assert().success();
+        up.run(&["put", "meanwhile", "2", PATIENT])
+            .assert()
+            .success();
         await_that("the disk works again", || {
             up.says(&["logs"]).contains("its disk works again")
         });

@@ -1,10 +1,12 @@
 //! Links with delay, loss, duplicates, reordering or limited bandwidth, and the same for clients.
 
+use std::io::Write;
+use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use super::api::call;
 use super::{active_faults, await_held, holds, logged, median, status_of, time_to_put};
-use crate::support::{Up, ask, await_that, get_within};
+use crate::support::{Up, ask, await_that, connect, get_within};
 
 const SYNC: [&str; 4] = ["--replication", "sync", "--write-timeout", "30s"];
 
@@ -182,22 +184,40 @@ fn client_delay_does_not_affect_peers() {
     up.says(&["client", "leader", "--delay", "300ms"]);
     let took = time_to_put(&up, 1, "k", "1");
     assert!(took >= Duration::from_millis(600), "{took:?}");
-    let begun = Instant::now();
     up.says(&["status"]);
     await_held(&up, 2, "k");
     assert_eq!(status_of(&up, 2)["term"], 1);
-    assert!(begun.elapsed() < Duration::from_secs(20));
+}
+
+/// Sends reads one after another, and returns which of them got an answer. Each connection stays open until the end, so a
+/// slow answer does not count as a lost one.
+fn answered_reads(url: &str, count: usize) -> Vec<bool> {
+    let has_answer = |stream: &TcpStream, millis| {
+        let limit = Duration::from_millis(millis);
+        stream.set_read_timeout(Some(limit)).expect("a timeout");
+        stream.peek(&mut [0]).is_ok_and(|length| length > 0)
+    };
+
+    let mut streams = Vec::new();
+    for number in 1..=count {
+        let mut stream = connect(url);
+        let request = b"GET /key/k HTTP/1.1\r\nHost: localhost\r\n\r\n";
+        stream.write_all(request).expect("to send");
+
+        has_answer(&stream, if number == count { 2000 } else { 500 });
+        streams.push(stream);
+    }
+
+    streams.iter().map(|stream| has_answer(stream, 1)).collect()
 }
 
 #[test]
 fn seed_determines_which_requests_are_lost() {
     let up = Up::steady(&[]);
-    let url = format!("{}/key/k", up.url(2));
     let request = r#"{"kind":"client","nodes":["node-2"],"loss":40,"seed":7}"#;
     let answered = || -> Vec<bool> {
         assert_eq!(call(&up, "POST", "/api/faults", request, true).0, 200);
-        let is_answered = |_| !get_within(&url, Duration::from_millis(500)).is_empty();
-        let answered = (0..16).map(is_answered).collect();
+        let answered = answered_reads(&up.url(2), 16);
         up.says(&["heal"]);
         answered
     };

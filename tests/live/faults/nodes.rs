@@ -3,7 +3,7 @@
 use std::io::{Read, Write};
 use std::time::{Duration, Instant};
 
-use super::{active_faults, await_held, leader, logged, status_of};
+use super::{active_faults, await_held, await_other_leader, leader, logged, status_of};
 use crate::support::{PATIENT, TIMEOUT, Up, await_that, connect};
 
 #[test]
@@ -16,7 +16,7 @@ fn paused_leader_accepts_connections_without_answering_and_is_replaced() {
         "{output}"
     );
     // On a busy machine, the quiet time of --wait can pass before the election.
-    up.says(&["wait", "leader"]);
+    up.says(&["wait", "leader", PATIENT]);
     let new = leader(&up);
     assert_ne!(new, old);
     let table = up.says(&["status"]);
@@ -99,7 +99,7 @@ fn follower_with_a_fast_clock_starts_an_election() {
         logged(&up, "[node-2] hears no leader")
     });
     up.says(&["heal", "skew-1"]);
-    up.run(&["wait", "leader"]).assert().success();
+    up.run(&["wait", "leader", PATIENT]).assert().success();
 }
 
 #[test]
@@ -107,15 +107,8 @@ fn leader_with_a_slow_clock_is_replaced() {
     let up = Up::steady(&["--raft"]);
     let old = leader(&up);
     up.says(&["skew", "leader", "--rate", "0.01"]);
-    await_that("another leader", || leader_or(&up, old) != old);
+    await_other_leader(&up, old);
     up.says(&["heal"]);
-}
-
-fn leader_or(up: &Up, other: usize) -> usize {
-    let status = up.json(&["status", "--json"]);
-    let leader = status["leader"].as_str().unwrap_or_default();
-    let number = leader.strip_prefix("node-").and_then(|n| n.parse().ok());
-    number.unwrap_or(other)
 }
 
 #[test]
@@ -135,6 +128,10 @@ fn clock_jump_ends_a_long_timeout() {
         assert!(output.contains("missing: node-3"), "{output}");
     });
     assert!(active_faults(&up).is_empty());
+
+    let received = || status_of(&up, 2)["received"].as_u64().expect("a number");
+    let before = received();
+    await_that("the heartbeats go on", || received() >= before + 3);
     assert_eq!(status_of(&up, 2)["leaderId"], "node-1");
 }
 

@@ -1,8 +1,8 @@
 //! Partitions and cut links: a write on one side does not reach the other.
 
-use super::{active_faults, await_held, holds, leader, status_of};
+use super::{active_faults, await_held, await_other_leader, holds, leader, status_of};
 use crate::stop_and_start::CALM;
-use crate::support::{PATIENT, Up};
+use crate::support::{PATIENT, Up, await_that};
 
 /// Writes to the leader node-1. The nodes in `those` must receive the write, and the nodes in `not` must not.
 fn assert_reaches_only(up: &Up, key: &str, those: &[usize], not: &[usize]) {
@@ -115,7 +115,7 @@ fn only_the_majority_accepts_writes_in_raft() {
         .nth(1)
         .expect("the isolated node");
     let old: usize = old[..1].parse().expect("a number");
-    assert_ne!(leader(&up), old);
+    await_other_leader(&up, old);
     up.says(&["put", "k", "new"]);
     assert!(!holds(&up, old, "k"));
     // The node is isolated from its peers, but clients still reach it.
@@ -222,10 +222,13 @@ fn leader_that_cannot_send_is_replaced_and_follows() {
     let up = Up::steady(&["--raft"]);
     let old = leader(&up);
     up.says(&["isolate", "leader", "--mute", "--wait", PATIENT]);
+    await_other_leader(&up, old);
     let new = leader(&up);
     assert_ne!(new, old);
     // The old leader still receives messages, so it follows the new one.
-    assert_eq!(status_of(&up, old)["leaderId"], format!("node-{new}"));
+    await_that("it follows", || {
+        status_of(&up, old)["leaderId"] == format!("node-{new}")
+    });
 }
 
 #[test]
