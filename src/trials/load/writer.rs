@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures_util::future::join_all;
 use tokio::time::sleep;
 
 use super::tally::{Detail, Failure};
 use super::{Shared, TIME_INTERVAL, leader, reader};
-use crate::base::task::join_few;
 use crate::base::value::{Key, Value};
 use crate::client::data::{DataClient, with_load_mark};
 use crate::model::wire::control::NodeAddress;
@@ -121,7 +121,7 @@ pub(super) async fn delete_all(shared: &Shared, patience: Duration) -> Vec<Key> 
         };
 
         let batch = left.split_off(left.len().saturating_sub(at_once));
-        let results = join_few(batch.iter().map(|key| delete(shared, key))).await;
+        let results = join_all(batch.iter().map(|key| delete(shared, key))).await;
 
         for (key, is_gone) in batch.into_iter().zip(results) {
             if is_gone {
