@@ -984,12 +984,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn chance_is_a_percentage_with_or_without_the_sign() {
+    fn chance_is_a_percentage() {
         assert_eq!(chance("10%"), Ok(100));
         assert_eq!(chance("0.5 %"), Ok(5));
         for wrong in ["101%", "-1%", "0%", "much", "NaN%", "101"] {
             assert!(chance(wrong).is_err(), "{wrong}");
         }
-        assert_eq!((chance("10"), chance("0.1")), (Ok(100), Ok(1)));
     }
 }

@@ -100,7 +100,7 @@ fn refused_or_unsent_write_is_not_unknown() {
 
 #[test]
 fn doubtful_input_is_accepted_with_a_warning() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     let deep = "[".repeat(200) + &"]".repeat(200);
     for value in [&deep, r#""\ud800""#] {
         assert!(stderr(&mut up.run(&["put", "a", value]), 0).contains("as a string"));
@@ -122,7 +122,13 @@ fn doubtful_input_is_accepted_with_a_warning() {
         );
         assert_eq!(head.contains("x-cluster-warning"), warns, "{query}");
     }
-    let note = stderr(&mut up.run(&["link", "all", "--loss", "10"]), 0);
-    assert_eq!(note, "note: 10 has no unit, and is read as 10%\n");
-    assert_eq!(up.json(&["faults", "--json"])["faults"][0]["loss"], 10.0);
+
+    for (number, loss) in [("10", 10.0), ("0.1", 0.1)] {
+        let note = stderr(&mut up.run(&["link", "all", "--loss", number]), 0);
+        let expected = format!("note: {number} has no unit, and is read as {number}%\n");
+
+        assert_eq!(note, expected);
+        assert_eq!(up.json(&["faults", "--json"])["faults"][0]["loss"], loss);
+        up.says(&["heal"]);
+    }
 }
