@@ -4,7 +4,7 @@ use crate::support::{self, Up, await_that, get, shown_on_failure};
 
 #[test]
 fn killed_leader_is_replaced_and_returns_as_a_follower() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     assert_eq!(
         up.says(&["put", "name", "Alice"]),
         "name = \"Alice\"  (node-1)"
@@ -68,7 +68,7 @@ fn cluster_accepts_writes_until_the_last_node_stops() {
 
 #[test]
 fn put_during_an_election_waits_for_the_new_leader() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     up.says(&["kill", "leader"]);
     assert_eq!(up.says(&["put", "k", "v"]), "k = \"v\"  (node-2)");
 }

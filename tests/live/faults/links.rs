@@ -12,7 +12,7 @@ const SYNC: [&str; 4] = ["--replication", "sync", "--write-timeout", "30s"];
 
 #[test]
 fn delayed_replication_makes_a_follower_stale_without_an_election() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     up.says(&[
         "link",
         "from",
@@ -20,15 +20,15 @@ fn delayed_replication_makes_a_follower_stale_without_an_election() {
         "--only",
         "replicate",
         "--delay",
-        "1s",
+        "3s",
     ]);
     let begun = Instant::now();
     up.says(&["put", "k", "1"]);
-    // The read is stale, unless this machine was suspended for a second.
+    // The read is stale, unless this machine was suspended for three seconds.
     let is_stale = !holds(&up, 2, "k");
-    assert!(is_stale || begun.elapsed() > Duration::from_secs(1));
+    assert!(is_stale || begun.elapsed() > Duration::from_secs(3));
     await_held(&up, 2, "k");
-    assert!(begun.elapsed() >= Duration::from_secs(1));
+    assert!(begun.elapsed() >= Duration::from_secs(3));
     assert_eq!(status_of(&up, 1)["term"], 1);
     assert!(!logged(&up, "election"));
 }
@@ -131,11 +131,11 @@ fn duplicated_message_arrives_twice() {
 
 #[test]
 fn limited_bandwidth_delays_large_messages() {
-    let up = Up::start(&SYNC);
-    up.says(&["link", "node-1", "node-2", "--bandwidth", "100KiB/s"]);
+    let up = Up::steady(&SYNC);
+    up.says(&["link", "node-1", "node-2", "--bandwidth", "20KiB/s"]);
     let large = format!("\"{}\"", "x".repeat(60 * 1024));
     let took = time_to_put(&up, 1, "k", &large);
-    assert!(took >= Duration::from_millis(600), "{took:?}");
+    assert!(took >= Duration::from_secs(3), "{took:?}");
     // Heartbeats do not wait for the large message.
     assert_eq!(status_of(&up, 2)["term"], 1);
     assert_eq!(active_faults(&up), ["bandwidth-1"]);
@@ -180,57 +180,70 @@ fn loss_can_be_limited_to_heartbeats() {
 
 #[test]
 fn client_delay_does_not_affect_peers() {
-    let up = Up::start(&[]);
-    up.says(&["client", "leader", "--delay", "300ms"]);
+    let up = Up::steady(&[]);
+    up.says(&["client", "leader", "--delay", "1500ms"]);
     let took = time_to_put(&up, 1, "k", "1");
-    assert!(took >= Duration::from_millis(600), "{took:?}");
+    assert!(took >= Duration::from_secs(3), "{took:?}");
     up.says(&["status"]);
     await_held(&up, 2, "k");
     assert_eq!(status_of(&up, 2)["term"], 1);
 }
 
-/// Sends reads one after another, and returns which of them got an answer. Each connection stays open until the end, so a
-/// slow answer does not count as a lost one.
-fn answered_reads(url: &str, count: usize) -> Vec<bool> {
-    let has_answer = |stream: &TcpStream, millis| {
-        let limit = Duration::from_millis(millis);
-        stream.set_read_timeout(Some(limit)).expect("a timeout");
-        stream.peek(&mut [0]).is_ok_and(|length| length > 0)
-    };
+fn has_answer(stream: &TcpStream, limit: Duration) -> bool {
+    stream.set_read_timeout(Some(limit)).expect("a timeout");
+    stream.peek(&mut [0]).is_ok_and(|length| length > 0)
+}
 
+/// Sends reads one after another, and returns their open connections. So a slow answer can still arrive.
+fn send_reads(url: &str, count: usize) -> Vec<TcpStream> {
     let mut streams = Vec::new();
-    for number in 1..=count {
+
+    for _ in 0..count {
         let mut stream = connect(url);
         let request = b"GET /key/k HTTP/1.1\r\nHost: localhost\r\n\r\n";
         stream.write_all(request).expect("to send");
 
-        has_answer(&stream, if number == count { 2000 } else { 500 });
+        // The next read must not overtake this one.
+        has_answer(&stream, Duration::from_millis(500));
         streams.push(stream);
     }
 
-    streams.iter().map(|stream| has_answer(stream, 1)).collect()
+    streams
 }
 
 #[test]
 fn seed_determines_which_requests_are_lost() {
     let up = Up::steady(&[]);
     let request = r#"{"kind":"client","nodes":["node-2"],"loss":40,"seed":7}"#;
-    let answered = || -> Vec<bool> {
+    let play_round = || {
         assert_eq!(call(&up, "POST", "/api/faults", request, true).0, 200);
-        let answered = answered_reads(&up.url(2), 16);
+        let streams = send_reads(&up.url(2), 16);
         up.says(&["heal"]);
-        answered
+        streams
     };
-    let first = answered();
-    assert!(first.contains(&true) && first.contains(&false), "{first:?}");
-    assert_eq!(first, answered());
+    let answered = |streams: &[TcpStream]| -> Vec<bool> {
+        let is_answered = |stream| has_answer(stream, Duration::from_millis(1));
+        streams.iter().map(is_answered).collect()
+    };
+
+    let first = play_round();
+    let second = play_round();
+
+    await_that("answers to the same reads in both rounds", || {
+        answered(&first) == answered(&second)
+    });
+    let answers = answered(&first);
+    assert!(
+        answers.contains(&true) && answers.contains(&false),
+        "{answers:?}"
+    );
 }
 
 #[test]
 fn leader_without_clients_continues_to_lead() {
-    let up = Up::start(&[]);
+    let up = Up::steady(&[]);
     up.says(&["client", "leader", "--cut"]);
-    up.run(&["put", "k", "1", "--timeout", "500ms"])
+    up.run(&["put", "k", "1", "--timeout", "2500ms"])
         .assert()
         .code(1);
     let status = up.says(&["status"]);

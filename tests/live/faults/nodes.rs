@@ -52,11 +52,14 @@ fn reads_do_not_wait_for_a_paused_node() {
     up.says(&["put", "k", "1"]);
     await_held(&up, 2, "k");
     up.says(&["pause", "node-1", "--wait", PATIENT]);
-    let start = Instant::now();
-    assert_eq!(up.says(&["get", "k"]), "1");
-    assert_eq!(up.says(&["keys"]), "k");
-    // If the nodes were asked one after another, each command would wait five seconds for node-1.
-    assert!(start.elapsed() < Duration::from_secs(5));
+
+    for (command, answer) in [(&["get", "k"][..], "1"), (&["keys"], "k")] {
+        let start = Instant::now();
+        assert_eq!(up.says(command), answer);
+
+        // If the nodes were asked one after another, the command would wait five seconds for node-1.
+        assert!(start.elapsed() < Duration::from_secs(5), "{command:?}");
+    }
 }
 
 #[test]
