@@ -7,44 +7,76 @@ then does the same for that commit, and gives the ratio.
 import argparse
 import os
 import re
-import resource
 import shlex
 import subprocess
 import tempfile
+import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 
 import kit
 from kit import report
 
 FREE_PORTS = ["--port", "0", "--control-port", "0"]
 POLL_SECONDS = 0.2
+SAMPLE_SECONDS = 1
+
+
+@dataclass
+class Result:
+    seconds: float
+    has_passed: bool
 
 
 def first_run(options: argparse.Namespace) -> None:
-    total = time_of_both_commands("HEAD")
+    # A newcomer builds in the clone, and reuses nothing.
+    os.environ.pop("CARGO_TARGET_DIR", None)
 
-    kibibytes = resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss
-    gigabytes = kibibytes * 1024 / 1e9
-    report("first-run", "HEAD: memory of the largest process", f"{gigabytes:.2f} GB", "at most 4 GB", gigabytes <= 4)
+    head = run_both_commands("HEAD")
+    if not options.base:
+        return
 
-    if options.base:
-        ratio = total / time_of_both_commands(options.base)
-        report("first-run", f"both commands, beside {options.base}", f"{ratio:.2f}", "at most 1.05", ratio <= 1.05)
+    base = run_both_commands(options.base)
+    ratio = head.seconds / base.seconds
+    is_met = head.has_passed and ratio <= 1.05
+    report("first-run", f"both commands, beside {options.base}", f"{ratio:.2f}", "at most 1.05", is_met)
 
 
-def time_of_both_commands(commit: str) -> float:
-    with fresh_clone(commit) as clone:
+def run_both_commands(commit: str) -> Result:
+    with fresh_clone(commit) as clone, sampled_memory() as samples:
         first_write = time_of_first_write(clone)
 
         began = time.perf_counter()
         tests = subprocess.run(["cargo", "test", "-q", "--no-fail-fast"], cwd=clone, check=False, stdout=2)
         total = first_write + time.perf_counter() - began
 
+    has_passed = tests.returncode == 0
+    gigabytes = max(samples) * 1024 / 1e9
+
     report("first-run", f"{commit}: to the first acknowledged write", f"{first_write:.0f} s", "-", None)
-    report("first-run", f"{commit}: to the end of `cargo test`", f"{total:.0f} s", "all pass", tests.returncode == 0)
-    return total
+    report("first-run", f"{commit}: to the end of `cargo test`", f"{total:.0f} s", "all pass", has_passed)
+    report("first-run", f"{commit}: memory of the compilers", f"{gigabytes:.2f} GB", "at most 4 GB", gigabytes <= 4)
+    return Result(total, has_passed)
+
+
+@contextmanager
+def sampled_memory() -> Iterator[list[int]]:
+    """Yields a growing list with the KiB of all Rust compilers on this machine. Cargo runs several at a time."""
+    samples: list[int] = []
+    ended = threading.Event()
+
+    def sample() -> None:
+        while not ended.wait(SAMPLE_SECONDS):
+            sizes = subprocess.run(["ps", "-C", "rustc", "-o", "rss="], check=False, stdout=subprocess.PIPE)
+            samples.append(sum(map(int, sizes.stdout.split())))
+
+    threading.Thread(target=sample).start()
+    try:
+        yield samples
+    finally:
+        ended.set()
 
 
 @contextmanager

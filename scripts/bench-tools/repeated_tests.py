@@ -5,10 +5,12 @@ in the foreground, without them. The output of each run stays in target/repeated
 """
 
 import argparse
+import os
+import signal
 import subprocess
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import kit
@@ -40,7 +42,17 @@ def repeat(row: str, command: str, pairs: int) -> None:
 def run(row: str, name: str, script: str) -> None:
     began = time.perf_counter()
     with (LOGS / f"{name}.log").open("wb") as log:
-        tests = subprocess.run(["sh", "-c", script], cwd=kit.ROOT, check=False, stdout=log, stderr=log)
+        tests = subprocess.Popen(
+            ["sh", "-c", script], cwd=kit.ROOT, stdin=subprocess.DEVNULL, stdout=log, stderr=log, process_group=0
+        )
+
+    try:
+        tests.wait()
+    finally:
+        # After Ctrl-C, the background job would go on.
+        with suppress(ProcessLookupError):
+            os.killpg(tests.pid, signal.SIGTERM)
+
     seconds = time.perf_counter() - began
 
     report(row, name, f"{seconds:.0f} s", "all pass", tests.returncode == 0)
