@@ -162,7 +162,23 @@ pub(super) async fn resume<E: Engine>(
         Ok((true, None))
     };
     let node = roles::paused(&*shared.engine, &name);
-    change_node(&shared, "resume", node, NodeState::Up, resume).await
+    let state = match &node {
+        Ok(id) => state_without_pause(&*shared.engine, id),
+        Err(_) => NodeState::Up,
+    };
+
+    change_node(&shared, "resume", node, state, resume).await
+}
+
+/// Returns the state of `id` once no fault pauses it. A node that does not run stays as it is.
+fn state_without_pause<E: Engine>(engine: &E, id: &NodeId) -> NodeState {
+    let nodes = engine.desired_states();
+
+    match nodes.iter().find(|node| node.id == *id) {
+        Some(node) if !node.alive => NodeState::Killed,
+        Some(node) if node.crash.is_some() || node.cannot_start.is_some() => NodeState::Down,
+        _ => NodeState::Up,
+    }
 }
 
 /// Returns the name of the fault that pauses `id`, if there is one.

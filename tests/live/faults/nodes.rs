@@ -70,7 +70,11 @@ fn paused_node_can_be_killed_and_is_not_paused_when_revived() {
     up.says(&["kill", "node-2"]);
     assert_eq!(active_faults(&up), ["pause-2"]);
     assert!(logged(&up, "pause-1 is undone: it was killed"));
-    up.says(&["resume", "all"]);
+
+    assert_eq!(up.json(&["resume", "all", "--json"])[0]["state"], "up");
+    let resumed = up.json(&["resume", "node-2", "--json"]);
+    assert_eq!(resumed[0]["state"], "killed");
+
     up.run(&["revive", "node-2", "--wait"]).assert().success();
     assert_eq!(up.says(&["resume", "node-2"]), "node-2 was not paused");
 }
