@@ -461,7 +461,7 @@ fn later_cluster_with_the_same_name_gets_no_write() {
     up.says(&["down"]);
     up.ended();
 
-    up.says(&["up", "-d", "--nodes", "1", "--port", "0"]);
+    up.says(&["up", "-d", "--nodes=1", "--port=0", "--control-port=0"]);
     load.await_second(|second| has_event(second, "stopping"));
     for _ in 0..3 {
         load.await_second(|_| true);
