@@ -283,6 +283,7 @@ fn cluster_that_refuses_everything_violates_availability() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn cluster_that_needs_all_nodes_does_not_count_as_available() {
     let home = TempDir::new().expect("a directory");
     let verdict = |replication: &str| {
@@ -578,6 +579,7 @@ fn five_nodes_send_more_messages_per_operation_than_three() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn page_shows_the_messages_and_the_contradictory_operations() {
     for how in [&[][..], &["--sim"]] {
         let home = TempDir::new().expect("a directory");

@@ -63,6 +63,7 @@ fn crash(mut up: Up) {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn acknowledged_writes_survive_a_crash_in_every_mode() {
     for flags in [
         &[][..],

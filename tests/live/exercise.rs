@@ -89,6 +89,7 @@ fn exercise_1_shows_that_a_single_node_accepts_writes_in_lowest_id_but_not_in_ra
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn exercise_1_runs_in_any_mode() {
     let printed = run_exercise(&["1", "--mode", "lowest-id+sync"], "", 0);
     in_order(&printed, &["lowest-id + sync", "outcome unknown", "blocks"]);
@@ -129,6 +130,7 @@ fn exercise_2_shows_a_stale_read_only_with_async_replication() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn exercise_3_shows_each_improvement_with_the_same_fault() {
     let lines = [
         "--fixed-timeout",

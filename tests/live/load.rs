@@ -156,6 +156,7 @@ fn lost_writes_and_stale_reads_agree_with_the_cluster() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn ten_kills_of_the_leader_lose_nothing_under_raft() {
     let up = Up::start(&["--raft"]);
     let mut load = Load::start(&up, &["--rate", "100"]);

@@ -318,6 +318,7 @@ fn what_needs_one_leader_is_refused_with_the_reason() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn chaos_finds_the_promise_kept_in_both_modes() {
     for rule in ["last-write-wins", "siblings"] {
         let flags = format!("--leaders 2 --conflicts {rule}");

@@ -162,6 +162,7 @@ fn under_load(
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn acknowledged_writes_survive_killing_the_process_under_load() {
     let rounds = setting("ROUNDS", 5);
     let home = TempDir::new().expect("a directory");
@@ -191,6 +192,7 @@ fn acknowledged_writes_survive_killing_the_process_under_load() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn writes_continue_and_survive_while_leaders_are_killed() {
     let kills = setting("KILLS", 5);
     let home = TempDir::new().expect("a directory");

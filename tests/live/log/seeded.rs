@@ -250,6 +250,7 @@ fn play_each_mode(first_seed: u64) {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn log_agrees_with_the_client_and_has_no_effect_before_its_cause() {
     play_each_mode(1);
 }

@@ -115,6 +115,7 @@ macro_rules! replay_is_identical {
             use super::*;
             $(
                 #[tokio::test(flavor = "multi_thread")]
+                #[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
                 async fn $name() {
                     check_replay(mode(Election::$election, Replication::$replication)).await;
                 }
@@ -136,6 +137,7 @@ replay_is_identical! {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 async fn replay_with_files_and_a_restart_of_the_cluster_is_identical() {
     let directory = TempDir::new().expect("a directory");
     let recorder = Recorder::default();
@@ -158,6 +160,7 @@ fn started_from_disk(run: &NodeRun) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 async fn replay_with_new_members_transfers_lost_disks_and_a_blocked_leader_is_identical() {
     let recorder = Recorder::default();
     let cluster = run_with_faults(Mode::RAFT, None, &recorder).await;

@@ -199,11 +199,13 @@ fn check_raft(seed: u64) {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn raft_stays_linearizable() {
     (1..=2).for_each(check_raft);
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn nothing_hangs_in_the_other_modes() {
     play_at_random("--election=lowest-id", 3);
     play_at_random("--election=bully", 4);

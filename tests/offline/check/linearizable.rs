@@ -141,6 +141,7 @@ fn on_20000_small_histories_the_verdict_equals_that_of_an_exhaustive_search() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn short_cases_convict_only_what_the_search_convicts() {
     let (mut valid, mut violated) = (0, 0);
     for (seed, model) in (0..cases(7_000)).zip(MODELS.into_iter().cycle()) {
@@ -288,6 +289,7 @@ impl Lines {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn a_single_append_does_not_make_a_long_history_hard() {
     let mut lines = Lines::default();
     lines.complete("append", r#""a""#);

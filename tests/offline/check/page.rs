@@ -188,6 +188,7 @@ fn long_history(operations: usize, keys: usize) -> String {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn the_page_of_a_long_history_shows_a_part_and_says_so() {
     for (keys, note) in [
         (1, "only the first 5,000 are drawn"),

@@ -180,6 +180,7 @@ fn explain(kind: &str, seeds: &[u64]) -> String {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn plan_agrees_with_the_model_of_docker() {
     let mut seen = Seen::default();
     let mut failures: BTreeMap<String, Vec<u64>> = BTreeMap::new();

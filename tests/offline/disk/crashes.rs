@@ -204,6 +204,7 @@ fn write_until_failure(directory: &Path, io: Io, seed: u64) -> Vec<DiskContents>
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn crash_at_any_operation_keeps_exactly_the_acknowledged_data() {
     for seed in 0..6 {
         let mut operations = 0;

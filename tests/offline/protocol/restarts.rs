@@ -156,6 +156,7 @@ fn stale_leader_that_committed_nothing_founds_no_cluster() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn empty_follower_catches_up_after_more_leaders_than_a_history_keeps() {
     let mut world = World::new(3, |config| config.mode = Mode::RAFT);
     world.start_all();

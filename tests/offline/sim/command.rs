@@ -285,6 +285,7 @@ const LOSES: [&str; 8] = [
 ];
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn first_of_several_failures_is_explained() {
     let found = sim(&[&LOSES[..], &["--explain"]].concat()).code(1);
     let text = stdout(&found);
