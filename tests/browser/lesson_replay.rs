@@ -9,6 +9,9 @@ use crate::student::{go_on, predict};
 use crate::support::{Home, Up};
 use crate::webdriver::Page;
 
+/// The time is stopped, so that only one node asks for votes. With two candidates, the replay would be so long that the
+/// page folds a request and its answer into one step. With pre-vote or check-quorum, node-3 would refuse its vote,
+/// because it has just heard its leader.
 const ELECTION: &str = r#"
 name = "An election"
 
@@ -16,11 +19,20 @@ name = "An election"
 election = "raft"
 replication = "quorum"
 election-timeout = "1s"
+pre-vote = false
+check-quorum = false
 
 [[step]]
 after = "leader"
+transfer = "node-1"
+
+[[step]]
+time = "stop"
+
+[[step]]
+after = { settled = true, leads = "node-1" }
 say = "The leader stops."
-kill = "leader"
+kill = "node-1"
 
 [step.question]
 ask = "How many leaders are there afterwards?"
@@ -34,6 +46,9 @@ why = "Two nodes are a majority."
 text = "None"
 state = { leaders = 0 }
 why = "One node is no majority."
+
+[[step]]
+time = "expire node-2"
 
 [[step]]
 eventually = { leaders = 1, up = 2, settled = true }
@@ -190,8 +205,11 @@ fn election_draws_only_recorded_votes_and_stops_at_its_winner() {
 
 /// Steps back until the picture has a message with this label, and returns it. No node may lead there yet.
 fn step_back_to(page: &Page, label: &str) -> Value {
+    let sentences = page.script("return replay.steps.map((step) => step.text)");
+
     loop {
-        assert_ne!(page.script("return replay.at"), 0, "no {label:?} is drawn");
+        let position = page.script("return replay.at");
+        assert_ne!(position, 0, "no {label:?} is drawn in {sentences:#}");
         page.click("button", "◂ Step back");
 
         let (drawn, _) = drawn_and_recorded(page);
