@@ -505,7 +505,10 @@ fn half_open_clients_exhaust_neither_connections_nor_disk_files() {
             // The server may have closed this connection to make room for another one.
             let _ = stream.write_all(part);
             open.push(stream);
-            if index % 400 == 0 {
+
+            // A command waits behind all connections that the server has not accepted yet. On a busy machine, some
+            // hundreds of them take longer than its timeout.
+            if index % 100 == 99 {
                 // On a busy machine, the leader may change meanwhile.
                 up.says(&["put", "k", "1", "--retry"]);
             }

@@ -28,6 +28,7 @@ fn says(home: &Home, arguments: &[&str]) -> String {
 /// In `bully`, all 19 followers become candidates at once, and ask each other. That would take 684
 /// descriptors, and the limit is the lowest one with which 20 nodes start.
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn election_between_all_nodes_leaves_descriptors_for_disks_and_commands() {
     let home = Home::new();
     let flags = "--election bully --nodes 20 --data-dir data --election-timeout 1s";
