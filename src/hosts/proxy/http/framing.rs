@@ -305,6 +305,12 @@ impl<S: AsyncRead + Unpin> Reader<S> {
         self.take()
     }
 
+    /// No limit counts discarded bytes. So this yields, or endless ones would block the other connections of the task.
+    async fn discard(&mut self, length: usize) {
+        self.take_first(length);
+        tokio::task::yield_now().await;
+    }
+
     /// Returns when the other side sends no more. Behind many pipelined requests, the end stays unseen.
     pub(in crate::hosts::proxy) async fn closed(&mut self) {
         while self.bytes.len() < MAX_HEAD_BYTES {
@@ -318,7 +324,10 @@ impl<S: AsyncRead + Unpin> Reader<S> {
     /// Some clients send an empty line after a body.
     pub(in crate::hosts::proxy) async fn skip_empty_lines(&mut self) {
         while self.bytes.iter().all(|byte| b"\r\n".contains(byte)) {
-            self.take_all();
+            if !self.is_empty() {
+                self.discard(self.bytes.len()).await;
+            }
+
             if self.fill().await.is_err() {
                 return;
             }
@@ -354,7 +363,7 @@ impl<S: AsyncRead + Unpin> Reader<S> {
                 .parse(|bytes| ResponseHead::parse(bytes, method))
                 .await?;
             match head.status {
-                100 => drop(self.take()),
+                100 => self.discard(self.parsed).await,
                 102..200 => {}
                 _ => return Ok(head),
             }

@@ -10,6 +10,10 @@
 //!
 //! Some traffic cannot pass as whole messages: another protocol, an upgrade, a message beyond the limits, or a response
 //! that is a stream. The rest of such a connection passes as bytes, and is not recorded.
+//!
+//! The connections of a front share one task, which keeps their requests in order. When a task has used up its budget of
+//! operations, Tokio suspends its futures, and wakes the last one first. So the steps of a request are `unconstrained`.
+//! The limits of a message bound their work.
 
 mod exchange;
 pub(super) mod framing;
@@ -24,6 +28,7 @@ use std::sync::atomic::AtomicBool;
 
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
+use tokio::task::coop::unconstrained;
 
 use super::front::{Route, close_gracefully};
 use super::handshake::Opening;
@@ -50,7 +55,7 @@ pub(super) async fn serve(
             .await;
     }
 
-    let inner = match first_speaker(&route, &sender, &stream).await {
+    let inner = match unconstrained(first_speaker(&route, &sender, &stream)).await {
         Speaker::Sender(inner) => inner,
         Speaker::Node(inner) => {
             return route
@@ -91,7 +96,7 @@ struct Connection {
 impl Connection {
     /// Reads and answers one request. Breaks when the connection has ended.
     async fn serve_request(&mut self) -> ControlFlow<()> {
-        match read_request(&mut self.outer).await {
+        match unconstrained(read_request(&mut self.outer)).await {
             Ok(head) => return self.answer(head).await,
             Err(Stop::Broken) => {}
             Err(_) if self.outer.is_empty() => self.close_without_request(),
@@ -135,7 +140,7 @@ impl Connection {
         let watched = self.watch(&head);
         let exchange = Exchange::new(self.route.clone(), &self.sender, self.front, head);
 
-        match self.run(&exchange, watched).await {
+        match unconstrained(self.run(&exchange, watched)).await {
             Ok(Ok(response)) => return self.respond(response).await,
             // The reset at the end frees a sender without a timeout.
             Ok(Err(Lost(way))) => tokio::select! {
@@ -193,7 +198,7 @@ impl Connection {
 
         match response.ending {
             Ending::KeepAlive => {
-                self.outer.skip_empty_lines().await;
+                unconstrained(self.outer.skip_empty_lines()).await;
                 return ControlFlow::Continue(());
             }
             Ending::Close => close_gracefully(self.outer.stream()),

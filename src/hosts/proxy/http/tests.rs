@@ -4,8 +4,10 @@ use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use futures_util::FutureExt;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
+use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::framing::MAX_MESSAGE_BYTES;
@@ -206,6 +208,40 @@ async fn requests_of_senders_that_close_at_once_arrive_in_order() {
             setup.receive(&request).await;
         }
     }
+}
+
+#[tokio::test]
+async fn requests_that_wait_for_a_stalled_proxy_arrive_in_order() {
+    let setup = Setup::new(Some("a")).await;
+    let requests = || (0..100).map(|number| format!("POST /{number} HTTP/1.0\r\n\r\n"));
+
+    for fault in [NO_FAULT, delay(20)] {
+        setup.inject("a", "b", fault);
+
+        // These calls block the only thread, so the proxy finds all requests at once.
+        for request in requests() {
+            let mut stream = std::net::TcpStream::connect(setup.front.address()).unwrap();
+            std::io::Write::write_all(&mut stream, request.as_bytes()).unwrap();
+        }
+
+        for request in requests() {
+            setup.receive(&request).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn discarded_bytes_let_other_connections_run() {
+    let memory = Arc::new(Semaphore::new(MESSAGE_MEMORY_BYTES));
+
+    let empty_lines = "\r\n".repeat(100);
+    let mut reader = Reader::new(empty_lines.as_bytes(), &memory);
+    assert!(reader.skip_empty_lines().now_or_never().is_none());
+
+    let responses = "HTTP/1.1 100 Continue\r\n\r\n".repeat(100) + OK;
+    let mut reader = Reader::new(responses.as_bytes(), &memory);
+    assert!(reader.response_head("GET").now_or_never().is_none());
+    assert_eq!(reader.response_head("GET").await.unwrap().status, 200);
 }
 
 #[tokio::test]
