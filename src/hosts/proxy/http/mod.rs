@@ -11,9 +11,9 @@
 //! Some traffic cannot pass as whole messages: another protocol, an upgrade, a message beyond the limits, or a response
 //! that is a stream. The rest of such a connection passes as bytes, and is not recorded.
 //!
-//! The connections of a front share one task, which keeps their requests in order. When a task has used up its budget of
-//! operations, Tokio suspends its futures, and wakes the last one first. So the steps of a request are `unconstrained`.
-//! The limits of a message bound their work.
+//! The connections of a front share one task, which serves them in the order in which they become ready. But when a task
+//! has used up its budget of operations, Tokio suspends its futures, and wakes the last one first. So the steps of an
+//! exchange are `unconstrained`. The limits of a message bound their work.
 
 mod exchange;
 pub(super) mod framing;
@@ -48,7 +48,7 @@ pub(super) async fn serve(
     is_held: Arc<AtomicBool>,
 ) {
     let sender = route.true_sender(sender, &stream).await;
-    let opening = route.opening_until_first_byte(&sender, &stream).await;
+    let opening = unconstrained(route.opening_until_first_byte(&sender, &stream)).await;
     if sender == Sender::Unknown {
         return route
             .pass_bytes(sender, opening, None, &[], &mut stream, None)
@@ -192,7 +192,7 @@ impl Connection {
     async fn respond(&mut self, response: Response) -> ControlFlow<()> {
         if let Some(frame) = response.frame {
             // A sender that has left may have pipelined more requests.
-            let sent = self.outer.stream().write_all(&frame.bytes).await;
+            let sent = unconstrained(self.outer.stream().write_all(&frame.bytes)).await;
             sent.or_log("send an answer");
         }
 
