@@ -68,7 +68,8 @@ fn node_shows_the_new_value_only_after_it_has_committed_the_write() {
     page.click("button", "Replay the write");
 
     let values = "const value = (view) => heldAt(view, 'x').values[0] ?? '-';
-        return replay.isOpen && replay.steps.map(({ state }) => [...state.views.values()].map(value).join(''));";
+        const nodes = ['node-1', 'node-2', 'node-3'];
+        return replay.isOpen && replay.steps.map(({ state }) => nodes.map((node) => value(state.views.get(node))).join(''));";
     let values = page.until("a replay", values, &[]);
     // The beginning, the request, the entry, the answer, and the copies.
     let expected = ["---", "---", "1--", "1--", "111"];
