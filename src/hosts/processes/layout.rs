@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
-use std::ops::Range;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -20,14 +20,14 @@ use crate::hosts::processes::own_program::further_port;
 use crate::hosts::processes::programs::{check_reach, temporary_directory};
 use crate::hosts::processes::recipe::CLIENT_PORT;
 use crate::hosts::processes::template::{NodePorts, PortPair};
-use crate::hosts::processes::{EngineSpec, StartError};
+use crate::hosts::processes::{EngineSpec, StartError, stored_range};
 use crate::model::wire::programs::Networking;
 use crate::os::process::{Guardian, User};
 
 /// Marks a data directory as made by this program for an engine.
 const MANIFEST: &str = "engine.json";
 /// Below the ports of outgoing connections, one of which could otherwise take the port of a dead process.
-const PORTS: Range<u16> = 20_000..32_000;
+const PORTS: RangeInclusive<u16> = 20_000..=31_999;
 const OTHER_DIRECTORY: &str = "nothing was changed; choose another --data-dir";
 const OTHER_SIZE: &str = "nothing was changed; leave --nodes out, or choose another --data-dir; to move the keys, use `cluster export FILE`, and `cluster import FILE` in a new cluster";
 
@@ -49,6 +49,8 @@ pub(super) struct Layout {
     pub(super) nodes: Vec<NodePorts>,
     /// A process must bind its private port itself. Other clusters skip a port whose UDP twin is taken.
     claims: Vec<UdpSocket>,
+    /// The range that the user has named for the ports of a new data directory.
+    preferred_ports: Option<RangeInclusive<u16>>,
     /// Stands for the services that do not run.
     pub(super) closed_port: u16,
     _closed: Option<ReservedPort>,
@@ -74,8 +76,14 @@ pub(super) fn is_unused(port: u16) -> bool {
 
 /// Returns an unused port, and the UDP socket that keeps other clusters away from it.
 pub(crate) fn claim_port() -> Result<(u16, ReservedPort, UdpSocket), StartError> {
-    let start = random_seed()? as usize % PORTS.len();
-    for port in PORTS.cycle().skip(start).take(PORTS.len()) {
+    claim_port_in(&PORTS)
+}
+
+fn claim_port_in(
+    ports: &RangeInclusive<u16>,
+) -> Result<(u16, ReservedPort, UdpSocket), StartError> {
+    let start = random_seed()? as usize % ports.len();
+    for port in ports.clone().cycle().skip(start).take(ports.len()) {
         if let Ok(claim) = UdpSocket::bind(loopback(port))
             && is_unused(port)
             && let Ok(reserved) = ReservedPort::new(loopback(port))
@@ -85,7 +93,8 @@ pub(crate) fn claim_port() -> Result<(u16, ReservedPort, UdpSocket), StartError>
     }
     let message = format!(
         "no port from {} to {} can be opened",
-        PORTS.start, PORTS.end
+        ports.start(),
+        ports.end()
     );
     Err(StartError::failed(
         ErrorCode::PortTaken,
@@ -240,6 +249,7 @@ impl Layout {
             _lock: lock(&root)?,
             nodes: stored_ports(&root, spec, wanted)?,
             claims: Vec::new(),
+            preferred_ports: None,
             closed_port: 0,
             _closed: None,
             root,
@@ -260,6 +270,11 @@ impl Layout {
             layout.add_ports_of_containers(spec, &mut fronts)?;
             return Ok((layout, fronts));
         }
+
+        if options.data_dir.is_some() {
+            layout.preferred_ports = stored_range::read()?;
+        }
+
         let count = wanted.unwrap_or(spec.default_nodes());
         let fronts = (0..count).map(|_| layout.add_node(spec, options.port, count));
         let mut fronts: Vec<_> = fronts.collect::<Result<_, _>>()?;
@@ -356,7 +371,10 @@ impl Layout {
     }
 
     fn claim_port(&mut self) -> Result<(u16, ReservedPort), StartError> {
-        let (port, reserved, claim) = claim_port()?;
+        let (port, reserved, claim) = match &self.preferred_ports {
+            Some(ports) => claim_port_in(ports).or_else(|_| claim_port())?,
+            None => claim_port()?,
+        };
         self.claims.push(claim);
         Ok((port, reserved))
     }
@@ -376,18 +394,31 @@ impl Layout {
             };
             let mut fronts = ReservedFronts::new();
             for (name, pair) in ports {
-                reserve(pair.private)?;
-                self.claims.extend(UdpSocket::bind(loopback(pair.private)));
+                let mut pair = *pair;
+                let trial = reserve(pair.private).map(drop);
+                let claim = UdpSocket::bind(loopback(pair.private));
+                let is_taken = trial.is_err() || claim.is_err();
+
+                // In private networks, no node knows a port of the machine.
+                if is_taken && spec.is_private() {
+                    pair.private = self.claim_port()?.0;
+                } else {
+                    trial?;
+                    self.claims.extend(claim);
+                }
+
                 let front = if name == CLIENT_PORT && is_published(spec, position) {
                     reserve_client_port(spec, position, pair.front)?
                 } else if name == CLIENT_PORT && may_move(spec, position) {
                     let wanted = client_port(spec, first_port, position).unwrap_or(pair.front);
                     let (front, reserved) = self.open_client_port(spec, position, wanted)?;
-                    self.nodes[position].insert(name.clone(), PortPair { front, ..*pair });
+                    pair.front = front;
                     reserved
                 } else {
                     reserve(pair.front)?
                 };
+
+                self.nodes[position].insert(name.clone(), pair);
                 fronts.insert(name.clone(), front);
             }
             all.push(fronts);

@@ -26,6 +26,7 @@ mod services;
 mod slot;
 mod spec;
 mod startup;
+mod stored_range;
 mod tasks;
 mod template;
 

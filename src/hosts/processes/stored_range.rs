@@ -1,0 +1,34 @@
+//! Reads `CLUSTER_STORED_PORTS`, the range from which a new data directory takes its ports.
+//!
+//! A data directory needs the same ports at each start, but nothing holds them while its cluster is down. Jobs that
+//! share a machine can each name a range of their own, and then none takes a port of another.
+
+use std::ops::RangeInclusive;
+
+use crate::hosts::processes::StartError;
+
+const VARIABLE: &str = "CLUSTER_STORED_PORTS";
+
+/// Returns `None` if the user has named no range.
+pub(super) fn read() -> Result<Option<RangeInclusive<u16>>, StartError> {
+    let value = std::env::var_os(VARIABLE).unwrap_or_default();
+    if value.is_empty() {
+        return Ok(None);
+    }
+
+    match value.to_str().and_then(parse) {
+        Some(range) => Ok(Some(range)),
+        None => Err(StartError::invalid(
+            format!("{VARIABLE} is {value:?}, which is no range of ports"),
+            "write the first and the last port, as in 15000-15199",
+        )),
+    }
+}
+
+fn parse(text: &str) -> Option<RangeInclusive<u16>> {
+    let (first, last) = text.split_once('-')?;
+    let first = first.trim().parse().ok()?;
+    let last = last.trim().parse().ok()?;
+
+    (0 < first && first <= last).then_some(first..=last)
+}
