@@ -4,6 +4,7 @@
 
 pub mod advice;
 pub mod command;
+pub mod stored_ports;
 
 use std::fmt::Display;
 use std::fs::File;
@@ -87,6 +88,9 @@ pub fn clean(process: &mut Process, home: &Path) {
     process.env("XDG_RUNTIME_DIR", home).env("TMPDIR", home);
     // The tests load the machine themselves, and still need the verdicts of `grade`.
     process.env("CLUSTER_MAX_LOAD", "inf");
+
+    let stored_ports = stored_ports::own_range().unwrap_or_default();
+    process.env("CLUSTER_STORED_PORTS", stored_ports);
 }
 
 /// Returns an output for a child, whose lines appear only if this test fails. Cargo hides what the threads of a test
@@ -371,7 +375,7 @@ pub fn free_ports(count: u16) -> u16 {
             .is_err()
             .then_some(claim)
     };
-    for first in (10_000..19_000).step_by(count.into()) {
+    for first in (10_000..stored_ports::FIRST_PORT - count).step_by(count.into()) {
         if let Some(claims) = (first..first + count)
             .map(claim)
             .collect::<Option<Vec<_>>>()

@@ -15,6 +15,7 @@ mod reports;
 mod routes;
 mod sequences;
 mod storage;
+mod stored_ports;
 mod tcp_cuts;
 mod volume_commands;
 mod volume_migration;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use crate::support::stored_ports::own_range;
 use crate::support::{Home, ask, cluster_in, free_ports};
 
 /// The services are called `a` to `h`, or begin with such a letter. That letter decides the published port.
@@ -31,6 +32,8 @@ pub struct Project {
     home: Home,
     pub network: Network,
     first_port: u16,
+    /// A command may run in a thread that gives up its own range before the project ends.
+    stored_ports: String,
 }
 
 impl Project {
@@ -39,6 +42,7 @@ impl Project {
             home: Home::new(),
             network,
             first_port: free_ports(MOST_SERVICES),
+            stored_ports: own_range().unwrap_or_default(),
         };
         project.write("Dockerfile", DOCKERFILE);
         project.write("files.py", include_str!("nodes/files.py"));
@@ -95,6 +99,7 @@ impl Project {
         let words = Vec::from_iter(line.split_whitespace());
         let mut command = cluster_in(self.home.path(), &words);
         command.env("HOME", self.home.path());
+        command.env("CLUSTER_STORED_PORTS", &self.stored_ports);
         let output = command.current_dir(self.path("")).output().unwrap();
 
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
