@@ -127,6 +127,13 @@ fn client_port(spec: &EngineSpec, first_port: u16, position: usize) -> Option<u1
     }
 }
 
+/// Keeps [`claim_port_in`] from choosing a port that the clients of a later node need.
+fn claim_client_ports(spec: &EngineSpec, first_port: u16, count: usize) -> Vec<UdpSocket> {
+    let ports = (0..count).filter_map(|position| client_port(spec, first_port, position));
+    let claims = ports.filter_map(|port| UdpSocket::bind(loopback(port)).ok());
+    claims.collect()
+}
+
 fn is_published(spec: &EngineSpec, position: usize) -> bool {
     let nodes = spec.listed_nodes();
     nodes.is_some_and(|nodes| nodes[position].published_port.is_some())
@@ -276,6 +283,7 @@ impl Layout {
         }
 
         let count = wanted.unwrap_or(spec.default_nodes());
+        let _client_claims = claim_client_ports(spec, options.port, count);
         let fronts = (0..count).map(|_| layout.add_node(spec, options.port, count));
         let mut fronts: Vec<_> = fronts.collect::<Result<_, _>>()?;
         layout.add_ports_of_containers(spec, &mut fronts)?;

@@ -65,6 +65,26 @@ fn full_range_does_not_stop_a_start() {
 }
 
 #[test]
+fn range_may_contain_the_ports_of_the_clients() {
+    let home = Home::new();
+    let own = own_range().unwrap();
+    let (first, _) = own.split_once('-').unwrap();
+    let last = first.parse::<u16>().unwrap() + 2;
+
+    cluster_in(home.path(), &["up", "--nodes=3", "--data-dir=data"])
+        .args(["--port", first])
+        .args(["--exec", SERVER, "--", "true"])
+        .env("CLUSTER_STORED_PORTS", format!("{first}-{last}"))
+        .current_dir(home.path())
+        .assert()
+        .success();
+
+    let [front, private] = stored_ports(&home);
+    assert_eq!(front.to_string(), first);
+    assert!(private > last, "{private}");
+}
+
+#[test]
 fn wrong_range_gets_an_example() {
     let home = Home::new();
 
