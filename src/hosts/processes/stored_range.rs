@@ -8,6 +8,8 @@ use std::ops::RangeInclusive;
 use crate::hosts::processes::StartError;
 
 const VARIABLE: &str = "CLUSTER_STORED_PORTS";
+/// The proxy notices a port that a node has leaked only if it has five digits (`hosts/proxy/leaks.rs`).
+const LOWEST_PORT: u16 = 10_000;
 
 /// Returns `None` if the user has named no range.
 pub(super) fn read() -> Result<Option<RangeInclusive<u16>>, StartError> {
@@ -19,7 +21,7 @@ pub(super) fn read() -> Result<Option<RangeInclusive<u16>>, StartError> {
     match value.to_str().and_then(parse) {
         Some(range) => Ok(Some(range)),
         None => Err(StartError::invalid(
-            format!("{VARIABLE} is {value:?}, which is no range of ports"),
+            format!("{VARIABLE} is {value:?}, which is no range of ports from {LOWEST_PORT} up"),
             "write the first and the last port, as in 15000-15199",
         )),
     }
@@ -30,5 +32,5 @@ fn parse(text: &str) -> Option<RangeInclusive<u16>> {
     let first = first.trim().parse().ok()?;
     let last = last.trim().parse().ok()?;
 
-    (0 < first && first <= last).then_some(first..=last)
+    (LOWEST_PORT <= first && first <= last).then_some(first..=last)
 }

@@ -88,7 +88,7 @@ fn range_may_contain_the_ports_of_the_clients() {
 fn wrong_range_gets_an_example() {
     let home = Home::new();
 
-    for range in ["15000", "15199-15000", "0-9", "15000-70000"] {
+    for range in ["15000", "15199-15000", "0-9", "9999-10199", "15000-70000"] {
         start_with_range(&home, range)
             .code(2)
             .stderr(contains("15000-15199"));
