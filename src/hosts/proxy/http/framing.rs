@@ -358,12 +358,18 @@ impl<S: AsyncRead + Unpin> Reader<S> {
         &mut self,
         method: &str,
     ) -> Result<ResponseHead, Stop> {
+        let mut has_continued = false;
         loop {
             let head = self
                 .parse(|bytes| ResponseHead::parse(bytes, method))
                 .await?;
             match head.status {
-                100 => self.discard(self.parsed).await,
+                100 if has_continued => self.discard(self.parsed).await,
+                // One is usual, and to yield for it would reverse a burst of responses.
+                100 => {
+                    self.take();
+                    has_continued = true;
+                }
                 102..200 => {}
                 _ => return Ok(head),
             }

@@ -245,6 +245,16 @@ async fn discarded_bytes_let_other_connections_run() {
 }
 
 #[tokio::test]
+async fn response_after_one_continue_keeps_its_turn() {
+    let memory = Arc::new(Semaphore::new(MESSAGE_MEMORY_BYTES));
+    let responses = format!("HTTP/1.1 100 Continue\r\n\r\n{OK}");
+    let mut reader = Reader::new(responses.as_bytes(), &memory);
+
+    let head = reader.response_head("PUT").now_or_never();
+    assert_eq!(head.unwrap().unwrap().status, 200);
+}
+
+#[tokio::test]
 async fn lost_message_is_silence_until_the_link_heals() {
     for (from, to, count) in [("a", "b", 1), ("b", "a", 2)] {
         let setup = Setup::new(Some("a")).await;
