@@ -21,8 +21,8 @@ pub(super) fn read() -> Result<Option<RangeInclusive<u16>>, StartError> {
     match value.to_str().and_then(parse) {
         Some(range) => Ok(Some(range)),
         None => Err(StartError::invalid(
-            format!("{VARIABLE} is {value:?}, which is no range of ports from {LOWEST_PORT} up"),
-            "write the first and the last port, as in 15000-15199",
+            format!("{VARIABLE} is {value:?}, which is no allowed range of ports"),
+            "write a lower and a higher port between 10000 and 20000, as in 15000-15199",
         )),
     }
 }
