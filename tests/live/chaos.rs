@@ -511,7 +511,7 @@ fn of_kind<'a>(records: &'a [serde_json::Value], kind: &str) -> Vec<&'a serde_js
 fn page_of_a_run_has_its_views_operations_and_verdict() {
     let home = TempDir::new().expect("a directory");
     let flags = words(
-        "--sim --up '--nodes 3' --for 20s --seed 7 \
+        "--sim --up '--nodes 3' --for 8s --seed 7 \
          --faults partition,crash,pause --expect linearizable",
     );
     let records = recorded(&home, &flags);

@@ -114,7 +114,7 @@ fn has_event(second: &Value, kind: &str) -> bool {
 fn lost_writes_and_stale_reads_agree_with_the_cluster() {
     let up = Up::steady(&[]);
     up.says(&["put", "load-1", "mine"]);
-    let mut load = Load::start(&up, &["--rate", "50"]);
+    let mut load = Load::start(&up, &[]);
     for node in ["node-2", "node-3"] {
         let keys = || up.says(&["keys", "--from", node]);
         await_that("a copy of each key", || keys().lines().count() >= 6);
@@ -261,8 +261,15 @@ fn each_due_write_is_counted_while_no_node_answers() {
 #[test]
 fn writes_replace_their_siblings() {
     let up = Up::steady(&["--nodes", "4", "--leaders", "2", "--conflicts", "siblings"]);
-    let mut load = Load::start(&up, &["--rate", "50"]);
-    load.await_second(|second| count(second, "acknowledged") > 5);
+    let mut load = Load::start(&up, &[]);
+
+    // The load has about five keys, so it writes them again.
+    let mut acknowledged = 0;
+    load.await_second(|second| {
+        acknowledged += count(second, "acknowledged");
+        acknowledged > 10
+    });
+
     let keys = up.says(&["keys"]);
     let values = up.says(&["get", keys.lines().next().unwrap()]);
     let summary = load.finish();
@@ -402,7 +409,9 @@ fn split_brain_puts_writes_at_risk_and_each_load_counts_its_own_losses() {
         ask(&up.url(1), "PUT", "/key/a", b"1").0 < 300
     });
     up.says(&["put", "b", "1"]);
-    up.says(&["heal", "--wait"]);
+
+    // Under a load, slow nodes may never be equal, so `--wait` could fail.
+    up.says(&["heal"]);
     await_that("a loss", || {
         count(&up.json(&["lost", "--json"]), "count") > 0
     });

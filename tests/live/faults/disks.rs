@@ -215,7 +215,7 @@ fn waiting_ends_when_a_slow_disk_is_healed_or_its_node_is_killed() {
 
 #[test]
 fn leader_that_waits_too_long_for_its_disk_does_not_claim_to_lead() {
-    let up = Up::start(&["--raft", "--nodes", "5"]);
+    let up = Up::steady(&["--raft", "--nodes", "5"]);
     up.says(&["transfer", "node-1"]);
     up.says(&["disk", "node-1", "--slow", "10m"]);
     let url = up.url(1);

@@ -31,7 +31,7 @@ fn each_fault_has_a_unique_name_by_which_it_is_healed() {
     assert_eq!(up.says(&["heal"]), "no fault was active");
     up.says(&["link", "node-1", "node-2", "--delay", "5ms"]);
     up.says(&["link", "node-1", "node-2", "--delay", "5ms"]);
-    up.says(&["link", "all", "--loss", "1%", "--for", "1h"]);
+    up.says(&["link", "all", "--loss", "1%", "--for", "90m"]);
     assert_eq!(active_faults(&up), ["delay-1", "delay-2", "loss-1"]);
     let table = up.says(&["faults"]);
     for part in [

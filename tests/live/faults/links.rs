@@ -103,11 +103,13 @@ fn lost_message_does_not_arrive() {
 #[test]
 fn burst_loses_consecutive_messages() {
     let up = Up::start(&["--raft"]);
-    up.says(&["transfer", "node-1"]);
+    let status = up.json(&["wait", "leader", "--json"]);
+    let leader = status["leader"].as_str().expect("a leader");
+
     // With a loss of 2 %, six heartbeats in a row are hardly ever lost. A burst without end causes an election.
-    up.says(&["link", "from", "node-1", "--loss", "2%", "--burst", "100%"]);
+    up.says(&["link", "from", leader, "--loss", "2%", "--burst", "100%"]);
     await_that("another leader", || {
-        up.json(&["status", "--json"])["leader"] != "node-1"
+        up.json(&["status", "--json"])["leader"] != leader
     });
 }
 
