@@ -56,7 +56,7 @@ def run_both_commands(commit: str) -> Result:
     gigabytes = max(samples) * 1024 / 1e9
 
     report("first-run", f"{commit}: to the first acknowledged write", f"{first_write:.0f} s", "-", None)
-    report("first-run", f"{commit}: to the end of `cargo test`", f"{total:.0f} s", "all pass", has_passed)
+    kit.report_tests("first-run", f"{commit}: to the end of `cargo test`", total, has_passed)
     report("first-run", f"{commit}: memory of the compilers", f"{gigabytes:.2f} GB", "at most 4 GB", gigabytes <= 4)
     return Result(total, has_passed)
 

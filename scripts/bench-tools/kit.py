@@ -5,6 +5,7 @@ ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)
 CLUSTER = os.path.abspath(os.environ.get("CLUSTER_BINARY") or os.path.join(ROOT, "target/release/cluster"))
 BARE = os.path.join(ROOT, "target/release/examples/bare")
 children, results = [], []
+failed_test_runs: list[str] = []
 # Makes each value longer than its 20 bytes: `--scale` sets it.
 PADDING = ""
 
@@ -161,6 +162,14 @@ def pairs(ours, other, count):
 def report(row, what, value, asked, met, **more):
     results.append({"row": row, "what": what, "value": value, "asked": asked, "met": met, **more})
     print(f"| {what} | {value} | {asked} | {'yes' if met else 'NO' if met is not None else '-'} |", flush=True)
+
+
+def report_tests(row: str, what: str, seconds: float, has_passed: bool) -> None:
+    """Reports a run of tests. Unlike a missed goal, a failed test also decides the exit code."""
+    report(row, what, f"{seconds:.0f} s", "all pass", has_passed)
+
+    if not has_passed:
+        failed_test_runs.append(what)
 
 
 def compare(row, what, found, asked, name):

@@ -14,7 +14,6 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import kit
-from kit import report
 
 BUSY_PROCESSES = 4
 LOGS = Path(kit.ROOT, "target/repeated-tests")
@@ -55,7 +54,7 @@ def run(row: str, name: str, script: str) -> None:
 
     seconds = time.perf_counter() - began
 
-    report(row, name, f"{seconds:.0f} s", "all pass", tests.returncode == 0)
+    kit.report_tests(row, name, seconds, tests.returncode == 0)
 
 
 @contextmanager
