@@ -62,6 +62,30 @@ const OTHER_COMMANDS: &[&str] = &[
 
 const USAGE_ERROR: i32 = 2;
 
+const OPERATIONS_PER_ROUND: u64 = 24;
+
+/// Faults or busy cores can fail all operations of a round. Then the run goes on, with the same history.
+const MAX_ROUNDS: u64 = 6;
+
+/// What has succeeded in the midst of a run. A history of failures is always linearizable, and a refused command
+/// disturbs nothing.
+#[derive(Debug, Default)]
+struct Successes {
+    writes: usize,
+    reads: usize,
+    time_commands: usize,
+    faults: usize,
+}
+
+impl Successes {
+    fn are_enough(&self, is_raft: bool) -> bool {
+        let has_operations = self.writes >= 2 && (self.reads >= 2 || !is_raft);
+        let has_commands = self.time_commands >= 8 && self.faults >= 8;
+
+        has_operations && has_commands
+    }
+}
+
 struct Clients<'a> {
     home: &'a std::path::Path,
     history: Mutex<Vec<Value>>,
@@ -72,6 +96,13 @@ impl Clients<'_> {
         let event =
             json!({"process": process, "type": kind, "f": call, "key": "x", "value": value});
         self.history.lock().expect("no panic").push(event);
+    }
+
+    fn count_successes(&self, call: &str) -> usize {
+        let history = self.history.lock().expect("no panic");
+        let is_success = |event: &&Value| event["type"] == "ok" && event["f"] == call;
+
+        history.iter().filter(is_success).count()
     }
 
     /// Even numbers write themselves, and odd ones read. Returns whether the operation has succeeded.
@@ -106,7 +137,7 @@ fn pick<T: Copy>(rng: &mut Rng, choices: &[T]) -> T {
 }
 
 /// The command may be refused, but it must end.
-fn run_any_command(up: &Up, rng: &mut Rng) {
+fn run_any_command(up: &Up, rng: &mut Rng, successes: &mut Successes) {
     let commands = pick(
         rng,
         &[
@@ -142,6 +173,48 @@ fn run_any_command(up: &Up, rng: &mut Rng) {
         !said.contains("still busy") && !said.contains("panic"),
         "{said}"
     );
+
+    if output.status.success() {
+        successes.time_commands += usize::from(commands == TIME_COMMANDS);
+        successes.faults += usize::from(commands == FAULTS);
+    }
+}
+
+/// Starts an operation for each number, with two commands after each. Then repairs the cluster.
+fn play_round(
+    up: &Up,
+    clients: &Clients,
+    numbers: &[u64],
+    rng: &mut Rng,
+    successes: &mut Successes,
+) {
+    let earlier_writes = clients.count_successes("write");
+    let earlier_reads = clients.count_successes("read");
+
+    thread::scope(|scope| {
+        for &number in numbers {
+            scope.spawn(move || clients.operate(number, "--timeout=3s"));
+            run_any_command(up, rng, successes);
+            run_any_command(up, rng, successes);
+        }
+
+        // An operation that succeeds only after the repair does not count.
+        successes.writes += clients.count_successes("write") - earlier_writes;
+        successes.reads += clients.count_successes("read") - earlier_reads;
+
+        play(up, "time run; heal; revive all");
+    });
+
+    play(up, "wait leader equal --timeout=50s");
+}
+
+/// Only Raft has linearizable reads, so the other modes get even numbers. 0 and 1 begin and end the run.
+fn operation_numbers(round: u64, is_raft: bool) -> Vec<u64> {
+    let first = 2 + round * OPERATIONS_PER_ROUND;
+    let numbers = first..first + OPERATIONS_PER_ROUND;
+    let factor = if is_raft { 1 } else { 2 };
+
+    numbers.map(|number| factor * number).collect()
 }
 
 /// Returns the cluster, and the history of its clients.
@@ -156,18 +229,18 @@ fn play_at_random(mode: &str, seed: u64) -> (Up, String) {
     };
     assert!(clients.operate(0, "--timeout=50s"));
 
-    thread::scope(|scope| {
-        for number in 2..26 {
-            // Only Raft has linearizable reads.
-            let number = if is_raft { number } else { 2 * number };
-            scope.spawn(move || clients.operate(number, "--timeout=3s"));
-            run_any_command(&up, &mut rng);
-            run_any_command(&up, &mut rng);
-        }
-        play(&up, "time run; heal; revive all");
-    });
+    let mut successes = Successes::default();
+    for round in 0..MAX_ROUNDS {
+        let numbers = operation_numbers(round, is_raft);
+        play_round(&up, clients, &numbers, &mut rng, &mut successes);
+        println!("after round {round}: {successes:?}");
 
-    play(&up, "wait leader equal --timeout=50s");
+        if successes.are_enough(is_raft) {
+            break;
+        }
+    }
+    assert!(successes.are_enough(is_raft), "too few: {successes:?}");
+
     if is_raft {
         assert!(clients.operate(1, "--timeout=50s"));
     }
@@ -187,10 +260,6 @@ fn check_raft(seed: u64) {
     let (up, history) = play_at_random("--raft", seed);
     let file = up.home.path().join("history.jsonl");
     std::fs::write(&file, &history).expect("a file");
-    println!(
-        "{} operations have succeeded",
-        history.matches("\"ok\"").count()
-    );
 
     assert_has(
         &up.says(&["check", file.to_str().expect("text")]),
