@@ -4,9 +4,13 @@ use std::io::Write;
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
+use serde_json::Value;
+
 use super::api::call;
-use super::{active_faults, await_held, holds, logged, median, status_of, time_to_put};
-use crate::support::{Up, ask, await_that, connect, get_within};
+use super::{
+    active_faults, await_held, await_other_leader, holds, logged, median, status_of, time_to_put,
+};
+use crate::support::{Up, ask, await_that, connect, get, get_within};
 
 const SYNC: [&str; 4] = ["--replication", "sync", "--write-timeout", "30s"];
 
@@ -100,17 +104,48 @@ fn lost_message_does_not_arrive() {
     await_held(&up, 3, "k");
 }
 
+/// Returns the recorded messages of node-1 in the order of sending.
+fn messages_of_node_1(up: &Up) -> Vec<Value> {
+    let state = up.state();
+    let control = state["control"].as_str().expect("a URL");
+    let recording = get(&format!("{control}/api/recording?follow=no"));
+
+    let parse = |line: &str| line.parse::<Value>().expect("JSON")["message"].take();
+    let mut messages = Vec::from_iter(recording.lines().map(parse));
+    messages.retain(|message| message["from"] == "node-1");
+    messages.sort_by_key(|message| message["sent"].as_u64());
+    messages
+}
+
+fn is_lost(message: &Value) -> bool {
+    message["fate"] == "lost"
+}
+
 #[test]
 fn burst_loses_consecutive_messages() {
-    let up = Up::start(&["--raft"]);
-    let status = up.json(&["wait", "leader", "--json"]);
-    let leader = status["leader"].as_str().expect("a leader");
+    let up = Up::start(&["--heartbeat=50ms", "--election-timeout=1m"]);
+    up.says(&[
+        "link",
+        "from",
+        "node-1",
+        "--only=heartbeats",
+        "--loss=20%",
+        "--burst=100%",
+    ]);
 
-    // With a loss of 2 %, six heartbeats in a row are hardly ever lost. A burst without end causes an election.
-    up.says(&["link", "from", leader, "--loss", "2%", "--burst", "100%"]);
-    await_that("another leader", || {
-        up.json(&["status", "--json"])["leader"] != leader
+    let mut heartbeats = Vec::new();
+    await_that("a lost heartbeat and ten later ones", || {
+        let mut sent = messages_of_node_1(&up);
+        sent.retain(|message| message["to"] == "node-2" && message["kind"] == "heartbeats");
+
+        heartbeats = Vec::from_iter(sent.into_iter().skip_while(|message| !is_lost(message)));
+        heartbeats.len() > 10
     });
+
+    // Without the burst, one run in ten million would lose all ten.
+    for heartbeat in &heartbeats {
+        assert!(is_lost(heartbeat), "{heartbeat}");
+    }
 }
 
 #[test]
@@ -175,9 +210,18 @@ fn loss_can_be_limited_to_heartbeats() {
         "--only",
         "heartbeats",
     ]);
-    await_that("another leader", || {
-        up.json(&["status", "--json"])["leader"] != "node-1"
+    await_other_leader(&up, 1);
+
+    // An election alone proves little: busy cores can cause one, and so does the loss of all messages.
+    let mut lost = Vec::new();
+    await_that("a lost message", || {
+        lost = messages_of_node_1(&up);
+        lost.retain(is_lost);
+        !lost.is_empty()
     });
+    for message in &lost {
+        assert_eq!(message["kind"], "heartbeats", "{message}");
+    }
 }
 
 #[test]
