@@ -75,7 +75,9 @@ fn raft_keeps_its_promise_and_the_report_counts_the_failovers() {
     let shapes = found["shapes"].as_object().unwrap();
     assert_eq!(shapes.len(), 8);
     assert!(
-        shapes.values().any(|shape| shape["failovers"] != 0),
+        shapes
+            .values()
+            .any(|shape| shape["failovers"].as_u64() > Some(0)),
         "{found}"
     );
 }

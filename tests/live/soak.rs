@@ -210,7 +210,10 @@ fn writes_continue_and_survive_while_leaders_are_killed() {
             let killed = up.says(&["kill", "leader"]);
             let node = killed.split(' ').next().expect("a name").to_owned();
             let (killed_at, before) = (Instant::now(), count());
-            support::await_that("writes go on without it", || count() > before);
+
+            // Each client may still count one acknowledgement of the dead leader.
+            let most_of_old_leader = before + CLIENTS as u64;
+            support::await_that("writes go on without it", || count() > most_of_old_leader);
             pauses.push(killed_at.elapsed());
             up.says(&["revive", &node]);
             std::thread::sleep(due.saturating_duration_since(Instant::now()));

@@ -101,10 +101,18 @@ fn node_paused_by_role_can_be_resumed_by_the_same_role() {
 fn follower_with_a_fast_clock_starts_an_election() {
     let up = Up::steady(&["--raft"]);
     up.says(&["transfer", "node-1"]);
+
+    // The first election of the cluster may have left the same line.
+    let timeouts = || {
+        up.says(&["logs"])
+            .matches("[node-2] hears no leader")
+            .count()
+    };
+    let before = timeouts();
+
     up.says(&["skew", "node-2", "--rate", "100"]);
-    await_that("node-2 starts an election", || {
-        logged(&up, "[node-2] hears no leader")
-    });
+    await_that("node-2 starts an election", || timeouts() > before);
+
     up.says(&["heal", "skew-1"]);
     up.run(&["wait", "leader", PATIENT]).assert().success();
 }

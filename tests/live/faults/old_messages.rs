@@ -75,14 +75,16 @@ fn later_messages_pass_a_hold_that_keeps_the_earlier_ones() {
             "replicate",
         ]);
         up.says(&["put", "k", "1"]);
-        await_that("the append is held", || hold(&up)["waiting"] != 0);
+        await_that("the append is held", || {
+            hold(&up)["waiting"].as_u64() > Some(0)
+        });
         assert!(!holds(&up, 2, "k"));
         assert!(
             up.says(&["heal", "hold-1", "--keep-held"])
                 .contains("lets later ones pass")
         );
         await_held(&up, 2, "k");
-        assert_ne!(hold(&up)["waiting"], 0);
+        assert!(hold(&up)["waiting"].as_u64() > Some(0), "{}", hold(&up));
         assert!(up.says(&["faults"]).contains("hold-1 keeps"));
     }
 }
@@ -105,7 +107,9 @@ fn held_copy_reaches_a_node_that_has_restarted() {
         up.says(&["kill", "node-2"]);
         up.says(&["revive", "node-2", "--wait"]);
         up.says(&["heal"]);
-        await_that("the copy is delivered", || hold(&up)["delivered"] != 0);
+        await_that("the copy is delivered", || {
+            hold(&up)["delivered"].as_u64() > Some(0)
+        });
     }
 }
 
@@ -130,7 +134,9 @@ fn no_request_of_a_new_term_leaves_before_its_hold() {
         await_that("the trigger has fired", || {
             trigger()["injected"][0] == "hold-1"
         });
-        await_that("a request is held", || hold(&up)["waiting"] != 0);
+        await_that("a request is held", || {
+            hold(&up)["waiting"].as_u64() > Some(0)
+        });
         let candidate = trigger()["fired"]["node"].as_str().unwrap()["node-".len()..]
             .parse()
             .unwrap();
