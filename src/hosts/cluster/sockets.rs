@@ -161,12 +161,12 @@ pub fn owner(port: u16) -> Option<String> {
 
 /// Adds to `error` which process holds `port`.
 pub(crate) fn port_taken(port: u16, error: io::Error) -> io::Error {
-    match owner(port) {
-        Some(owner) if error.kind() == io::ErrorKind::AddrInUse => {
-            io::Error::new(error.kind(), format!("{owner} holds port {port}"))
-        }
-        _ => error,
+    if error.kind() != io::ErrorKind::AddrInUse {
+        return error;
     }
+
+    let owner = owner(port).unwrap_or_else(|| "another program".to_owned());
+    io::Error::new(error.kind(), format!("{owner} holds port {port}"))
 }
 
 #[cfg(test)]
@@ -199,6 +199,11 @@ pub(crate) mod tests {
         reserved.listen().expect("to listen")
     }
 
+    /// Where a closed port is silent, a connection without a timeout fails only after minutes.
+    pub(crate) fn connect(address: SocketAddr) -> io::Result<TcpStream> {
+        TcpStream::connect_timeout(&address, Duration::from_secs(5))
+    }
+
     fn any() -> SocketAddr {
         (Ipv4Addr::LOCALHOST, 0).into()
     }
@@ -209,14 +214,14 @@ pub(crate) mod tests {
         let reserved = ReservedPort::new(address).expect("a free port");
         let kept = reserved.keep_if_refusing();
 
-        let refused = TcpStream::connect(address).map_err(|error| error.kind());
+        let refused = connect(address).map_err(|error| error.kind());
         assert_eq!(refused.err(), Some(io::ErrorKind::ConnectionRefused));
 
         let _listener = match kept {
             Some(reserved) => reserved.listen().expect("to listen"),
             None => listen_on(address).await,
         };
-        TcpStream::connect(address).expect("a connection");
+        connect(address).expect("a connection");
     }
 
     #[test]
@@ -243,7 +248,7 @@ pub(crate) mod tests {
         let address = own_address();
         let listener = listen_on(address).await;
         listener.set_nonblocking(false).expect("a blocking socket");
-        let client = TcpStream::connect(address).expect("a connection");
+        let client = connect(address).expect("a connection");
         let (server, _) = listener.accept().expect("a connection");
 
         // The side that closes first keeps a socket in state TIME_WAIT, for much longer than `rebind` waits.
@@ -258,13 +263,23 @@ pub(crate) mod tests {
     async fn port_can_be_reserved_again_at_once() {
         let address = own_address();
         let listener = listen_on(address).await;
-        let _client = TcpStream::connect(address).expect("a connection");
+        let _client = connect(address).expect("a connection");
 
         drop(listener);
 
         ReservedPort::rebind(address)
             .await
             .expect("the port is free");
+    }
+
+    #[test]
+    fn taken_port_is_named_even_if_its_owner_is_unknown() {
+        let port = own_address().port();
+
+        let error = port_taken(port, io::ErrorKind::AddrInUse.into());
+
+        let expected = format!("another program holds port {port}");
+        assert_eq!(error.to_string(), expected);
     }
 
     #[cfg_attr(not(target_os = "linux"), ignore = "only Linux reveals it")]

@@ -402,7 +402,7 @@ mod tests {
     use crate::base::types::{Election, Mode, Replication};
     use crate::hosts::cluster::boot::ClusterOptions;
     use crate::hosts::cluster::observer::StepObserver;
-    use crate::hosts::cluster::sockets::tests::{listen_on, own_address};
+    use crate::hosts::cluster::sockets::tests::{connect, listen_on, own_address};
     use crate::model::faults::Fault;
     use crate::model::faults::target::Target;
     use crate::model::wire::control::EventRecord;
@@ -636,10 +636,10 @@ mod tests {
             (desired.alive, desired.crash.as_deref()),
             (true, Some("a bug"))
         );
-        assert!(std::net::TcpStream::connect(address).is_err());
+        assert!(connect(address).is_err());
         assert_eq!(revive(&cluster, &id).await, Some(true));
         assert_eq!(cluster.desired_states().remove(0).crash, None);
-        std::net::TcpStream::connect(address).expect("the node listens again");
+        connect(address).expect("the node listens again");
         cluster.stop().await;
     }
 }
