@@ -10,7 +10,7 @@ use crate::support::{self, Home, Up};
 fn up_within(descriptors: u32, flags: &str, home: &Home) -> Output {
     let script = format!(
         "ulimit -n {descriptors} && exec {} up --detach --port 0 --control-port 0 {flags}",
-        support::BINARY
+        support::quoted(support::BINARY)
     );
     let mut process = Command::new("bash");
     support::clean(&mut process, home.path());
@@ -42,6 +42,21 @@ fn election_between_all_nodes_leaves_descriptors_for_disks_and_commands() {
     assert!(!events.contains("disk-failed"), "{events}");
 }
 
+/// A terminal of macOS has this limit. The clusters of the other tests inherit a higher one.
+#[test]
+fn cluster_raises_a_soft_limit_of_256_files() {
+    let home = Home::new();
+    let script = r#"ulimit -S -n 256 && exec "$0" up -- "$0" status"#;
+    let mut shell = Command::new("bash");
+    support::clean(&mut shell, home.path());
+    shell.args(["-c", script, support::BINARY]);
+
+    let output = shell.output().expect("bash");
+
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert!(printed.contains("3 of 3 up"), "{output:?}");
+}
+
 #[test]
 fn member_that_does_not_fit_is_refused() {
     let home = Home::new();
@@ -66,7 +81,7 @@ fn large_raft_cluster_gets_a_warning_unless_it_has_time() {
     let printed = |flags: &str| {
         let script = format!(
             "ulimit -n 256 && exec {} up --port 0 --control-port 0 {flags}",
-            support::BINARY
+            support::quoted(support::BINARY)
         );
         let mut process = Command::new("bash");
         support::clean(&mut process, home.path());

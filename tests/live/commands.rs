@@ -391,7 +391,7 @@ fn hints_after_up_name_the_started_cluster() {
     );
     let (_, address) = printed.split_once("http://").expect(&printed);
     let address = address.lines().next().expect("an address").to_owned();
-    std::net::TcpStream::connect(&address).expect("its node");
+    support::connect(&address);
     // This also happens when a test fails, so no background cluster outlives its test.
     drop(home);
     support::await_closed(&address);

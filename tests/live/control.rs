@@ -234,7 +234,7 @@ fn control_server_stays_on_loopback_when_the_nodes_are_open_to_a_network() {
     let port = url.strip_prefix("http://127.0.0.1:").expect("loopback");
     let node = up.url(1).replace("0.0.0.0", "127.0.0.2");
     assert_eq!(support::ask(&node, "GET", "/status", b"").0, 200);
-    assert!(std::net::TcpStream::connect(format!("127.0.0.2:{port}")).is_err());
+    assert!(!support::has_listener(format!("127.0.0.2:{port}")));
     let stderr = std::fs::read_to_string(up.home.path().join("up.err")).expect("its errors");
     assert!(
         stderr.contains("warning") && stderr.contains("/internal"),

@@ -8,8 +8,8 @@ pub mod stored_ports;
 
 use std::fmt::Display;
 use std::fs::File;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpStream, UdpSocket};
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::net::{TcpStream, ToSocketAddrs, UdpSocket};
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command as Process, Stdio};
@@ -40,6 +40,26 @@ pub const STEADY: [&str; 2] = ["--heartbeat=250ms", "--election-timeout=1500ms"]
 /// ones make the verdict unknown. With these flags, that takes a stall of about eight seconds.
 pub const GENTLE: [&str; 2] = ["--rate=4", "--clients=4"];
 
+/// With the value 1, this variable selects on Linux the code of other systems. Every child must inherit it.
+pub const PORTABLE: &str = "CLUSTER_PORTABLE";
+
+/// How long a listener on loopback may take to accept. The kernel does that, however busy the program is.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// Whether processes are looked up in `/proc`, and not with `ps`.
+pub fn uses_linux_code() -> bool {
+    let is_switched = std::env::var_os(PORTABLE).is_some_and(|value| value == "1");
+
+    cfg!(target_os = "linux") && !is_switched
+}
+
+/// Returns a path as one word for a shell. The paths of the checkout and of `TMPDIR` may have spaces.
+pub fn quoted(path: impl AsRef<Path>) -> String {
+    let text = path.as_ref().to_str().expect("a path in UTF-8");
+
+    shlex::try_quote(text).expect("no NUL").into_owned()
+}
+
 /// Polls until a condition holds. For conditions outside of this process, such as files, which cause no event here.
 pub fn await_that(what: impl Display, mut holds: impl FnMut() -> bool) {
     let deadline = Instant::now() + TIMEOUT;
@@ -68,9 +88,19 @@ fn let_children_obey_ctrl_c() {
     });
 }
 
+/// All tests of a process share its open files. A terminal of macOS allows 256, and some tests need thousands.
+fn allow_many_open_files() {
+    static RAISED: Once = Once::new();
+
+    RAISED.call_once(|| {
+        rlimit::increase_nofile_limit(8192).expect("a limit of open files");
+    });
+}
+
 /// Removes what `cluster` would inherit from the developer's shell: environment variables, and an ignored SIGINT.
 pub fn clean(process: &mut Process, home: &Path) {
     let_children_obey_ctrl_c();
+    allow_many_open_files();
 
     for name in [
         "BROWSER",
@@ -96,7 +126,7 @@ pub fn clean(process: &mut Process, home: &Path) {
 /// Returns an output for a child, whose lines appear only if this test fails. Cargo hides what the threads of a test
 /// print, but not what its children print.
 pub fn shown_on_failure() -> Stdio {
-    let (reader, writer) = std::io::pipe().expect("a pipe");
+    let (reader, writer) = io::pipe().expect("a pipe");
 
     std::thread::spawn(move || {
         for line in BufReader::new(reader).split(b'\n').map_while(Result::ok) {
@@ -371,9 +401,8 @@ pub fn free_ports(count: u16) -> u16 {
     let claim = |port: u16| {
         let claim = UdpSocket::bind(("127.0.0.1", port)).ok()?;
         // A listener would live on in a child that another thread is just starting.
-        TcpStream::connect(("127.0.0.1", port))
-            .is_err()
-            .then_some(claim)
+        let is_free = !has_listener(("127.0.0.1", port));
+        is_free.then_some(claim)
     };
     for first in (10_000..stored_ports::FIRST_PORT - count).step_by(count.into()) {
         if let Some(claims) = (first..first + count)
@@ -387,14 +416,32 @@ pub fn free_ports(count: u16) -> u16 {
     panic!("too few free ports");
 }
 
-/// Waits until the port of `url` refuses connections. A child that another thread is just starting holds a copy of each
+/// Connects to the first address of `target` that accepts within `limit`.
+///
+/// Not every closed port refuses. WSL with mirrored networking ignores the attempt, and the system tries for two minutes.
+pub fn connect_within(target: impl ToSocketAddrs, limit: Duration) -> io::Result<TcpStream> {
+    let mut last_error = io::ErrorKind::AddrNotAvailable.into();
+
+    for address in target.to_socket_addrs()? {
+        match TcpStream::connect_timeout(&address, limit) {
+            Ok(stream) => return Ok(stream),
+            Err(error) => last_error = error,
+        }
+    }
+
+    Err(last_error)
+}
+
+pub fn has_listener(target: impl ToSocketAddrs) -> bool {
+    connect_within(target, PROBE_TIMEOUT).is_ok()
+}
+
+/// Waits until the port of `url` takes no connection. A child that another thread is just starting holds a copy of each
 /// socket, so a listener of this process can outlive its `drop`.
 pub fn await_closed(url: &str) {
     let address = url.trim_start_matches("http://");
 
-    await_that(format!("{address} refuses connections"), || {
-        TcpStream::connect(address).is_err()
-    });
+    await_that(format!("{address} is closed"), || !has_listener(address));
 }
 
 pub fn free_urls(count: usize) -> Vec<String> {
@@ -442,9 +489,9 @@ pub fn node_below(
     let file = std::fs::File::create(&output).expect("a file");
     let mut process = Process::new("bash");
     clean(&mut process, home);
-    let script = format!("{preparation} && exec {BINARY} node \"$@\"");
+    let script = format!("{preparation} && exec \"$0\" node \"$@\"");
     let child = process
-        .args(["-c", &script, "bash"])
+        .args(["-c", &script, BINARY])
         .args(arguments)
         .env("NODE_ID", format!("node-{n}"))
         .env("PORT", url.rsplit(':').next().expect("a port"))
@@ -484,7 +531,7 @@ fn send(pid: u32, name: &str) -> bool {
 
 /// Returns the id, the parent and the state letter of each process that is no zombie.
 fn processes() -> Vec<(u32, u32, char)> {
-    let table = if cfg!(target_os = "linux") {
+    let table = if uses_linux_code() {
         let all = std::fs::read_dir("/proc").expect("/proc").flatten();
         let row = |stat: String| {
             Some(format!(
@@ -559,7 +606,9 @@ pub fn raw(url: &str, request: &[u8]) -> String {
 }
 
 pub fn connect(url: &str) -> TcpStream {
-    let stream = TcpStream::connect(url.trim_start_matches("http://")).expect("a connection");
+    let address = url.trim_start_matches("http://");
+
+    let stream = connect_within(address, TIMEOUT).expect("a connection");
     stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     stream
 }
