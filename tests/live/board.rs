@@ -10,7 +10,7 @@ use portable_pty::{Child, CommandBuilder, MasterPty, PtySize, native_pty_system}
 use vt100::Parser;
 
 use crate::stop_and_start::CALM;
-use crate::support::{BINARY, TIMEOUT, Up, ask, await_that, descendants, kill, signal};
+use crate::support::{BINARY, PORTABLE, TIMEOUT, Up, ask, await_that, descendants, kill, signal};
 
 /// A terminal in which a shell runs.
 struct Terminal {
@@ -41,6 +41,13 @@ impl Terminal {
             shell.env(name, value);
         }
         shell.env("XDG_RUNTIME_DIR", home);
+        if let Some(value) = std::env::var_os(PORTABLE) {
+            shell.env(PORTABLE, value);
+        }
+
+        // No test types a path: without a locale, the line editor may take an accent for a command.
+        shell.env("BINARY", BINARY);
+
         let shell = pair.slave.spawn_command(shell).expect("bash");
         let parser = Arc::new(Mutex::new(Parser::default()));
         let mut output = pair.master.try_clone_reader().expect("its output");
@@ -61,7 +68,7 @@ impl Terminal {
 
     fn watch(home: &Path) -> Terminal {
         let mut terminal = Terminal::open(home);
-        terminal.types(&format!("{BINARY} watch\r"));
+        terminal.types("\"$BINARY\" watch\r");
         terminal.shows("q quit");
         terminal
     }
@@ -225,7 +232,7 @@ fn signals_restore_the_terminal() {
     terminal.shows("code 130");
     terminal.is_restored();
     let file = up.home.path().join("pid");
-    let script = format!("echo $$ > {}; exec {BINARY} watch", file.display());
+    let script = r#"echo $$ > pid; exec "$BINARY" watch"#;
     terminal.types(&format!("clear; sh -c '{script}'; echo code $?\r"));
     terminal.shows("q quit");
     let pid = std::fs::read_to_string(file).expect("a file");
@@ -275,13 +282,13 @@ fn without_the_token_keys_say_why_they_do_nothing() {
 fn lines_replace_the_board_on_request_and_without_a_recording() {
     let up = Up::steady(&["--record", "0"]);
     let mut terminal = Terminal::open(up.home.path());
-    terminal.types(&format!("{BINARY} watch\r"));
+    terminal.types("\"$BINARY\" watch\r");
     terminal.shows("this cluster records nothing");
     terminal.shows("node-1 leads term 1");
     terminal.types("\x03");
     let up = Up::steady(&[]);
     let mut terminal = Terminal::open(up.home.path());
-    terminal.types(&format!("{BINARY} watch --plain\r"));
+    terminal.types("\"$BINARY\" watch --plain\r");
     terminal.shows("node-1 leads term 1");
     up.says(&["kill", "node-1"]);
     terminal.shows("killed: its port refuses connections");

@@ -10,7 +10,7 @@ use serde_json::Value as Json;
 use tempfile::TempDir;
 
 use crate::support::{
-    BINARY, GENTLE, PATIENT, STEADY, TIMEOUT, Up, await_that, clean, cluster_in, connect,
+    BINARY, GENTLE, PATIENT, STEADY, TIMEOUT, Up, await_that, clean, cluster_in, connect, quoted,
     shown_on_failure, signal, unread,
 };
 
@@ -377,7 +377,7 @@ fn cluster_that_cannot_start_gives_an_unknown_verdict() {
     let home = TempDir::new().expect("a directory");
     let file = home.path().join("file");
     std::fs::write(&file, "in the way").expect("to write");
-    let up = format!("--raft --data-dir {}", file.display());
+    let up = format!("--raft --data-dir {}", quoted(&file));
     let failed = chaos(&home, &["--up", &up, "--for", "1s"]).assert().code(4);
     let stderr = String::from_utf8_lossy(&failed.get_output().stderr).into_owned();
     assert!(stderr.contains("file"), "{stderr}");
@@ -437,7 +437,7 @@ fn up_flags_are_split_like_in_a_shell() {
     let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let port = taken.local_addr().expect("an address").port();
     let data = home.path().join("two words");
-    let up = format!("--nodes 1 --port {port} --data-dir '{}'", data.display());
+    let up = format!("--nodes 1 --port {port} --data-dir {}", quoted(&data));
     let failed = chaos(&home, &["--up", &up, "--for", "1s"]).assert().code(4);
     let stderr = String::from_utf8_lossy(&failed.get_output().stderr).into_owned();
     assert!(
@@ -697,7 +697,7 @@ fn faults_target_existing_nodes_if_names_have_gaps() {
 fn second_run_on_the_same_data_uses_its_nodes_and_new_keys() {
     let home = TempDir::new().expect("a directory");
     let data = home.path().join("data");
-    let again = format!("{} --data-dir {}", STEADY.join(" "), data.display());
+    let again = format!("{} --data-dir {}", STEADY.join(" "), quoted(&data));
     let first = format!("--raft --nodes 5 {again}");
 
     for up in [&first, &again] {

@@ -132,7 +132,7 @@ fn key_that_no_node_accepts_is_refused_before_it_is_sent() {
 fn up_with_descriptors(descriptors: u32, flags: &str, home: &Path) -> (Option<i32>, String) {
     let script = format!(
         "ulimit -n {descriptors} && exec {} up --nodes 3 --port 0 --control-port 0 {flags}",
-        support::BINARY
+        support::quoted(support::BINARY)
     );
     let mut process = std::process::Command::new("bash");
     support::clean(&mut process, home);
@@ -306,7 +306,10 @@ fn commands_without_a_leader_hint_at_revive_and_get_reads_the_latest_data() {
 #[test]
 fn up_stops_cleanly_when_stdout_is_closed() {
     let home = home();
-    let script = format!("{} up --port 0 --control-port 0 | head -1", support::BINARY);
+    let script = format!(
+        "{} up --port 0 --control-port 0 | head -1",
+        support::quoted(support::BINARY)
+    );
     let mut process = std::process::Command::new("bash");
     support::clean(&mut process, home.path());
     let output = process

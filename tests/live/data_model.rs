@@ -8,7 +8,7 @@ use assert_cmd::assert::Assert;
 use cluster::rng::Rng;
 
 use crate::stop_and_start::{CALM, User, printed};
-use crate::support::Home;
+use crate::support::{Home, quoted};
 
 type Keys = BTreeSet<String>;
 
@@ -85,8 +85,11 @@ impl World {
         }
         let line = self.hints[self.hints.len() - 1 - self.rng.below(recent) as usize].clone();
 
-        let words: Vec<&str> = line.split(' ').collect();
-        let directory = line.split_once("--data-dir ").map(|(_, path)| path.into());
+        let words = shlex::split(&line).expect("a command line");
+        let words = Vec::from_iter(words.iter().map(String::as_str));
+        let data_option = words.windows(2).find(|pair| pair[0] == "--data-dir");
+        let directory = data_option.map(|pair| PathBuf::from(pair[1]));
+
         match (&words[1..], directory) {
             (["logs", ..], _) => {}
             (["stop", ..], _) => self.stop(&line),
@@ -119,7 +122,7 @@ impl World {
     fn up(&mut self, directory: Option<PathBuf>) {
         let mut line = format!("cluster up -d --port 0 --control-port 0 {CALM}");
         if let Some(directory) = &directory {
-            line += &format!(" --data-dir {}", directory.display());
+            line += &format!(" --data-dir {}", quoted(directory));
         }
 
         self.type_up(&line, directory);
@@ -210,12 +213,12 @@ impl World {
         if let Some(Record::Of(directory)) = self.record.take()
             && self.directories[&directory].is_kept
         {
-            let removed = format!("removed its data in {}", directory.display());
+            let removed = format!("removed its data in {}", quoted(&directory));
             assert!(printed(&result).contains(&removed));
 
             self.directories.remove(&directory);
-            let path = directory.to_str().unwrap();
-            self.hints.retain(|hint| !hint.contains(path));
+            let path = quoted(&directory);
+            self.hints.retain(|hint| !hint.contains(&path));
         }
     }
 

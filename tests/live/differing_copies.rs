@@ -5,7 +5,7 @@ use predicates::prelude::*;
 use predicates::str::contains;
 
 use crate::stop_and_start::{FAILOVER, User, hint};
-use crate::support::{BINARY, Home};
+use crate::support::Home;
 
 /// Returns a user whose node-1 alone has the key `x`, and whose node-3 alone has `y`.
 pub fn split_brain(flags: &str) -> User {
@@ -83,8 +83,8 @@ fn dead_node_with_all_writes_causes_no_warning_and_no_copy() {
 #[test]
 fn stop_promises_no_data_of_programs_without_files() {
     let user = User(Home::new());
-    let up = format!("cluster up -d --port 0 --control-port 0 --exec '{BINARY} node'");
-    user.paste(&up).success();
+    let up = "cluster up -d --port 0 --control-port 0 --exec 'cluster node'";
+    user.paste(up).success();
 
     let stop = user.run("stop").success();
     stop.stderr(contains("only in memory is gone").and(contains("stays").not()));

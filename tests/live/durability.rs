@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 
-use crate::support::{self, Up, await_that, cluster_in};
+use crate::support::{self, Up, await_that, cluster_in, quoted};
 
 fn directory() -> (TempDir, String) {
     let directory = TempDir::new().expect("a directory");
@@ -748,7 +748,11 @@ fn user_learns_what_is_gone_with_a_majority_of_the_logs_and_can_go_back_to_a_kep
     let refused = up.run(&["revive", "node-1"]).assert().code(1);
     let refused = String::from_utf8_lossy(&refused.get_output().stderr).into_owned();
     let alone = format!("{data}-node-1");
-    let advice = format!("mkdir {alone} && mv {} {alone}", place("node-1").display());
+    let advice = format!(
+        "mkdir {0} && mv {1} {0}",
+        quoted(&alone),
+        quoted(place("node-1"))
+    );
     assert!(refused.contains(&advice), "{refused}");
     up.says(&["down"]);
     assert_eq!(up.ended(), Some(0));
@@ -758,7 +762,8 @@ fn user_learns_what_is_gone_with_a_majority_of_the_logs_and_can_go_back_to_a_kep
     let status = up.says(&["status"]);
     let (_, cut) = status.split_once("truncate -s ").expect("an advice");
     let (cut, _) = cut.split_once(';').expect("the next command");
-    let (length, log) = cut.split_once(' ').expect("a length");
+    let words = shlex::split(cut).expect("arguments");
+    let [length, log] = words.try_into().expect("a length and a file");
     let log = fs::File::options().write(true).open(log).expect("the log");
     log.set_len(length.parse().expect("a number"))
         .expect("to truncate");
@@ -856,7 +861,7 @@ fn kept_directory_under_the_name_of_another_node_starts_no_new_cluster() {
     let [wrong, right] = ["node-1", "node-2"].map(|node| Path::new(&old).join(node));
     fs::rename(Path::new(&data).join("node-2"), &wrong).expect("to move");
     let message = refused(&old, &[]);
-    let advice = format!("mv {} {}", wrong.display(), right.display());
+    let advice = format!("mv {} {}", quoted(wrong), quoted(right));
     assert!(message.contains(&advice), "{message}");
 }
 

@@ -33,17 +33,21 @@ impl Mac {
     fn run(&self, line: &str) -> Assert {
         let words = Vec::from_iter(line.split(' '));
         let mut command = cluster_in(self.home.path(), &words);
+        command.env("LD_LIBRARY_PATH", self.home.path());
         command.env("LD_PRELOAD", &self.preloaded).assert()
     }
 }
 
 /// Compiles a C file of `tests/support` into `folder`, and returns the value for `LD_PRELOAD`.
+///
+/// That variable has no way to quote a space. So the value is only a name, and `LD_LIBRARY_PATH` must have the folder.
 pub fn build_library(folder: &Path, name: &str) -> String {
-    let library = format!("{}/{name}.so", folder.display());
+    let library = format!("{name}.so");
     let source = format!("tests/support/{name}.c");
 
     let mut compiler = assert_cmd::Command::new("cc");
-    compiler.args(["-shared", "-fPIC", &source, "-o", &library]);
+    compiler.args(["-shared", "-fPIC", &source, "-o"]);
+    compiler.arg(folder.join(&library));
     compiler.assert().success();
     library
 }

@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use crate::durability::copy_directory;
 use crate::macos_ports::build_library;
-use crate::support::{self, BINARY, Home, STEADY, await_that, cluster_in};
+use crate::support::{self, BINARY, Home, STEADY, await_that, cluster_in, quoted};
 
 /// On a busy machine, a follower may suspect a leader that lives. The election can lose a write, by design. This flag
 /// prevents it. The first leader still comes at once, except with Raft, whose votes may split.
@@ -24,18 +24,22 @@ pub const FAILOVER: &str = "--election-timeout=300ms";
 
 /// Gives a command a signal at an exact moment: just before it writes a text to a file or a socket.
 pub struct Interrupter {
+    folder: String,
     library: String,
 }
 
 impl Interrupter {
     pub fn new(home: &Home) -> Interrupter {
         let library = build_library(home.path(), "signal-at-write");
-        Interrupter { library }
+        let folder = home.path().display().to_string();
+
+        Interrupter { folder, library }
     }
 
     /// Returns the variables for a command that gets `signal` at its first write with `text`.
-    pub fn at(&self, text: &str, signal: Signal) -> [(&'static str, String); 3] {
+    pub fn at(&self, text: &str, signal: Signal) -> [(&'static str, String); 4] {
         [
+            ("LD_LIBRARY_PATH", self.folder.clone()),
             ("LD_PRELOAD", self.library.clone()),
             ("SIGNAL_TEXT", text.to_owned()),
             ("SIGNAL_NUMBER", signal.as_raw().to_string()),
@@ -80,7 +84,8 @@ impl User {
     }
 
     pub fn run(&self, line: &str) -> Assert {
-        let arguments: Vec<&str> = line.split_whitespace().collect();
+        let words = shlex::split(line).expect("a command line");
+        let arguments = Vec::from_iter(words.iter().map(String::as_str));
         let mut command = cluster_in(self.0.path(), &arguments);
 
         command.current_dir(self.0.path()).assert()
@@ -190,7 +195,7 @@ fn start_brings_back_the_options_the_members_and_the_keys() {
     user.run(&large).code(1).stderr(contains("413"));
 
     let directory = user.kept_directories().remove(0);
-    let removed = format!("removed its data in {}", directory.display());
+    let removed = format!("removed its data in {}", quoted(&directory));
     user.run("down -q").success().stderr(contains(removed));
     user.run("start").code(3);
     assert!(user.kept_directories().is_empty());
@@ -345,7 +350,7 @@ fn start_refuses_a_directory_that_has_less_than_stop_kept() {
 
     for (flags, damage, finding) in cases {
         let (user, directory) = stopped_with_key(flags);
-        let line = format!("cd {} && {damage}", directory.display());
+        let line = format!("cd {} && {damage}", quoted(&directory));
         user.paste(&line).success();
 
         user.run("start").code(1).stderr(contains(finding));
@@ -360,7 +365,7 @@ fn files_that_vanish_after_a_start_are_noticed() {
 
     let cleaner = format!(
         "find {} -type f ! -name nodes.json -delete",
-        directory.display()
+        quoted(&directory)
     );
     user.paste(&cleaner).success();
 
@@ -435,14 +440,14 @@ fn down_leaves_the_files_of_the_user_in_a_kept_directory() {
     user.says("start");
     let files = ["./backup.jsonl", "./node-1.jsonl", "./node-2/log-keys"];
     for file in files {
-        user.says(&format!("export {}", directory.join(file).display()));
+        user.says(&format!("export {}", quoted(directory.join(file))));
     }
 
     user.run("down")
         .success()
         .stderr(contains("it holds other files"));
 
-    let list = format!("cd {} && find . -type f | sort", directory.display());
+    let list = format!("cd {} && find . -type f | sort", quoted(&directory));
     user.paste(&list).stdout(files.join("\n") + "\n");
 }
 
@@ -522,7 +527,7 @@ fn down_removes_the_copy_of_a_stop_that_was_killed_unless_the_user_has_typed_it(
         let copy = user.kept_directories().remove(0);
 
         if is_typed {
-            user.up(&format!("--cluster other --data-dir {}", copy.display()));
+            user.up(&format!("--cluster other --data-dir {}", quoted(&copy)));
         }
         user.says("down default");
 
