@@ -239,7 +239,14 @@ fn invalid_and_too_large_values_are_refused() {
 fn half_open_clients_do_not_block_others() {
     let up = Up::steady(&[]);
     let url = up.url(1);
-    let mut open: Vec<_> = (0..800).map(|_| connect(&url)).collect();
+
+    // macOS queues only 128 connections. An answer shows that the node has accepted all earlier ones.
+    let mut open = Vec::new();
+    for _ in 0..8 {
+        open.extend((0..100).map(|_| connect(&url)));
+        assert_eq!(ask(&url, "GET", "/status", b"").0, 200);
+    }
+
     for (index, stream) in open.iter_mut().enumerate() {
         let part: &[u8] = match index % 2 {
             0 => b"PUT /key/slow HTT",
@@ -269,7 +276,7 @@ fn kill_resets_connections_and_the_port_refuses() {
         assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset);
     }
     let address = url.trim_start_matches("http://");
-    let refused = std::net::TcpStream::connect(address).expect_err("the port refuses");
+    let refused = support::connect_within(address, support::TIMEOUT).expect_err("the port refuses");
     assert_eq!(refused.kind(), std::io::ErrorKind::ConnectionRefused);
     up.says(&["revive", "node-1"]);
     assert_eq!(ask(&url, "GET", "/status", b"").0, 200);
@@ -416,7 +423,10 @@ fn client_that_closes_its_sending_side_still_gets_the_response() {
     }
 }
 
+/// The node learns that a client has left from a reset, which only Linux delivers before `send` returns. Elsewhere such
+/// a write may happen. That breaks no promise, because a request without an answer has an unknown outcome.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the loopback of Linux")]
 fn request_is_not_executed_if_its_client_has_left() {
     let up = Up::start(&[]);
     let (url, state) = (up.url(1), up.state());
@@ -476,11 +486,10 @@ fn long_headers_of_a_write_are_refused() {
 
 #[test]
 fn half_open_clients_exhaust_neither_connections_nor_disk_files() {
-    rlimit::increase_nofile_limit(4096).expect("descriptors for the test");
     let home = tempfile::TempDir::new().expect("a directory");
     let script = format!(
         "ulimit -n 1300 && exec {} up --port 0 --control-port 0 --raft --data-dir \"$XDG_RUNTIME_DIR/data\"",
-        support::BINARY
+        support::quoted(support::BINARY)
     );
     let mut process = std::process::Command::new("bash");
     support::clean(&mut process, home.path());
