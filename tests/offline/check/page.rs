@@ -190,14 +190,16 @@ fn long_history(operations: usize, keys: usize) -> String {
 #[test]
 #[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn the_page_of_a_long_history_shows_a_part_and_says_so() {
-    for (keys, note) in [
-        (1, "only the first 5,000 are drawn"),
-        (30, "10 of 30 sections are not drawn"),
+    for (keys, links, note) in [
+        (1, 0, "only the first 5,000 are drawn"),
+        (30, 20, "10 of 30 sections are not drawn"),
     ] {
         let page = page_of(&long_history(30_000, keys), &[]);
         assert!(page.contains(note), "{note}");
         assert!(page.len() < 8 << 20, "{} bytes", page.len());
         assert!((5_000..=20_000).contains(&count(&page, " title=\"")));
+
+        assert_eq!(count(&page, "href=#s"), links);
         let targets = page.split("href=#s").skip(1);
         let mut targets = targets.map(|rest| rest.split('>').next().unwrap_or_default());
         assert!(targets.all(|at| count(&page, &format!("<details id=s{at} ")) == 1));

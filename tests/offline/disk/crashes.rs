@@ -238,7 +238,9 @@ fn after_a_failed_sync_only_earlier_synced_data_remains() {
         .write(&[WalOp::Append(model.entries.clone())])
         .unwrap();
     drop(files);
+
     // With a small number, opening fails; then the write; then its sync.
+    let mut failed_writes = 0;
     for operations in 0..60 {
         let io = Io::failing_after(operations);
         let Ok((mut files, _)) = open(folder.path(), io) else {
@@ -250,14 +252,18 @@ fn after_a_failed_sync_only_earlier_synced_data_remains() {
             .write(&[WalOp::Append(more.entries[1..].to_vec())])
             .is_ok()
         {
+            assert!(failed_writes > 0, "no write failed");
             return;
         }
+        failed_writes += 1;
+
         assert!(
             files.write(&[WalOp::Recovering(true)]).is_err(),
             "it accepted a write after a failure"
         );
         drop(files);
         let (_, found) = open(folder.path(), Io::default()).unwrap();
+        assert_eq!(found.entries.first(), Some(&model.entries[0]));
         assert!(found.entries.len() <= 2 && !found.recovering);
     }
     panic!("no write succeeded");

@@ -459,6 +459,8 @@ fn node_that_lost_its_disk_does_not_vote_after_a_crash_in_its_first_start() {
         let (_, found) = open(folder.path(), Io::default()).unwrap();
         assert_eq!(found.recovering, has_meta, "operation {operations}");
         if done {
+            assert!(operations > 0, "no start crashed");
+            assert!(found.recovering, "the node may vote");
             return;
         }
     }
