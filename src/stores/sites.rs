@@ -1,12 +1,14 @@
 //! The store client of a multi-leader cluster. With siblings, a write first reads what its node holds, and so replaces
 //! exactly that.
 
+use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use reqwest::{Method, StatusCode};
 use serde::Deserialize;
+use serde_json::value::RawValue;
 
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
@@ -15,7 +17,8 @@ use crate::client::data::{
 };
 use crate::model::wire::control::NodeAddress;
 use crate::model::wire::data::{Consistency, NodeStatus};
-use crate::model::wire::dump::EntryPage;
+use crate::model::wire::dump::{EntryPage, name_key};
+use crate::model::wire::siblings;
 use crate::model::wire::store::ClientCapabilities;
 use crate::stores::bytes::to_stored;
 use crate::stores::{Page, RawEntry, ReadResult, Scan, StoreClient, StoreClients, WriteResult};
@@ -33,8 +36,8 @@ struct SitesClient {
 #[derive(Deserialize)]
 struct Listed {
     key: Key,
-    /// `None` stands for `null` too.
-    value: Option<Value>,
+    /// `None` stands for `null` too. Siblings are two levels deeper than a [`Value`] may be.
+    value: Option<Box<RawValue>>,
 }
 
 pub(crate) fn capabilities() -> ClientCapabilities {
@@ -97,6 +100,49 @@ impl SitesClient {
             .write_after(url, key, value, context.as_deref())
             .await
     }
+
+    /// Returns the exported siblings in `entry`, if they are too large or too deep for one value.
+    async fn oversized_siblings(
+        &self,
+        node: &NodeId,
+        entry: &RawEntry,
+    ) -> Option<(Key, Vec<Value>)> {
+        let observer = self.context_reader.as_ref()?;
+        let key = str::from_utf8(&entry.key).ok()?;
+        let values = siblings::split(str::from_utf8(&entry.value).ok()?)?;
+
+        let max_value = observer.max_value(self.url(node).ok()?).await?;
+        let fits = entry.value.len() <= max_value && Value::parse(&entry.value).is_ok();
+        (!fits).then(|| (Key::new(key), values))
+    }
+
+    /// The first value replaces what the node holds. The others have no context, so each adds a sibling.
+    async fn put_siblings(
+        &self,
+        node: &NodeId,
+        key: &Key,
+        values: &[Value],
+    ) -> Result<(), RequestError> {
+        let url = self.url(node)?;
+
+        for (index, value) in values.iter().enumerate() {
+            let outcome = if index == 0 {
+                self.write(node, key, Some(value)).await?
+            } else {
+                self.http.write_after(url, key, Some(value), None).await?
+            };
+            let why = match outcome {
+                WriteOutcome::Applied { .. } => continue,
+                WriteOutcome::Rejected(_, why) => why,
+                _ => "the node does not lead".to_owned(),
+            };
+
+            let key = name_key(key.as_str().as_bytes());
+            let message = format!("cannot write all siblings of {key}: {why}");
+            return Err(RequestError::OutcomeUnknown(message));
+        }
+        Ok(())
+    }
 }
 
 #[async_trait]
@@ -152,8 +198,12 @@ impl StoreClient for SitesClient {
             .ok_or_else(|| unavailable(&body))?;
         let entry = |listed: &Listed| RawEntry {
             key: listed.key.as_str().into(),
-            value: match &listed.value {
-                Some(value) => to_stored(value),
+            value: match listed
+                .value
+                .as_ref()
+                .and_then(|json| Value::stored(json.get()))
+            {
+                Some(value) => to_stored(&value),
                 None if scan.keys_only => Vec::new(),
                 None => "null".into(),
             },
@@ -165,6 +215,14 @@ impl StoreClient for SitesClient {
     }
 
     async fn put_all(&self, node: &NodeId, entries: &[RawEntry]) -> Result<(), RequestError> {
-        super::put_each(self, node, entries, "the chapter's API").await
+        for entry in entries {
+            match self.oversized_siblings(node, entry).await {
+                Some((key, values)) => self.put_siblings(node, &key, &values).await?,
+                None => {
+                    super::put_each(self, node, slice::from_ref(entry), "the chapter's API").await?
+                }
+            }
+        }
+        Ok(())
     }
 }

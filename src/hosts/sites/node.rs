@@ -29,6 +29,7 @@ use crate::hosts::sites::{node_id, notes};
 use crate::hosts::tasks::pause::NodePause;
 use crate::model::recording::{ProbedView, WriteCounters};
 use crate::model::wire::data::NodeStatus;
+use crate::model::wire::siblings::FULL_VALUES_PER_KEY;
 use crate::replica::disk::DiskError;
 use crate::replica::disk::disk_faults::DiskFaults;
 use crate::replica::disk::io::failed;
@@ -59,7 +60,7 @@ pub(super) struct Shared {
 impl Shared {
     /// Returns how many bytes the values of one key may have together.
     pub(super) fn sibling_bytes(&self) -> usize {
-        self.options.max_value.saturating_mul(4)
+        self.options.max_value.saturating_mul(FULL_VALUES_PER_KEY)
     }
 
     pub(super) fn url(&self, node: usize) -> String {

@@ -6,10 +6,22 @@ use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::base::text::{cut, format_number};
-use crate::base::value::Value;
+use crate::base::value::{MAX_KEY, MAX_VALUE, Value};
+use crate::model::wire::siblings::FULL_VALUES_PER_KEY;
 
 /// The longest entry as JSON, in bytes. It bounds the memory of `export` and `import`.
-pub(crate) const MAX_ENTRY_BYTES: usize = 8 << 20;
+pub(crate) const MAX_ENTRY_BYTES: usize = max_entry_bytes(FULL_VALUES_PER_KEY * MAX_VALUE);
+
+/// Returns how long an entry may be if its value has at most `max_value` bytes.
+pub(crate) const fn max_entry_bytes(max_value: usize) -> usize {
+    // Even a small value may come with much indentation, or with other columns.
+    const AT_LEAST: usize = 8 << 20;
+    const PUNCTUATION: usize = 1 << 10;
+
+    // Escapes double a value in `valueText` or in a sheet, and make six bytes of one in a key.
+    let bytes = 2 * max_value + 6 * MAX_KEY + PUNCTUATION;
+    if bytes > AT_LEAST { bytes } else { AT_LEAST }
+}
 
 /// The names that the fields of an entry can have in JSON.
 pub(crate) const FIELDS: [&str; 5] = ["key", "keyBase64", "value", "valueText", "valueBase64"];

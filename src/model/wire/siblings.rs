@@ -7,6 +7,9 @@ use crate::base::value::{Key, Value};
 /// On a write: the `ETag` of the read that it follows.
 pub(crate) const CONTEXT_HEADER: &str = "x-cluster-context";
 
+/// A node accepts siblings until they are as large as this many values of `--max-value`.
+pub(crate) const FULL_VALUES_PER_KEY: usize = 4;
+
 pub(crate) const NO_LINEARIZABLE_READS: &str = "with several leaders no read is linearizable, because another site may have acknowledged a write that has not arrived; for such reads: cluster up --raft";
 
 pub(crate) const NO_COMPARE_AND_SET: &str = "with several leaders there is no compare-and-set, because two sites could both find the condition true; for that: cluster up --raft";

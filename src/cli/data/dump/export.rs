@@ -12,9 +12,11 @@ use super::export_source::{Source, incomplete};
 use super::{Cluster, is_standard_stream, progress_of};
 use crate::base::error_code::ErrorCode;
 use crate::base::text::{format_count, safe_json};
+use crate::base::value::Key;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
 use crate::cli::shared::target::Peers;
 use crate::cli::shared::{CliError, GlobalArgs, candidates, out};
+use crate::client::data::encode_key;
 use crate::model::wire::dump::{Entry, MAX_ENTRY_BYTES, too_large};
 
 /// A file with one of these extensions promises something other than JSON lines.
@@ -90,8 +92,10 @@ pub(crate) async fn run(args: &Export, global: &GlobalArgs) -> Result<(), CliErr
     let file = Some(&args.file)
         .filter(|file| !is_standard_stream(file) && *file != Path::new("/dev/stdout"));
     out::check_writable(file)?;
-    let cluster = Cluster::find(global, &args.peers).await?;
     let prefix = args.prefix.as_deref().unwrap_or_default();
+    check_prefix(prefix)?;
+
+    let cluster = Cluster::find(global, &args.peers).await?;
     let mut source = Source::choose(&cluster, args.from.as_deref(), prefix).await?;
 
     let Some(file) = file else {
@@ -120,6 +124,18 @@ pub(crate) async fn run(args: &Export, global: &GlobalArgs) -> Result<(), CliErr
         json!({"exported": count, "file": file.to_string_lossy(), "node": node, "format": "jsonl"});
     let text = format!("{} to {}  ({node})", exported(count), file.display());
     out::print_result(global, &json, &text)
+}
+
+/// Refuses a prefix that fits into no request. Other stores have longer keys than the built-in one.
+fn check_prefix(prefix: &str) -> Result<(), CliError> {
+    // A URL has less than 64 KiB, and its other parts need some of them.
+    const MAX_ENCODED_BYTES: usize = 65_400;
+    if encode_key(&Key::new(prefix)).len() <= MAX_ENCODED_BYTES {
+        return Ok(());
+    }
+
+    let why = format!("--prefix takes more than {MAX_ENCODED_BYTES} bytes in a URL");
+    Err(incomplete(why).hint("give a shorter --prefix"))
 }
 
 fn note_format(file: &Path, global: &GlobalArgs) {
@@ -224,7 +240,8 @@ fn to_lines(entries: Vec<Entry>) -> Result<String, CliError> {
     let line = |entry: Entry| {
         let line = serde_json::to_string(&entry).expect("an entry is always JSON") + "\n";
         if line.len() > MAX_ENTRY_BYTES {
-            return Err(incomplete(too_large(&entry.key)));
+            let hint = "export the other keys with --prefix";
+            return Err(incomplete(too_large(&entry.key)).hint(hint));
         }
         Ok(line)
     };

@@ -28,6 +28,8 @@ const FROM_ETCD: &str = r#"import the whole output of `etcdctl get -w json`, or 
 const FROM_CONSUL: &str = r#"name the field valueBase64, so that the import decodes it: jq -c '[.] | flatten[] | {key: (.key // .Key), valueBase64: (.value // .Value // "")}' FILE | cluster import"#;
 const FROM_OTHER: &str = r#"keep only the key and the value; a field in base64 needs the name keyBase64 or valueBase64, as in {"key":"name","valueBase64":"QWxpY2U="}"#;
 
+pub(super) const TOO_LARGE: &str = "correct or remove these keys; the built-in store takes larger values after: cluster up --max-value SIZE";
+
 pub(super) struct Flaw {
     pub(super) why: String,
     /// Replaces the usual advice of the format.

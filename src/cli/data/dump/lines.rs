@@ -2,7 +2,7 @@
 
 use std::io::{self, BufRead, Read};
 
-use super::flaw::Flaw;
+use super::flaw::{Flaw, TOO_LARGE};
 use crate::base::text::format_number;
 use crate::model::wire::dump::Entry;
 
@@ -42,7 +42,10 @@ impl<R: BufRead> Lines<R> {
             let entry = if self.buffer.len() > self.max_bytes {
                 self.has_stopped = true;
                 let limit = format_number(self.max_bytes as u64);
-                Err(format!("it is longer than {limit} bytes").into())
+                Err(Flaw::with_advice(
+                    format!("it is longer than {limit} bytes"),
+                    TOO_LARGE,
+                ))
             } else {
                 match str::from_utf8(&self.buffer)
                     .map(|text| text.trim_start_matches(BYTE_ORDER_MARK).trim_end())

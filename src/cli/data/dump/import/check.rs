@@ -65,8 +65,7 @@ impl Stop {
 impl From<io::Error> for Stop {
     fn from(error: io::Error) -> Stop {
         if error.kind() == io::ErrorKind::InvalidData {
-            let next_step =
-                "look for a quote that is not closed, or for a damaged part of the file";
+            let next_step = "look for a quote that is not closed, or for a damaged part of the file; a large value needs a cluster with a larger --max-value";
             return Stop::refusal(error.to_string(), next_step);
         }
         Stop::Unreadable(error)
@@ -181,7 +180,7 @@ pub(super) fn run(
 }
 
 fn read_lines(text: impl BufRead, check: &mut Check) -> Result<(), Stop> {
-    let mut lines = Lines::new(text, MAX_ENTRY_BYTES);
+    let mut lines = Lines::new(text, check.sink.max_entry_bytes());
     while let Some(line) = lines.next()? {
         check.add(line.number, line.entry)?;
     }

@@ -12,7 +12,6 @@ use std::rc::Rc;
 use crate::base::text::format_number;
 use crate::cli::data::dump::is_standard_stream;
 use crate::cli::data::dump::lines::BYTE_ORDER_MARK;
-use crate::model::wire::dump::MAX_ENTRY_BYTES;
 
 const BEGINNING_BYTES: usize = 64 << 10;
 
@@ -47,7 +46,7 @@ pub(super) fn open(path: &Path) -> io::Result<Source> {
 }
 
 impl Input {
-    pub(super) fn new(opened: Source) -> io::Result<Input> {
+    pub(super) fn new(opened: Source, max_entry_bytes: usize) -> io::Result<Input> {
         let mut source = opened.bytes;
         let mut beginning = read_beginning(&mut source)?;
         let byte_order = ByteOrder::of(&beginning);
@@ -65,7 +64,10 @@ impl Input {
             beginning.drain(..mark.len());
         }
 
-        let budget = Budget::default();
+        let budget = Budget {
+            spent: Rc::default(),
+            limit: max_entry_bytes,
+        };
         let bounded = Bounded {
             source: Cursor::new(beginning.clone()).chain(source),
             budget: budget.clone(),
@@ -88,22 +90,25 @@ fn read_beginning(source: &mut impl Read) -> io::Result<Vec<u8>> {
 }
 
 /// Counts the bytes that were read since the last key.
-#[derive(Clone, Default)]
-pub(super) struct Budget(Rc<Cell<usize>>);
+#[derive(Clone)]
+pub(super) struct Budget {
+    spent: Rc<Cell<usize>>,
+    limit: usize,
+}
 
 impl Budget {
     pub(super) fn renew(&self) {
-        self.0.set(0);
+        self.spent.set(0);
     }
 
     fn spend(&self, bytes: usize) -> io::Result<()> {
-        self.0.set(self.0.get() + bytes);
+        self.spent.set(self.spent.get() + bytes);
         // The readers fill their buffers ahead.
-        if self.0.get() <= MAX_ENTRY_BYTES + BEGINNING_BYTES {
+        if self.spent.get() <= self.limit + BEGINNING_BYTES {
             return Ok(());
         }
 
-        let limit = format_number(MAX_ENTRY_BYTES as u64);
+        let limit = format_number(self.limit as u64);
         let message = format!("a key and its value are longer than {limit} bytes");
         Err(io::Error::new(io::ErrorKind::InvalidData, message))
     }

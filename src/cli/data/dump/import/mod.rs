@@ -77,7 +77,7 @@ pub(crate) async fn run(args: &Import, global: &GlobalArgs) -> Result<(), CliErr
 
     let cluster = Cluster::find(global, &args.peers).await?;
     let sink = Sink::of(&cluster).await?;
-    let input = Input::new(source)
+    let input = Input::new(source, sink.max_entry_bytes())
         .map_err(|error| CliError::system(&format!("cannot read {name}"), &error))?;
     let checked = check::run(input, &name, args, &sink, global)?;
 

@@ -11,15 +11,16 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 
-use crate::base::value::{Key, Value};
-use crate::cli::data::dump::flaw::Flaw;
+use crate::base::value::{Key, MAX_VALUE, Value};
+use crate::cli::data::dump::flaw::{Flaw, TOO_LARGE};
 use crate::cli::data::dump::{Cluster, REQUEST_TIMEOUT, reason};
 use crate::cli::data::kv;
 use crate::cli::shared::{CliError, target};
 use crate::client::data::{DataClient, RequestError, WriteOptions, WriteOutcome, outcome_of};
-use crate::model::wire::dump::{Content, Entry, name_key};
+use crate::model::wire::dump::{Content, Entry, MAX_ENTRY_BYTES, max_entry_bytes, name_key};
 use crate::model::wire::outcome::Outcome;
-use crate::stores::bytes::from_stored;
+use crate::model::wire::siblings::{self, FULL_VALUES_PER_KEY};
+use crate::stores::bytes::{from_stored, to_stored};
 
 /// How many PUTs to a built-in node are in flight. The leader copies those that wait in one message.
 const CONNECTIONS: usize = 96;
@@ -64,6 +65,7 @@ impl Sink {
             return Ok(Sink::Gateway(Gateway {
                 client: client()?,
                 request_keys: Cell::new(FIRST_REQUEST_KEYS),
+                max_value: max_value_of_sites(cluster).await?,
             }));
         }
         Ok(Sink::BuiltIn {
@@ -74,17 +76,29 @@ impl Sink {
         })
     }
 
+    /// Returns how much input one key may take. The store could not hold a longer entry.
+    pub(super) fn max_entry_bytes(&self) -> usize {
+        match self {
+            Sink::BuiltIn { max_value, .. } => {
+                max_entry_bytes(max_value.unwrap_or(0).min(MAX_VALUE))
+            }
+            Sink::Gateway(gateway) => match gateway.max_value {
+                Some(limit) => max_entry_bytes(FULL_VALUES_PER_KEY * limit),
+                None => MAX_ENTRY_BYTES,
+            },
+        }
+    }
+
     pub(super) fn check(&self, entry: &Entry) -> Result<(), Flaw> {
-        let Sink::BuiltIn { max_value, .. } = self else {
-            return Ok(());
-        };
-        let length = for_built_in(entry)?.1.as_str().len();
-        match *max_value {
-            Some(limit) if length > limit => Err(Flaw::from(format!(
-                "{}: its value has {length} bytes, and the nodes run with --max-value {limit}",
-                name_key(&entry.key)
-            ))),
-            _ => Ok(()),
+        match self {
+            Sink::BuiltIn { max_value, .. } => {
+                let (key, value) = for_built_in(entry)?;
+                check_size(&key, &value, max_value.unwrap_or(usize::MAX))
+            }
+            Sink::Gateway(gateway) => match gateway.max_value {
+                Some(limit) => check_for_sites(entry, limit),
+                None => Ok(()),
+            },
         }
     }
 
@@ -115,6 +129,48 @@ impl Sink {
         let failure = failures.filter_map(Result::err).reduce(Failure::and);
         failure.map_or(Ok(()), Err)
     }
+}
+
+/// Asks the leader's own port, because the gateway does not tell the limit.
+async fn max_value_of_sites(cluster: &Cluster<'_>) -> Result<Option<usize>, CliError> {
+    if !cluster.has_sites {
+        return Ok(None);
+    }
+
+    let leader = cluster.leader().await?;
+    let running = target::find_running(cluster.global)?;
+    let Some(node) = running.state.nodes.iter().find(|node| node.id == leader.id) else {
+        return Ok(None);
+    };
+
+    let observer = DataClient::observer(target::NODE_TIMEOUT)
+        .map_err(|error| CliError::system("cannot start a client", &error))?;
+    Ok(observer.max_value(&node.url).await)
+}
+
+fn check_for_sites(entry: &Entry, limit: usize) -> Result<(), Flaw> {
+    let (key, value) = for_built_in(entry)?;
+
+    // The gateway removes needless escapes, and splits siblings that do not fit into one value.
+    let stored = to_stored(&value);
+    let parts = str::from_utf8(&stored).ok().and_then(siblings::split);
+    let parts = parts.unwrap_or_else(|| Vec::from_iter(from_stored(&stored)));
+
+    parts
+        .iter()
+        .try_for_each(|part| check_size(&key, part, limit))
+}
+
+fn check_size(key: &Key, value: &Value, limit: usize) -> Result<(), Flaw> {
+    let length = value.as_str().len();
+    if length <= limit {
+        return Ok(());
+    }
+
+    let key = name_key(key.as_str().as_bytes());
+    let why =
+        format!("{key}: its value has {length} bytes, and the nodes run with --max-value {limit}");
+    Err(Flaw::with_advice(why, TOO_LARGE))
 }
 
 fn take_next(waiting: &Cell<Range<usize>>) -> Option<usize> {
@@ -196,6 +252,8 @@ pub(super) struct Gateway {
     client: DataClient,
     /// How many keys the next request has.
     request_keys: Cell<usize>,
+    /// Only a cluster with several leaders tells this limit.
+    max_value: Option<usize>,
 }
 
 impl Gateway {
