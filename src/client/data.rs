@@ -50,6 +50,21 @@ pub enum RequestError {
     UnexpectedResponse(String),
 }
 
+pub(crate) struct FailedRead {
+    pub(crate) error: RequestError,
+    /// `None` if no whole response arrived.
+    pub(crate) status: Option<StatusCode>,
+}
+
+impl From<RequestError> for FailedRead {
+    fn from(error: RequestError) -> FailedRead {
+        FailedRead {
+            error,
+            status: None,
+        }
+    }
+}
+
 /// The result of a write.
 #[derive(Debug, Clone, PartialEq)]
 pub enum WriteOutcome {
@@ -235,6 +250,17 @@ impl DataClient {
         key: &Key,
         consistency: Consistency,
     ) -> Result<(Vec<Value>, Option<String>), RequestError> {
+        let read = self.read(url, key, consistency).await;
+        read.map_err(|failed| failed.error)
+    }
+
+    /// Like [`get_siblings`](Self::get_siblings), and keeps the status of a refusal.
+    pub(crate) async fn read(
+        &self,
+        url: &str,
+        key: &Key,
+        consistency: Consistency,
+    ) -> Result<(Vec<Value>, Option<String>), FailedRead> {
         let query = match consistency {
             Consistency::Local => String::new(),
             consistency => format!("?consistency={}", consistency.as_str()),
@@ -244,13 +270,16 @@ impl DataClient {
         let response = send(request.timeout(MAX_READ_TIME)).await?;
         let (status, version) = (response.status(), version(&response));
         let body = text(response).await?;
-        match status {
+        let found = match status {
             StatusCode::NOT_FOUND => Ok((Vec::new(), version)),
             StatusCode::OK => serde_json::from_str(&body)
                 .map(|found: SiblingsResponse| (found.into_values(), version))
                 .map_err(|_| RequestError::UnexpectedResponse(shorten(&body))),
             _ => Err(unavailable(&body)),
-        }
+        };
+
+        let status = Some(status);
+        found.map_err(|error| FailedRead { error, status })
     }
 
     /// Writes `key` at the node at `url`.
@@ -342,9 +371,25 @@ async fn send_write(request: RequestBuilder) -> Result<WriteOutcome, RequestErro
 fn rejected(status: StatusCode, body: &str) -> WriteOutcome {
     let reason = match serde_json::from_str::<FailedResponse>(body) {
         Ok(answer) => answer.reason,
-        Err(_) => shorten(body),
+        Err(_) => shorten(explain_limit(body).as_deref().unwrap_or(body)),
     };
     WriteOutcome::Rejected(status.as_u16(), reason)
+}
+
+/// Puts an error with a limit or a hint into words.
+fn explain_limit(body: &str) -> Option<String> {
+    #[derive(serde::Deserialize)]
+    struct Refusal {
+        error: String,
+        limit: Option<u64>,
+        hint: Option<String>,
+    }
+
+    let Refusal { error, limit, hint } = serde_json::from_str(body).ok()?;
+    match limit {
+        Some(limit) => Some(format!("{error}: the limit is {limit}")),
+        None => Some(format!("{error}; {}", hint?)),
+    }
 }
 
 /// Reads the body of a 503. One that is not a node's proves nothing: a proxy may have passed the write on.

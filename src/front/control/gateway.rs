@@ -14,7 +14,7 @@ use crate::base::encoding::without_byte_order_mark;
 use crate::base::server::{ClientConnection, READ_TIMEOUT};
 use crate::base::task::join_few;
 use crate::base::types::NodeId;
-use crate::base::value::{Key, Value};
+use crate::base::value::{Key, MAX_KEY, MAX_VALUE, Value};
 use crate::client::cluster_status;
 use crate::client::data::{RequestError, WriteOptions, WriteOutcome, with_load_mark};
 use crate::front::control::if_match::AllowedVersions;
@@ -39,8 +39,6 @@ impl<E: Engine> ControlState<E> {
     }
 }
 
-/// The largest value, in bytes. An engine may have a lower limit.
-const MAX_VALUE: usize = 32 << 20;
 /// How often a write with [`AllowedVersions`] may lose against other writes.
 const MAX_ATTEMPTS: usize = 20;
 /// Clients have shorter timeouts of their own. This one frees the connection of a client that has none.
@@ -98,8 +96,9 @@ pub(super) async fn serve<E: Engine>(State(shared): Shared<E>, request: Request)
     let Some(node) = ids.find(|id| id.as_str() == name) else {
         return unknown_node(&shared, name);
     };
-    let Ok(key) = key::decode(path) else {
-        return json(StatusCode::BAD_REQUEST, &object!({"error": "Invalid key"}));
+    let key = match key::decode(path) {
+        Ok(key) => key,
+        Err(why) => return invalid_key(why),
     };
     let Some(clients) = shared.host.as_ref().and_then(|host| host.store_clients()) else {
         return not_offered(&key, shared.operation_refusal());
@@ -145,11 +144,9 @@ impl Call {
         let mut status = self.client.probe(&self.node).await?;
         if query_text(query, "keys") != Some("no") {
             let prefix = format!("/key/{}", query_text(query, "prefix").unwrap_or_default());
-            let Ok(prefix) = key::decode(&prefix) else {
-                return Ok(json(
-                    StatusCode::BAD_REQUEST,
-                    &object!({"error": "Invalid key"}),
-                ));
+            let prefix = match key::decode(&prefix) {
+                Ok(prefix) => prefix,
+                Err(why) => return Ok(invalid_key(why)),
             };
             status.keys = Some(self.keys(&prefix).await?);
         }
@@ -366,6 +363,13 @@ impl Call {
                     object!({"error": "Not the leader", "currentRole": role, "leaderId": leader});
                 json(StatusCode::SERVICE_UNAVAILABLE, &body)
             }
+            WriteOutcome::Rejected(413, why) if self.has_sites => {
+                let hint = "write a smaller value, or start a cluster with a larger --max-value";
+                json(
+                    StatusCode::BAD_REQUEST,
+                    &object!({"error": why, "hint": hint}),
+                )
+            }
             // The store's own status could mean something else in this API.
             WriteOutcome::Rejected(_, why) => {
                 json(StatusCode::BAD_REQUEST, &object!({"error": why}))
@@ -379,6 +383,15 @@ impl Call {
             &object!({"error": "Key not found", "key": self.key}),
         )
     }
+}
+
+fn invalid_key(why: key::InvalidKey) -> Response {
+    let mut body = object!({"error": "Invalid key"});
+    if matches!(why, key::InvalidKey::TooLong) {
+        body["hint"] = format!("a key has at most {MAX_KEY} bytes; choose a shorter one").into();
+    }
+
+    json(StatusCode::BAD_REQUEST, &body)
 }
 
 fn with_version(mut response: Response, version: Option<String>) -> Response {

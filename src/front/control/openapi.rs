@@ -63,6 +63,8 @@ const NODE_API: &str = "\
     Every node answers reads, but only the leader accepts writes. An answer may have more fields than this \
     document shows. Every answer has the header `Access-Control-Allow-Origin: *`. `OPTIONS` gets 200, and an \
     unknown route gets 404.\n\n\
+    With `--leaders`, each site has a leader, and conditions, idempotency keys and linearizable reads get 501. \
+    For siblings and contexts, see `cluster manual data`.\n\n\
     A node ignores an unknown or repeated parameter, and explains that in the field `warning` and the header \
     `X-Cluster-Warning`. If a client disconnects before the node begins its request, the node does not execute \
     the request.\n\n\

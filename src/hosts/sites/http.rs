@@ -121,6 +121,7 @@ async fn answer(node: &Node, request: Request, client: &ClientConnection) -> Res
     match *request.method() {
         Method::OPTIONS => preflight(),
         Method::GET | Method::HEAD if path == "/status" => status(node, &request),
+        Method::GET | Method::HEAD if path == "/openapi.json" => response::openapi(),
         Method::GET | Method::HEAD if path == "/keys" => keys(node, &request),
         Method::GET | Method::HEAD | Method::PUT | Method::DELETE if path.starts_with("/key/") => {
             match key::decode(path) {

@@ -8,9 +8,9 @@ use http::header::{self, HeaderValue};
 use http::{HeaderMap, HeaderName, StatusCode};
 use serde::Serialize;
 
-use crate::base::encoding::foreign_encoding;
+use crate::base::encoding::{foreign_encoding, without_byte_order_mark};
 use crate::base::types::EntryId;
-use crate::base::value::{Key, MAX_KEY};
+use crate::base::value::{InvalidValue, Key, MAX_DEPTH, MAX_KEY, Value};
 use crate::model::wire::data::{ENTRY_HEADER, FailedResponse};
 
 static HEADERS: [(HeaderName, HeaderValue); 4] = [
@@ -37,19 +37,33 @@ static HEADERS: [(HeaderName, HeaderValue); 4] = [
 pub(crate) struct Error<'a> {
     /// What is wrong, such as `Invalid JSON`.
     error: &'a str,
-    /// Names the encoding of a body that is not UTF-8.
+    /// Explains a body that is not UTF-8, or is nested too deep.
     #[serde(skip_serializing_if = "Option::is_none")]
     hint: Option<String>,
 }
 
 impl Error<'_> {
     pub(crate) fn invalid_json(body: &[u8]) -> Error<'static> {
-        let advice = |encoding| format!("the body seems to be in {encoding}; send it in UTF-8");
-
         Error {
             error: "Invalid JSON",
-            hint: foreign_encoding(body).map(advice),
+            hint: explain_invalid(body),
         }
+    }
+}
+
+/// A plain syntax error gets the chapter's answer, which has no hint.
+fn explain_invalid(body: &[u8]) -> Option<String> {
+    if let Some(encoding) = foreign_encoding(body) {
+        return Some(format!(
+            "the body seems to be in {encoding}; send it in UTF-8"
+        ));
+    }
+
+    match Value::parse(without_byte_order_mark(body)).err()? {
+        InvalidValue::Syntax(_) | InvalidValue::LoneSurrogate => None,
+        InvalidValue::TooDeep => Some(format!(
+            "a value has at most {MAX_DEPTH} levels of arrays and objects; flatten it, or send it as a string"
+        )),
     }
 }
 
@@ -138,7 +152,7 @@ pub(crate) fn preflight() -> Response {
     response
 }
 
-pub(super) fn openapi() -> Response {
+pub(crate) fn openapi() -> Response {
     bytes(
         StatusCode::OK,
         Bytes::from_static(include_bytes!("openapi.json")),
