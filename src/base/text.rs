@@ -3,6 +3,9 @@
 use anstyle::{AnsiColor, Style};
 use ratatui_core::text::Span;
 
+/// A line of an error with more characters than this quotes an oversized input.
+pub(crate) const MAX_ERROR_LINE: usize = 1000;
+
 /// Escapes text from clients or servers for one line of a terminal: it cannot move the cursor, or hide or reorder other
 /// text.
 pub fn clean(text: &str) -> String {
@@ -166,6 +169,26 @@ pub fn cut(text: &str, most: usize) -> String {
             .collect(),
         false => text.to_owned(),
     }
+}
+
+/// Leaves out the middle of each line that has more than `most` characters. An error that quotes a huge input says at
+/// its beginning what failed, and at its end why.
+pub(crate) fn abridge_lines(text: &str, most: usize) -> String {
+    join(text.split('\n').map(|line| abridge(line, most)), "\n")
+}
+
+fn abridge(line: &str, most: usize) -> String {
+    const HEAD: usize = 120;
+    const TAIL: usize = 240;
+    let length = line.chars().count();
+    if length <= most.max(HEAD + TAIL) {
+        return line.to_owned();
+    }
+
+    let head: String = line.chars().take(HEAD).collect();
+    let tail: String = line.chars().skip(length - TAIL).collect();
+    let omitted = format_number((length - HEAD - TAIL) as u64);
+    format!("{head}…({omitted} more characters)…{tail}")
 }
 
 /// Formats a number: `1,234,567`.

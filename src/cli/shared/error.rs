@@ -4,13 +4,20 @@ use std::fmt::Display;
 use std::io::{self, IsTerminal};
 use std::process::ExitCode;
 
+use serde::Serialize;
+
 use crate::base::error_code::ErrorCode;
+use crate::base::notes;
 use crate::base::secrets::mask_passwords;
-use crate::base::text::{clean, for_terminal, safe_json};
+use crate::base::text::{MAX_ERROR_LINE, abridge_lines, clean, for_terminal, safe_json};
+use crate::base::value::MAX_KEY;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::report::UNKNOWN;
 use crate::cli::shared::{GlobalArgs, typed_command};
-use crate::model::wire::control::{ErrorBody, ErrorDetail};
+use crate::model::wire::control::ErrorDetail;
+
+/// A command in a hint must stay whole, even with the longest key.
+const MAX_HINT_LINE: usize = MAX_KEY + MAX_ERROR_LINE;
 
 #[derive(Debug)]
 pub(crate) struct CliError {
@@ -225,11 +232,24 @@ impl From<io::Error> for CliError {
     }
 }
 
+#[derive(Serialize)]
+struct JsonError {
+    error: ErrorDetail,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    result: Option<&'static str>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    notes: Vec<String>,
+}
+
 fn print_error(json: bool, error: &CliError) {
     use std::io::Write;
     let mut stderr = anstream::stderr().lock();
     // A URL may have slipped into any option.
-    let (message, hint) = (mask_passwords(&error.message), error.hint_text());
+    let message = mask_passwords(&error.message);
+    let message = abridge_lines(&message, MAX_ERROR_LINE);
+    let hint = error.hint_text();
+    let hint = hint.map(|hint| abridge_lines(&hint, MAX_HINT_LINE));
+
     // If stderr fails, there is no place left to report it.
     let _ = match json {
         true => {
@@ -238,10 +258,12 @@ fn print_error(json: bool, error: &CliError) {
                 message,
                 hint,
             };
-            let mut body = serde_json::to_string(&ErrorBody { error: detail }).unwrap_or_default();
-            if error.is_of_judge && body.pop().is_some() {
-                body += r#","result":"unknown"}"#;
-            }
+            let body = JsonError {
+                error: detail,
+                result: error.is_of_judge.then_some("unknown"),
+                notes: notes::take(),
+            };
+            let body = serde_json::to_string(&body).unwrap_or_default();
             writeln!(stderr, "{}", safe_json(&body))
         }
         false => {

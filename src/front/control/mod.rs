@@ -51,6 +51,7 @@ use crate::base::error_code::ErrorCode;
 use crate::base::event::Event;
 use crate::base::server::{ClientConnection, Connections};
 use crate::base::task;
+use crate::base::text::{MAX_ERROR_LINE, abridge_lines};
 use crate::base::types::NodeId;
 use crate::client::cluster_status;
 use crate::client::data::DataClient;
@@ -632,7 +633,7 @@ pub(crate) fn error_response(
         &ErrorBody {
             error: ErrorDetail {
                 code: code.to_string(),
-                message,
+                message: abridge_lines(&message, MAX_ERROR_LINE),
                 hint,
             },
         },

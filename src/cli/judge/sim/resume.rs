@@ -1,7 +1,7 @@
 //! Files of `sim`: the progress of a long search, and failing runs that can be repeated.
 
 use std::fs;
-use std::io::Write;
+use std::io::{BufReader, Write};
 use std::ops::Range;
 use std::path::Path;
 
@@ -116,9 +116,14 @@ pub(super) fn save_run(
 
 fn parse<T: DeserializeOwned>(file: &Path) -> Result<T, CliError> {
     let name = file.display();
-    let text = fs::read(file)
-        .map_err(|error| CliError::usage(format!("{name} cannot be read: {error}")))?;
-    serde_json::from_slice(&text).map_err(|error| {
+    let unreadable = |error| CliError::usage(format!("{name} cannot be read: {error}"));
+    let opened = fs::File::open(file).map_err(unreadable)?;
+
+    // A file of another kind fails at its first bytes, however large it is.
+    serde_json::from_reader(BufReader::new(opened)).map_err(|error| {
+        if error.is_io() {
+            return unreadable(error.into());
+        }
         CliError::usage(format!("{name} was not written by cluster sim: {error}"))
             .hint("--resume needs a file of --resume, and --replay a file of --keep")
     })
