@@ -5,11 +5,17 @@
 //! | `namespaces` | a private network and root directory for a program |
 //! | `sockets` | the table of TCP sockets, and the processes that hold them |
 //! | `process` | child processes that never outlive this one, and their output |
+//! | `signals` | recognizes `nohup`, and the signals of a terminal's keys |
+//! | `platform` | chooses between the mechanisms of Linux and the portable ones |
+//! | `desktop_files` | recognizes files such as `.DS_Store` |
 //! | `text_file` | reads a small file of settings |
 //! | `checksum` | adds the contents of a file to a checksum |
 
 pub(crate) mod checksum;
+pub(crate) mod desktop_files;
 pub(crate) mod namespaces;
+mod platform;
 pub(crate) mod process;
+pub(crate) mod signals;
 pub(crate) mod sockets;
 pub(crate) mod text_file;

@@ -13,7 +13,6 @@ use crate::base::error_code::ErrorCode;
 use crate::base::shell::{quote_path, unless_default};
 use crate::base::task::join_few;
 use crate::base::types::NodeId;
-use crate::cli::run::running_process::RunningProcess;
 use crate::cli::run::turn;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::notices::repeat_notices;
@@ -23,6 +22,7 @@ use crate::client::control::ControlError;
 use crate::client::registry::stopped::{self, StoppedCluster};
 use crate::client::registry::{self, ClusterName};
 use crate::model::wire::services::start_order;
+use crate::os::process::RunningProcess;
 
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
 pub(crate) const END_OF_PROCESSES: &str =

@@ -11,7 +11,6 @@ pub(super) mod members;
 pub(super) mod node;
 pub(super) mod open;
 pub(super) mod restart;
-mod running_process;
 pub(super) mod save;
 pub(super) mod start;
 pub(super) mod started;

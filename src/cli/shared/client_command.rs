@@ -10,19 +10,17 @@ use std::process::ExitStatus;
 use futures_util::future::OptionFuture;
 use rustix::fs::SeekFrom;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
-use signal_hook::iterator::SignalsInfo;
-use signal_hook::iterator::exfiltrator::WithRawSiginfo;
 use tokio::process::Command;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use crate::cli::shared::shutdown_signal::IGNORES_HANGUP;
 use crate::cli::shared::{CliError, out};
 use crate::client::control::ControlClient;
 use crate::client::registry::StateFile;
 use crate::hosts::launch::Launch;
 use crate::model::wire::store::StoreInfo;
 use crate::os::process::{Process, STOP_GRACE, find_program};
+use crate::os::signals::{IGNORES_HANGUP, TerminalKeys};
 use crate::stores::known;
 use crate::trials::crashtest::ClientOfAll;
 use crate::trials::crashtest::servers::UsedStore;
@@ -35,9 +33,6 @@ const NOT_FOUND: u8 = 127;
 
 /// The exit codes of `timeout`, and of a shell whose command was killed by SIGKILL or SIGTERM.
 const TIMED_OUT: [i32; 3] = [124, 128 + 9, 128 + 15];
-
-/// Linux's `SI_KERNEL`, which marks a signal from the keys of a terminal.
-const FROM_TERMINAL: i32 = 0x80;
 
 #[derive(Clone, Copy)]
 pub(crate) struct ClientCommand<'a> {
@@ -301,15 +296,17 @@ impl Signals {
         let mut wanted = vec![SIGINT, SIGTERM, SIGQUIT, SIGUSR1, SIGUSR2];
         // Under `nohup`, the command must inherit that this signal is ignored.
         wanted.extend((!*IGNORES_HANGUP).then_some(SIGHUP));
-        let signals = SignalsInfo::<WithRawSiginfo>::new(wanted);
+        let signals = signal_hook::iterator::Signals::new(wanted);
         let mut signals =
             signals.map_err(|error| CliError::system("cannot listen for signals", &error))?;
+
+        let mut keys = TerminalKeys::watch();
         let (sender, received) = mpsc::unbounded_channel();
         std::thread::spawn(move || {
-            for info in &mut signals {
+            for signal in &mut signals {
                 let _ = sender.send(Received {
-                    signal: info.si_signo,
-                    is_from_keys: info.si_code == FROM_TERMINAL && info.si_signo != SIGHUP,
+                    signal,
+                    is_from_keys: matches!(signal, SIGINT | SIGQUIT) && keys.were_pressed(),
                 });
             }
         });

@@ -1,7 +1,7 @@
 //! The signals that stop a server.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, LazyLock};
 
 use futures_util::future::OptionFuture;
 use signal_hook::consts::{SIGINT, SIGTERM, SIGXFSZ};
@@ -11,6 +11,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::base::task;
 use crate::cli::shared::CliError;
+use crate::os::signals::IGNORES_HANGUP;
 
 /// Environment variable that `up --detach` sets for the background process: the name of its log file.
 pub(crate) const DETACHED: &str = "CLUSTER_DETACHED";
@@ -26,19 +27,8 @@ pub(crate) struct ShutdownSignal {
     is_received: bool,
 }
 
-/// Whether this process was started with SIGHUP ignored, as `nohup` does.
-pub(crate) static IGNORES_HANGUP: LazyLock<bool> = LazyLock::new(|| {
-    // Only Linux offers this file. On other systems, SIGHUP always ends the server.
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    mask.is_some_and(|mask| mask & 1 != 0)
-});
-
 impl ShutdownSignal {
     pub(crate) fn new() -> Result<ShutdownSignal, CliError> {
-        // This must come first: once the process listens for SIGHUP, the system no longer ignores it.
-        let ignores_hangup = *IGNORES_HANGUP || std::env::var_os(DETACHED).is_some();
         // A node that writes beyond the file size limit causes SIGXFSZ, which would end the process with all nodes.
         // With a handler, only the write fails, and only this node stops.
         flag::register(SIGXFSZ, Arc::default())
@@ -55,7 +45,7 @@ impl ShutdownSignal {
             hangup: (!*IGNORES_HANGUP)
                 .then(|| listen(SignalKind::hangup()))
                 .transpose()?,
-            ignores_hangup,
+            ignores_hangup: *IGNORES_HANGUP || std::env::var_os(DETACHED).is_some(),
             is_received: false,
         };
         for flag in flags.into_iter().flatten() {

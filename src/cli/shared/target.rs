@@ -27,6 +27,7 @@ use crate::model::wire::programs::ProjectStart;
 use crate::model::wire::services::ServiceRow;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
+use crate::os::process::is_suspended;
 
 /// How long a node may take to answer, unless a command sets another timeout.
 pub(crate) const NODE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -53,7 +54,9 @@ pub(crate) struct RunningCluster {
 pub(crate) fn find_running(global: &GlobalArgs) -> Result<RunningCluster, CliError> {
     let state = registry::find(global.cluster.as_ref()).map_err(not_found)?;
     let own = env!("CARGO_PKG_VERSION");
-    if state.version != own {
+
+    // An upgrade must not change what a script reads.
+    if state.version != own && !global.json {
         out::note(
             global,
             &format!(
@@ -427,21 +430,6 @@ pub(crate) async fn remedy(global: &GlobalArgs, peers: &Peers) -> String {
         None => ("see", CommandLine::new("status")),
     };
     format!("{purpose}: {}", command.in_cluster(global.cluster_name()))
-}
-
-/// Returns whether a process is suspended, for example by Ctrl-Z.
-fn is_suspended(pid: u32) -> bool {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok();
-    let state = stat.and_then(|stat| Some(stat.rsplit_once(')')?.1.trim().to_owned()));
-    let state = state.or_else(|| {
-        let mut ps = std::process::Command::new("ps");
-        let output = ps
-            .args(["-o", "stat=", "-p", &pid.to_string()])
-            .output()
-            .ok()?;
-        Some(String::from_utf8_lossy(&output.stdout).trim().to_owned())
-    });
-    state.is_some_and(|state| state.starts_with('T'))
 }
 
 /// Returns the nodes of the running cluster, or those of `--peers` with the names that they report.

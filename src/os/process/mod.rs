@@ -16,6 +16,7 @@
 
 mod guardian;
 mod output;
+mod running;
 mod shared_memory;
 mod supervised;
 mod supervisor;
@@ -34,9 +35,11 @@ use std::time::Duration;
 use rustix::fs::{Access, access};
 
 use crate::base::event::event_text::{Lang, say};
+use crate::os::platform::is_portable;
 
 pub(crate) use guardian::Guardian;
 pub(crate) use output::OutputLog;
+pub(crate) use running::{RunningProcess, is_suspended};
 pub(crate) use shared_memory::left_behind;
 pub(crate) use supervised::Process;
 pub(crate) use supervisor::supervise_if_asked;
@@ -56,6 +59,10 @@ const SBIN: [&str; 4] = [
 
 /// Whether this system lets a supervisor keep and list its descendants. Otherwise signals reach one process group.
 pub(crate) fn reaches_descendants() -> bool {
+    !is_portable() && has_subreapers()
+}
+
+fn has_subreapers() -> bool {
     #[cfg(target_os = "linux")]
     return rustix::process::child_subreaper().is_ok() && Path::new("/proc/self/task").exists();
     #[cfg(not(target_os = "linux"))]

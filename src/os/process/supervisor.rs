@@ -78,11 +78,11 @@ pub(super) enum Report {
 
 /// Returns the command that starts a supervisor.
 pub(super) fn command() -> io::Result<Command> {
-    // This link also leads to a file that was replaced or deleted.
-    let mut command = Command::new(if cfg!(target_os = "linux") {
-        "/proc/self/exe".into()
-    } else {
+    let mut command = Command::new(if super::is_portable() {
         std::env::current_exe()?
+    } else {
+        // This link also leads to a file that was replaced or deleted.
+        "/proc/self/exe".into()
     });
     command.arg0(NAME).stdout(Stdio::null());
     #[cfg(test)]

@@ -15,7 +15,7 @@ pub(crate) struct Entry {
     pub(super) parent: u32,
     /// Tells this process from a later one with the same id.
     pub(super) started: u64,
-    state: char,
+    pub(super) state: char,
     /// The signal that has stopped it, until its parent asks for that.
     stopped_by: Option<i32>,
 }

@@ -8,12 +8,25 @@ use tokio::process::{ChildStdout, Command};
 use super::output::{MAX_LINE_BYTES, MAX_NODE_BYTES};
 use super::*;
 use crate::base::types::NodeId;
+use crate::os::platform::SWITCH;
 
 /// The other tests start this executable as their supervisor, and it has no other entry.
 #[test]
 #[ignore = "an entry point"]
 fn supervisor() {
     supervise_if_asked();
+}
+
+/// Runs the calling test in a process that uses the mechanisms of Linux.
+async fn run_without_the_switch() {
+    assert!(std::env::var_os(SWITCH).is_some(), "this test needs Linux");
+
+    let mut test = Command::new(std::env::current_exe().unwrap());
+    test.args(["--exact", std::thread::current().name().unwrap()]);
+    let output = test.env_remove(SWITCH).output().await.unwrap();
+
+    let report = String::from_utf8_lossy(&output.stdout);
+    assert!(report.contains("ok. 1 passed"), "{report}");
 }
 
 fn start(guardian: &Arc<Guardian>, script: &str) -> Process {
@@ -194,6 +207,10 @@ async fn killed_supervisor_is_an_escape_and_takes_the_group_along() {
 #[cfg_attr(not(target_os = "linux"), ignore = "needs the processes of Linux")]
 #[tokio::test]
 async fn pause_stops_processes_that_fork_and_daemonize_meanwhile() {
+    if is_portable() {
+        return run_without_the_switch().await;
+    }
+
     let script = "for n in 1 2; do setsid sh -c 'echo; while :; do (setsid sleep 0.05 &); done' & done; wait";
     let mut process = start(&Guardian::start().unwrap(), script);
     let mut pipe = process.stdout.take().unwrap();
@@ -213,6 +230,10 @@ async fn pause_stops_processes_that_fork_and_daemonize_meanwhile() {
 #[cfg_attr(not(target_os = "linux"), ignore = "needs the processes of Linux")]
 #[tokio::test]
 async fn shell_with_job_control_does_not_notice_a_pause() {
+    if is_portable() {
+        return run_without_the_switch().await;
+    }
+
     let script = r#"exec bash -c 'set -m; sh -c "echo; read -r _; exit 5"; exit $?'"#;
     let mut process = start(&Guardian::start().unwrap(), script);
     process.stdout.take().unwrap().read_u8().await.unwrap();

@@ -14,6 +14,7 @@ use rustix::process::{
 };
 
 use super::table::{self, Entry};
+use crate::os::platform::is_portable;
 
 /// A process that gets no CPU time, or hangs in the kernel, takes a while to obey a signal.
 pub(super) const SIGNAL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -31,6 +32,10 @@ const STOPPED_OR_IN_KERNEL: &str = "TtZXD";
 
 /// Returns the descendants, parents first. Zombies are among them.
 pub(super) fn members() -> Vec<Entry> {
+    if is_portable() {
+        return Vec::new();
+    }
+
     let own = std::process::id();
     let mut tree = table::take_trees(&mut table::all().unwrap_or_default(), &[own]);
     tree.retain(|member| member.pid != own);
@@ -91,6 +96,10 @@ pub(super) fn outside_group(group: u32, program: Option<u32>) -> Option<u32> {
 /// Stops each descendant that is newer than `members` the moment that it is listed. A process that forks and exits
 /// again and again outruns a signal that waits for the end of the listing.
 pub(super) fn stop_newcomers(members: &[Entry]) {
+    if is_portable() {
+        return;
+    }
+
     let mut known: BTreeSet<u32> = members.iter().map(|member| member.pid).collect();
     known.insert(std::process::id());
     let began = Instant::now();

@@ -1,0 +1,99 @@
+//! Observes a process that is not a child of this one.
+//!
+//! A process that has exited stays a zombie until its parent waits for it, and a test that has spawned `cluster up` waits
+//! only after `cluster down`. A zombie still accepts signals, so this module asks a pidfd, or else `ps`.
+
+use std::os::fd::OwnedFd;
+use std::process::Command;
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+
+use super::table::Entry;
+use crate::os::platform::is_portable;
+
+pub(crate) struct RunningProcess {
+    pid: u32,
+    /// Stays with this process even if its id is reused.
+    pidfd: Option<OwnedFd>,
+}
+
+impl RunningProcess {
+    pub(crate) fn open(pid: u32) -> RunningProcess {
+        let pidfd = if is_portable() { None } else { open_pidfd(pid) };
+        RunningProcess { pid, pidfd }
+    }
+
+    /// Returns false once all threads have ended, even if the parent has not waited for the process.
+    pub(crate) fn is_running(&self) -> bool {
+        let Some(pidfd) = &self.pidfd else {
+            return listed_state(self.pid).is_some_and(|state| !has_exited(&state));
+        };
+
+        let no_wait = Timespec::default();
+        poll(&mut [PollFd::new(pidfd, PollFlags::IN)], Some(&no_wait)) == Ok(0)
+    }
+}
+
+/// Returns whether a process is suspended, for example by Ctrl-Z.
+pub(crate) fn is_suspended(pid: u32) -> bool {
+    if is_portable() {
+        return listed_state(pid).is_some_and(|state| state.starts_with('T'));
+    }
+    Entry::of(pid).is_some_and(|entry| entry.state == 'T')
+}
+
+#[cfg(target_os = "linux")]
+fn open_pidfd(pid: u32) -> Option<OwnedFd> {
+    use rustix::process::{Pid, PidfdFlags, pidfd_open};
+
+    let pid = Pid::from_raw(pid.try_into().ok()?)?;
+    pidfd_open(pid, PidfdFlags::empty()).ok()
+}
+
+#[cfg(not(target_os = "linux"))]
+fn open_pidfd(_pid: u32) -> Option<OwnedFd> {
+    None
+}
+
+/// Returns the letters that `ps` shows, such as `S+`, if it lists the process. A test may have cleared `PATH`.
+fn listed_state(pid: u32) -> Option<String> {
+    let mut ps = Command::new("/bin/ps");
+    ps.args(["-o", "stat=", "-p", &pid.to_string()]);
+    let output = ps.output().ok()?;
+
+    let state = String::from_utf8_lossy(&output.stdout).trim().to_owned();
+    (!state.is_empty()).then_some(state)
+}
+
+/// Linux shows `Zl` once the main thread has ended, while other threads still hold the files.
+fn has_exited(state: &str) -> bool {
+    state.starts_with('Z') && !state.contains('l')
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Stdio;
+
+    use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
+
+    use super::*;
+
+    #[test]
+    fn process_runs_until_it_exits_and_not_until_its_parent_waits() {
+        let mut child = Command::new("cat")
+            .stdin(Stdio::piped())
+            .spawn()
+            .expect("cat");
+        let process = RunningProcess::open(child.id());
+        assert!(process.is_running());
+
+        drop(child.stdin.take());
+        let leave_zombie = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+        let await_exit = || waitid(WaitId::Pid(Pid::from_child(&child)), leave_zombie);
+        rustix::io::retry_on_intr(await_exit).expect("our child");
+        assert!(!process.is_running());
+
+        child.wait().expect("our child");
+        assert!(!RunningProcess::open(u32::MAX).is_running());
+    }
+}
