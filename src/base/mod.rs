@@ -13,6 +13,7 @@
 //! | `shell` | builds the commands that hints suggest, and quotes them |
 //! | `secrets` | masks passwords |
 //! | `waiting` | says what a slow command waits for |
+//! | `notes` | prints notes, or holds them for an error in JSON |
 //! | `glob` | matches names against patterns with `*` |
 //! | `template` | fills in variables |
 //! | `text` | escapes text for terminals; formats numbers and lists |
@@ -31,6 +32,7 @@ pub mod event;
 pub(crate) mod glob;
 pub(crate) mod memory;
 pub mod mutants;
+pub(crate) mod notes;
 pub(crate) mod own_connections;
 pub mod rng;
 pub(crate) mod secrets;

@@ -11,6 +11,7 @@ use std::time::Duration;
 use crate::base::error_code::ErrorCode;
 use crate::base::secrets::{Secrets, mask_passwords};
 use crate::hosts::cluster::ClusterOptions;
+use crate::hosts::cluster::boot::BootExtras;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::processes::{self, EngineSpec, StartError};
 use crate::hosts::servers::{Environment, Names, Servers};
@@ -27,6 +28,7 @@ pub(crate) struct Launch {
     pub(crate) nodes: Nodes,
     /// Processes take only the name, the number of nodes, the directory, the port and the recorder from here.
     pub(crate) options: ClusterOptions,
+    pub(crate) extras: BootExtras,
     /// The variables of `--env`.
     pub(crate) variables: Vec<String>,
     pub(crate) environment: Environment,
@@ -141,9 +143,9 @@ impl Launch {
                     format!("--data-dir holds the data of {engine}"),
                     "nothing was changed; add --engine, --exec or --compose as before, or choose another --data-dir",
                 )),
-                None => Ok(Cluster::boot(options).await?),
+                None => Ok(Cluster::boot_with(options, self.extras).await?),
             },
-            Nodes::Sites(topology) => sites::boot(topology, options).await.map_err(|error| match error {
+            Nodes::Sites(topology) => sites::boot(topology, options, &self.extras).await.map_err(|error| match error {
                 SitesError::Boot(error) => error.into(),
                 SitesError::ForeignDirectory(what) => foreign(
                     what,

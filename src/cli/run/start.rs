@@ -13,9 +13,10 @@ use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::{CliError, GlobalArgs, kept_data, out, target, up_option};
 use crate::client::registry;
 use crate::client::registry::checksums::{self, Differences};
-use crate::client::registry::stopped::{self, StartOptions, State, StoppedCluster};
+use crate::client::registry::stopped::{self, Ports, StartOptions, State, StoppedCluster};
 use crate::hosts::cluster::acknowledged::SavedTracker;
 use crate::hosts::tasks::layout::ClusterLayout;
+use crate::os::desktop_files;
 use crate::replica::disk::meta;
 
 const WHOLE_DATA: &str = "nothing is lost; the cluster needs the ports, the directory and the programs that it had, so repair that, and repeat this command; to see which other clusters run: cluster ls";
@@ -48,6 +49,7 @@ pub(crate) async fn run(
     let before = record.state.clone();
     record.mark_started()?;
     let Err(error) = boot(&record, flags, must_wait, global).await else {
+        warn_of_new_ports(&record);
         return Ok(());
     };
     if target::find_again(name).is_ok() {
@@ -67,6 +69,31 @@ pub(crate) async fn run(
         ),
     };
     Err(error.hint(hint))
+}
+
+/// A client that has outlived the stop still uses the earlier ports.
+fn warn_of_new_ports(record: &StoppedCluster) {
+    let Ok(running) = target::find_again(&record.name) else {
+        return;
+    };
+    let ports = Ports::of(&running.state);
+
+    let mut changes = Vec::new();
+    for (node, earlier) in &record.ports.nodes {
+        if let Some(port) = ports.nodes.get(node).filter(|port| *port != earlier) {
+            changes.push(format!("{node} on {port} (was {earlier})"));
+        }
+    }
+    if let Some((earlier, port)) = record.ports.control.zip(ports.control)
+        && earlier != port
+    {
+        changes.push(format!("the control server on {port} (was {earlier})"));
+    }
+
+    if !changes.is_empty() {
+        let changes = changes.join(", ");
+        out::warn(&format!("warning: clients need new ports: {changes}"));
+    }
 }
 
 /// Names the data that the user may have meant, after `start` has reached a cluster that runs.
@@ -147,8 +174,7 @@ fn check_data(record: &StoppedCluster) -> Result<(), CliError> {
         return Ok(());
     };
 
-    let is_empty = |mut entries: std::fs::ReadDir| entries.next().is_none();
-    if !data.is_dir() || std::fs::read_dir(data).is_ok_and(is_empty) {
+    if !data.is_dir() || desktop_files::other_names(data).is_ok_and(|names| names.is_empty()) {
         let what = format!("its data was in {}, and is gone", quote_path(data));
         return Err(missing_folder(record, &what));
     }
@@ -166,7 +192,7 @@ fn check_data(record: &StoppedCluster) -> Result<(), CliError> {
         finding(&incomplete, "has lost files"),
         finding(&changed, "has changed since `stop`"),
     ];
-    let findings = join(findings.into_iter().flatten(), "; ");
+    let mut findings = join(findings.into_iter().flatten(), "; ");
     if findings.is_empty() {
         return Ok(());
     }
@@ -176,6 +202,12 @@ fn check_data(record: &StoppedCluster) -> Result<(), CliError> {
             "! {findings}; the other nodes still have a copy, so the cluster starts"
         ));
         return Ok(());
+    }
+
+    for node in &changed {
+        if let Some(file) = checksums::newest_file(data, node, record.options.data_files()) {
+            findings += &format!("\n  the newest file of {node} is {}", quote_path(&file));
+        }
     }
     Err(damaged_data(record, data, &findings))
 }
@@ -193,7 +225,7 @@ fn find_differences(record: &StoppedCluster, data: &Path) -> std::io::Result<Dif
     match &record.state {
         State::Stopped {
             checksums: Some(checksums),
-        } => checksums.compare_with(data),
+        } => checksums.compare_with(data, record.options.data_files()),
         _ => Ok(Differences {
             gone: missing_disks(record, data),
             ..Differences::default()

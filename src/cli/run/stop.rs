@@ -17,7 +17,7 @@ use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::up_args::Up;
 use crate::cli::shared::{CliError, GlobalArgs, kept_data, out, target};
-use crate::client::registry::stopped::{self, StartOptions, State, StoppedCluster};
+use crate::client::registry::stopped::{self, Ports, StartOptions, State, StoppedCluster};
 use crate::client::registry::{self, checksums};
 use crate::hosts::launch::Launch;
 use crate::hosts::processes::stored_engine;
@@ -161,6 +161,7 @@ async fn keep(
         nodes: nodes_with_files(running, &options)?,
         spare_nodes: Vec::new(),
         nonce: Some(running.state.nonce.clone()),
+        ports: Ports::of(&running.state),
         options,
         owns_data: kept.directory.is_some() || runs_on_kept_data,
         state: if is_copy {

@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::base::debug_log::OrLog;
 use crate::base::event::event_text::Lang;
+use crate::base::notes;
 use crate::cli::run::up_log::UpLog;
 use crate::cli::run::{background_log, stop};
 use crate::cli::shared::boot_errors::CONTROL_SERVER;
@@ -25,7 +26,7 @@ use crate::cli::shared::{CliError, GlobalArgs, kept_data, out};
 use crate::hosts::cluster::warnings::Warning;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
 
-use crate::client::registry::stopped::StartOptions;
+use crate::client::registry::stopped::{self, StartOptions};
 use crate::client::registry::{self, StateFile, StateFileLock};
 use crate::front::views::lines::EventFormatter;
 use crate::front::views::table::describe_sites;
@@ -43,11 +44,18 @@ const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     let shutdown = ShutdownSignal::new()?;
     up.warn(global);
-    let launch = up.recorded_launch(global)?;
+    let mut launch = up.recorded_launch(global)?;
     announce_servers(&launch, CLIENTS_REACH);
     let address = SocketAddr::new(up.control_host(), up.control_port);
     let lines = EventFormatter::new(up.timing.lang, up.timing.course);
+
+    let record = up.of_record.then(|| stopped::find(&launch.options.name));
+    let earlier_ports = record.flatten().map(|record| record.ports);
+    let earlier_ports = earlier_ports.unwrap_or_default();
+    launch.extras.earlier_ports = earlier_ports.nodes;
+
     let origin = Origin {
+        earlier_control_port: earlier_ports.control,
         options: stop::start_options(up, &launch),
         is_of_record: up.of_record,
     };
@@ -62,6 +70,7 @@ pub(crate) struct Origin {
     options: Option<StartOptions>,
     /// Whether it continues a stopped cluster. Otherwise it replaces the one with its name.
     is_of_record: bool,
+    earlier_control_port: Option<u16>,
 }
 
 /// Boots a host, and serves it at `address` under the cluster's name until it is to stop.
@@ -78,7 +87,7 @@ pub(crate) async fn serve(
     }
     let mut name_lock = registry::claim_name(&global.cluster.clone().unwrap_or_default())?;
     // All ports are bound before a node starts, so that a taken port leaves nothing behind.
-    let port = boot::reserve_port(address, CONTROL_SERVER)?;
+    let port = boot::reserve_preferring(address, origin.earlier_control_port, CONTROL_SERVER)?;
     let cluster = tokio::select! {
     booted = host => booted?,
     () = shutdown.wait() => return Ok(()),
@@ -100,6 +109,7 @@ pub(crate) async fn serve(
         down.clone(),
     )?;
     let (cluster, state) = (served.host(), &served.state);
+    notes::release();
     publish(&name_lock, state, cluster)?;
 
     let mut printer = UpLog::new(cluster, state, lines, global);

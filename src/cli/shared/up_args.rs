@@ -193,6 +193,7 @@ impl Up {
         Ok(Launch {
             nodes,
             options: self.options(global, site_nodes)?,
+            extras: Default::default(),
             variables: self.subject.variables.clone(),
             environment,
         })

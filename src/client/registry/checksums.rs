@@ -11,7 +11,31 @@ use std::path::{Path, PathBuf};
 use crc32fast::Hasher;
 use serde::{Deserialize, Serialize};
 
+use super::own_files::belongs_to_disk;
 use crate::os::checksum;
+use crate::os::desktop_files::is_desktop_file;
+
+/// Which files in the folder of a node hold its data.
+#[derive(Clone, Copy)]
+pub(crate) enum DataFiles {
+    OfBuiltInStore,
+    /// A program may read any file, except those of a file manager.
+    OfProgram,
+    /// As in the checksums of version 0.4.0.
+    All,
+}
+
+impl DataFiles {
+    fn include(self, file: &Path) -> bool {
+        let name = file.file_name().unwrap_or_default();
+
+        match self {
+            DataFiles::OfBuiltInStore => belongs_to_disk(&name.to_string_lossy()),
+            DataFiles::OfProgram => !is_desktop_file(name),
+            DataFiles::All => true,
+        }
+    }
+}
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Checksums(BTreeMap<String, Disk>);
@@ -31,22 +55,33 @@ pub(crate) struct Differences {
 }
 
 impl Checksums {
-    pub(crate) fn of(directory: &Path, nodes: &[String]) -> io::Result<Checksums> {
+    pub(crate) fn of(
+        directory: &Path,
+        nodes: &[String],
+        counted: DataFiles,
+    ) -> io::Result<Checksums> {
         let mut disks = BTreeMap::new();
         for node in nodes {
-            disks.insert(node.clone(), Disk::read(directory, node)?);
+            disks.insert(node.clone(), Disk::read(directory, node, counted)?);
         }
 
         Ok(Checksums(disks))
     }
 
-    pub(crate) fn compare_with(&self, directory: &Path) -> io::Result<Differences> {
+    pub(crate) fn compare_with(
+        &self,
+        directory: &Path,
+        counted: DataFiles,
+    ) -> io::Result<Differences> {
         let mut differences = Differences::default();
 
         for (node, before) in &self.0 {
-            let now = Disk::read(directory, node)?;
+            let now = Disk::read(directory, node, counted)?;
+            if now == *before || Disk::read(directory, node, DataFiles::All)? == *before {
+                continue;
+            }
+
             let list = match now.files {
-                _ if now == *before => continue,
                 0 => &mut differences.gone,
                 files if files < before.files => &mut differences.incomplete,
                 _ => &mut differences.changed,
@@ -59,8 +94,8 @@ impl Checksums {
 }
 
 impl Disk {
-    fn read(directory: &Path, node: &str) -> io::Result<Disk> {
-        let files = files_of(directory, node)?;
+    fn read(directory: &Path, node: &str, counted: DataFiles) -> io::Result<Disk> {
+        let files = files_of(directory, node, counted)?;
 
         let mut hasher = Hasher::new();
         for file in &files {
@@ -76,14 +111,23 @@ impl Disk {
 
 /// A directory that we cannot read counts as one with files.
 pub(crate) fn has_files(directory: &Path, node: &str) -> bool {
-    !files_of(directory, node).is_ok_and(|files| files.is_empty())
+    !files_of(directory, node, DataFiles::OfProgram).is_ok_and(|files| files.is_empty())
 }
 
-fn files_of(directory: &Path, node: &str) -> io::Result<Vec<PathBuf>> {
+/// Returns the file of `node` that was modified last.
+pub(crate) fn newest_file(directory: &Path, node: &str, counted: DataFiles) -> Option<PathBuf> {
+    let files = files_of(directory, node, counted).ok()?;
+    let modified = |file: &PathBuf| file.metadata().ok()?.modified().ok();
+
+    files.into_iter().max_by_key(modified)
+}
+
+fn files_of(directory: &Path, node: &str, counted: DataFiles) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
 
     // A node has a directory. With several leaders, it has one file.
     list_files(&directory.join(node), &mut files)?;
+    files.retain(|file| counted.include(file));
     list_files(&directory.join(format!("{node}.log")), &mut files)?;
 
     files.sort();

@@ -72,7 +72,7 @@ fn belongs_to_cluster(name: &str, extensions: &[&str]) -> bool {
     OF_CLUSTER.contains(&name) || (is_numbered(node, "node-") && is_known)
 }
 
-fn belongs_to_disk(name: &str) -> bool {
+pub(super) fn belongs_to_disk(name: &str) -> bool {
     let finished = name.strip_suffix(".part").unwrap_or(name);
 
     matches!(name, "lock" | "meta.json" | "meta.part")

@@ -22,13 +22,15 @@
 //!
 //! A logout may remove the records. The directories stay, and `up --data-dir` opens them.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::checksums::Checksums;
+use super::checksums::{Checksums, DataFiles};
 use super::{RegistryError, StateFile, directories, own_directory, own_files, read};
+use crate::base::types::NodeId;
 
 const EXTENSION: &str = ".stopped";
 
@@ -53,6 +55,14 @@ impl StartOptions {
 
         self.flags.iter().any(names_program)
     }
+
+    pub(crate) fn data_files(&self) -> DataFiles {
+        if self.runs_programs() {
+            DataFiles::OfProgram
+        } else {
+            DataFiles::OfBuiltInStore
+        }
+    }
 }
 
 /// The record of a cluster that `stop` has ended at least once.
@@ -74,6 +84,28 @@ pub(crate) struct StoppedCluster {
     /// Identifies the process of the cluster at the last `stop`.
     #[serde(default)]
     pub(crate) nonce: Option<String>,
+    #[serde(default)]
+    pub(crate) ports: Ports,
+}
+
+/// The ports at the last `stop`. After `--port 0`, the flags do not tell them.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Ports {
+    pub(crate) control: Option<u16>,
+    pub(crate) nodes: BTreeMap<NodeId, u16>,
+}
+
+impl Ports {
+    pub(crate) fn of(state: &StateFile) -> Ports {
+        let port_of = |url: &str| reqwest::Url::parse(url).ok()?.port();
+        let nodes = state.nodes.iter();
+        let nodes = nodes.filter_map(|node| Some((node.id.clone(), port_of(&node.url)?)));
+
+        Ports {
+            control: port_of(&state.control),
+            nodes: nodes.collect(),
+        }
+    }
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -134,7 +166,7 @@ impl StoppedCluster {
         // Without checksums, `start` still notices a disk that is gone.
         let checksums = self
             .data()
-            .and_then(|data| Checksums::of(data, &self.nodes).ok());
+            .and_then(|data| Checksums::of(data, &self.nodes, self.options.data_files()).ok());
 
         self.state = State::Stopped { checksums };
         self.save()

@@ -1,5 +1,6 @@
 //! Options of a cluster, reasons why it cannot boot, and the reservation of its ports.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -71,6 +72,13 @@ impl Default for ClusterOptions {
     }
 }
 
+/// The options that [`ClusterOptions`] cannot gain, because it is released.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct BootExtras {
+    /// The ports that the nodes had before `stop`.
+    pub(crate) earlier_ports: BTreeMap<NodeId, u16>,
+}
+
 /// Why a cluster did not boot. No node is left running.
 #[derive(Debug, thiserror::Error)]
 pub enum BootError {
@@ -125,6 +133,21 @@ pub fn reserve_port(address: SocketAddr, what: &str) -> Result<ReservedPort, Boo
     })
 }
 
+/// Like [`reserve_port`]. If any port will do, it tries the `earlier` one first, which clients may still use.
+pub(crate) fn reserve_preferring(
+    address: SocketAddr,
+    earlier: Option<u16>,
+    what: &str,
+) -> Result<ReservedPort, BootError> {
+    if address.port() == 0
+        && let Some(port) = earlier
+        && let Ok(reserved) = ReservedPort::new(SocketAddr::new(address.ip(), port))
+    {
+        return Ok(reserved);
+    }
+    reserve_port(address, what)
+}
+
 pub fn random_seed() -> Result<u64, BootError> {
     getrandom::u64().map_err(|error| BootError::Random(error.to_string()))
 }
@@ -133,6 +156,7 @@ pub fn random_seed() -> Result<u64, BootError> {
 /// nodes are added or removed. A node whose name has no number gets the port of its `position`, counted from 0.
 pub(crate) fn reserve_node_port(
     options: &ClusterOptions,
+    extras: &BootExtras,
     id: &NodeId,
     position: usize,
 ) -> Result<(ReservedPort, SocketAddr), BootError> {
@@ -142,7 +166,8 @@ pub(crate) fn reserve_node_port(
         first => u16::try_from(usize::from(first) + offset).ok(),
     };
     let address = SocketAddr::new(options.host, port.unwrap_or(0));
-    let reserved = reserve_port(address, id.as_str())?;
+    let earlier = extras.earlier_ports.get(id).copied();
+    let reserved = reserve_preferring(address, earlier, id.as_str())?;
     let address = reserved.address().map_err(|source| BootError::Listen {
         address,
         node: id.to_string(),

@@ -22,6 +22,7 @@ use crate::hosts::processes::recipe::CLIENT_PORT;
 use crate::hosts::processes::template::{NodePorts, PortPair};
 use crate::hosts::processes::{EngineSpec, StartError, stored_range};
 use crate::model::wire::programs::Networking;
+use crate::os::desktop_files;
 use crate::os::process::{Guardian, User};
 
 /// Marks a data directory as made by this program for an engine.
@@ -468,7 +469,8 @@ fn stored_ports(
     let refuse = |code, why: String| {
         StartError::failed(code, format!("{} {why}", quote_path(root)), OTHER_DIRECTORY)
     };
-    if fs::read_dir(root).map_err(unusable(root))?.next().is_none() {
+    let names = desktop_files::other_names(root).map_err(unusable(root))?;
+    if names.is_empty() {
         return Ok(Vec::new());
     }
     let Manifest {

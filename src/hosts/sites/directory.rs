@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::shell::quote_path;
 use crate::hosts::sites::SitesError;
 use crate::hosts::sites::disk::{Header, LogFile, log_path};
+use crate::os::desktop_files;
 use crate::replica::disk::io::{Io, failed};
 use crate::replica::disk::{DiskError, SITES_MANIFEST};
 use crate::replica::multi_leader::{Registers, Topology};
@@ -113,8 +114,8 @@ pub(super) fn write_new(
 }
 
 fn is_empty(directory: &Path) -> Result<bool, DiskError> {
-    let mut entries = fs::read_dir(directory).map_err(failed("list", directory))?;
-    Ok(entries.all(|entry| entry.is_ok_and(|entry| entry.file_name() == UNFINISHED)))
+    let names = desktop_files::other_names(directory).map_err(failed("list", directory))?;
+    Ok(names.iter().all(|name| name == UNFINISHED))
 }
 
 fn write_manifest(io: &Io, directory: &Path, manifest: &Manifest) -> Result<(), DiskError> {

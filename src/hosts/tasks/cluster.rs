@@ -16,7 +16,7 @@ use crate::base::shell::CommandLine;
 use crate::base::sync::Mutex as SyncMutex;
 use crate::base::types::{ClusterId, Config, Election, Members, Mode, NodeId};
 use crate::hosts::cluster::boot::{
-    BootError, ClusterOptions, info, random_seed, reserve_node_port,
+    BootError, BootExtras, ClusterOptions, info, random_seed, reserve_node_port,
 };
 use crate::hosts::cluster::clock::Clock;
 use crate::hosts::cluster::core::ClusterCore;
@@ -39,6 +39,7 @@ use crate::replica::disk::disk_faults::DiskFaults;
 pub struct Cluster {
     pub(super) info: ClusterInfo,
     options: ClusterOptions,
+    pub(super) extras: BootExtras,
     pub(super) context: NodeContext,
     pub(super) core: Arc<ClusterCore>,
     slots: SyncMutex<BTreeMap<NodeId, Arc<Slot>>>,
@@ -71,6 +72,13 @@ impl Cluster {
     /// Boots all nodes or none: it binds all ports and opens all disks before a node starts. Returns once all nodes
     /// listen. A node whose disk cannot be read stays down, if at least one other node starts.
     pub async fn boot(options: ClusterOptions) -> Result<Arc<Cluster>, BootError> {
+        Cluster::boot_with(options, BootExtras::default()).await
+    }
+
+    pub(crate) async fn boot_with(
+        options: ClusterOptions,
+        extras: BootExtras,
+    ) -> Result<Arc<Cluster>, BootError> {
         let layout = ClusterLayout::from_options(&options)?;
         let count = layout.nodes.len();
         let budget = Budget::reserve(count, options.data_dir.is_some())?;
@@ -113,6 +121,7 @@ impl Cluster {
                 unreadable: SyncMutex::default(),
                 info,
                 options,
+                extras,
                 core,
                 slots: SyncMutex::default(),
                 members: Arc::new(Members::new(members)),
@@ -127,7 +136,9 @@ impl Cluster {
             }
         });
         let nodes = layout.nodes.iter().enumerate();
-        let ports = nodes.map(|(position, id)| reserve_node_port(&cluster.options, id, position));
+        let ports = nodes.map(|(position, id)| {
+            reserve_node_port(&cluster.options, &cluster.extras, id, position)
+        });
         // Ports are reserved before disks are created. Otherwise a failed boot would leave some disks behind, and the
         // next boot would take the others for lost.
         let ports = ports.collect::<Result<Vec<_>, BootError>>()?;
