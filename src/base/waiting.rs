@@ -2,11 +2,11 @@
 //!
 //! The work may block its own thread. So a second thread watches the clock, and prints one line if the work still runs.
 
-use std::io::{self, Write};
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread;
 use std::time::Duration;
 
+use crate::base::notes;
 use crate::base::text::clean;
 
 const NOTE_DELAY: Duration = Duration::from_secs(2);
@@ -25,8 +25,7 @@ impl Wait {
 
         thread::spawn(move || {
             if ended.recv_timeout(NOTE_DELAY) == Err(RecvTimeoutError::Timeout) {
-                // If standard error fails, there is no place left to report it.
-                let _ = writeln!(io::stderr(), "{line}");
+                notes::print(&line);
             }
         });
         Wait { _running: running }

@@ -29,6 +29,7 @@ mod up_flags;
 mod usage;
 
 use std::ffi::{OsStr, OsString};
+use std::io::IsTerminal;
 use std::process::ExitCode;
 
 use clap::builder::Resettable;
@@ -36,8 +37,8 @@ use clap::error::{ContextKind, ErrorKind};
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::CompleteEnv;
 
-use crate::base::debug_log;
 use crate::base::secrets::mask_passwords;
+use crate::base::{debug_log, notes};
 use crate::cli::data::{dump, kv, load};
 use crate::cli::faults::{inject, kill, trigger};
 use crate::cli::judge::{chaos, check, compare, crashtest, lost, sim, sweep};
@@ -163,6 +164,9 @@ pub fn main() -> ExitCode {
         Err(error) => return refuse(&error),
     };
     cli.global.color.apply();
+    if cli.global.json && !std::io::stderr().is_terminal() && !cli.command.reports_while_running() {
+        notes::hold();
+    }
     if let Some(warning) = debug_log::warning_of_unknown_value() {
         out::warn(&warning);
     }
@@ -174,12 +178,15 @@ pub fn main() -> ExitCode {
     if let Some(sentence) = process::left_behind() {
         notices::notify(sentence);
     }
-    match result {
+    let code = match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => error
             .for_target(&cli.global, cli.command.peers())
             .print(cli.global.json),
-    }
+    };
+
+    notes::release();
+    code
 }
 
 /// Exits with 0 if the parser accepts the command line, and with 2 otherwise.
@@ -275,6 +282,19 @@ impl Command {
             Watch(_) | Logs(_) | Ls(_) | Engines(_) | Manual(_) | Completions(_) => false,
             Chaos(_) | Crashtest(_) | Sweep(_) | Run(_) | Compare(_) | Check(_) | Sim(_) => false,
             Exercise(_) | Grade(_) | Load(_) => false,
+        }
+    }
+
+    /// Returns whether the command may run for so long that its notes cannot wait for its end. `up` and `attach` release
+    /// theirs after the boot.
+    fn reports_while_running(&self) -> bool {
+        use Command::*;
+
+        match self {
+            Up(_) | Attach(_) => detach::is_in_background(),
+            Node(_) | Compose(_) | Watch(_) | Logs(_) | Load(_) | Exercise(_) | Grade(_) => true,
+            Chaos(_) | Crashtest(_) | Sweep(_) | Run(_) | Compare(_) | Check(_) | Sim(_) => true,
+            _ => false,
         }
     }
 

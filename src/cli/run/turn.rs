@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::base::task;
+use crate::base::{notes, task};
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::report::INTERRUPTED;
 use crate::cli::shared::shutdown_signal::ShutdownSignal;
@@ -35,6 +35,7 @@ pub(super) fn finish_despite_signal(command: &str, name: &str) -> Result<(), Cli
 
     task::spawn(async move {
         shutdown.wait().await;
+        notes::release();
         out::warn(&first);
 
         shutdown.wait().await;

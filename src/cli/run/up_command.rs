@@ -3,6 +3,7 @@
 use tokio_util::sync::CancellationToken;
 
 use crate::base::error_code::ErrorCode;
+use crate::base::notes;
 use crate::cli::run::stop;
 use crate::cli::run::up::CLIENTS_REACH;
 use crate::cli::shared::client_command::{ClientCommand, Signals, exit_code};
@@ -13,6 +14,9 @@ use crate::cli::shared::up_args::Up;
 use crate::cli::shared::{CliError, GlobalArgs, kept_data, out};
 use crate::client::registry;
 use crate::front::page;
+use crate::front::views::log_lines::LogStyle;
+use crate::hosts::cluster::host::NodeHost;
+use crate::model::wire::log::LogPosition;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
 
 pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
@@ -48,7 +52,12 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
 
     let store = cluster.host().store();
     let command = command.direct(Some(&launch), &cluster.state, store.as_ref());
+    notes::release();
     let status = signals.run(command, Some(&down)).await;
+    if status.as_ref().is_ok_and(|status| !status.success()) {
+        explain_failure(up, cluster.host(), global);
+    }
+
     let recording = cluster.recording(up.html.is_some()).await;
     cluster.stop_gently().await;
     let saved = up.html.as_ref().map(|file| match &recording {
@@ -60,4 +69,33 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
         .hint("leave out --record 0")),
     });
     CliError::after_verdict(exit_code(status.map_err(not_started)?), global.json, saved)
+}
+
+/// The log ends with the cluster, so this is the last moment at which a CI job can get it.
+fn explain_failure(up: &Up, cluster: &dyn NodeHost, global: &GlobalArgs) {
+    if global.verbose {
+        out::warn("the command failed; this is the log of its cluster:");
+        print_log(cluster);
+    } else if up.html.is_none() && !global.json {
+        let note =
+            "note: the command failed; for the log of its cluster, give `up` -v or --html FILE";
+        out::note(global, note);
+    }
+}
+
+fn print_log(cluster: &dyn NodeHost) {
+    let style = LogStyle::of(&cluster.info(), false);
+    let mut position = LogPosition::default();
+
+    loop {
+        let page = cluster.core().events.page(position);
+        for line in style.lines(&page.items) {
+            out::warn(&style.format(&line));
+        }
+
+        if !page.is_full() {
+            return;
+        }
+        position = page.next;
+    }
 }

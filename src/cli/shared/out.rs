@@ -16,6 +16,7 @@ use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
 use crate::base::debug_log::OrLog;
+use crate::base::notes;
 use crate::base::sync::Mutex;
 use crate::base::text::{for_terminal, safe, safe_json};
 use crate::base::waiting::Wait;
@@ -232,8 +233,7 @@ pub(crate) fn note_wait(global: &GlobalArgs, awaited: &str) -> Option<Wait> {
 
 /// Prints a warning to stderr, even with `-q`.
 pub(crate) fn warn(text: &str) {
-    // If stderr fails, there is no place left to report it.
-    let _ = writeln!(anstream::stderr().lock(), "{}", safe(text));
+    notes::print(&safe(text));
 }
 
 /// Prints a detail to stderr, if `-v` was given.
@@ -254,10 +254,15 @@ pub(crate) async fn stdout_closed() {
     }
 
     if let Ok(stdout) = std::io::stdout().as_fd().try_clone_to_owned()
-        && let Ok(stdout) = AsyncFd::with_interest(stdout, Interest::ERROR)
-        && stdout.ready(Interest::ERROR).await.is_ok()
+        && let Ok(stdout) = AsyncFd::with_interest(stdout, Interest::WRITABLE)
     {
-        return;
+        // Only Linux reports a pipe without a reader as an error. All systems report it as closed for writing.
+        while let Ok(mut event) = stdout.writable().await {
+            if event.ready().is_write_closed() {
+                return;
+            }
+            event.clear_ready();
+        }
     }
     std::future::pending().await
 }
