@@ -8,14 +8,15 @@ use std::time::Duration;
 use clap::Args;
 use clap_complete::engine::ArgValueCandidates;
 use serde::Serialize;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::base::error_code::ErrorCode;
 use crate::base::server::{BODY_PIECE, READ_TIMEOUT};
 use crate::base::text::{clean, clean_lines, format_number, join, safe_json};
 use crate::base::types::NodeId;
 use crate::base::value::{InvalidValue, Key, MAX_KEY, MAX_VALUE, Value};
-use crate::cli::data::leader_finder::{self, LeaderFinder, NodeAnswers};
+use crate::cli::data::election_wait;
+use crate::cli::data::leader_finder::{self, LeaderFinder, NodeAnswers, RETRY_PAUSE};
 use crate::cli::shared::args::duration;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::{NODE_TIMEOUT, Peers};
@@ -23,13 +24,17 @@ use crate::cli::shared::time_watch::{STEP_PATIENCE, TimeWatch};
 use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
 use crate::client::cluster_status::needs_majority_to_lead;
 use crate::client::data::{
-    DataClient, NO_ANSWER, RequestError, WriteOptions, WriteOutcome, outcome_of, split_token,
+    DataClient, FailedRead, NO_ANSWER, RequestError, WriteOptions, WriteOutcome, outcome_of,
+    split_token,
 };
 use crate::model::wire::control::{ClusterStatus, NodeAddress};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::outcome::Outcome;
 
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long a linearizable read waits for a new leader.
+const ELECTION_WAIT: Duration = WRITE_TIMEOUT;
 
 /// Set a key
 ///
@@ -635,6 +640,8 @@ pub(crate) struct Get {
     #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(candidates::one_node_or_all))]
     from: Option<String>,
     /// How up to date the value must be
+    ///
+    /// Without --from, a linearizable read waits up to 10s for an election, if a quorum can hold one.
     #[arg(long, value_enum, value_name = "HOW", default_value_t)]
     consistency: Consistency,
     /// Print the version of the key, not its value
@@ -659,6 +666,76 @@ impl Get {
         }
         time.explain(read).await
     }
+
+    /// Reads from one node. A linearizable read that names no node waits for an election.
+    async fn read(
+        &self,
+        key: &Key,
+        nodes: &[NodeAddress],
+        global: &GlobalArgs,
+    ) -> Result<ReadAttempt, CliError> {
+        // With `leader` and `linearizable`, a node refuses to return old data, so a note about it would be wrong.
+        let note_args = GlobalArgs {
+            quiet: global.quiet || self.consistency != Consistency::Local,
+            ..global.clone()
+        };
+        let time = TimeWatch::new(global, &self.peers);
+        let deadline = Instant::now() + ELECTION_WAIT;
+
+        let mut attempt = self.read_once(key, nodes, &time, &note_args).await?;
+        if self.consistency != Consistency::Linearizable || self.from.is_some() {
+            return Ok(attempt);
+        }
+
+        let retries = async {
+            while let Err(failed) = &attempt.found
+                && election_wait::may_help(&attempt.node.id, failed, &self.peers, &note_args).await
+            {
+                sleep(RETRY_PAUSE).await;
+                attempt = self.read_once(key, nodes, &time, &note_args).await?;
+            }
+            Ok(())
+        };
+        match timeout_at(deadline, retries).await {
+            Ok(Err(error)) => Err(error),
+            Ok(Ok(())) | Err(_) => Ok(attempt),
+        }
+    }
+
+    async fn read_once(
+        &self,
+        key: &Key,
+        nodes: &[NodeAddress],
+        time: &TimeWatch<'_>,
+        global: &GlobalArgs,
+    ) -> Result<ReadAttempt, CliError> {
+        let from = self.from.as_deref();
+        let mut chosen = choose_nodes(from, self.consistency, nodes, &self.peers, global).await?;
+        let client = self.client(NODE_TIMEOUT, time).await?;
+
+        let node = chosen.remove(0);
+        let read = client.read(&node.url, key, self.consistency);
+        let found = self.await_read(read, time).await;
+        let mut attempt = ReadAttempt { node, found };
+
+        for node in chosen {
+            if attempt.found.is_ok() {
+                break;
+            }
+            // The answer of a running node explains more than a dead node does.
+            match client.read(&node.url, key, self.consistency).await {
+                Err(failed) if failed.error == RequestError::ConnectionRefused => {}
+                found => attempt = ReadAttempt { node, found },
+            }
+        }
+        Ok(attempt)
+    }
+}
+
+struct ReadAttempt {
+    node: NodeAddress,
+    /// The values of the key, and its version.
+    found: Result<(Vec<Value>, Option<String>), FailedRead>,
 }
 
 #[derive(Serialize)]
@@ -678,34 +755,10 @@ pub(crate) async fn get(args: &Get, global: &GlobalArgs) -> Result<(), CliError>
     if args.from.as_deref() == Some("all") {
         return get_from_all(args, &key, &nodes, global).await;
     }
-    // With `leader` and `linearizable`, a node refuses to return old data, so a note about it would be wrong.
-    let quiet = GlobalArgs {
-        quiet: true,
-        ..global.clone()
-    };
-    let note_args = match consistency {
-        Consistency::Local => global,
-        Consistency::Leader | Consistency::Linearizable => &quiet,
-    };
-    let chosen = choose_nodes(args.from.as_deref(), &nodes, &args.peers, note_args).await?;
-    let mut node = &chosen[0];
 
-    let time = TimeWatch::new(global, &args.peers);
-    let client = args.client(NODE_TIMEOUT, &time).await?;
-    let mut found = args
-        .await_read(client.get_siblings(&node.url, &key, consistency), &time)
-        .await;
-    for next in &chosen[1..] {
-        if found.is_ok() {
-            break;
-        }
-        // The answer of a running node explains more than a dead node does.
-        match client.get_siblings(&next.url, &key, consistency).await {
-            Err(RequestError::ConnectionRefused) => {}
-            answer => (node, found) = (next, answer),
-        }
-    }
-    let (values, version) = found.map_err(|error| request_failed(&node.id, &error, consistency))?;
+    let ReadAttempt { node, found } = args.read(&key, &nodes, global).await?;
+    let (values, version) =
+        found.map_err(|failed| request_failed(&node.id, &failed.error, consistency))?;
     let Some(value) = values.last() else {
         let error = no_such_key(&key, &node.id);
         if looks_like_flag(key.as_str()) {
@@ -851,6 +904,7 @@ fn print_value(value: &Value) -> Result<(), CliError> {
 /// nodes tell nothing about themselves, returns all of them.
 async fn choose_nodes(
     from: Option<&str>,
+    consistency: Consistency,
     nodes: &[NodeAddress],
     peers: &Peers,
     global: &GlobalArgs,
@@ -860,7 +914,11 @@ async fn choose_nodes(
     }
     let answers = NodeAnswers::query(nodes, NODE_TIMEOUT).await?;
     if let Some((node, status)) = answers.leader {
-        leader_finder::await_applied_log(&node, &status, &TimeWatch::new(global, peers)).await?;
+        // For a linearizable read, the leader itself waits for that.
+        if consistency != Consistency::Linearizable {
+            let time = TimeWatch::new(global, peers);
+            leader_finder::await_applied_log(&node, &status, &time).await?;
+        }
 
         let (id, url) = (status.node_id, node.url);
         out::detail(global, &format!("reading from the leader, {id}"));
@@ -953,7 +1011,14 @@ pub(crate) async fn keys(args: &Keys, global: &GlobalArgs) -> Result<(), CliErro
     } else {
         NODE_TIMEOUT
     })?;
-    let chosen = choose_nodes(args.from.as_deref(), &nodes, &args.peers, global).await?;
+    let chosen = choose_nodes(
+        args.from.as_deref(),
+        Consistency::Local,
+        &nodes,
+        &args.peers,
+        global,
+    )
+    .await?;
     let node = &chosen[0];
     let keys = client.keys(&node.url, &Key::new(&args.prefix)).await;
     let keys = keys.map_err(|error| request_failed(&node.id, &error, Consistency::Local))?;

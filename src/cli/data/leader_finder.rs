@@ -22,7 +22,7 @@ use crate::model::wire::data::{NodeDetail, NodeStatus};
 use crate::model::wire::time::TimePace;
 
 /// Pause before all nodes are asked again while there is no leader.
-const RETRY_PAUSE: Duration = Duration::from_millis(20);
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// How long the nodes may take to answer once a follower has answered. The answer of a leader ends the wait earlier.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(500);

@@ -1,6 +1,7 @@
 //! The commands that read and write keys.
 
 pub(super) mod dump;
+mod election_wait;
 pub(super) mod kv;
 mod leader_finder;
 pub(super) mod load;
