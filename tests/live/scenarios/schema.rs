@@ -8,8 +8,9 @@ use serde_json::Value as Json;
 use super::{folder, shipped, text};
 
 fn schema() -> Json {
-    let text = std::fs::read_to_string(folder().join("scenario.schema.json")).expect("the schema");
-    serde_json::from_str(&text).expect("JSON")
+    // The link to it beside the scenarios is a plain file in a clone by Git for Windows.
+    let text = include_str!("../../../src/manual/schemas/scenario.json");
+    serde_json::from_str(text).expect("JSON")
 }
 
 /// Returns the long form of a definition, which is a table.
