@@ -1,0 +1,37 @@
+# Runs the two commands of the README on a new machine.
+name: test
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+jobs:
+  readme:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [ubuntu-latest, macos-latest]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+
+      - name: Install Rust
+        run: rustup toolchain install stable --profile minimal --no-self-update && rustup default stable
+
+      - name: cargo run
+        run: |
+          cargo run -- up --nodes 3 --detach
+          cargo run -q -- put name Alice
+          cargo run -q -- wait equal
+          cargo run -q -- kill node-1 --wait
+          cargo run -q -- status
+          test "$(cargo run -q -- get name)" = Alice
+          cargo run -q -- down
+
+      - name: cargo test
+        run: cargo test
