@@ -393,6 +393,7 @@ fn kept_counts_its_faults_and_none_aims_at_a_peer_of_a_single_node() {
     assert!(planned.iter().all(|fault| !fault.contains("follower")));
     let faults = report["faults"].as_array().expect("faults");
     let count = faults.iter().filter(|it| it["tookEffect"] == true).count();
+    assert!(count > 0, "{report}");
     let headline = format!("KEPT: what raft + quorum promises; {count} faults took effect");
     chaos(&home, &flags)
         .assert()

@@ -111,18 +111,22 @@ fn changes_of_members_take_roles() {
         up.says(&["put", "k", "1", "--retry", PATIENT]);
         up.json(&["wait", "leader", "equal", "--json", PATIENT])["leader"].take()
     };
-    assert_ne!(
+    let assert_other = |leader: serde_json::Value, node: &serde_json::Value| {
+        assert_ne!(leader, node.as_str().expect("a node"));
+    };
+
+    assert_other(
         leader(),
-        up.json(&["transfer", "follower", "--json"])["leader"]
+        &up.json(&["transfer", "follower", "--json"])["leader"],
     );
-    assert_ne!(
+    assert_other(
         leader(),
-        call(&up, "POST", "/api/transfer?to=follower", 200)["leader"]
+        &call(&up, "POST", "/api/transfer?to=follower", 200)["leader"],
     );
     assert_eq!(leader(), up.json(&["remove", "leader", "--json"])["node"]);
-    assert_ne!(
+    assert_other(
         leader(),
-        call(&up, "POST", "/api/members/follower/remove", 200)["node"]
+        &call(&up, "POST", "/api/members/follower/remove", 200)["node"],
     );
     assert_eq!(
         up.json(&["get", "k", "--from", "random", "--json"])["value"],

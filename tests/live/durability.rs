@@ -289,6 +289,8 @@ fn nodes_with_different_histories_converge_when_the_mode_changes_to_raft() {
     assert!(keys.iter().all(|list| *list == keys[0]), "{keys:?}");
     if keys[0].contains("others11") {
         assert_eq!(from("node-1"), "others");
+    } else {
+        assert!(keys[0].contains("alone19"), "{keys:?}");
     }
 }
 
