@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use toml::Spanned;
-use toml::de::{DeTable, DeValue, Deserializer, ValueDeserializer};
+use toml::de::{DeArray, DeTable, DeValue, Deserializer, ValueDeserializer};
 
 use crate::base::types::{Config, Election, Mode, NodeId, Replication};
 use crate::model::faults::Fault;
@@ -14,7 +14,8 @@ use crate::model::wire::store::{ClientCapabilities, LinkControl, StoreInfo};
 use crate::replica::multi_leader::{Conflicts, Topology};
 use crate::trials::scenario::check::CheckTable;
 use crate::trials::scenario::extras::{Script, StepExtras};
-use crate::trials::scenario::format::{ConditionTable, ScenarioFile, Span};
+use crate::trials::scenario::format::{ConditionTable, ScenarioFile, Span, StepTable};
+use crate::trials::scenario::memory;
 use crate::trials::scenario::question::Question;
 use crate::trials::scenario::script::{
     Call, DEFAULT_TIMEOUT, ParseError, Step, StepAction, StepSource, error_at, line, toml_error,
@@ -44,6 +45,8 @@ pub(crate) struct ScenarioSource<'a> {
 
 impl<'a> ScenarioSource<'a> {
     pub(crate) fn parse(text: &'a str) -> Result<ScenarioSource<'a>, ParseError> {
+        memory::check(text)?;
+
         let source = ScenarioSource::deserialize(text).map_err(|error| {
             let mut error = toml_error(text, &error);
             // The public tables list only their own keys as the expected ones.
@@ -92,7 +95,10 @@ impl<'a> ScenarioSource<'a> {
                 .collect::<Result<_, _>>()?,
             _ => Vec::new(),
         };
-        let file = ScenarioFile::deserialize(Deserializer::from(root))?;
+        let steps = take_steps(root.get_mut());
+        let mut file = ScenarioFile::deserialize(Deserializer::from(root))?;
+        file.steps = steps?;
+
         Ok(ScenarioSource {
             text,
             file,
@@ -278,6 +284,19 @@ impl<'a> ScenarioSource<'a> {
         }
         Ok(scenario)
     }
+}
+
+/// Reads the steps into a list of the exact size. Serde would double it repeatedly, and a step takes kilobytes.
+fn take_steps(root: &mut DeTable) -> Result<Vec<Spanned<StepTable>>, toml::de::Error> {
+    let Some(DeValue::Array(tables)) = root.get_mut("step").map(Spanned::get_mut) else {
+        return Ok(Vec::new());
+    };
+
+    let mut steps = Vec::with_capacity(tables.len());
+    for table in std::mem::replace(tables, DeArray::new()) {
+        steps.push(Spanned::deserialize(ValueDeserializer::from(table))?);
+    }
+    Ok(steps)
 }
 
 fn take_extras(step: &mut Spanned<DeValue>) -> Result<StepExtras, toml::de::Error> {

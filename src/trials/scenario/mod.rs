@@ -13,6 +13,7 @@ pub mod format;
 mod http;
 mod leaders;
 mod log_condition;
+mod memory;
 mod player;
 pub(crate) mod question;
 pub mod script;

@@ -180,7 +180,8 @@ impl Script {
             .map_or(DEFAULT_TIMEOUT.as_micros() as Micros, |within| {
                 within.micros()
             });
-        let (mut steps, mut extras) = (Vec::new(), Vec::new());
+        let mut steps = Vec::with_capacity(file.steps.len());
+        let mut extras = Vec::with_capacity(file.steps.len());
         let line_ends: Vec<usize> = text.match_indices('\n').map(|(at, _)| at).collect();
         for (step, mut step_extras) in played {
             step_extras.has_within = step.get_ref().within.is_some();
