@@ -319,7 +319,10 @@ fn no_hint_leads_to_base64_as_a_value() {
 #[test]
 fn refused_key_is_named_with_the_true_count() {
     let up = Up::steady(&["--nodes", "2", "--leaders", "2", "--max-value", "1KiB"]);
-    let large = "x".repeat(2000);
+
+    // Each sibling fits, so only the store, which keeps no siblings, can refuse this cell.
+    let sibling = "1".repeat(1000);
+    let large = format!(r#""{{""siblings"":[{sibling},{sibling}]}}""#);
 
     for (prefix, rows, line) in [
         ("a", format!("a1,1\na2,{large}\na3,3"), "line 3"),
