@@ -378,7 +378,10 @@ impl Signals {
         let status = loop {
             let signal = tokio::select! {
                 biased;
-                Some(received) = self.0.recv() => Some(received.signal).filter(|_| !received.is_from_keys),
+                Some(received) = self.0.recv() => {
+                    let has_got_it = received.is_from_keys && !process.has_left_our_group();
+                    (!has_got_it).then_some(received.signal)
+                }
                 Some(()) = OptionFuture::from(terminate.map(CancellationToken::cancelled)) => {
                     terminate = None;
                     Some(SIGTERM)

@@ -3,51 +3,73 @@
 //! A process that has exited stays a zombie until its parent waits for it, and a test that has spawned `cluster up` waits
 //! only after `cluster down`. A zombie still accepts signals, so this module asks a pidfd, or else `ps`.
 
+use std::io;
 use std::os::fd::OwnedFd;
 use std::process::Command;
+use std::sync::OnceLock;
+use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::process::{Pid, test_kill_process};
 
 use super::table::Entry;
 use crate::os::platform::is_portable;
+
+/// Without `ps`, a process that still accepts signals after this time counts as a zombie.
+const BLIND_WAIT: Duration = Duration::from_secs(1);
 
 pub(crate) struct RunningProcess {
     pid: u32,
     /// Stays with this process even if its id is reused.
     pidfd: Option<OwnedFd>,
+    blind_since: OnceLock<Instant>,
 }
 
 impl RunningProcess {
     pub(crate) fn open(pid: u32) -> RunningProcess {
         let pidfd = if is_portable() { None } else { open_pidfd(pid) };
-        RunningProcess { pid, pidfd }
+        RunningProcess {
+            pid,
+            pidfd,
+            blind_since: OnceLock::new(),
+        }
     }
 
     /// Returns false once all threads have ended, even if the parent has not waited for the process.
     pub(crate) fn is_running(&self) -> bool {
         let Some(pidfd) = &self.pidfd else {
-            return listed_state(self.pid).is_some_and(|state| !has_exited(&state));
+            return listed_state(self.pid)
+                .map_or_else(|_| self.may_still_run(), |state| !has_exited(&state));
         };
 
         let no_wait = Timespec::default();
         poll(&mut [PollFd::new(pidfd, PollFlags::IN)], Some(&no_wait)) == Ok(0)
+    }
+
+    /// A sandbox of macOS refuses to start `ps`.
+    fn may_still_run(&self) -> bool {
+        let exists = to_pid(self.pid).is_some_and(|pid| test_kill_process(pid).is_ok());
+        exists && self.blind_since.get_or_init(Instant::now).elapsed() < BLIND_WAIT
     }
 }
 
 /// Returns whether a process is suspended, for example by Ctrl-Z.
 pub(crate) fn is_suspended(pid: u32) -> bool {
     if is_portable() {
-        return listed_state(pid).is_some_and(|state| state.starts_with('T'));
+        return listed_state(pid).is_ok_and(|state| state.starts_with('T'));
     }
     Entry::of(pid).is_some_and(|entry| entry.state == 'T')
 }
 
+fn to_pid(pid: u32) -> Option<Pid> {
+    Pid::from_raw(pid.try_into().ok()?)
+}
+
 #[cfg(target_os = "linux")]
 fn open_pidfd(pid: u32) -> Option<OwnedFd> {
-    use rustix::process::{Pid, PidfdFlags, pidfd_open};
+    use rustix::process::{PidfdFlags, pidfd_open};
 
-    let pid = Pid::from_raw(pid.try_into().ok()?)?;
-    pidfd_open(pid, PidfdFlags::empty()).ok()
+    pidfd_open(to_pid(pid)?, PidfdFlags::empty()).ok()
 }
 
 #[cfg(not(target_os = "linux"))]
@@ -55,26 +77,25 @@ fn open_pidfd(_pid: u32) -> Option<OwnedFd> {
     None
 }
 
-/// Returns the letters that `ps` shows, such as `S+`, if it lists the process. A test may have cleared `PATH`.
-fn listed_state(pid: u32) -> Option<String> {
+/// Returns the letters that `ps` shows, such as `S+`, or none without such a process. A test may have cleared `PATH`.
+fn listed_state(pid: u32) -> io::Result<String> {
     let mut ps = Command::new("/bin/ps");
     ps.args(["-o", "stat=", "-p", &pid.to_string()]);
-    let output = ps.output().ok()?;
+    let output = ps.output()?;
 
-    let state = String::from_utf8_lossy(&output.stdout).trim().to_owned();
-    (!state.is_empty()).then_some(state)
+    Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
 /// Linux shows `Zl` once the main thread has ended, while other threads still hold the files.
 fn has_exited(state: &str) -> bool {
-    state.starts_with('Z') && !state.contains('l')
+    state.is_empty() || (state.starts_with('Z') && !state.contains('l'))
 }
 
 #[cfg(test)]
 mod tests {
     use std::process::Stdio;
 
-    use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
+    use rustix::process::{WaitId, WaitIdOptions, waitid};
 
     use super::*;
 

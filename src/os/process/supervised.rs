@@ -128,6 +128,15 @@ impl Process {
         running.filter_map(|(id, _)| id).collect()
     }
 
+    /// Whether the program has founded a process group of its own, as `timeout` does.
+    pub(crate) fn has_left_our_group(&self) -> bool {
+        use rustix::process::{getpgid, getpgrp};
+
+        let id = self.supervisor.state.borrow().id;
+        let program = id.and_then(|id| Pid::from_raw(id as i32));
+        program.is_some() && getpgid(program).is_ok_and(|group| group != getpgrp())
+    }
+
     /// Signals only the program.
     pub(crate) fn signal(&self, signal: i32) {
         self.supervisor.order(&Order::Signal(signal));
