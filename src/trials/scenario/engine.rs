@@ -95,9 +95,9 @@ impl<'a> ScenarioSource<'a> {
                 .collect::<Result<_, _>>()?,
             _ => Vec::new(),
         };
-        let steps = take_steps(root.get_mut());
+        let steps = take_steps(root.get_mut())?;
         let mut file = ScenarioFile::deserialize(Deserializer::from(root))?;
-        file.steps = steps?;
+        file.steps = steps;
 
         Ok(ScenarioSource {
             text,
