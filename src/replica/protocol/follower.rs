@@ -25,6 +25,7 @@
 //! order, and replaces its log and store once it has all of them.
 
 use crate::base::event::Event;
+use crate::base::event::message_outcome::Reason;
 use crate::base::types::{
     Election, EntryId, Incarnation, Index, LeaderTerm, NodeId, Time, index_of,
 };
@@ -69,6 +70,7 @@ impl Node {
         let is_accepted = self.accepts_data(now, &leader_term, header.data)
             && self.accept_leader(now, &leader_term);
         if !is_accepted {
+            self.note_rejected_leader(leader_term.term);
             if let Some(rejection) = self.stale_response(body) {
                 self.send_numbered(from, NO_SEQ, rejection);
             }
@@ -159,6 +161,11 @@ impl Node {
     ) -> AppendOutcome {
         // The consistency check: a log that contains `prev` equals the leader's up to there (§3.5).
         if !self.log.contains(prev.as_ref()) {
+            self.note_declined(Reason::LogMismatch {
+                prev_index: prev.as_ref().map_or(0, |id| id.index),
+                prev_term: prev.as_ref().map_or(0, |id| id.term),
+                last_index: self.log.last_index(),
+            });
             return self.mismatch();
         }
 
@@ -172,6 +179,9 @@ impl Node {
         entries.drain(..known);
 
         let Some(first_new) = entries.first().map(|entry| entry.id.index) else {
+            if known > 0 {
+                self.note_declined(Reason::AlreadyStored);
+            }
             return AppendOutcome::Stored(upto);
         };
 
@@ -179,6 +189,7 @@ impl Node {
         let leaves_gap = first_new > self.log.last_index() + 1;
         let replaces_applied = first_new <= self.applied;
         if leaves_gap || replaces_applied {
+            self.note_declined(Reason::ConflictsWithApplied { index: first_new });
             return self.mismatch();
         }
 
@@ -291,18 +302,22 @@ impl Node {
         let is_late = self.is_late_snapshot(leader_term, incarnation, chunk.last.as_ref());
         if is_late {
             // The snapshot contains only committed entries, and they are here already.
+            self.note_declined(Reason::AlreadyStored);
             self.on_leader_commit(chunk.last.as_ref(), 0);
             return SnapshotProgress::Installed;
         }
 
         let source = (leader_term.clone(), incarnation);
         let Some(partial) = self.partial_snapshot_for(source, &chunk) else {
+            self.note_declined(Reason::MissingChunk);
             return SnapshotProgress::Upto(None);
         };
 
         // An earlier chunk is missing. The response tells the leader where to continue.
         if partial.upto < chunk.after {
-            return SnapshotProgress::Upto(partial.upto);
+            let progress = SnapshotProgress::Upto(partial.upto);
+            self.note_declined(Reason::MissingChunk);
+            return progress;
         }
 
         // After an invalid item, the leader must start again.

@@ -58,6 +58,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::base::event::Event;
+use crate::base::event::message_outcome::Reason;
 use crate::base::types::{
     Election, EntryId, Index, Members, NodeId, TERM_LIMIT, Term, Time, index_of, sooner,
 };
@@ -261,7 +262,7 @@ impl Node {
     pub(super) fn on_ack(&mut self, now: Time, from: &NodeId, header: &Header, body: Body) {
         let is_current = self.record_response(now, from, header);
         if !is_current {
-            return;
+            return self.note_declined(Reason::EarlierIncarnation);
         }
 
         self.record_leader_contact(now, self.term);
@@ -397,8 +398,15 @@ impl Node {
         match outcome {
             // The follower has the leader's log on disk up to `upto`, unless another leader has truncated it since.
             AppendOutcome::Stored(upto) => {
+                let match_index = progress.match_index;
                 if is_replicating && seq > progress.truncated_seq {
                     progress.raise_match(now, upto.min(last_index));
+                } else {
+                    return self.note_declined(Reason::NotAwaited);
+                }
+
+                if upto < match_index {
+                    self.note_declined(Reason::AlreadyMatched { match_index });
                 }
             }
             // The follower could not attach the entries to its log.
@@ -408,9 +416,11 @@ impl Node {
 
                 if is_replicating && was_awaited {
                     self.go_back(from, prefix_end, applied);
+                } else {
+                    self.note_declined(Reason::NotAwaited);
                 }
             }
-            AppendOutcome::Stale => {}
+            AppendOutcome::Stale => self.note_declined(Reason::NotAwaited),
         }
     }
 

@@ -35,6 +35,7 @@ use std::time::Duration;
 
 use crate::base::event::Event;
 use crate::base::event::fact::NoEffect;
+use crate::base::event::message_outcome::Reason;
 use crate::base::rng::{Rng, mix};
 use crate::base::types::{
     ClusterId, Config, Election, EntryId, Incarnation, Index, LeaderTerm, Members, NodeId,
@@ -412,6 +413,8 @@ impl Node {
             Body::HeartbeatAck { .. } | Body::AppendAck(_) | Body::SnapshotAck { .. } => {
                 if self.check_still_leader(now, &header) {
                     self.on_ack(now, &from, &header, body);
+                } else if self.is_leader() {
+                    self.note_ignored_response(header.term, Reason::NotFromFollower);
                 }
             }
 
@@ -556,6 +559,7 @@ impl Node {
     /// greater leader term.
     pub(super) fn check_still_leader(&mut self, now: Time, response: &Header) -> bool {
         if !self.is_leader() {
+            self.note_declined(Reason::NotLeader);
             return false;
         }
 

@@ -1,10 +1,12 @@
-//! What a node notes for people while it steps: each stage of a write, and each decision in an election.
+//! What a node notes for people while it steps: each stage of a write, each decision in an election, and why it
+//! rejects or ignores a message.
 //!
 //! A host that wants notes calls [`Node::begin_notes`] before a batch, and [`Node::take_notes`] after it. No rule of the
 //! protocol reads them, so a node does the same with notes and without.
 
 use crate::base::event::fact::{ConditionKind, Fact, NoEffect, WriteStage};
-use crate::base::types::{EntryId, Index, NodeId};
+use crate::base::event::message_outcome::Reason;
+use crate::base::types::{EntryId, Index, NodeId, Term};
 use crate::base::value::{Key, Value};
 use crate::replica::kv::{Applied, Command, Outcome};
 use crate::replica::protocol::log::Entry;
@@ -19,6 +21,8 @@ pub(crate) enum Note {
     Event,
     Fact(Fact),
     Write(WriteNote),
+    /// The node has rejected or ignored the message of this step.
+    Declined(Reason),
 }
 
 /// A write that shares its key and its value with the log. Under load most are only counted, so nothing is copied yet.
@@ -44,6 +48,32 @@ impl Node {
 
     pub(super) fn note(&mut self, fact: Fact) {
         self.add_note(Note::Fact(fact));
+    }
+
+    pub(super) fn note_declined(&mut self, reason: Reason) {
+        self.add_note(Note::Declined(reason));
+    }
+
+    /// Notes that this node does not follow the leader of `term`.
+    pub(super) fn note_rejected_leader(&mut self, term: Term) {
+        let current_term = self.term;
+
+        self.note_declined(if term < current_term {
+            Reason::StaleLeader { term, current_term }
+        } else {
+            Reason::NotAcceptedAsLeader
+        });
+    }
+
+    /// Notes that a response of `term` does not count. An old term says more than the `other` reason.
+    pub(super) fn note_ignored_response(&mut self, term: Term, other: Reason) {
+        let current_term = self.term;
+
+        self.note_declined(if term < current_term {
+            Reason::StaleResponse { term, current_term }
+        } else {
+            other
+        });
     }
 
     pub(super) fn add_note(&mut self, note: Note) {

@@ -18,6 +18,7 @@
 use std::cmp::Reverse;
 use std::collections::VecDeque;
 
+use crate::base::event::message_outcome::Reason;
 use crate::base::types::{EntryId, NodeId, Time, index_of, sooner};
 use crate::replica::protocol::api::{Reply, RequestId};
 use crate::replica::protocol::message::Body;
@@ -145,6 +146,8 @@ impl Node {
     pub(super) fn on_read_index(&mut self, now: Time, from: NodeId, id: u64) {
         if self.is_leader() && self.config.mode.is_linearizable() {
             self.enqueue_read(now, Requester::Follower(from, id));
+        } else {
+            self.note_declined(Reason::NotLeader);
         }
     }
 
@@ -360,6 +363,8 @@ impl Node {
         let reads = &mut self.forwarded_reads;
         if let Some(batch) = reads.sent.take_if(|batch| batch.id == id) {
             reads.confirmed.push_back((commit.clone(), batch));
+        } else {
+            self.note_declined(Reason::NotAwaited);
         }
 
         // The response also tells what is committed. Unlike an append, it verifies no part of this node's log.

@@ -140,6 +140,23 @@ impl Node {
         leader.followers.iter().take(LISTED).map(status).collect()
     }
 
+    /// Returns the next index of each follower, in the order of [`Node::followers`]. It has none while the leader probes
+    /// it, or sends it a snapshot.
+    pub(crate) fn next_indexes(&self) -> impl Iterator<Item = Option<Index>> {
+        let followers = match &self.state {
+            RoleState::Leader(leader) => Some(leader.followers.iter()),
+            _ => None,
+        };
+
+        followers
+            .into_iter()
+            .flatten()
+            .map(|(_, progress)| match progress.state {
+                ReplicationState::Replicate { next_index } => Some(next_index),
+                _ => None,
+            })
+    }
+
     pub fn role(&self) -> Role {
         match self.state {
             RoleState::NotStarted | RoleState::Follower { .. } => Role::Follower,

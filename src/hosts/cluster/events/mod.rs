@@ -109,14 +109,14 @@ impl LogState {
 
     fn facts_of(&mut self, notes: impl Iterator<Item = Note>) -> Vec<Fact> {
         let keeps_writes = self.detail.is_some_and(|detail| detail.writes);
-        let now = Instant::now();
+        let now = (!self.order.is_stepped).then(Instant::now);
 
         let mut facts = Vec::new();
         for note in notes {
             match note {
                 Note::Fact(fact) => facts.push(fact),
                 Note::Write(write) if keeps_writes => self.naming.add(now, write, &mut facts),
-                Note::Write(_) | Note::Event => {}
+                Note::Write(_) | Note::Event | Note::Declined(_) => {}
             }
         }
         facts
@@ -131,6 +131,11 @@ impl EventLog {
             writes: options.recorder.is_some(),
             pre_votes: options.mode.election == Election::Raft && options.raft.pre_vote,
         });
+    }
+
+    /// In steps, real time must not decide what the log says. So it names every write, and adds nothing up.
+    pub(crate) fn set_stepped(&self, is_stepped: bool) {
+        self.change(|state| state.order.is_stepped = is_stepped);
     }
 
     /// Adds what a node has just done. Returns the facts that are not only counted.

@@ -29,8 +29,8 @@ pub(super) struct Naming {
 }
 
 impl Naming {
-    /// Adds the fact of `write` to `facts`, or counts it in the last of them.
-    pub(super) fn add(&mut self, now: Instant, write: WriteNote, facts: &mut Vec<Fact>) {
+    /// Adds the fact of `write` to `facts`, or counts it in the last of them. Without `now`, it costs no credit.
+    pub(super) fn add(&mut self, now: Option<Instant>, write: WriteNote, facts: &mut Vec<Fact>) {
         if self.names(now, &write) {
             return facts.push(named(write));
         }
@@ -51,7 +51,7 @@ impl Naming {
         }
     }
 
-    fn names(&mut self, now: Instant, write: &WriteNote) -> bool {
+    fn names(&mut self, now: Option<Instant>, write: &WriteNote) -> bool {
         let short_key = || shorten(write.key.as_str());
 
         let is_new = matches!(write.stage, WriteStage::Proposed | WriteStage::Stored);
@@ -61,7 +61,7 @@ impl Naming {
                 .iter()
                 .any(|(entry, key)| *entry == write.entry && *key == short_key());
         }
-        if !self.take_credit(now) {
+        if now.is_some_and(|now| !self.take_credit(now)) {
             return false;
         }
 

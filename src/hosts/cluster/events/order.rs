@@ -50,6 +50,7 @@ struct FaultChange {
 #[derive(Debug, Default)]
 pub(super) struct Order {
     pub(super) records: Records,
+    pub(super) is_stepped: bool,
     writes: Sums<WritesOf>,
     entries: Sums<EntriesOf>,
     /// When each node last stored entries. After a pause, its next event does not wait.
@@ -119,6 +120,10 @@ impl Order {
                 self.close_sums();
                 self.records.push_fact(time, node, fact);
             }
+        }
+
+        if self.is_stepped {
+            self.close_sums();
         }
     }
 

@@ -35,6 +35,7 @@ use std::time::Duration;
 
 use crate::base::event::Event;
 use crate::base::event::fact::{Fact, Refusal};
+use crate::base::event::message_outcome::Reason;
 use crate::base::types::{Election, EntryId, NodeId, Term, Time};
 use crate::replica::protocol::follower::NO_SEQ;
 use crate::replica::protocol::message::{Body, Data, Header, Message, MessageKind};
@@ -421,22 +422,27 @@ impl Node {
     ) {
         // The election is over: this node has won it or given up.
         let Some(campaign) = self.campaign() else {
-            return;
+            return self.note_ignored_response(decision.term, Reason::NotCandidate);
         };
 
         // A vote is valid in one term only (§3.4), so a response to an earlier request does not count.
         if decision.term != campaign.term {
-            return;
+            return self.note_ignored_response(decision.term, Reason::NotAwaited);
         }
 
         // A pre-vote and the vote after it name the same term, but a pre-vote promises nothing (§9.6).
         let awaits_pre_votes = campaign.stage == Stage::PreVote;
         if decision.pre != awaits_pre_votes {
-            return;
+            return self.note_declined(Reason::NotAwaited);
         }
 
+        let stage = campaign.stage;
         let granted = decision.granted;
-        match campaign.stage {
+        if granted && campaign.granted.contains(&voter) {
+            self.note_declined(Reason::RepeatedVote);
+        }
+
+        match stage {
             Stage::PreVote | Stage::Vote => self.count_vote(now, voter, response.term, granted),
             Stage::Bully => self.on_bully_vote_response(now, voter, response, granted, heard_ago),
         }
