@@ -77,5 +77,7 @@ mod stores;
 mod trials;
 
 #[cfg(not(feature = "simulator-only"))]
-pub use front::testing::{TestCluster, TestClusterBuilder, TestClusterError};
+pub use front::testing::{
+    TestCluster, TestClusterBuilder, TestClusterError, TestEntry, TestMessage,
+};
 pub use released::*;

@@ -35,13 +35,20 @@ pub(super) fn parse(
     let Some(aliases) = needed(&plain, &matches).filter(|it| it.keys().any(is_used)) else {
         return Ok(matches);
     };
+
+    let adapt = |command: Command| command.mut_args(|arg| with_aliases(arg, &aliases));
     command()
-        .mut_subcommands(|command| command.mut_args(|arg| with_aliases(arg, &aliases)))
+        .mut_subcommands(adapt)
+        .mut_subcommand("time", |time| time.mut_subcommands(adapt))
         .try_get_matches_from(words)
 }
 
 fn needed(command: &Command, matches: &ArgMatches) -> Option<Aliases> {
     let (name, given) = matches.subcommand()?;
+    if name == "time" {
+        return needed(command.find_subcommand(name)?, given);
+    }
+
     let is_given = |id: &str| given.try_contains_id(id).unwrap_or(false);
     let mut args = command.find_subcommand(name)?.get_arguments();
     if is_given("peers") || !args.any(|arg| names_nodes(arg) && is_given(arg.get_id().as_str())) {

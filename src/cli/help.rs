@@ -78,7 +78,7 @@ const FLAGS_OF_UP: [(&str, &str); 8] = [
     ),
     (
         "Timing and limits",
-        "heartbeat election_timeout write_timeout snapshot_every max_value",
+        "time seed heartbeat election_timeout write_timeout snapshot_every max_value",
     ),
     ("Addresses", "host control_host control_port"),
     ("Log and recording", "lang record record_inputs html"),

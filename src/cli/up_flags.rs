@@ -62,7 +62,8 @@ pub(super) fn gather(root: &Command, words: Vec<OsString>) -> Result<Vec<OsStrin
                 ids.push((arg.get_id().as_str(), text(at)));
             }
             _ => {
-                has_subject |= of_up.is_some();
+                // A judge has a `--seed` of its own.
+                has_subject |= of_up.is_some_and(|(arg, _)| arg.get_id() != "seed");
                 kept.extend_from_slice(&words[at..end]);
             }
         }

@@ -8,8 +8,8 @@ use reqwest::{Client, ClientBuilder, Method, RequestBuilder, Response, StatusCod
 use crate::base::types::Role;
 use crate::base::value::{Key, Value};
 use crate::model::wire::data::{
-    Consistency, ENTRY_HEADER, FailedResponse, LOAD_HEADER, NodeStatus, NotLeaderResponse,
-    OBSERVER_HEADER,
+    Consistency, ENTRY_HEADER, FailedResponse, LOAD_HEADER, NO_WAIT_HEADER, NodeStatus,
+    NotLeaderResponse, OBSERVER_HEADER,
 };
 use crate::model::wire::outcome::Outcome;
 use crate::model::wire::siblings::{CONTEXT_HEADER, SiblingsResponse};
@@ -85,6 +85,14 @@ pub enum WriteOutcome {
     },
     /// The node rejected the request: status code and message.
     Rejected(u16, String),
+}
+
+pub(crate) enum Submitted {
+    /// The leader has the request, and a step of the time reports its result.
+    Pending {
+        body: String,
+    },
+    Answered(WriteOutcome),
 }
 
 /// Preconditions and idempotency key of a write.
@@ -298,6 +306,29 @@ impl DataClient {
         send_write(options.add_headers(request)).await
     }
 
+    /// Hands a put, or a delete without a `value`, to a node whose time is stopped.
+    pub(crate) async fn submit(
+        &self,
+        url: &str,
+        key: &Key,
+        value: Option<&Value>,
+        options: &WriteOptions,
+    ) -> Result<Submitted, RequestError> {
+        let path = key_path(key);
+        let request = match value {
+            Some(value) => self
+                .request(Method::PUT, url, &path)
+                .body(value.as_str().to_owned()),
+            None => self.request(Method::DELETE, url, &path),
+        };
+
+        let response = send(options.add_headers(request).header(NO_WAIT_HEADER, "yes")).await?;
+        if response.status() == StatusCode::ACCEPTED {
+            return text(response).await.map(|body| Submitted::Pending { body });
+        }
+        write_outcome(response).await.map(Submitted::Answered)
+    }
+
     /// Puts `value`, or deletes the key without one, as a client that has seen the version `context`.
     pub(crate) async fn write_after(
         &self,
@@ -345,7 +376,10 @@ pub(crate) fn outcome_of(attempt: &Result<WriteOutcome, RequestError>) -> Outcom
 
 /// Sends a write once, and returns what the response proves about it.
 async fn send_write(request: RequestBuilder) -> Result<WriteOutcome, RequestError> {
-    let response = send(request).await?;
+    write_outcome(send(request).await?).await
+}
+
+async fn write_outcome(response: Response) -> Result<WriteOutcome, RequestError> {
     let status = response.status();
     let version = version(&response);
 

@@ -20,16 +20,18 @@ use crate::cli::data::leader_finder::{self, LeaderFinder, NodeAnswers, RETRY_PAU
 use crate::cli::shared::args::duration;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::{NODE_TIMEOUT, Peers};
-use crate::cli::shared::time_watch::{STEP_PATIENCE, TimeWatch};
+use crate::cli::shared::time_watch::{STEP_PATIENCE, TimeWatch, require_stepping};
 use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
 use crate::client::cluster_status::needs_majority_to_lead;
 use crate::client::data::{
-    DataClient, FailedRead, NO_ANSWER, RequestError, WriteOptions, WriteOutcome, outcome_of,
-    split_token,
+    DataClient, FailedRead, NO_ANSWER, RequestError, Submitted, WriteOptions, WriteOutcome,
+    outcome_of, split_token,
 };
+use crate::model::faults::target::Target;
 use crate::model::wire::control::{ClusterStatus, NodeAddress};
 use crate::model::wire::data::Consistency;
 use crate::model::wire::outcome::Outcome;
+use crate::model::wire::time::TimePace;
 
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -92,6 +94,9 @@ pub(crate) struct Write {
     /// Repeat the write if its outcome is unknown; an idempotency key ensures that it takes effect only once
     #[arg(long)]
     retry: bool,
+    /// With stopped time: return once the leader has the request; a later `time step` prints the answer
+    #[arg(long, conflicts_with = "peers")]
+    no_wait: bool,
     /// Write only if the key still has this version, as shown by `get --only-version`
     #[arg(long, value_name = "VERSION")]
     if_version: Option<String>,
@@ -119,11 +124,22 @@ impl WriteRequest<'_> {
         client: &DataClient,
         url: &str,
         options: &WriteOptions,
-    ) -> Result<WriteOutcome, RequestError> {
-        match self {
-            WriteRequest::Put { key, value, .. } => client.put(url, key, value, options).await,
-            WriteRequest::Delete { key } => client.delete(url, key, options).await,
+        no_wait: bool,
+    ) -> Result<Submitted, RequestError> {
+        let key = self.key();
+        let value = match self {
+            WriteRequest::Put { value, .. } => Some(*value),
+            WriteRequest::Delete { .. } => None,
+        };
+        if no_wait {
+            return client.submit(url, key, value, options).await;
         }
+
+        let answer = match value {
+            Some(value) => client.put(url, key, value, options).await,
+            None => client.delete(url, key, options).await,
+        };
+        answer.map(Submitted::Answered)
     }
 
     /// Approximate size of the request in bytes.
@@ -150,14 +166,33 @@ pub(crate) async fn put(args: &Put, global: &GlobalArgs) -> Result<(), CliError>
         value: &value,
         if_absent: args.if_absent,
     };
-    let (node, answer) = write(&args.write, global, request).await?;
+    let receipt = write(&args.write, global, request).await?;
 
-    if global.json {
-        return out::print_exactly(answer.trim(), safe_json);
-    }
     let key = shown_key(key.as_str());
     let value = shortened(value.as_str());
-    out::print(&format!("{key} = {value}  ({node})"))
+    receipt.print(&format!("{key} = {value}"), global)
+}
+
+/// The response of the node that has taken a write.
+struct Receipt {
+    node: NodeId,
+    body: String,
+    is_acknowledged: bool,
+}
+
+impl Receipt {
+    fn print(&self, result: &str, global: &GlobalArgs) -> Result<(), CliError> {
+        let node = &self.node;
+
+        if global.json {
+            out::print_exactly(self.body.trim(), safe_json)
+        } else if self.is_acknowledged {
+            out::print(&format!("{result}  ({node})"))
+        } else {
+            let step = CommandLine::for_cluster(global, "time").arg("step");
+            out::print(&format!("{node} has the request; for its answer: {step}"))
+        }
+    }
 }
 
 /// Formats a key for a person. Quotes show that it is empty, or has a space at one end.
@@ -183,11 +218,9 @@ fn shortened(value: &str) -> String {
 
 pub(crate) async fn delete(args: &Delete, global: &GlobalArgs) -> Result<(), CliError> {
     let key = key(&args.key)?;
-    let (node, answer) = write(&args.write, global, WriteRequest::Delete { key: &key }).await?;
-    match global.json {
-        true => out::print_exactly(answer.trim(), safe_json),
-        false => out::print(&format!("{} deleted  ({node})", shown_key(key.as_str()))),
-    }
+    let receipt = write(&args.write, global, WriteRequest::Delete { key: &key }).await?;
+
+    receipt.print(&format!("{} deleted", shown_key(key.as_str())), global)
 }
 
 /// Checks that a key can be part of a URL. `.` and `..` cannot: HTTP clients remove them, even if they are encoded.
@@ -264,12 +297,28 @@ fn read_stdin() -> Result<Vec<u8>, CliError> {
         .hint("write a smaller value, or split it among several keys"))
 }
 
-/// Returns the node that acknowledged the write, and its answer.
+async fn require_stopped_time(global: &GlobalArgs) -> Result<(), CliError> {
+    let running = target::find_running(global)?;
+    let state = running.ask(running.control.time()).await?;
+    require_stepping(&state)?;
+    if state.pace == TimePace::Stopped {
+        return Ok(());
+    }
+
+    let stop = CommandLine::for_cluster(global, "time").arg("stop");
+    let message = format!("not written: --no-wait needs stopped time; first type: {stop}");
+    Err(CliError::new(ErrorCode::Refused, message))
+}
+
 async fn write(
     args: &Write,
     global: &GlobalArgs,
     request: WriteRequest<'_>,
-) -> Result<(NodeId, String), CliError> {
+) -> Result<Receipt, CliError> {
+    if args.no_wait {
+        require_stopped_time(global).await?;
+    }
+
     let nodes = target::nodes(global, &args.peers).await?;
     let mut writer = Writer {
         args,
@@ -329,7 +378,7 @@ impl Writer<'_> {
     }
 
     /// Tries one node after another, until one acknowledges the write or the time is over.
-    async fn run(&mut self) -> Result<(NodeId, String), CliError> {
+    async fn run(&mut self) -> Result<Receipt, CliError> {
         let args = self.args;
 
         // One attempt waits for all steps, because another one would add a second entry to the log.
@@ -341,16 +390,19 @@ impl Writer<'_> {
         let began = Instant::now();
 
         let named_node = match &args.to {
-            Some(name) => Some(leader_finder::named(self.nodes, name).await?),
+            Some(name) => Some(leader_finder::named(self.nodes, name, &self.time).await?),
             None => None,
         };
         let mut finder = LeaderFinder::new(self.nodes, named_node.as_ref());
         let mut last_refusal = "no node answers".to_owned();
         let mut is_first_failure = true;
 
-        while let Some(node) = finder.next_node(self.timeout().min(NODE_TIMEOUT)).await? {
+        while let Some(node) = finder
+            .next_node(self.timeout().min(NODE_TIMEOUT), &self.time)
+            .await?
+        {
             let failed = match self.attempt(&client, &node).await? {
-                ControlFlow::Break(answer) => return Ok((node.id, answer)),
+                ControlFlow::Break(receipt) => return Ok(receipt),
                 ControlFlow::Continue(failed) => failed,
             };
 
@@ -367,12 +419,19 @@ impl Writer<'_> {
                 last_refusal = failed.why;
             }
 
-            if let Err(error) = self.time.check("no leader takes the write").await {
+            // Clients keep real time. So while a node leads, a retry needs no step.
+            let can_retry = Instant::now() < began + self.timeout()
+                && self
+                    .time
+                    .resolve_if_stopped(&Target::Leader)
+                    .await
+                    .is_some();
+            if !can_retry && let Err(error) = self.time.check("no leader takes the write").await {
                 return Err(self.not_written(error));
             }
 
             let deadline = began + self.timeout();
-            if Instant::now() >= deadline {
+            if !can_retry && Instant::now() >= deadline {
                 return Err(self.no_leader(&last_refusal).await);
             }
 
@@ -423,23 +482,37 @@ impl Writer<'_> {
         &mut self,
         client: &DataClient,
         NodeAddress { id, url }: &NodeAddress,
-    ) -> Result<ControlFlow<String, FailedAttempt>, CliError> {
+    ) -> Result<ControlFlow<Receipt, FailedAttempt>, CliError> {
         let (url_without_token, _) = split_token(url);
         out::detail(self.global, &format!("asking {id} at {url_without_token}"));
 
-        let sending = self.request.send(client, url, &self.options);
+        let sending = self
+            .request
+            .send(client, url, &self.options, self.args.no_wait);
         let result = self
             .time
             .explain_within(self.attempt_timeout(), sending)
             .await;
-        let result =
-            result.unwrap_or_else(|| Err(RequestError::OutcomeUnknown(NO_ANSWER.to_owned())));
+        let taken = |body, is_acknowledged| {
+            let node = id.clone();
+            Ok(ControlFlow::Break(Receipt {
+                node,
+                body,
+                is_acknowledged,
+            }))
+        };
+        let result = match result {
+            Some(Ok(Submitted::Pending { body })) => return taken(body, false),
+            Some(Ok(Submitted::Answered(outcome))) => Ok(outcome),
+            Some(Err(error)) => Err(error),
+            None => Err(RequestError::OutcomeUnknown(NO_ANSWER.to_owned())),
+        };
         self.outcome = self.outcome.followed_by(outcome_of(&result));
 
         let failed =
             |code, why, leader| Ok(ControlFlow::Continue(FailedAttempt { code, why, leader }));
         match result {
-            Ok(WriteOutcome::Applied { body, .. }) => Ok(ControlFlow::Break(body)),
+            Ok(WriteOutcome::Applied { body, .. }) => taken(body, true),
 
             // The node refused the write itself, and another attempt would get the same answer.
             Ok(WriteOutcome::PreconditionFailed(version)) => {
@@ -910,7 +983,9 @@ async fn choose_nodes(
     global: &GlobalArgs,
 ) -> Result<Vec<NodeAddress>, CliError> {
     if let Some(name) = from.filter(|name| *name != "leader") {
-        return Ok(vec![leader_finder::named(nodes, name).await?]);
+        return Ok(vec![
+            leader_finder::named(nodes, name, &TimeWatch::new(global, peers)).await?,
+        ]);
     }
     let answers = NodeAnswers::query(nodes, NODE_TIMEOUT).await?;
     if let Some((node, status)) = answers.leader {

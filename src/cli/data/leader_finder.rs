@@ -56,12 +56,20 @@ impl<'a> LeaderFinder<'a> {
     pub(crate) async fn next_node(
         &mut self,
         timeout: Duration,
+        time: &TimeWatch<'_>,
     ) -> Result<Option<NodeAddress>, CliError> {
         if let Some(hint) = self.hint.take() {
             return Ok(Some(hint));
         }
         if self.untried.is_empty() {
             let answers = NodeAnswers::query(self.nodes, timeout).await?;
+            if answers.has_silent_node
+                && answers.leader.is_some()
+                && let Some(leader) = in_stopped_time(self.nodes, &Target::Leader, time).await
+            {
+                return Ok(Some(leader));
+            }
+
             self.untried = match answers.leader {
                 Some((leader, _)) => vec![leader],
                 None if !answers.responding.is_empty() => {
@@ -88,12 +96,31 @@ impl<'a> LeaderFinder<'a> {
     }
 }
 
+async fn in_stopped_time(
+    nodes: &[NodeAddress],
+    role: &Target,
+    time: &TimeWatch<'_>,
+) -> Option<NodeAddress> {
+    let id = time.resolve_if_stopped(role).await?;
+    nodes.iter().find(|node| node.id == id).cloned()
+}
+
 /// Finds a node by its name, its URL, or the role `leader`, `follower` or `random`.
-pub(crate) async fn named(nodes: &[NodeAddress], name: &str) -> Result<NodeAddress, CliError> {
+pub(crate) async fn named(
+    nodes: &[NodeAddress],
+    name: &str,
+    time: &TimeWatch<'_>,
+) -> Result<NodeAddress, CliError> {
     let mut all = nodes.iter();
     if let Some(node) = all.find(|node| node.id.as_str() == name || node.url == name) {
         return Ok(node.clone());
     }
+    if let Some(role) = Target::role(name)
+        && let Some(node) = in_stopped_time(nodes, &role, time).await
+    {
+        return Ok(node);
+    }
+
     let found = match Target::role(name) {
         Some(Target::Leader) => NodeAnswers::query(nodes, NODE_TIMEOUT)
             .await?

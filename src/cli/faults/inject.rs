@@ -817,6 +817,7 @@ async fn inject_with(
         FaultRequest::new(fault, &format!("cluster {command}")).with_duration(duration.time);
     let injected = running.control.inject_with(&request, extras).await;
     let mut injected = injected.map_err(|error| request_error(&running, error))?;
+    let earlier_messages = super::time::earlier_messages_note(&running, &injected, global).await;
     match global.json {
         true => out::print_json(&InjectedFaults { set: injected })?,
         false => {
@@ -827,6 +828,9 @@ async fn inject_with(
         }
     }
     if let Some(note) = note.filter(|_| !global.json) {
+        out::print(&format!("  note:   {note}"))?;
+    }
+    if let Some(note) = earlier_messages.filter(|_| !global.json) {
         out::print(&format!("  note:   {note}"))?;
     }
     wait_after_fault(&running, &duration.waiting, global).await

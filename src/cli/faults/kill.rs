@@ -525,7 +525,7 @@ async fn resolve_roles(
 ) -> Result<Vec<NodeId>, CliError> {
     let all = nodes_where(status, |_| true);
     let candidates = nodes_where(status, |state| change.is_possible(state));
-    let seed = getrandom::u64().unwrap_or_default();
+    let seed = running.control.time_or_running().await.role_seed();
     let services = running.store().await?.map(|store| store.beside().to_vec());
 
     let mut resolver = Resolver::new(all, candidates, status.leader.clone(), seed)

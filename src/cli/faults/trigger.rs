@@ -11,6 +11,7 @@ use crate::cli::faults::inject::{class_candidates, parse_names, request_error};
 use crate::cli::shared::args::duration;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::RunningCluster;
+use crate::cli::shared::time_watch::TimeWatch;
 use crate::cli::shared::{CliError, GlobalArgs, candidates, out, target};
 use crate::model::faults::MessageSelector;
 use crate::model::wire::triggers::{self, Moment, RequestFault, TriggerList, TriggerState};
@@ -105,7 +106,7 @@ pub(crate) async fn run(args: &Trigger, global: &GlobalArgs) -> Result<(), CliEr
     let mut armed = armed.map_err(|error| request_error(&running, error))?;
     if args.wait {
         out::note(global, &clean(&armed.to_string()));
-        armed = fired(&running, &armed.name, args.timeout).await?;
+        armed = fired(&running, &armed.name, args.timeout, global).await?;
     }
     if global.json {
         return out::print_json(&armed);
@@ -129,7 +130,9 @@ async fn fired(
     running: &RunningCluster,
     name: &str,
     limit: Duration,
+    global: &GlobalArgs,
 ) -> Result<TriggerState, CliError> {
+    let time = TimeWatch::new(global, &target::Peers::default());
     let began = Instant::now();
     loop {
         let triggers = running.ask(running.control.triggers()).await?;
@@ -149,7 +152,11 @@ async fn fired(
                 return Err(CliError::new(ErrorCode::Timeout, message)
                     .suggest("to remove it", CommandLine::new("heal")));
             }
-            Some(_) => tokio::time::sleep(POLL_INTERVAL).await,
+            Some(_) => {
+                // A client or a step in another terminal can still fire it.
+                time.note(time.state().await.pace);
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
         }
     }
 }

@@ -85,14 +85,21 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     // This checks the options before anything starts.
     let launch = up.launch(global)?;
 
-    let words = std::env::args_os().skip(1).collect();
-    start(
-        up,
-        &launch,
-        global,
-        &Start::new(words, launch.engine(), Awaited::Leader),
-    )
-    .await
+    let mut words = Vec::from_iter(std::env::args_os().skip(1));
+    words.extend(
+        up.chosen_seed(&launch)
+            .map(|seed| format!("--seed={seed}").into()),
+    );
+
+    let awaited = if launch.extras.is_stopped {
+        Awaited::ControlServer
+    } else {
+        Awaited::Leader
+    };
+    let how = Start::new(words, launch.engine(), awaited);
+    start(up, &launch, global, &how).await?;
+
+    up.announce_stopped_time(&launch, global)
 }
 
 pub(super) async fn start(

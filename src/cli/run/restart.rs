@@ -157,7 +157,7 @@ pub(crate) async fn let_time_run(names: &[String], global: &GlobalArgs) -> Resul
 
     let running = target::find_running(global)?;
     let for_us = Some(LAST_STEP.as_micros() as u64);
-    for request in [TimeRequest::Step { for_us }, TimeRequest::Run] {
+    for request in [TimeRequest::quiet_step(for_us), TimeRequest::Run] {
         running.ask(running.control.change_time(&request)).await?;
     }
 

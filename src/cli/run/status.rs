@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
+use serde::Serialize;
 
 use crate::base::text::format_duration;
 use crate::base::types::{Election, Role};
@@ -12,8 +13,9 @@ use crate::cli::shared::time_watch::TimeWatch;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::client::cluster_status;
 use crate::front::views::pace::pace_notice;
-use crate::front::views::{faults, table};
+use crate::front::views::{entries, faults, table};
 use crate::model::wire::control::{ClusterStatus, NodeRow};
+use crate::model::wire::entries::LogTails;
 use crate::model::wire::pace::WithTime;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::visible::{Visible, WithStore};
@@ -26,6 +28,7 @@ use crate::model::wire::visible::{Visible, WithStore};
   cluster status
   cluster status --json
   cluster status --links
+  cluster status --entries
   cluster status --peers http://127.0.0.1:4001,http://127.0.0.1:4002")]
 pub(crate) struct Status {
     #[command(flatten)]
@@ -33,6 +36,17 @@ pub(crate) struct Status {
     /// Also show the state of each link between two nodes
     #[arg(long)]
     links: bool,
+    /// Also show the last 20 log entries of each node, and the leader's nextIndex and matchIndex
+    #[arg(long, conflicts_with = "peers")]
+    entries: bool,
+}
+
+#[derive(Serialize)]
+struct WithLogs<T> {
+    #[serde(flatten)]
+    object: T,
+    #[serde(flatten)]
+    tails: Option<LogTails>,
 }
 
 pub(crate) async fn run(args: &Status, global: &GlobalArgs) -> Result<(), CliError> {
@@ -40,12 +54,18 @@ pub(crate) async fn run(args: &Status, global: &GlobalArgs) -> Result<(), CliErr
     let status = target::status(global, &args.peers).await?;
     let store = store.as_ref();
     let time = TimeWatch::new(global, &args.peers).state().await;
+    let tails = match find_quietly(global).filter(|_| args.entries) {
+        Some(running) => Some(running.ask(running.control.log_tails()).await?),
+        None => None,
+    };
+
     if global.json {
         let object = WithStore {
             object: &status,
             store,
         };
-        return out::print_json(&WithTime { object, time });
+        let object = WithTime { object, time };
+        return out::print_json(&WithLogs { object, tails });
     }
 
     let mut text = status_table(&status, store, global);
@@ -61,6 +81,9 @@ pub(crate) async fn run(args: &Status, global: &GlobalArgs) -> Result<(), CliErr
     }
     if args.links {
         text = format!("{text}\n\n{}", faults::links(&status, out::width()));
+    }
+    if let Some(tails) = tails {
+        text = format!("{text}\n\n{}", entries::tables(&tails.logs, out::width()));
     }
     out::print_fitted(&text)
 }

@@ -46,6 +46,9 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     up.warn(global);
     let mut launch = up.recorded_launch(global)?;
     announce_servers(&launch, CLIENTS_REACH);
+    if !super::detach::is_in_background() {
+        up.announce_stopped_time(&launch, global)?;
+    }
     let address = SocketAddr::new(up.control_host(), up.control_port);
     let lines = EventFormatter::new(up.timing.lang, up.timing.course);
 

@@ -29,6 +29,7 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     up.warn(global);
     let launch = up.recorded_launch(global)?;
     announce_servers(&launch, CLIENTS_REACH);
+    up.announce_stopped_time(&launch, global)?;
 
     // A name in the environment belongs to another cluster, such as that of an outer command.
     let inherited = std::env::var("CLUSTER_NAME").ok();

@@ -54,12 +54,16 @@ pub(crate) struct Wait {
 }
 
 /// Checks the name of the node, and replaces a role by the node that has it now.
-fn resolve(condition: &Condition, status: &ClusterStatus) -> Result<Condition, CliError> {
+fn resolve(
+    condition: &Condition,
+    status: &ClusterStatus,
+    seed: u64,
+) -> Result<Condition, CliError> {
     let Condition::Node(name, what) = condition else {
         return Ok(condition.clone());
     };
 
-    let name = resolve_role(name, status)?;
+    let name = resolve_role(name, status, seed)?;
     let row = status.nodes.iter().find(|row| is_called(row, &name));
     let awaits_end = *what == NodeCondition::Killed;
     // A node of --peers tells its name only while it runs.
@@ -75,13 +79,13 @@ fn resolve(condition: &Condition, status: &ClusterStatus) -> Result<Condition, C
 }
 
 /// Returns the node that has the role `name`, or `name` itself if it is no role.
-fn resolve_role(name: &str, status: &ClusterStatus) -> Result<String, CliError> {
+fn resolve_role(name: &str, status: &ClusterStatus, seed: u64) -> Result<String, CliError> {
     let is_node = status.nodes.iter().any(|row| is_called(row, name));
     let Some(role) = Target::role(name).filter(|_| !is_node) else {
         return Ok(name.to_owned());
     };
 
-    let node = status.resolve(&role, getrandom::u64().unwrap_or_default());
+    let node = status.resolve(&role, seed);
     let node = node.map_err(|error| CliError::new(ErrorCode::NoSuchNode, error.to_string()))?;
     Ok(node.to_string())
 }
@@ -92,9 +96,11 @@ pub(crate) async fn run(args: &Wait, global: &GlobalArgs) -> Result<(), CliError
         given => given,
     };
     let first = target::status(global, &args.peers).await?;
+    let time = TimeWatch::new(global, &args.peers);
+    let seed = time.state().await.role_seed();
     let conditions = conditions
         .iter()
-        .map(|condition| resolve(condition, &first));
+        .map(|condition| resolve(condition, &first, seed));
     let conditions = conditions.collect::<Result<Vec<_>, _>>()?;
     let store = status::store(global, &args.peers).await?;
     let store = store.as_ref();
@@ -104,7 +110,6 @@ pub(crate) async fn run(args: &Wait, global: &GlobalArgs) -> Result<(), CliError
         return Err(error.hint("wait for NODE=up or NODE=killed"));
     }
 
-    let time = TimeWatch::new(global, &args.peers);
     let limit = Deadline::new(match args.timeout {
         Some(timeout) => timeout,
         None => time.patience(default_timeout(store)).await,

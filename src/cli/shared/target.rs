@@ -398,7 +398,7 @@ pub(crate) async fn resolve_node(name: &str, running: &RunningCluster) -> Result
         running.check_api().await?;
     }
 
-    let seed = getrandom::u64().unwrap_or_default();
+    let seed = running.control.time_or_running().await.role_seed();
     let node = running.status().await?.resolve(&role, seed);
     node.map_err(|error| CliError::new(ErrorCode::NoSuchNode, error.to_string()).see_status())
 }

@@ -131,6 +131,11 @@ impl TemporaryCluster {
     }
 
     async fn with_leader(self) -> Result<Self, StartError> {
+        // The user steps to the first election.
+        if self.cluster.core().net.time().stands_still() {
+            return Ok(self);
+        }
+
         let store = self.cluster.store();
         for warning in store.iter().flat_map(|store| store.program_warnings()) {
             notices::warn(&format!("warning: {warning}"));

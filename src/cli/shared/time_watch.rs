@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 use crate::base::error_code::ErrorCode;
-use crate::base::types::Replication;
+use crate::base::types::{NodeId, Replication};
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::target::Peers;
 use crate::cli::shared::{CliError, GlobalArgs, out, target};
@@ -20,6 +20,7 @@ use crate::client::control::ControlClient;
 use crate::client::registry;
 use crate::front::views::pace::{pace_advice, pace_notice};
 use crate::front::views::time::pace_text;
+use crate::model::faults::target::Target;
 use crate::model::wire::time::{TimePace, TimeState};
 
 /// A person needs this long to type some steps in another terminal.
@@ -71,6 +72,19 @@ impl<'a> TimeWatch<'a> {
 
         let state = timeout(ANSWER_TIMEOUT, control.time_or_running()).await;
         state.unwrap_or_default()
+    }
+
+    /// While the time is stopped, the cluster resolves a role. Which node answers first must not change a stepped run.
+    pub(crate) async fn resolve_if_stopped(&self, role: &Target) -> Option<NodeId> {
+        let state = self.state().await;
+        let control = self.control().filter(|_| state.pace == TimePace::Stopped)?;
+
+        control
+            .status()
+            .await
+            .ok()?
+            .resolve(role, state.role_seed())
+            .ok()
     }
 
     /// Whether the command has had to wait for stopped or slow time.
@@ -146,7 +160,7 @@ impl<'a> TimeWatch<'a> {
         info.is_ok_and(|info| info.mode.mode().replication != Replication::Async)
     }
 
-    fn note(&self, pace: TimePace) {
+    pub(crate) fn note(&self, pace: TimePace) {
         let Some(notice) = pace_notice(pace, self.global.cluster_name()) else {
             return;
         };
@@ -165,4 +179,16 @@ pub(crate) fn require_running(state: &TimeState) -> Result<(), CliError> {
 
     let run = CommandLine::new("time").arg("run");
     Err(CliError::new(ErrorCode::TimeStopped, pace_text(state.pace)).suggest("first type", run))
+}
+
+/// Refuses a request that the older program of a running cluster would misunderstand.
+pub(crate) fn require_stepping(state: &TimeState) -> Result<(), CliError> {
+    if !state.is_of_older_cluster() {
+        return Ok(());
+    }
+
+    let message = "an older version runs this cluster, and cannot do that";
+    Err(CliError::new(ErrorCode::Unsupported, message)
+        .suggest("first type", CommandLine::new("stop"))
+        .suggest("and then", CommandLine::new("start")))
 }

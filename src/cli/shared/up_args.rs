@@ -4,12 +4,13 @@ use std::ffi::OsString;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 
 use crate::base::event::Event;
 use crate::base::text::name_of;
 use crate::base::types::{Config, Election, Mode};
-use crate::cli::shared::args::{Timing, bytes, recording_size};
+use crate::cli::shared::args::{Timing, bytes, recording_size, seed_or_random};
+use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::mode_args::ProtocolArgs;
 use crate::cli::shared::site_args::SiteArgs;
 use crate::cli::shared::subject_args::{SubjectArgs, with_needs};
@@ -17,6 +18,7 @@ use crate::cli::shared::{CliError, GlobalArgs, kept_data, out};
 use crate::compose;
 use crate::front::views::lines::with_sign;
 use crate::hosts::cluster::ClusterOptions;
+use crate::hosts::cluster::boot::BootExtras;
 use crate::hosts::cluster::descriptors::{self, ClientLimit};
 use crate::hosts::launch::{Launch, Nodes};
 use crate::hosts::processes::EngineSpec;
@@ -47,6 +49,12 @@ const BUILT_IN_ONLY: [&str; 14] = [
     "max_value",
 ];
 
+#[derive(Clone, Copy, PartialEq, ValueEnum)]
+enum InitialTime {
+    Running,
+    Stopped,
+}
+
 /// Start a cluster of N nodes in this process
 ///
 /// Each node listens on its own port. The command prints the addresses and what to type next. Ctrl-C stops the cluster.
@@ -67,6 +75,7 @@ For all options: cluster up --help")]
   cluster up --raft --nodes 5          linearizable: raft elections, writes on a majority
   cluster up --nodes 5 --port 4201 --control-port 4200 --cluster second
   cluster up --raft --data-dir data    data on disk: the same command continues with it
+  cluster up --time stopped --seed 7   a repeatable run, for `cluster time step`
   cluster up --nodes 4 --leaders 2     two sites, each with a leader that accepts writes
   cluster up --course --lang fr        the course chapter's timing and log lines
   cluster up --engine etcd             real etcd processes, from PATH
@@ -112,6 +121,12 @@ pub(crate) struct Up {
     sites: SiteArgs,
     #[command(flatten)]
     pub(crate) timing: Timing,
+    /// Whether the time runs, or is stopped before the first election
+    #[arg(long, value_enum, value_name = "PACE", default_value = "running")]
+    time: InitialTime,
+    /// Seed of the timeouts and faults; with --time stopped, the same commands then give the same run [default: random]
+    #[arg(long, value_name = "N")]
+    seed: Option<u64>,
     /// Largest value that a client may write
     #[arg(long, value_name = "SIZE", default_value = "1MiB", value_parser = bytes)]
     max_value: usize,
@@ -191,12 +206,60 @@ impl Up {
             return Err(CliError::usage(what).hint("leave out --record-inputs"));
         }
         Ok(Launch {
+            extras: self.extras(&nodes)?,
             nodes,
             options: self.options(global, site_nodes)?,
-            extras: Default::default(),
             variables: self.subject.variables.clone(),
             environment,
         })
+    }
+
+    fn extras(&self, nodes: &Nodes) -> Result<BootExtras, CliError> {
+        let is_stopped = self.time == InitialTime::Stopped;
+        if !is_stopped && self.seed.is_none() {
+            return Ok(BootExtras::default());
+        }
+        if !matches!(nodes, Nodes::BuiltIn) {
+            return Err(CliError::usage(
+                "only the built-in store with one leader takes --time stopped and --seed; leave them out",
+            ));
+        }
+
+        Ok(BootExtras {
+            seed: Some(seed_or_random(self.seed)?),
+            is_stopped,
+            ..BootExtras::default()
+        })
+    }
+
+    /// Returns the seed of `launch`, unless the user has given it.
+    pub(crate) fn chosen_seed(&self, launch: &Launch) -> Option<u64> {
+        launch.extras.seed.filter(|_| self.seed.is_none())
+    }
+
+    /// Says that the time is stopped. A seed that the user has not given is printed even with `-q`.
+    pub(crate) fn announce_stopped_time(
+        &self,
+        launch: &Launch,
+        global: &GlobalArgs,
+    ) -> Result<(), CliError> {
+        let Some(seed) = launch.extras.seed.filter(|_| launch.extras.is_stopped) else {
+            return Ok(());
+        };
+        let step = CommandLine::for_cluster(global, "time")
+            .arg("step")
+            .option("until", "leader");
+        let line =
+            format!("the time is stopped, with --seed {seed}; for the first election: {step}");
+
+        let owns_stdout = !global.json && !global.quiet && self.command.is_empty();
+        if owns_stdout {
+            return out::print(&line);
+        }
+        if self.seed.is_none() {
+            out::warn(&line);
+        }
+        Ok(())
     }
 
     /// Decides what is under test.

@@ -58,7 +58,7 @@ pub(crate) fn parse(flags: Option<&str>, beside: &SubjectArgs) -> Result<Option<
     given.extend(all().filter(|arg| names.iter().any(|name| arg.get_long() == Some(name))));
     check_relations(&command, &given).map_err(|(kind, why)| refused(kind, why))?;
     // These would have no effect on a temporary cluster.
-    let mut useless = ["control_port", "detach", "html"].into_iter();
+    let mut useless = ["control_port", "detach", "html", "time", "seed"].into_iter();
     if let Some(flag) = useless.find(|id| is_inside(id)) {
         let flag = flag.replace('_', "-");
         return Err(invalid(&format!("--{flag} has no effect here")).hint("leave it out"));
@@ -92,6 +92,8 @@ pub(crate) fn lasting_flags(given: &ArgMatches) -> Vec<OsString> {
         match id {
             // The data directory says which nodes there are, and a later start runs all of them in the background.
             "nodes" | "data_dir" | "start_only" | "detach" | "of_record" => {}
+            // It begins with running time, and no seed repeats a run on existing data.
+            "time" | "seed" => {}
             "build" | "last_build" => flags.push("--last-build".into()),
             _ if arg.get_action().takes_values() => {
                 for value in given.get_raw(id).into_iter().flatten() {

@@ -3,11 +3,16 @@
 use reqwest::Method;
 
 use super::{ControlClient, ControlError};
+use crate::model::wire::entries::LogTails;
 use crate::model::wire::time::{TimeReport, TimeRequest, TimeState};
 
 impl ControlClient {
     pub(crate) async fn time(&self) -> Result<TimeState, ControlError> {
         self.call(Method::GET, "/api/time").await
+    }
+
+    pub(crate) async fn log_tails(&self) -> Result<LogTails, ControlError> {
+        self.call(Method::GET, "/api/entries").await
     }
 
     pub(crate) async fn change_time(

@@ -302,6 +302,7 @@ fn router<E: Engine>(shared: Arc<ControlState<E>>) -> Router {
         .route("/api/services/{id}/entrance", post(services::entrance::<E>))
         .route("/api/load", get(load::state::<E>).post(load::switch::<E>))
         .route("/api/time", get(time::state::<E>).post(time::change::<E>))
+        .route("/api/entries", get(time::entries::<E>))
         .route("/api/keep", post(keep::<E>))
         .route("/api/down", post(down::<E>))
         .fallback(unknown_route)

@@ -19,6 +19,7 @@ use crate::model::wire::data::{
     FailedResponse, NodeStatus, ReadResponse, Redirection, WriteResponse,
 };
 use crate::model::wire::dump::{Entry, EntryPage};
+use crate::model::wire::entries::LogTails;
 use crate::model::wire::faults::{
     FaultList, FaultRequest, HealRequest, Healed, HoldList, HoldState, InjectedFaults,
 };
@@ -532,6 +533,13 @@ fn control_document() -> String {
     .rules("The answer to a step comes when the nodes have handled it.")
     .body::<TimeRequest>()
     .ok::<TimeReport>();
+    api.control(
+        "entries",
+        "GET /api/entries",
+        "The last log entries of each node",
+    )
+    .rules("Only the built-in store with one leader has this route. Any other answers 501.")
+    .ok::<LogTails>();
     api.control("keep", "POST /api/keep", "Let the data outlive the cluster")
         .rules(
             "Send this before `/api/down`. Nodes with data in memory are killed, and their data goes into a new \

@@ -13,7 +13,9 @@ pub(super) async fn running<E: Engine>(
 ) -> Result<NodeId, EngineError> {
     match parse(name)? {
         Target::Node(id) => Ok(id),
-        role => Ok(query_status(shared).await.resolve(&role, seed())?),
+        role => Ok(query_status(shared)
+            .await
+            .resolve(&role, seed(shared).await)?),
     }
 }
 
@@ -24,7 +26,9 @@ pub(super) async fn dead<E: Engine>(
 ) -> Result<NodeId, EngineError> {
     match parse(name)? {
         Target::Node(id) => Ok(id),
-        role => Ok(query_status(shared).await.resolve_dead(&role, seed())?),
+        role => Ok(query_status(shared)
+            .await
+            .resolve_dead(&role, seed(shared).await)?),
     }
 }
 
@@ -48,6 +52,6 @@ fn parse(name: &str) -> Result<Target, EngineError> {
         .map_err(|_| EngineError::UnknownNode(name.to_owned()))
 }
 
-fn seed() -> u64 {
-    getrandom::u64().unwrap_or_default()
+async fn seed<E: Engine>(shared: &ControlState<E>) -> u64 {
+    super::time_or_running(shared).await.role_seed()
 }

@@ -1,5 +1,6 @@
-//! `/api/time`: shows the time of the built-in nodes, stops it, and steps through it.
+//! `/api/time`: shows the time of the built-in nodes, stops it, and steps through it. `/api/entries` shows their logs.
 
+use async_trait::async_trait;
 use axum::body::Bytes;
 use axum::extract::State;
 use axum::response::Response;
@@ -7,12 +8,17 @@ use http::StatusCode;
 
 use crate::base::error_code::ErrorCode;
 use crate::front::control::{
-    Shared, engine_error, error_response, json, run_change, unknown_route,
+    ControlState, Shared, engine_error, error_response, json, query_status, run_change,
+    unknown_route, wait,
 };
 use crate::front::views::log_lines::LogStyle;
-use crate::front::views::time::step_lines;
-use crate::model::engine::Engine;
+use crate::front::views::step::step_lines;
+use crate::hosts::cluster::host::StepCondition;
+use crate::model::engine::{Engine, EngineError};
+use crate::model::wire::control::NodeState;
 use crate::model::wire::time::TimeRequest;
+use crate::trials::harness::cluster_observation::ClusterObservation;
+use crate::trials::harness::condition::{Condition, POLL_INTERVAL};
 
 pub(super) async fn state<E: Engine>(State(shared): Shared<E>) -> Response {
     // An engine that a user of the library has brought keeps its own time.
@@ -22,6 +28,17 @@ pub(super) async fn state<E: Engine>(State(shared): Shared<E>) -> Response {
 
     match host.time_state().await {
         Ok(state) => json(StatusCode::OK, &state),
+        Err(error) => engine_error(&shared, &error),
+    }
+}
+
+pub(super) async fn entries<E: Engine>(State(shared): Shared<E>) -> Response {
+    let Some(host) = &shared.host else {
+        return unknown_route().await;
+    };
+
+    match host.log_tails().await {
+        Ok(logs) => json(StatusCode::OK, &logs),
         Err(error) => engine_error(&shared, &error),
     }
 }
@@ -39,17 +56,66 @@ pub(super) async fn change<E: Engine>(State(shared): Shared<E>, body: Bytes) -> 
         }
     };
 
-    run_change(&shared, "time".to_owned(), |_, caller| async move {
-        let is_step = matches!(
-            request,
-            TimeRequest::Step { .. } | TimeRequest::Expire { .. }
-        );
-        let mut report = host.change_time(&caller, request).await?;
+    run_change(&shared, "time".to_owned(), |shared, caller| async move {
+        let detail = request.detail();
+        let until = Until::of(&request, &shared).await?;
+        let condition = until.as_ref().map(|until| until as &dyn StepCondition);
+        let mut report = host.change_time(&caller, request, condition).await?;
 
-        if is_step {
-            report.lines = step_lines(&report, LogStyle::of(&host.info(), true));
+        if let Some(detail) = detail {
+            report.lines = step_lines(&report, LogStyle::of(&host.info(), true), detail);
         }
         Ok(report)
     })
     .await
+}
+
+struct Until<'a, E> {
+    shared: &'a ControlState<E>,
+    conditions: Vec<Condition>,
+}
+
+impl<'a, E: Engine> Until<'a, E> {
+    async fn of(
+        request: &TimeRequest,
+        shared: &'a ControlState<E>,
+    ) -> Result<Option<Self>, EngineError> {
+        let TimeRequest::Step { for_us, until, .. } = request else {
+            return Ok(None);
+        };
+        if until.is_empty() {
+            return Ok(None);
+        }
+        if for_us.is_some() {
+            let why = "a step takes forUs or until, not both";
+            return Err(EngineError::InvalidRequest(why.to_owned()));
+        }
+
+        let parsed: Result<Vec<_>, _> = until
+            .iter()
+            .map(|text| wait::parse_condition(text))
+            .collect();
+        let mut conditions = parsed.map_err(EngineError::InvalidRequest)?;
+        wait::resolve_nodes(shared, &mut conditions).await?;
+        Ok(Some(Until { shared, conditions }))
+    }
+}
+
+#[async_trait]
+impl<E: Engine> StepCondition for Until<'_, E> {
+    async fn unmet(&self) -> Option<String> {
+        // Only a busy machine makes a node silent. That must not let the step go further than it would on an idle one.
+        let mut status = query_status(self.shared).await;
+        while status
+            .nodes
+            .iter()
+            .any(|row| row.state == NodeState::Silent)
+        {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            status = query_status(self.shared).await;
+        }
+
+        let has_equal_data = ClusterObservation::from(&status).has_equal_logs();
+        Condition::unmet(&self.conditions, &status, None, has_equal_data)
+    }
 }

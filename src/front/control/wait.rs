@@ -37,6 +37,31 @@ pub(super) async fn wait<E: Engine>(
     }
 }
 
+pub(super) fn parse_condition(text: &str) -> Result<Condition, String> {
+    text.parse()
+        .map_err(|why| format!("unknown condition {text:?}: {why}"))
+}
+
+/// Checks the names of the nodes, and replaces each role by the node that has it now.
+pub(super) async fn resolve_nodes<E: Engine>(
+    shared: &ControlState<E>,
+    conditions: &mut [Condition],
+) -> Result<(), EngineError> {
+    for condition in conditions {
+        let Condition::Node(name, _) = condition else {
+            continue;
+        };
+
+        let node = roles::running(shared, name).await?;
+        let known = shared.engine.desired_states();
+        if known.iter().all(|known| known.id != node) {
+            return Err(EngineError::UnknownNode(node.to_string()));
+        }
+        *name = node.to_string();
+    }
+    Ok(())
+}
+
 fn parse(query: &str) -> Result<(Vec<Condition>, Option<Duration>), String> {
     let (mut conditions, mut limit) = (Vec::new(), None);
     for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
@@ -45,10 +70,7 @@ fn parse(query: &str) -> Result<(Vec<Condition>, Option<Duration>), String> {
                 let list =
                     decode_parameter(list).map_err(|_| "for is not percent-encoded UTF-8")?;
                 for text in list.split(',') {
-                    conditions.push(
-                        text.parse()
-                            .map_err(|why| format!("unknown condition {text:?}: {why}"))?,
-                    );
+                    conditions.push(parse_condition(text)?);
                 }
             }
             Some(("timeoutMs", number)) => {
@@ -80,20 +102,7 @@ async fn poll<E: Engine>(
     if !Visible::of(store.as_ref()).roles && conditions.iter().any(Condition::needs_roles) {
         return Err(EngineError::Unsupported(NO_ROLES.to_owned()));
     }
-    for condition in &mut conditions {
-        if let Condition::Node(name, _) = condition {
-            let node = roles::running(shared, name).await?;
-            if shared
-                .engine
-                .desired_states()
-                .iter()
-                .all(|known| known.id != node)
-            {
-                return Err(EngineError::UnknownNode(node.to_string()));
-            }
-            *name = node.to_string();
-        }
-    }
+    resolve_nodes(shared, &mut conditions).await?;
     let (began, limit) = (
         Instant::now(),
         limit.unwrap_or(default_timeout(store.as_ref())),

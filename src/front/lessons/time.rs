@@ -65,5 +65,7 @@ impl Drop for LessonTime {
 
 async fn let_run(host: Arc<dyn NodeHost>) {
     // Only a host whose time always runs refuses this.
-    let _ = host.change_time(&Caller::default(), TimeRequest::Run).await;
+    let _ = host
+        .change_time(&Caller::default(), TimeRequest::Run, None)
+        .await;
 }

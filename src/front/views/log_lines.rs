@@ -173,9 +173,25 @@ impl LogStyle {
     }
 
     pub(crate) fn lines(self, items: &[LogItem]) -> Vec<Line> {
+        self.share(items.iter().filter_map(|item| self.line(item)))
+    }
+
+    /// For items of one moment of a stopped time. Their real times must not decide which of them share a line.
+    pub(super) fn simultaneous_lines<'a>(
+        self,
+        items: impl Iterator<Item = &'a LogItem>,
+    ) -> Vec<Line> {
+        let lines = items.filter_map(|item| self.line(item));
+        self.share(lines.map(|line| Line {
+            at: UNIX_EPOCH,
+            ..line
+        }))
+    }
+
+    fn share(self, single_lines: impl Iterator<Item = Line>) -> Vec<Line> {
         let mut lines = Vec::new();
 
-        for line in items.iter().filter_map(|item| self.line(item)) {
+        for line in single_lines {
             if self.shares_lines {
                 share_or_add(&mut lines, line);
             } else {

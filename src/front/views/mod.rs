@@ -3,6 +3,7 @@
 pub mod board;
 pub mod chaos;
 pub mod compare;
+pub(crate) mod entries;
 pub mod faults;
 pub mod intervals;
 pub(crate) mod junit;
@@ -13,6 +14,8 @@ pub mod lost;
 pub(crate) mod pace;
 pub mod page;
 pub mod spacetime;
+pub(crate) mod step;
+mod step_events;
 pub mod story;
 pub mod table;
 pub(crate) mod time;

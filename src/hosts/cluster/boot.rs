@@ -77,6 +77,10 @@ impl Default for ClusterOptions {
 pub(crate) struct BootExtras {
     /// The ports that the nodes had before `stop`.
     pub(crate) earlier_ports: BTreeMap<NodeId, u16>,
+    /// Determines the timeouts of the nodes, the losses of links, and the nodes that roles select.
+    pub(crate) seed: Option<u64>,
+    /// The time is stopped before any node starts.
+    pub(crate) is_stopped: bool,
 }
 
 /// Why a cluster did not boot. No node is left running.

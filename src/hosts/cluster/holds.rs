@@ -1,13 +1,15 @@
 //! Keeps the messages that a hold has caught, and counts what becomes of them.
 //!
 //! A hold is a rule of the [`Network`]. The task that carries a message gets a [`Held`] from it, and waits until the
-//! rule has left that link. So no queue owns the messages, and each kind of link delivers them in its own way.
+//! rule has left that link. The messages of the built-in nodes wait in the queue of the cluster's time.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use crate::base::sync::Mutex;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::net::Network;
+use crate::hosts::cluster::time::{Blocker, Envelope, Ticket};
 use crate::model::faults::{Cargo, Hold, Topic};
 use crate::model::wire::faults::HoldState;
 
@@ -99,6 +101,23 @@ impl Network {
 }
 
 impl Held {
+    /// Returns a ticket that is due once the hold is healed.
+    pub(in crate::hosts) fn enqueue(&self, envelope: Envelope) -> Ticket {
+        let rule = self.number;
+        let is_duplicate = self.is_copy;
+        let name = self.net.holds().change(rule, |hold| hold.name.clone());
+
+        self.net.enqueue_blocked(
+            envelope,
+            Duration::ZERO,
+            Blocker::Hold {
+                rule,
+                name,
+                is_duplicate,
+            },
+        )
+    }
+
     pub(crate) async fn released(&self) {
         let (net, (from, to)) = (&self.net, &self.ends);
         net.until(|| !net.with_faults(|faults| faults.is_active_on(self.number, from, to)))

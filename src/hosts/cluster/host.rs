@@ -10,12 +10,20 @@ use crate::hosts::cluster::process_control::{ProcessControl, ServiceControl};
 use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::model::faults::{DiskDamage, Fault};
 use crate::model::wire::control::{ClusterInfo, KeptData, LostTotals, NodeAddress};
+use crate::model::wire::entries::LogTails;
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::subject::Subject;
 use crate::model::wire::time::{TimeReport, TimeRequest, TimeState};
 use crate::model::wire::triggers::Protocol;
 use crate::stores::StoreClients;
+
+/// What ends `time step --until`.
+#[async_trait]
+pub(crate) trait StepCondition: Sync {
+    /// Names what does not hold yet.
+    async fn unmet(&self) -> Option<String>;
+}
 
 /// Starts, kills, pauses and wipes nodes. Faults of links, the registry of faults, the events and the recorder belong
 /// to the [`ClusterCore`]. Methods with the names of [`Engine`](crate::model::engine::Engine) keep its contracts.
@@ -77,8 +85,14 @@ pub(crate) trait NodeHost: Send + Sync + 'static {
         &self,
         _caller: &Caller,
         _request: TimeRequest,
+        _condition: Option<&dyn StepCondition>,
     ) -> Result<TimeReport, EngineError> {
         Err(only_real_time())
+    }
+
+    async fn log_tails(&self) -> Result<LogTails, EngineError> {
+        let why = "only the built-in store with one leader shows its log entries; start one with: cluster up";
+        Err(EngineError::Unsupported(why.to_owned()))
     }
 
     /// A host that shares its data with other clients finds none, because a changed value proves no loss.

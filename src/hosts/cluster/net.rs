@@ -13,7 +13,7 @@ use crate::hosts::cluster::holds::Holds;
 use crate::hosts::cluster::peer_connection::PeerPool;
 use crate::hosts::cluster::probed_roles::ProbedRoles;
 use crate::hosts::cluster::requests::RequestWatch;
-use crate::hosts::cluster::time::ClusterTime;
+use crate::hosts::cluster::time::{Blocker, ClusterTime, Envelope, Ticket};
 use crate::model::faults::{
     Delivery, DeliveryRules, MessageClass, MessageMeta, Topic, UNBREAKABLE,
 };
@@ -97,6 +97,7 @@ impl Network {
         change(&mut faults);
         self.0.changes.fetch_add(1, Ordering::Relaxed);
         self.0.is_faulty.store(!faults.is_empty(), Ordering::SeqCst);
+        self.0.time.unblock(&faults);
         drop(faults);
         self.0.changed.notify_waiters();
     }
@@ -235,6 +236,16 @@ impl Network {
                 },
             },
         )
+    }
+
+    /// Enqueues a message that `blocker` keeps back.
+    pub(in crate::hosts) fn enqueue_blocked(
+        &self,
+        envelope: Envelope,
+        delay: Duration,
+        blocker: Blocker,
+    ) -> Ticket {
+        self.with_faults(|rules| self.0.time.enqueue_blocked(envelope, delay, blocker, rules))
     }
 
     /// Whether no message gets from `from` to `to`.

@@ -40,7 +40,7 @@ impl RequestWatch {
         });
     }
 
-    pub(super) fn awaits_term(&self) -> bool {
+    pub(in crate::hosts) fn awaits_term(&self) -> bool {
         self.term_watches.load(Ordering::Relaxed) > 0
     }
 

@@ -10,13 +10,13 @@ use tokio::net::TcpListener;
 use tokio::sync::Mutex;
 
 use crate::base::event::Event;
-use crate::base::rng::Rng;
+use crate::base::rng::{Rng, mix};
 use crate::base::server::Connections;
 use crate::base::shell::CommandLine;
 use crate::base::sync::Mutex as SyncMutex;
 use crate::base::types::{ClusterId, Config, Election, Members, Mode, NodeId};
 use crate::hosts::cluster::boot::{
-    BootError, BootExtras, ClusterOptions, info, random_seed, reserve_node_port,
+    BootError, BootExtras, ClusterOptions, info, node_number, random_seed, reserve_node_port,
 };
 use crate::hosts::cluster::clock::Clock;
 use crate::hosts::cluster::core::ClusterCore;
@@ -40,6 +40,8 @@ pub struct Cluster {
     pub(super) info: ClusterInfo,
     options: ClusterOptions,
     pub(super) extras: BootExtras,
+    /// The seed of each node follows from this one.
+    node_seed: u64,
     pub(super) context: NodeContext,
     pub(super) core: Arc<ClusterCore>,
     slots: SyncMutex<BTreeMap<NodeId, Arc<Slot>>>,
@@ -84,7 +86,15 @@ impl Cluster {
         let budget = Budget::reserve(count, options.data_dir.is_some())?;
         let mut rng = Rng::new(random_seed()?);
         let info = info(&options, rng.draw());
-        let identity = layout.cluster.unwrap_or_else(|| rng.id());
+        // With this bit, all ids have the same number of digits, and so take the same time under a bandwidth limit.
+        let identity = layout.cluster.unwrap_or_else(|| rng.id() | 1 << 52);
+
+        // The nonce and the identity tell clusters apart, so they stay random. So do the ids of disks that join older ones.
+        if let Some(seed) = extras.seed.filter(|_| layout.cluster.is_none()) {
+            rng = Rng::new(seed);
+        }
+        let node_seed = rng.draw();
+
         // Only `raft` reads changes of members from the log.
         let members = match options.mode.election {
             Election::Raft => layout.members.clone(),
@@ -122,6 +132,7 @@ impl Cluster {
                 info,
                 options,
                 extras,
+                node_seed,
                 core,
                 slots: SyncMutex::default(),
                 members: Arc::new(Members::new(members)),
@@ -135,6 +146,11 @@ impl Cluster {
                 pace_requests: AtomicU64::new(0),
             }
         });
+        if cluster.extras.is_stopped {
+            cluster.set_pace(TimePace::Stopped);
+            cluster.core.net.time().reset();
+        }
+
         let nodes = layout.nodes.iter().enumerate();
         let ports = nodes.map(|(position, id)| {
             reserve_node_port(&cluster.options, &cluster.extras, id, position)
@@ -243,8 +259,15 @@ impl Cluster {
         let slots = self.slots();
         let lasts = join_all(slots.iter().map(|(_, slot)| slot.with_node(last_entry))).await;
         let newest = lasts.iter().max();
+
+        // A stepped run is not in a hurry. It shows the random timeouts of the Raft paper from the first election on.
+        let are_logs_empty = newest == Some(&Some(None));
+        let draws_timeouts =
+            self.extras.is_stopped && self.options.raft.random_timeout && are_logs_empty;
+
         for ((_, slot), last) in slots.iter().zip(&lasts) {
-            let goes_first = self.mode().election != Election::Raft || Some(last) == newest;
+            let goes_first =
+                self.mode().election != Election::Raft || (Some(last) == newest && !draws_timeouts);
             if let SlotState::Running(node) = &*slot.state.lock().await {
                 node.start(goes_first).await;
             }
@@ -298,7 +321,11 @@ impl Cluster {
             },
         };
         self.unreadable().remove(id);
-        let seed = self.core.seeds().draw();
+
+        // Disks open in any order, so the nodes cannot draw their seeds from one generator.
+        let number = node_number(id).unwrap_or(slot.address.port().into());
+        let starts = slot.starts.fetch_add(1, Ordering::Relaxed);
+        let seed = mix(self.node_seed ^ mix((starts << 32) | number as u64));
 
         // A reader of the first events looks at the state of the node.
         slot.set_desired(true);

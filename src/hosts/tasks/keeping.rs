@@ -62,7 +62,7 @@ impl Cluster {
 
         let caller = Caller::default();
         let for_us = Some(as_micros(LAST_STEP));
-        let step = self.carry_out(&caller, TimeRequest::Step { for_us });
+        let step = self.carry_out(&caller, TimeRequest::quiet_step(for_us), None);
         if tokio::time::timeout(PATIENCE, step).await.is_err() {
             tracing::debug!("the last step did not end in time");
         }

@@ -11,6 +11,7 @@ mod crash;
 mod directory;
 mod disk_writer;
 mod disks;
+mod entries;
 mod group_commit;
 pub mod http;
 mod keeping;

@@ -13,6 +13,7 @@ use tokio::time::sleep_until;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::base::event::message_outcome::Reason;
 use crate::base::event::{EntryRange, Event, Loss};
 use crate::base::rng::Rng;
 use crate::base::task;
@@ -21,6 +22,7 @@ use crate::base::types::{
 };
 use crate::base::value::Key;
 use crate::hosts::cluster::acknowledged::LogChange;
+use crate::hosts::cluster::clock::Clock;
 use crate::hosts::cluster::events::EventLog;
 use crate::hosts::cluster::loss_causes::AcknowledgedWrite;
 use crate::hosts::cluster::requests::WatchedRequest;
@@ -30,11 +32,12 @@ use crate::hosts::tasks::group_commit::WriteGroup;
 use crate::hosts::tasks::http;
 use crate::hosts::tasks::pause::NodePause;
 use crate::hosts::tasks::setup::{NodeContext, NodeSetup};
-use crate::hosts::tasks::time::NodeOutlook;
+use crate::hosts::tasks::time::{NodeOutlook, Timers, await_idle};
 use crate::hosts::tasks::transport::Transport;
 use crate::hosts::tasks::view::{ReadView, SharedView};
 use crate::model::engine::{Caller, EngineError};
 use crate::model::recording::{NodeRecorder, WriteCounters};
+use crate::model::wire::time::WriteAnswer;
 use crate::model::wire::triggers::Moment;
 use crate::replica::disk::{Disk, DiskError};
 use crate::replica::driver::{self, Host};
@@ -75,6 +78,7 @@ pub(super) fn start_reporting(
     let disk_id = recovered.disk_id;
     let node = Node::new(setup.config, recovered, seed);
     let pause = setup.context.pause.clone();
+    let clock = setup.context.clock.clone();
     let view = SharedView::new(ReadView::of(&node, setup.context.clock.now()));
     let (panic_guard, panic_message) = PanicGuard::new(stop.clone());
     let writes = Arc::new(WriteCounters::default());
@@ -116,7 +120,8 @@ pub(super) fn start_reporting(
         lost: Vec::new(),
         spare_output: Output::default(),
         recorder,
-        waiting_step: None,
+        waiting_steps: Vec::new(),
+        declined: None,
     };
 
     // The disk may have been replaced while the node was dead.
@@ -136,6 +141,7 @@ pub(super) fn start_reporting(
     });
     RunningNode {
         pause_control: pause,
+        clock,
         inbox,
         view,
         stop,
@@ -150,6 +156,7 @@ pub struct RunningNode {
     pub(super) inbox: mpsc::Sender<TaskInput>,
     pub(super) view: SharedView,
     pub(super) pause_control: NodePause,
+    clock: Clock,
     pub(super) stop: CancellationToken,
     pub(super) tasks: TaskTracker,
     pub(super) task: JoinHandle<Option<Box<dyn Disk>>>,
@@ -162,6 +169,14 @@ impl RunningNode {
     pub async fn start(&self, new_cluster: bool) {
         // Sending fails only if the node has stopped.
         let _ = self.inbox.send(TaskInput::Start { new_cluster }).await;
+        self.settle().await;
+    }
+
+    /// While the time stands still, the next command must find the node done with this one.
+    async fn settle(&self) {
+        if self.clock.stands_still() {
+            await_idle(&self.inbox).await;
+        }
     }
 
     pub fn view(&self) -> &SharedView {
@@ -185,6 +200,7 @@ impl RunningNode {
     /// Resumes the node. It receives the messages that waited before its timers expire.
     pub async fn resume(&self) {
         self.pause_control.end().await;
+        self.settle().await;
     }
 
     /// Makes a node vote whose disk was lost. Completes once the node's view shows this, and returns whether its disk
@@ -324,10 +340,23 @@ pub(super) enum TaskInput {
     },
     /// A node with the id of this node sent a message.
     DuplicateId,
-    /// A step of the time asks what comes next. The reply waits until the node has done all that is due.
+    /// A step of the time asks what comes next. The reply waits until the node has handled all earlier inputs.
     Outlook {
+        timers: Timers,
         reply_to: oneshot::Sender<NodeOutlook>,
     },
+}
+
+impl TaskInput {
+    /// While the time stands still, only these inputs let due timers fire. So a look at a node changes nothing, and its
+    /// first election belongs to a step.
+    fn fires_timers(&self) -> bool {
+        match self {
+            TaskInput::Outlook { timers, .. } => *timers == Timers::Fire,
+            TaskInput::Start { .. } => false,
+            _ => true,
+        }
+    }
 }
 
 /// A client's PUT or DELETE.
@@ -338,6 +367,8 @@ pub(super) struct ClientWrite {
     /// Present if a trigger may inject a fault during this request.
     pub(super) watched: Option<Arc<WatchedRequest>>,
     pub(super) entry: Option<EntrySlot>,
+    /// The client does not wait, so a step reports the answer.
+    pub(super) is_detached: bool,
     pub(super) reply_to: oneshot::Sender<Reply>,
 }
 
@@ -390,6 +421,8 @@ type WritePreview = (Key, Option<Box<str>>);
 struct PendingRequests {
     /// With a preview if the request is a write.
     clients: BTreeMap<RequestId, (oneshot::Sender<Reply>, Option<WritePreview>)>,
+    /// The writes whose answers a step reports.
+    detached: BTreeMap<RequestId, WritePreview>,
     next_request: u64,
 }
 
@@ -454,7 +487,9 @@ struct NodeTask {
     /// The emptied output of the last batch, whose lists the next one uses again.
     spare_output: Output,
     recorder: Option<NodeRecorder>,
-    waiting_step: Option<oneshot::Sender<NodeOutlook>>,
+    waiting_steps: Vec<oneshot::Sender<NodeOutlook>>,
+    /// Why the protocol has rejected or ignored a message since the last outlook.
+    declined: Option<Reason>,
 }
 
 /// Returns all writes that `node` held up to `last`, to report them after its disk was lost.
@@ -570,26 +605,41 @@ impl NodeTask {
         if let Some(recorder) = &mut self.recorder {
             recorder.finish(&self.node);
         }
+        self.transport.abort();
+        self.abandon_detached_writes("the node went down");
     }
 
     fn answer_step(&mut self) {
-        let Some(step) = self.waiting_step.take() else {
-            return;
-        };
+        for step in self.waiting_steps.drain(..) {
+            let mut outlook = NodeOutlook::of(&self.node, self.pending.clients.len());
+            outlook.declined = self.declined.take();
+            if self.has_failed {
+                outlook.deadline = Some(self.retry.due());
+            }
 
-        let mut outlook = NodeOutlook::of(&self.node, self.pending.clients.len());
-        if self.has_failed {
-            outlook.deadline = Some(self.retry.due());
+            // Sending fails only if the step has given up.
+            let _ = step.send(outlook);
         }
+    }
 
-        // Sending fails only if the step has given up.
-        let _ = step.send(outlook);
+    fn report_answer(&self, (key, value): WritePreview, reply: &Reply) {
+        let answer = WriteAnswer::new(&self.node.config().id, key, value.map(String::from), reply);
+        self.context.net.time().note_answer(answer);
+    }
+
+    fn abandon_detached_writes(&mut self, reason: &str) {
+        let reason = reason.to_owned();
+        let unknown = Reply::Unknown { reason };
+
+        for write in std::mem::take(&mut self.pending.detached).into_values() {
+            self.report_answer(write, &unknown);
+        }
     }
 
     /// A node whose disk failed still tells a step when it tries that disk again.
     fn reject_unless_step(&mut self, input: TaskInput) {
         match input {
-            TaskInput::Outlook { reply_to } => self.waiting_step = Some(reply_to),
+            TaskInput::Outlook { reply_to, .. } => self.waiting_steps.push(reply_to),
             input => reject(input),
         }
     }
@@ -608,7 +658,11 @@ impl NodeTask {
         }
 
         let record = self.recorder.as_ref().and_then(NodeRecorder::due);
-        sooner(self.node.next_deadline(), record)
+        let timer = self
+            .node
+            .next_deadline()
+            .filter(|_| !self.context.clock.stands_still());
+        sooner(timer, record)
     }
 
     /// Steps the node with each input, persists the records of all steps, and then sends what the steps produced. No
@@ -673,12 +727,13 @@ impl NodeTask {
             recorder.record_facts(&self.node, now);
         }
 
-        // Respond to the peers, send the messages, and reply to the clients.
+        // Send the messages, reply to the clients, and respond to the peers. A peer enqueues its response itself, so
+        // only this order numbers the messages of a step without a race.
+        self.spare_output = effects.release(self);
         for (peer, response) in batch.responses {
             // Sending fails only if the peer has closed its connection.
             let _ = peer.send(response);
         }
-        self.spare_output = effects.release(self);
 
         self.report_batch(log_change);
     }
@@ -693,13 +748,18 @@ impl NodeTask {
         if self.log.is_some() {
             self.node.begin_notes();
         }
+
+        let is_stepped = self.context.clock.stands_still();
+        let fires_timers = !is_stepped || inputs.iter().any(TaskInput::fires_timers);
         for input in inputs.drain(..) {
             self.handle_input(now, input, &mut batch);
         }
 
         // The tick comes last, so that a leader sends all new entries of the batch together.
-        for input in self.node.due(now) {
-            self.step(now, input, None, &mut batch);
+        if fires_timers {
+            for input in self.node.due(now) {
+                self.step(now, input, None, &mut batch);
+            }
         }
 
         let mut replies = batch.output.replies.iter();
@@ -708,6 +768,9 @@ impl NodeTask {
             events: std::mem::take(&mut batch.output.events),
             notes: self.node.take_notes(),
         };
+        if is_stepped {
+            self.remember_declined(&batch.news.notes);
+        }
 
         if let Some(recorder) = &mut self.recorder {
             let timeout = self.node.timeout();
@@ -718,6 +781,14 @@ impl NodeTask {
             recorder.time_stands_still = self.context.clock.stands_still();
         }
         batch
+    }
+
+    fn remember_declined(&mut self, notes: &[Note]) {
+        for note in notes {
+            if let Note::Declined(reason) = note {
+                self.declined = Some(reason.clone());
+            }
+        }
     }
 
     /// Reports events and facts in the order in which they happened, and leaves `news` empty.
@@ -800,7 +871,7 @@ impl NodeTask {
                     self.step(now, Input::TransferLeadership { request, to }, None, batch);
                 }
             }
-            TaskInput::Outlook { reply_to } => self.waiting_step = Some(reply_to),
+            TaskInput::Outlook { reply_to, .. } => self.waiting_steps.push(reply_to),
             TaskInput::Force { input, reply_to } => self.step(now, input, Some(reply_to), batch),
 
             // Messages of peers, and what the transport finds out about them.
@@ -849,7 +920,11 @@ impl NodeTask {
             WriteOp::Delete | WriteOp::Invalid => None,
         };
         let preview = (write.key.clone(), value);
+        let detached = write.is_detached.then(|| preview.clone());
         let request = self.pending.register(write.reply_to, Some(preview));
+        if let Some(preview) = detached {
+            self.pending.detached.insert(request, preview);
+        }
 
         let last_before = self.node.log().last_index();
         let input = Input::Write {
@@ -1032,6 +1107,7 @@ impl NodeTask {
     ) {
         let why = error.to_string();
         let reason = format!("the disk of this node failed: {why}");
+        self.abandon_detached_writes(&reason);
         let unknown = Reply::Unknown { reason };
         for (peer, _) in responses {
             let _ = peer.send(PeerReply::DiskFailed);
@@ -1113,6 +1189,10 @@ impl Host for NodeTask {
         let Some((client, write)) = self.pending.clients.remove(&request) else {
             return;
         };
+
+        if let Some(write) = self.pending.detached.remove(&request) {
+            self.report_answer(write, &reply);
+        }
 
         let applied = match &reply {
             Reply::Applied { version, .. } => write.map(|(key, value)| AcknowledgedWrite {

@@ -4,8 +4,8 @@
 //! it has received it. A delayed message waits in a separate queue, so that it does not delay later ones. Only a
 //! limited bandwidth makes them wait, as on a real link. A held message waits in a task of its own.
 //!
-//! Each delayed message has an [`Appointment`] in the time of the cluster. While that stands still, every message is
-//! delayed.
+//! Each delayed message has a [`Ticket`] in the time of the cluster. While that stands still, every message is delayed,
+//! and the node's own task enqueues it with [`PeerSender::enqueue`].
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -18,6 +18,7 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use crate::base::event::message_outcome::Reason;
 use crate::base::sync::Mutex;
 use crate::base::task;
 use crate::base::types::{Mode, NodeId, Role};
@@ -25,7 +26,7 @@ use crate::hosts::cluster::clock::Clock;
 use crate::hosts::cluster::holds::Held;
 use crate::hosts::cluster::net::{Network, Transmission};
 use crate::hosts::cluster::peer_connection::{NoResponse, PeerConnection};
-use crate::hosts::cluster::time::{Appointment, Parcel, QueuePlace};
+use crate::hosts::cluster::time::{Blocker, Envelope, Ticket, TicketId, TicketState};
 use crate::hosts::tasks::node_task::TaskInput;
 use crate::hosts::tasks::pause::PauseGate;
 use crate::model::faults::{Cargo, Delivery, MessageClass, Topic};
@@ -51,8 +52,18 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// A message that waits for its sender.
 pub(super) struct Departure {
     pub(super) message: Message,
+    pub(super) is_resent: bool,
     /// A step of the time waits until this is dropped.
-    pub(super) _step_waits: Option<Appointment>,
+    pub(super) _step_waits: Option<Ticket>,
+}
+
+/// What the faults of its link do to a message that they do not lose.
+struct Route {
+    /// The wait for the bandwidth of the link.
+    queue_time: Duration,
+    delay: Duration,
+    duplicate_after: Option<Duration>,
+    held: Option<Held>,
 }
 
 /// What all senders of a node share.
@@ -73,45 +84,81 @@ impl SenderContext {
         &self,
         [from, to]: [&NodeId; 2],
         message: &Message,
-        delivery: Delivery,
+        is_lost: bool,
     ) -> Option<MessageInFlight> {
         self.net.count_message(message.kind());
-        let is_lost = delivery == Delivery::Drop;
         let recorder = self.recorder.as_ref()?;
         recorder.begin_message(from, to, message, is_lost)
     }
 
-    fn appoint(&self, delay: Duration, parcel: Parcel) -> Appointment {
-        let time = self.net.time();
-        time.appoint_arrival(time.travel_time(delay), parcel)
+    /// Decides what happens to a message of this kind, or to the response to it. The error says why it is lost.
+    fn route(
+        &self,
+        [from, to]: [&NodeId; 2],
+        kind: MessageKind,
+        cargo: Cargo,
+        bytes: usize,
+    ) -> Result<Route, Reason> {
+        let Transmission {
+            queue_time,
+            delivery,
+        } = self.net.transmission(from, to, kind, bytes);
+        let Delivery::Deliver {
+            delay,
+            duplicate_after,
+        } = delivery
+        else {
+            return Err(Reason::LinkFault);
+        };
+
+        let topic = Topic::of_class(Some(MessageClass::of(kind)));
+        let held = self.net.catch([from, to], topic, cargo);
+        Ok(Route {
+            queue_time,
+            delay,
+            duplicate_after,
+            held: held.map_err(|_| Reason::QueueFull)?,
+        })
     }
 
     /// Passes a response to the node's task when it arrives. Returns false if it is lost, or if the node has ended before.
-    async fn pass_response_at(
+    /// The future does not hold this context, so it does not keep a node from restarting.
+    fn pass_response_at(
         &self,
-        arrival: Appointment,
+        arrival: Ticket,
         record: Option<MessageInFlight>,
         response: TaskInput,
-    ) -> bool {
-        let is_alive = match self.stop.run_until_cancelled(arrival.comes()).await {
-            // The queue has recorded the loss.
-            Some(false) => return false,
-            Some(true) => true,
-            None => false,
-        };
+    ) -> impl Future<Output = bool> + use<> {
+        let inbox = self.inbox.clone();
+        let stop = self.stop.clone();
+        let record = record.map(MessageInFlight::waiting);
 
-        let arrives = Instant::now().into_std();
-        let is_heard = is_alive && self.inbox.send(response).await.is_ok();
+        // The node has disconnected before this response entered the queue.
+        if stop.is_cancelled() {
+            arrival.lose(Reason::ReceiverDown);
+        }
 
-        if let Some(record) = record {
+        async move {
+            // The queue records a loss itself.
+            if !arrival.due().await {
+                return false;
+            }
+
+            let arrives = Instant::now().into_std();
+            let sent = stop.run_until_cancelled(inbox.send(response)).await;
+            let is_heard = matches!(sent, Some(Ok(())));
+
             let status = if is_heard {
                 DeliveryStatus::Delivered
             } else {
+                arrival.fail(Reason::ReceiverDown);
                 DeliveryStatus::Unreachable
             };
-            record.end(arrives, status);
+            if let Some(record) = record {
+                record.end(arrives, status);
+            }
+            is_heard
         }
-        is_heard
     }
 }
 
@@ -162,32 +209,32 @@ fn end_record(record: Option<MessageInFlight>, status: DeliveryStatus) {
 }
 
 impl PeerSender {
-    /// Starts a task that sends to `to`, and returns its queue for up to `queue` messages. The task ends when it is
-    /// idle for a while.
-    pub(super) fn spawn(
+    pub(super) fn new(
         context: Arc<SenderContext>,
         to: &NodeId,
         authority: &str,
         timeouts: [Duration; 2],
-        queue: usize,
-    ) -> mpsc::Sender<Departure> {
-        let (sender, messages) = mpsc::channel(queue);
-        let stop = context.stop.clone();
-        let pause_gate = context.pause_gate.clone();
-
-        let connection = PeerConnection::new(context.net.peer_pool(), authority.into(), timeouts);
-        let peer_sender = PeerSender {
+    ) -> PeerSender {
+        PeerSender {
+            connection: PeerConnection::new(context.net.peer_pool(), authority.into(), timeouts),
             context,
             to: to.clone(),
-            connection,
             delayed_requests: Arc::default(),
             delayed_responses: Arc::default(),
             has_asked_id: false,
-        };
+        }
+    }
+
+    /// Starts a task for this sender, and returns its queue for up to `queue` messages. The task ends when it is idle for
+    /// a while.
+    pub(super) fn spawn(self, queue: usize) -> mpsc::Sender<Departure> {
+        let (sender, messages) = mpsc::channel(queue);
+        let stop = self.context.stop.clone();
+        let pause_gate = self.context.pause_gate.clone();
 
         // The task ends when its node is killed, and does nothing while its node is paused.
         task::spawn(async move {
-            let sending = pin!(peer_sender.run(messages));
+            let sending = pin!(self.run(messages));
             tokio::select! {
                 biased;
                 () = stop.cancelled() => {}
@@ -225,116 +272,150 @@ impl PeerSender {
 
     async fn run(mut self, mut messages: mpsc::Receiver<Departure>) {
         while let Ok(Some(departure)) = timeout(IDLE_TIMEOUT, messages.recv()).await {
-            self.send(&departure.message).await;
+            self.send(&departure).await;
         }
 
         // The sender is idle and ends. It still sends the messages that arrived at the last moment.
         messages.close();
         while let Some(departure) = messages.recv().await {
-            self.send(&departure.message).await;
+            self.send(&departure).await;
         }
     }
 
-    /// Applies the faults of the link to `message`. Without faults, it posts the message at once.
-    async fn send(&mut self, message: &Message) {
-        let kind = message.kind();
-        let from = &self.context.from;
-        let body = peer::encode(from, self.context.mode, message, Clock::unix_millis());
-
+    /// Applies the faults of the link to a message. Without faults, it posts the message at once.
+    async fn send(&mut self, departure: &Departure) {
         // A trigger may inject a fault just before this message, so the faults decide only afterwards.
-        self.context.net.requests().before_message(from).await;
-        let ends = [from, &self.to];
-        let (transmission, held) = self.transmission(ends, kind, Cargo::Request, body.len());
-        let record = self.context.record(ends, message, transmission.delivery);
-        let mut encoded = EncodedMessage { kind, body, record };
-
-        // The sender of a dropped message gets no error, as on a real network.
-        let Delivery::Deliver {
-            delay,
-            duplicate_after,
-        } = transmission.delivery
-        else {
-            return self.record_loss(&encoded);
+        self.context
+            .net
+            .requests()
+            .before_message(&self.context.from)
+            .await;
+        let Some((mut route, mut encoded)) = self.apply_faults(departure) else {
+            return;
         };
 
         // On a narrow link, this message waits, and all later ones wait behind it.
-        if !transmission.queue_time.is_zero() {
+        if !route.queue_time.is_zero() {
             encoded = encoded.waiting();
-            let left = self.wait_for_bandwidth(transmission.queue_time).await;
-            if !left.is_zero() && held.is_none() {
-                return self.queue_on_narrow_link(left, delay, message, encoded);
+            route.queue_time = self.wait_for_bandwidth(route.queue_time).await;
+        }
+
+        if let Some(encoded) = self.schedule(departure, route, encoded) {
+            self.deliver(encoded, None).await;
+        }
+    }
+
+    /// Like `send`, but it never waits: the message has its number and its time when this returns.
+    pub(super) fn enqueue(&self, departure: &Departure) {
+        let Some((route, encoded)) = self.apply_faults(departure) else {
+            return;
+        };
+
+        // The time may have just begun to run again.
+        if let Some(encoded) = self.schedule(departure, route, encoded) {
+            self.delayed_requests
+                .send(self, Duration::ZERO, departure, encoded);
+        }
+    }
+
+    /// Returns `None` if the message is lost. Its sender gets no error, as on a real network.
+    fn apply_faults(&self, departure: &Departure) -> Option<(Route, EncodedMessage)> {
+        let context = &self.context;
+        let message = &departure.message;
+        let kind = message.kind();
+        let body = peer::encode(&context.from, context.mode, message, Clock::unix_millis());
+
+        let ends = [&context.from, &self.to];
+        let route = context.route(ends, kind, Cargo::Request, body.len());
+        let record = context.record(ends, message, route.is_err());
+        let encoded = EncodedMessage { kind, body, record };
+
+        match route {
+            Ok(route) => Some((route, encoded)),
+            Err(reason) => {
+                context
+                    .net
+                    .time()
+                    .discard(self.envelope(departure, &encoded), reason);
+                None
             }
         }
-        let delay = self.context.net.time().travel_time(delay);
+    }
 
-        if let Some(later) = duplicate_after {
-            self.delayed_requests
-                .send(self, delay + later, message, encoded.duplicate());
+    /// Enqueues the message and its duplicates. Returns the message itself if it is due at once.
+    fn schedule(
+        &self,
+        departure: &Departure,
+        route: Route,
+        encoded: EncodedMessage,
+    ) -> Option<EncodedMessage> {
+        let net = &self.context.net;
+        let Route {
+            queue_time, delay, ..
+        } = route;
+        let send_after = |delay: Duration, encoded: EncodedMessage| {
+            if queue_time.is_zero() {
+                return self.delayed_requests.send(self, delay, departure, encoded);
+            }
+
+            let envelope = self.envelope(departure, &encoded);
+            let arrival =
+                net.enqueue_blocked(envelope, queue_time + delay, Blocker::Bandwidth { delay });
+            let sender = self.with_new_connection();
+            task::spawn(sender.deliver_blocked(arrival, encoded.waiting(), None));
+        };
+
+        let latency = net.time().travel_time(delay);
+        if let Some(later) = route.duplicate_after {
+            send_after(latency + later, encoded.duplicate());
         }
 
         // A hold keeps either a copy or the message itself.
-        match held {
-            Some(held) if held.is_copy => self.hold(held, message, encoded.duplicate()),
-            Some(held) => return self.hold(held, message, encoded),
+        match route.held {
+            Some(held) if held.is_copy => self.hold(held, departure, encoded.duplicate()),
+            Some(held) => {
+                self.hold(held, departure, encoded);
+                return None;
+            }
             None => {}
         }
 
-        if delay.is_zero() {
-            self.deliver(encoded).await;
-        } else {
-            self.delayed_requests.send(self, delay, message, encoded);
+        if latency.is_zero() && queue_time.is_zero() {
+            return Some(encoded);
         }
+        send_after(delay, encoded);
+        None
     }
 
-    /// Decides what happens to a message of this kind, or to the response to it.
-    fn transmission(
-        &self,
-        [from, to]: [&NodeId; 2],
-        kind: MessageKind,
-        cargo: Cargo,
-        bytes: usize,
-    ) -> (Transmission, Option<Held>) {
-        let net = &self.context.net;
-        let mut transmission = net.transmission(from, to, kind, bytes);
-        if transmission.delivery == Delivery::Drop {
-            return (transmission, None);
-        }
-
-        // A hold may catch the message. If the hold has no room, the message is lost.
-        let topic = Topic::of_class(Some(MessageClass::of(kind)));
-        let Ok(held) = net.catch([from, to], topic, cargo) else {
-            transmission.delivery = Delivery::Drop;
-            return (transmission, None);
-        };
-        (transmission, held)
-    }
-
-    /// Lets `message` wait for the end of its hold in a task of its own, so that later messages pass it.
-    fn hold(&self, held: Held, message: &Message, encoded: EncodedMessage) {
+    fn hold(&self, held: Held, departure: &Departure, encoded: EncodedMessage) {
+        let arrival = held.enqueue(self.envelope(departure, &encoded));
         let sender = self.with_new_connection();
-        let parcel = self.parcel(message, &encoded);
 
-        task::spawn(sender.deliver_held(held, parcel, encoded.waiting()));
+        task::spawn(sender.deliver_blocked(arrival, encoded.waiting(), Some(held)));
     }
 
-    fn parcel(&self, message: &Message, encoded: &EncodedMessage) -> Parcel {
-        Parcel::new(
-            [&self.context.from, &self.to],
-            message,
-            encoded.record.as_ref(),
-        )
+    fn envelope(&self, departure: &Departure, encoded: &EncodedMessage) -> Envelope {
+        let ends = [&self.context.from, &self.to];
+        let mut envelope = Envelope::new(ends, &departure.message, encoded.record.as_ref());
+        envelope.is_resent = departure.is_resent;
+        envelope
     }
 
-    /// The message arrives even if its node ends meanwhile.
-    async fn deliver_held(mut self, held: Held, parcel: Parcel, message: EncodedMessage) {
+    /// Runs in a task of its own, so that later messages can pass. A held message arrives even if its node ends meanwhile.
+    async fn deliver_blocked(
+        mut self,
+        arrival: Ticket,
+        message: EncodedMessage,
+        held: Option<Held>,
+    ) {
         let stop = self.context.stop.clone();
-        if stop.run_until_cancelled(held.released()).await.is_none() {
+        stop.run_until_cancelled(arrival.due()).await;
+        if stop.is_cancelled() {
             self = self.without_node();
-            held.released().await;
         }
 
-        let arrival = self.context.appoint(Duration::ZERO, parcel);
-        if arrival.comes().await && self.deliver(message).await {
+        let has_answered = arrival.due().await && self.deliver(message, Some(&arrival)).await;
+        if let Some(held) = held.filter(|_| has_answered) {
             held.arrive(true);
         }
     }
@@ -347,18 +428,12 @@ impl PeerSender {
         from: NodeId,
         message: Message,
     ) {
-        let context = self.context.clone();
-        let parcel = Parcel::new([&self.to, &context.from], &message, record.as_ref());
-        let record = record.map(MessageInFlight::waiting);
+        let envelope = Envelope::new([&self.to, &self.context.from], &message, record.as_ref());
+        let arrival = held.enqueue(envelope);
 
-        task::spawn(async move {
-            context.stop.run_until_cancelled(held.released()).await;
-
-            let arrival = context.appoint(Duration::ZERO, parcel);
-            let response = TaskInput::PeerResponse { from, message };
-            let is_heard = context.pass_response_at(arrival, record, response).await;
-            held.arrive(is_heard);
-        });
+        let response = TaskInput::PeerResponse { from, message };
+        let passing = self.context.pass_response_at(arrival, record, response);
+        task::spawn(async move { held.arrive(passing.await) });
     }
 
     /// Waits until the messages before this one have left the narrow link, or until the fault is healed. If the time
@@ -379,46 +454,8 @@ impl PeerSender {
         }
     }
 
-    /// Lets a message wait `left` for its bandwidth in a task of its own. That wait still ends with the fault.
-    fn queue_on_narrow_link(
-        &self,
-        left: Duration,
-        delay: Duration,
-        message: &Message,
-        encoded: EncodedMessage,
-    ) {
-        let mut sender = self.with_new_connection();
-        let context = self.context.clone();
-        let parcel = self.parcel(message, &encoded);
-        let mut arrival = context.appoint(left + delay, parcel.clone());
-
-        task::spawn(async move {
-            let net = &context.net;
-            let is_healed = tokio::select! {
-                biased;
-                _ = arrival.comes() => false,
-                () = context.stop.cancelled() => return sender.record_loss(&encoded),
-                () = net.until(|| !net.is_narrow(&context.from, &sender.to)) => true,
-            };
-
-            if is_healed {
-                arrival = context.appoint(delay, parcel);
-            }
-            if arrival.comes().await {
-                sender.deliver(encoded).await;
-            }
-        });
-    }
-
-    /// Records that the network drops a message.
-    pub(super) fn record_loss(&self, message: &EncodedMessage) {
-        if let Some(record) = &message.record {
-            record.end(Instant::now().into_std(), DeliveryStatus::Dropped);
-        }
-    }
-
     /// Posts the message and handles the response. Returns whether the peer answered.
-    pub(super) async fn deliver(&mut self, message: EncodedMessage) -> bool {
+    async fn deliver(&mut self, message: EncodedMessage, arrival: Option<&Ticket>) -> bool {
         self.connection.least_timeout = if self.context.net.time().stands_still() {
             TIMEOUT_IN_STEPS
         } else {
@@ -436,6 +473,15 @@ impl PeerSender {
                 Err(NoResponse::Broken | NoResponse::Other) => DeliveryStatus::Unanswered,
             };
             record.end(arrives, status);
+        }
+
+        if let Some(arrival) = arrival {
+            match posted {
+                Ok((StatusCode::SERVICE_UNAVAILABLE, _)) => arrival.fail(Reason::DiskFailed),
+                Ok(_) => {}
+                Err(NoResponse::Refused | NoResponse::Broken) => arrival.fail(Reason::ReceiverDown),
+                Err(NoResponse::Other) => arrival.fail(Reason::RealTimeout),
+            }
         }
 
         let has_answered = posted.is_ok();
@@ -484,15 +530,20 @@ impl PeerSender {
         // As for a request, a trigger may inject a fault first, and then the faults decide.
         self.context.net.requests().before_message(&self.to).await;
         let ends = [&self.to, &self.context.from];
-        let (transmission, held) = self.transmission(ends, kind, Cargo::Answer, body.len());
-        let record = self.context.record(ends, &message, transmission.delivery);
+        let route = self.context.route(ends, kind, Cargo::Answer, body.len());
+        let record = self.context.record(ends, &message, route.is_err());
 
-        let Delivery::Deliver {
+        let Route {
+            queue_time,
             delay,
             duplicate_after,
-        } = transmission.delivery
-        else {
-            return end_record(record, DeliveryStatus::Dropped);
+            held,
+        } = match route {
+            Ok(route) => route,
+            Err(reason) => {
+                let envelope = Envelope::new(ends, &message, record.as_ref());
+                return self.context.net.time().discard(envelope, reason);
+            }
         };
 
         // The protocol needs the id of the peer. If the response and the configuration lack it, ask the peer once.
@@ -513,7 +564,7 @@ impl PeerSender {
         }
 
         // A narrow link only adds to the delay of a response, so this sender can post its next message.
-        let delay = delay + transmission.queue_time;
+        let delay = delay + queue_time;
         if let Some(later) = duplicate_after {
             let duplicate = record.as_ref().map(MessageInFlight::duplicate);
             self.deliver_response_after(delay + later, duplicate, from.clone(), message.clone());
@@ -536,18 +587,20 @@ impl PeerSender {
         from: NodeId,
         message: Message,
     ) {
-        let (context, delayed_responses) = (self.context.clone(), self.delayed_responses.clone());
+        let time = self.context.net.time();
+        let envelope = Envelope::new([&self.to, &self.context.from], &message, record.as_ref());
+
+        let delayed_responses = self.delayed_responses.clone();
         let Some(fault_version) = delayed_responses.reserve(self.fault_version()) else {
-            return end_record(record, DeliveryStatus::Dropped);
+            return time.discard(envelope, Reason::QueueFull);
         };
 
-        let parcel = Parcel::new([&self.to, &context.from], &message, record.as_ref());
-        let arrival = context.appoint(delay, parcel);
-        let record = record.map(MessageInFlight::waiting);
+        let arrival = time.enqueue(envelope, delay, Arc::default());
+        let response = TaskInput::PeerResponse { from, message };
+        let passing = self.context.pass_response_at(arrival, record, response);
 
         task::spawn(async move {
-            let response = TaskInput::PeerResponse { from, message };
-            context.pass_response_at(arrival, record, response).await;
+            passing.await;
             delayed_responses.release(fault_version);
         });
     }
@@ -612,8 +665,8 @@ const MAX_IN_FLIGHT: usize = 2048;
 #[derive(Default)]
 pub(super) struct DelayQueue {
     state: Mutex<QueueState>,
-    /// Notified when a message is added, because it may arrive before all others.
-    added: Notify,
+    /// Notified when a message is added or dispatched, because it may arrive before all others.
+    changed: Arc<Notify>,
 }
 
 #[derive(Default)]
@@ -621,7 +674,7 @@ struct QueueState {
     /// The version of the faults for which `in_flight` counts.
     fault_version: u64,
     in_flight: usize,
-    messages: BTreeMap<QueuePlace, Arc<DelayedMessage>>,
+    messages: BTreeMap<TicketId, Arc<DelayedMessage>>,
     is_delivering: bool,
     /// Kept for the next delayed messages.
     connection: Option<PeerConnection>,
@@ -629,7 +682,7 @@ struct QueueState {
 
 struct DelayedMessage {
     encoded: EncodedMessage,
-    arrival: Appointment,
+    arrival: Ticket,
     /// The version of the faults when the message was sent.
     fault_version: u64,
 }
@@ -640,27 +693,26 @@ impl DelayQueue {
         self: &Arc<DelayQueue>,
         sender: &PeerSender,
         delay: Duration,
-        message: &Message,
+        departure: &Departure,
         encoded: EncodedMessage,
     ) {
+        let time = sender.context.net.time();
+        let envelope = sender.envelope(departure, &encoded);
         let Some(fault_version) = self.reserve(sender.fault_version()) else {
-            return sender.record_loss(&encoded);
+            return time.discard(envelope, Reason::QueueFull);
         };
+
         let delayed = DelayedMessage {
-            arrival: sender
-                .context
-                .appoint(delay, sender.parcel(message, &encoded)),
+            arrival: time.enqueue(envelope, delay, self.changed.clone()),
             encoded: encoded.waiting(),
             fault_version,
         };
 
         let mut state = self.state.lock();
-        state
-            .messages
-            .insert(delayed.arrival.place, Arc::new(delayed));
+        state.messages.insert(delayed.arrival.id, Arc::new(delayed));
         if std::mem::replace(&mut state.is_delivering, true) {
             drop(state);
-            return self.added.notify_one();
+            return self.changed.notify_one();
         }
         let mut sender = sender.with_new_connection();
         if let Some(connection) = state.connection.take() {
@@ -685,9 +737,12 @@ impl DelayQueue {
     /// Delivers each message at its time, until the queue is empty.
     async fn deliver_all(&self, sender: &mut PeerSender) {
         loop {
+            // `time deliver` can dispatch a message that is not the earliest.
+            let dispatched = sender.context.net.time().dispatched();
             let first = {
                 let mut state = self.state.lock();
-                let Some(first) = state.messages.values().next().cloned() else {
+                let chosen = dispatched.iter().find_map(|id| state.messages.get(id));
+                let Some(first) = chosen.or(state.messages.values().next()).cloned() else {
                     let unconnected = sender.connection.unconnected_copy();
                     let connection = std::mem::replace(&mut sender.connection, unconnected);
                     (state.connection, state.is_delivering) = (Some(connection), false);
@@ -696,17 +751,21 @@ impl DelayQueue {
                 first
             };
 
-            let arrives = tokio::select! {
-                biased;
-                arrives = first.arrival.comes() => arrives,
-                () = self.added.notified() => continue,
-            };
-            if arrives {
-                sender.deliver(first.encoded.clone()).await;
+            match first.arrival.state() {
+                TicketState::Waiting(until) => {
+                    first.arrival.await_change(until).await;
+                    continue;
+                }
+                TicketState::Dispatched => {
+                    sender
+                        .deliver(first.encoded.clone(), Some(&first.arrival))
+                        .await;
+                }
+                TicketState::Lost => {}
             }
 
             // Removed only now: if the node ends during the delivery, the message is posted again.
-            self.state.lock().messages.remove(&first.arrival.place);
+            self.state.lock().messages.remove(&first.arrival.id);
             self.release(first.fault_version);
         }
     }

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::MutexGuard;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::sync::Mutex;
@@ -14,6 +14,7 @@ use crate::hosts::cluster::clock::{Clock, timestamp};
 use crate::hosts::cluster::sockets::ReservedPort;
 use crate::hosts::tasks::node_task::RunningNode;
 use crate::hosts::tasks::node_task::TaskInput;
+use crate::hosts::tasks::time::WORK_TIMEOUT;
 use crate::model::engine::DesiredState;
 use crate::replica::disk::{Disk, DiskError};
 use crate::replica::protocol::log::{Log, id_in, last_common_index};
@@ -28,6 +29,8 @@ pub(super) struct Slot {
     pub(super) state: Mutex<SlotState>,
     /// Keeps running while the node is dead.
     pub(super) clock: Clock,
+    /// How often the node has started.
+    pub(super) starts: AtomicU64,
     /// Whether the node should run, and since when.
     desired: SyncMutex<(bool, String)>,
     /// Why the node crashed, until it is started again or killed.
@@ -79,6 +82,7 @@ impl Slot {
             address,
             state: Mutex::new(SlotState::Killed(disk, Some(reserved))),
             clock,
+            starts: AtomicU64::new(0),
             desired: SyncMutex::new((true, timestamp())),
             crash: SyncMutex::default(),
             is_restart_pending: AtomicBool::new(false),
@@ -120,7 +124,14 @@ impl Slot {
     /// Calls `f` with the node if it is running. A slot is locked while its node starts or dies, which can take long
     /// on a slow disk. Such a node is not the leader, so a search for the leader does not wait for it.
     pub(super) async fn with_node<T>(&self, f: impl FnOnce(&RunningNode) -> T) -> Option<T> {
-        let state = timeout(LOCK_TIMEOUT, self.state.lock()).await.ok()?;
+        // In steps, a busy machine must not hide a node.
+        let limit = if self.clock.stands_still() {
+            WORK_TIMEOUT
+        } else {
+            LOCK_TIMEOUT
+        };
+
+        let state = timeout(limit, self.state.lock()).await.ok()?;
         match &*state {
             SlotState::Running(node) => Some(f(node)),
             SlotState::Killed(..) | SlotState::Gone => None,

@@ -8,13 +8,14 @@ use crate::base::types::{NodeId, Term};
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::cluster::faults::nodes::invalid_request;
-use crate::hosts::cluster::host::NodeHost;
+use crate::hosts::cluster::host::{NodeHost, StepCondition};
 use crate::hosts::tasks::cluster::Cluster;
 use crate::hosts::tasks::membership::role_and_term;
 use crate::hosts::tasks::slot::{Slot, SlotState};
 use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::model::faults::{DiskDamage, Fault, of_links, of_nodes};
 use crate::model::wire::control::{ClusterInfo, KeptData, LostTotals, NodeAddress};
+use crate::model::wire::entries::LogTails;
 use crate::model::wire::lost::LostWrites;
 use crate::model::wire::time::{TimeReport, TimeRequest, TimeState};
 
@@ -140,8 +141,13 @@ impl NodeHost for Cluster {
         &self,
         caller: &Caller,
         request: TimeRequest,
+        condition: Option<&dyn StepCondition>,
     ) -> Result<TimeReport, EngineError> {
-        self.carry_out(caller, request).await
+        self.carry_out(caller, request, condition).await
+    }
+
+    async fn log_tails(&self) -> Result<LogTails, EngineError> {
+        Ok(self.read_log_tails().await)
     }
 
     async fn check_fault(&self, id: &NodeId, fault: &Fault) -> Result<(), EngineError> {

@@ -1,6 +1,8 @@
 //! Sends the messages of a node. Each peer has up to three senders, so that large appends do not delay heartbeats or
 //! votes. A sender is a task that ends when it is idle. Its queue is bounded and messages may be lost, because the
 //! protocol repeats what matters. So a dead or slow peer does not affect the others.
+//!
+//! While the time stands still, no such task takes part: each message enters the queue of that time as the node sends it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLockReadGuard};
@@ -13,12 +15,12 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::task;
-use crate::base::types::{Config, NodeId, Term};
+use crate::base::types::{Config, Index, NodeId, Term, index_of};
 use crate::hosts::cluster::peer_connection::PeerConnection;
 use crate::hosts::tasks::node_task::TaskInput;
 use crate::hosts::tasks::peer_sender::{Departure, PeerSender, SenderContext};
 use crate::hosts::tasks::setup::{NodeContext, PeerUrls};
-use crate::replica::protocol::{Message, MessageKind};
+use crate::replica::protocol::{Body, Message, MessageKind};
 
 /// The most small messages that wait for a peer. More would only be repetitions of the same heartbeat.
 const URGENT_QUEUE: usize = 4;
@@ -54,9 +56,35 @@ struct PeerSenders {
     urgent: Option<mpsc::Sender<Departure>>,
     votes: Option<mpsc::Sender<Departure>>,
     bulk: Option<mpsc::Sender<Departure>>,
+    stepped: Option<Box<PeerSender>>,
+    /// The latest term in which the peer was sent entries, and the highest of them.
+    last_entry: (Term, Index),
+    /// The same for chunks of snapshots: the term, the end of the snapshot, and the item before the chunk.
+    last_chunk: Option<(Term, Index, Option<u64>)>,
 }
 
 impl PeerSenders {
+    /// Remembers how far `message` reaches. Returns whether the peer was sent its beginning before.
+    fn note_sent(&mut self, message: &Message) -> bool {
+        let term = message.header.term;
+
+        match &message.body {
+            Body::Append { prev, entries, .. } if !entries.is_empty() => {
+                let before = self.last_entry;
+                let prev_index = index_of(prev.as_ref());
+                self.last_entry = before.max((term, prev_index + entries.len() as Index));
+                (term, prev_index) < before
+            }
+            Body::InstallSnapshot(chunk) if chunk.done || !chunk.items.is_empty() => {
+                let before = self.last_chunk;
+                let position = Some((term, index_of(chunk.last.as_ref()), chunk.after));
+                self.last_chunk = before.max(position);
+                position <= before
+            }
+            _ => false,
+        }
+    }
+
     fn get_mut(&mut self, kind: SenderKind) -> &mut Option<mpsc::Sender<Departure>> {
         match kind {
             SenderKind::Urgent => &mut self.urgent,
@@ -145,8 +173,10 @@ impl Transport {
     }
 
     /// Cancels all messages that are in flight.
-    pub(super) fn abort(&self) {
+    pub(super) fn abort(&mut self) {
         self.context.stop.cancel();
+        self.context.net.time().disconnect(&self.context.from);
+        self.senders.clear();
     }
 
     /// Whether all senders have ended, so that no response can arrive any more.
@@ -173,27 +203,31 @@ impl Transport {
         };
         self.remember_heartbeat(to, &message);
 
-        // The first message of a kind starts its sender.
-        let kind = SenderKind::of(message.kind());
-        let spawn = || {
+        let net = &self.context.net;
+        let new_sender = |kind: SenderKind| {
             let timeouts = kind.timeouts(self.urgent_timeout);
-            let capacity = kind.queue_capacity();
-            PeerSender::spawn(
-                self.context.clone(),
-                to,
-                authority(&url),
-                timeouts,
-                capacity,
-            )
+            PeerSender::new(self.context.clone(), to, authority(&url), timeouts)
         };
         let senders = self.senders.entry(to.clone()).or_default();
-        let sender = senders.get_mut(kind).get_or_insert_with(spawn);
-
-        let time = self.context.net.time();
         let departure = Departure {
+            is_resent: senders.note_sent(&message),
             message,
-            _step_waits: time.begin_departure([&self.context.from, to]),
+            _step_waits: net.time().begin_departure([&self.context.from, to]),
         };
+
+        // Only a task can wait for a trigger that must fire before this message.
+        if net.time().stands_still() && !net.requests().awaits_term() {
+            let sender = senders
+                .stepped
+                .get_or_insert_with(|| Box::new(new_sender(SenderKind::Bulk)));
+            return sender.enqueue(&departure);
+        }
+        senders.stepped = None;
+
+        // The first message of a kind starts its sender.
+        let kind = SenderKind::of(departure.message.kind());
+        let spawn = || new_sender(kind).spawn(kind.queue_capacity());
+        let sender = senders.get_mut(kind).get_or_insert_with(spawn);
 
         // An idle sender has closed its queue. The message starts another one.
         if let Err(mpsc::error::TrySendError::Closed(departure)) = sender.try_send(departure) {

@@ -4,6 +4,7 @@
 use std::sync::{Arc, PoisonError, RwLock};
 
 use crate::base::types::{EntryId, Index, Role, Time, index_of};
+use crate::hosts::tasks::entries::RecentEntries;
 use crate::replica::kv::Store;
 use crate::replica::protocol::log::id_in;
 use crate::replica::protocol::{LeaderEpoch, Node, Status};
@@ -24,6 +25,9 @@ pub struct ReadView {
     store_epoch: u64,
     /// When the election timeout ends.
     pub(super) timeout: Option<Time>,
+    pub(super) recent_entries: RecentEntries,
+    /// The leader's next index for each of `status.followers`.
+    pub(super) next_indexes: Vec<Option<Index>>,
 }
 
 impl ReadView {
@@ -37,6 +41,8 @@ impl ReadView {
             leader_epochs: node.log().history().clone(),
             store_epoch: node.store_epoch(),
             timeout: node.timeout(),
+            recent_entries: RecentEntries::of(node.log()),
+            next_indexes: Vec::new(),
         }
     }
 
@@ -68,6 +74,7 @@ impl ReadView {
         self.status.leader = None;
         self.status.heard_ago = None;
         self.status.blocked_for = None;
+        self.next_indexes.clear();
     }
 }
 
@@ -98,6 +105,11 @@ impl SharedView {
         (view.status, view.at, view.store_epoch) = (node.status(now), now, node.store_epoch());
         view.timeout = node.timeout();
         (view.syncs, view.leader_epochs) = (syncs, node.log().history().clone());
+
+        let listed = view.status.followers.len();
+        view.next_indexes.clear();
+        view.next_indexes.extend(node.next_indexes().take(listed));
+        view.recent_entries.follow(node.log());
     }
 
     /// Publishes the state of a restarted node.

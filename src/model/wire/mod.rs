@@ -5,6 +5,7 @@ pub mod control;
 pub mod data;
 pub(crate) mod dump;
 pub(crate) mod effect;
+pub(crate) mod entries;
 pub mod faults;
 pub mod key;
 pub(crate) mod load;

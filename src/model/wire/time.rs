@@ -4,8 +4,15 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::event::message_outcome::{MessageOutcome, Reason};
+use crate::base::rng::mix;
 use crate::base::types::NodeId;
+use crate::base::value::Key;
 use crate::model::wire::log::LogItem;
+use crate::replica::protocol::Reply;
+
+/// A step with conditions gives up after this many election timeouts.
+pub(crate) const UNTIL_HORIZON: u32 = 100;
 
 /// How the time of a cluster passes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,6 +45,31 @@ pub(crate) struct TimeState {
     pub(crate) omitted: usize,
     /// The timeout of each node that is alive, and whose disk works.
     pub(crate) timers: Vec<NodeTimer>,
+    /// Up to 200 messages that holds keep, oldest first. Idle ones are left out first.
+    #[serde(default)]
+    pub(crate) held: Vec<TravellingMessage>,
+    /// The number of further held messages. An older cluster lacks this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) omitted_held: Option<usize>,
+    /// The seed of the cluster; missing if it has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) seed: Option<u64>,
+}
+
+impl TimeState {
+    /// Whether an older program runs the cluster, which knows only plain steps, single drops and `expire`.
+    pub(crate) fn is_of_older_cluster(&self) -> bool {
+        self.omitted_held.is_none()
+    }
+
+    /// Returns the seed with which a role such as `follower` selects a node. It draws from no generator of the cluster,
+    /// so a read does not change the run.
+    pub(crate) fn role_seed(&self) -> u64 {
+        match self.seed {
+            Some(seed) => mix(mix(seed) ^ self.now_us),
+            None => getrandom::u64().unwrap_or_default(),
+        }
+    }
 }
 
 /// A message between two nodes. It also has the typed fields of a message in the recording, such as `type`.
@@ -45,7 +77,7 @@ pub(crate) struct TimeState {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct TravellingMessage {
-    /// The number with which you can drop it.
+    /// The number with which you can drop or deliver it.
     pub(crate) number: u64,
     /// The node that has sent it.
     pub(crate) from: NodeId,
@@ -57,8 +89,14 @@ pub(crate) struct TravellingMessage {
     pub(crate) is_idle: bool,
     /// How long its whole way takes, in microseconds.
     pub(crate) takes_us: u64,
-    /// The time until it arrives, in microseconds; 0 if it waits for a paused node.
+    /// The time until it arrives, in microseconds; 0 if it is held, or waits for a paused node.
     pub(crate) left_us: u64,
+    /// The name of the hold that keeps it; missing without one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) hold: Option<String>,
+    /// Its name and its fields as in the Raft paper; missing if Raft has no such message.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) rpc: Option<String>,
     #[serde(flatten)]
     #[cfg_attr(test, schemars(skip))]
     pub(crate) fields: serde_json::Value,
@@ -98,17 +136,101 @@ pub(crate) enum TimeRequest {
         /// How far, in microseconds. Without it, the step ends at the next change, or after ten election timeouts.
         #[serde(default)]
         for_us: Option<u64>,
+        /// In place of `forUs`: conditions of `GET /api/wait`. The step ends once all hold, or after 100 election timeouts.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        until: Vec<String>,
+        /// Which messages the step reports.
+        #[serde(default, skip_serializing_if = "StepDetail::is_usual")]
+        detail: StepDetail,
     },
-    /// Loses a message.
+    /// Loses messages: all of them, or none if a number is unknown.
     Drop {
         /// The number of the message.
         message: u64,
+        /// The numbers of further messages.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        also: Vec<u64>,
+    },
+    /// Delivers a message now, even a held one. The time does not move.
+    Deliver {
+        /// The number of the message.
+        message: u64,
+        /// Which messages the answer reports.
+        #[serde(default)]
+        detail: StepDetail,
     },
     /// Moves the clock of a node to the end of its election timeout.
     Expire {
         /// The id of the node.
         node: NodeId,
+        /// Which messages the answer reports.
+        #[serde(default, skip_serializing_if = "StepDetail::is_usual")]
+        detail: StepDetail,
     },
+}
+
+impl TimeRequest {
+    /// Returns a step that only changes of the nodes can end.
+    pub(crate) fn quiet_step(for_us: Option<u64>) -> TimeRequest {
+        // Nothing ends a step with a span, and a cluster of version 0.4.0 knows only the usual detail.
+        let detail = if for_us.is_some() {
+            StepDetail::Usual
+        } else {
+            StepDetail::Changes
+        };
+
+        TimeRequest::Step {
+            for_us,
+            until: Vec::new(),
+            detail,
+        }
+    }
+
+    pub(crate) fn expire(node: NodeId) -> TimeRequest {
+        let detail = StepDetail::Usual;
+        TimeRequest::Expire { node, detail }
+    }
+
+    /// Returns `None` without numbers.
+    pub(crate) fn drop_all(numbers: &[u64]) -> Option<TimeRequest> {
+        let (first, others) = numbers.split_first()?;
+        Some(TimeRequest::Drop {
+            message: *first,
+            also: others.to_vec(),
+        })
+    }
+
+    /// Returns `None` for a request that lets no node act.
+    pub(crate) fn detail(&self) -> Option<StepDetail> {
+        match self {
+            TimeRequest::Step { detail, .. }
+            | TimeRequest::Deliver { detail, .. }
+            | TimeRequest::Expire { detail, .. } => Some(*detail),
+            TimeRequest::Stop | TimeRequest::Slow | TimeRequest::Run | TimeRequest::Drop { .. } => {
+                None
+            }
+        }
+    }
+}
+
+/// Which messages a step reports.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum StepDetail {
+    /// Only those that change a node.
+    Changes,
+    /// Also those that are rejected, ignored, resent, lost or held. Each of these ends a step to the next change.
+    #[default]
+    Usual,
+    /// Also each other delivery, except idle ones. The lines use the names of the Raft paper.
+    Verbose,
+}
+
+impl StepDetail {
+    fn is_usual(&self) -> bool {
+        *self == StepDetail::Usual
+    }
 }
 
 /// The answer to `POST /api/time`.
@@ -126,16 +248,46 @@ pub(crate) struct TimeReport {
     pub(crate) is_unfinished: bool,
     /// Whether a request for a pace has ended the step early.
     pub(crate) is_interrupted: bool,
-    /// The message that the request has dropped.
+    /// Whether the step has given up before a change, or before its conditions held.
+    #[serde(default)]
+    pub(crate) has_given_up: bool,
+    #[serde(skip)]
+    pub(crate) fault_ends_in_us: Option<u64>,
+    /// The conditions of `until` that do not hold, in words; missing if all hold.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) unmet: Option<String>,
+    /// What has become of messages and of writes without a waiting client, also between the last step and this one.
+    #[serde(default)]
+    pub(crate) events: Vec<StepEvent>,
+    /// The number of further such events. A step reports 500 messages.
+    #[serde(default)]
+    pub(crate) omitted_events: usize,
+    /// The first message that the request has dropped.
     pub(crate) dropped: Option<TravellingMessage>,
+    /// The further messages that it has dropped.
+    #[serde(default)]
+    pub(crate) also_dropped: Vec<TravellingMessage>,
     /// What a step or an ended timeout has changed, in lines for people.
     pub(crate) lines: Vec<String>,
     /// The state afterwards.
     pub(crate) time: TimeState,
 }
 
+impl TimeReport {
+    /// Says why a step with conditions has ended before they held.
+    pub(crate) fn why_unmet(&self) -> Option<String> {
+        match &self.unmet {
+            Some(unmet) if self.has_given_up => Some(format!(
+                "the condition did not hold within {UNTIL_HORIZON} election timeouts: {unmet}"
+            )),
+            None if !self.is_unfinished => None,
+            _ => Some("the step has ended before its condition held".to_owned()),
+        }
+    }
+}
+
 /// A moment at which something has changed.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct TimedChange {
@@ -147,4 +299,96 @@ pub(crate) struct TimedChange {
     pub(crate) timed_out: Vec<NodeId>,
     /// What the log has got, as in `GET /api/log`.
     pub(crate) items: Vec<LogItem>,
+}
+
+/// What has become of a message or of a write.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct StepEvent {
+    /// The time since the step began, in microseconds.
+    pub(crate) after_us: u64,
+    /// How many `changes` were complete when it happened.
+    #[serde(skip)]
+    pub(crate) changes_before: usize,
+    /// How many items of the next change came before it.
+    #[serde(skip)]
+    pub(crate) items_before: usize,
+    #[serde(flatten)]
+    pub(crate) subject: EventSubject,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(tag = "kind", rename_all = "lowercase")]
+pub(crate) enum EventSubject {
+    /// A message between nodes.
+    Message {
+        /// The message.
+        message: TravellingMessage,
+        /// What has become of it.
+        outcome: MessageOutcome,
+        /// An object whose `code` names the reason, such as `log-mismatch`, with the terms or indexes that decided.
+        #[cfg_attr(test, schemars(with = "serde_json::Map<String, serde_json::Value>"))]
+        reason: Reason,
+    },
+    /// The answer to a write whose client does not wait.
+    Answer(WriteAnswer),
+}
+
+/// The answer to a write whose client does not wait.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct WriteAnswer {
+    /// The node that took the write.
+    pub(crate) node: NodeId,
+    /// The key of the write.
+    #[cfg_attr(test, schemars(with = "String"))]
+    pub(crate) key: Key,
+    /// The beginning of the value; null for a delete.
+    pub(crate) value: Option<String>,
+    /// What the client would have learned.
+    pub(crate) outcome: WriteResult,
+    /// Why the write was not acknowledged, in words; empty if it was.
+    pub(crate) why: String,
+}
+
+/// What a client learns of its write.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum WriteResult {
+    Acknowledged,
+    Refused,
+    Unknown,
+}
+
+impl WriteAnswer {
+    pub(crate) fn new(
+        node: &NodeId,
+        key: Key,
+        value: Option<String>,
+        reply: &Reply,
+    ) -> WriteAnswer {
+        use WriteResult::*;
+
+        let (outcome, why) = match reply {
+            Reply::Applied { .. } => (Acknowledged, ""),
+            Reply::NotLeader { .. } => (Refused, "the node is not the leader"),
+            Reply::NoSuchKey => (Refused, "there is no such key"),
+            Reply::PreconditionFailed { .. } => (Refused, "its precondition failed"),
+            Reply::IdempotencyKeyReused => (Refused, "another write has used its idempotency key"),
+            Reply::Unavailable { reason } => (Refused, reason.as_str()),
+            Reply::Unknown { reason } => (Unknown, reason.as_str()),
+            _ => (Unknown, "the node sent an unexpected reply"),
+        };
+
+        WriteAnswer {
+            node: node.clone(),
+            key,
+            value,
+            outcome,
+            why: why.to_owned(),
+        }
+    }
 }

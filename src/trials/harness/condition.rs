@@ -84,6 +84,15 @@ impl fmt::Display for Condition {
 }
 
 impl Condition {
+    /// Returns the text that parses to this condition.
+    pub(crate) fn as_typed(&self) -> String {
+        match self {
+            Condition::Leader => "leader".to_owned(),
+            Condition::Equal => "equal".to_owned(),
+            Condition::Node(..) => self.to_string(),
+        }
+    }
+
     pub(crate) fn needs_roles(&self) -> bool {
         matches!(
             self,

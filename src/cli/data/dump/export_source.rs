@@ -42,7 +42,7 @@ impl<'a> Source<'a> {
     ) -> Result<Source<'a>, CliError> {
         let own_copy = from.filter(|name| Target::role(name) != Some(Target::Leader));
         let node = match own_copy {
-            Some(name) => leader_finder::named(&cluster.nodes, name).await?,
+            Some(name) => leader_finder::named(&cluster.nodes, name, &cluster.time).await?,
             None => cluster.leader().await?,
         };
         let mut source = Source {

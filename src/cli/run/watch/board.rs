@@ -13,6 +13,7 @@ use tokio::sync::mpsc::{self, Sender};
 use tokio::time::{Instant, timeout_at};
 
 use crate::base::task;
+use crate::base::text::join;
 use crate::base::types::NodeId;
 use crate::cli::run::watch::screen::Screen;
 use crate::cli::run::watch::{RECONNECT_PAUSE, exercise, load};
@@ -22,13 +23,14 @@ use crate::cli::shared::{CliError, GlobalArgs, target};
 use crate::client::control::Start;
 use crate::client::registry;
 use crate::front::views::board::Board;
+use crate::front::views::time::pace_text;
 use crate::model::faults::{Direction, DiskDamage, Fault};
 use crate::model::recording::{Header, NodeEntry, Record};
 use crate::model::wire::control::NodeState;
 use crate::model::wire::faults::{FaultRequest, HealRequest};
 use crate::model::wire::log::{LogItem, LogPosition};
 use crate::model::wire::store::StoreInfo;
-use crate::model::wire::time::TimePace;
+use crate::model::wire::time::{StepDetail, TimePace, TimeRequest};
 
 /// The interval between two frames, unless a key was pressed.
 const FRAME: Duration = Duration::from_millis(100);
@@ -253,6 +255,8 @@ enum Action {
     Resume(NodeId),
     Isolate(NodeId),
     Heal,
+    /// With its word after `cluster time`.
+    Time(&'static str, TimeRequest),
 }
 
 impl Action {
@@ -265,6 +269,16 @@ impl Action {
             'p' => Action::Pause(id),
             'i' => Action::Isolate(id),
             'h' => Action::Heal,
+            't' => Action::Time("stop", TimeRequest::Stop),
+            's' => Action::Time(
+                "step",
+                TimeRequest::Step {
+                    for_us: None,
+                    until: Vec::new(),
+                    detail: StepDetail::Usual,
+                },
+            ),
+            'c' => Action::Time("run", TimeRequest::Run),
             _ => return None,
         })
     }
@@ -278,6 +292,7 @@ impl Action {
             Action::Resume(node) => CommandLine::new("resume").operand(node),
             Action::Isolate(node) => CommandLine::new("isolate").operand(node),
             Action::Heal => CommandLine::new("heal"),
+            Action::Time(word, _) => CommandLine::new("time").arg(*word),
         }
     }
 
@@ -297,6 +312,13 @@ impl Action {
                     };
                     control.inject(&FaultRequest::new(fault, "watch")).await?;
                     return Ok(format!("{node} isolated"));
+                }
+                Action::Time(_, request) => {
+                    let report = control.change_time(request).await?;
+                    if report.lines.is_empty() {
+                        return Ok(pace_text(report.time.pace).to_owned());
+                    }
+                    return Ok(join(report.lines.iter().map(|line| line.trim()), "; "));
                 }
                 Action::Heal => {
                     let request = HealRequest {

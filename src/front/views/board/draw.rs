@@ -38,7 +38,10 @@ const KEYS: &str =
 
 const ATTACHED_KEYS: &str = " attached, so no faults  ↑↓ choose  l load  q quit";
 
-const HELP: [&str; 18] = [
+const STEPPING_KEYS: &str =
+    " s step  c run  ↑↓ choose  x kill  r revive  i isolate  h heal  ? help  q quit";
+
+const HELP: [&str; 19] = [
     "",
     "  ↑ ↓ j k   choose a node          PgUp PgDn Home End too",
     "  x         kill it                cluster kill NODE",
@@ -47,6 +50,7 @@ const HELP: [&str; 18] = [
     "  i         isolate it             cluster isolate NODE",
     "  h         heal all faults        cluster heal",
     "  l         start or stop a load   like cluster load",
+    "  t s c     stop, step, run time   cluster time",
     "  q         quit",
     "",
     "  ♛ leader    ? candidate    ✗ killed or down    ‖ paused",
@@ -552,6 +556,7 @@ fn footer(board: &Board, mut canvas: Canvas) {
     let spans = match &board.note {
         Some(note) => vec![Span::styled(format!(" {note}"), BOLD)],
         None if board.subject().has_operator() => vec![Span::styled(ATTACHED_KEYS, SOFT)],
+        None if board.pace_notice.is_some() => vec![Span::styled(STEPPING_KEYS, SOFT)],
         None => vec![Span::styled(KEYS, SOFT)],
     };
     canvas.write(0, spans);

@@ -228,6 +228,14 @@ impl ClusterCore {
             .collect()
     }
 
+    /// Returns the time until the first active fault ends by itself.
+    pub(in crate::hosts) fn next_end_of_fault(&self) -> Option<Duration> {
+        let faults = self.fault_registry.all().into_iter();
+        let end = faults.filter_map(|registered| registered.ends).min()?;
+
+        Some(end - self.net.now())
+    }
+
     /// Refuses a fault that the store cannot have.
     pub(in crate::hosts) fn check_supported(&self, fault: &Fault) -> Result<(), EngineError> {
         let Some(store) = self.host()?.store() else {
@@ -407,18 +415,18 @@ impl ClusterCore {
         for name in names {
             let cluster = self.host.clone();
             let clock = self.net.time().clone();
-            let mut end = clock.appoint_end_of_fault(time);
+            let mut end = clock.schedule_end_of_fault(time);
 
             task::spawn(async move {
-                end.comes().await;
+                end.due().await;
                 // The fault may be healed already. Healing fails if it has to restart a node that cannot start yet.
                 while let Some(cluster) = cluster.upgrade()
                     && let Err(error) = cluster.core().heal_fault(&name, "its time is over").await
                     && !matches!(error, EngineError::Stopping)
                 {
                     drop(cluster);
-                    end = clock.appoint_end_of_fault(HEAL_RETRY_PAUSE);
-                    end.comes().await;
+                    end = clock.schedule_end_of_fault(HEAL_RETRY_PAUSE);
+                    end.due().await;
                 }
             });
         }

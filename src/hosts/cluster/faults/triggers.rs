@@ -270,10 +270,10 @@ impl ClusterCore {
 
     fn revive_after(&self, time: Duration, node: NodeId) {
         let host = self.host.clone();
-        let end = self.net.time().appoint_end_of_fault(time);
+        let end = self.net.time().schedule_end_of_fault(time);
 
         task::spawn(async move {
-            end.comes().await;
+            end.due().await;
             if let Some(host) = host.upgrade() {
                 // The status tells why a node cannot start. The error quotes the program, so it stays out of the log.
                 let revived = host.revive(&Caller::default(), &node, false).await;

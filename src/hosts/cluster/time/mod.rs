@@ -1,19 +1,21 @@
 //! The time of a cluster, which a user can stop. The clocks of the nodes, the delays of links and the ends of faults all
 //! follow it.
 //!
-//! A task that waits for a moment makes an [`Appointment`], and all appointments stand in one queue. While the time
-//! runs, each task sleeps until its moment. While it stands still, a step calls one appointment after the other
-//! (`hosts/tasks/time`). The task drops its appointment when its work is done, so the step knows when to go on.
+//! A task that waits for a moment takes a [`Ticket`] in one queue. While the time runs, each task sleeps until its
+//! moment. While it stands still, a step dispatches one ticket after the other (`hosts/tasks/time`). The task drops its
+//! ticket when its work is done, so the step knows when to go on.
 //!
 //! ```text
-//! appoint ──► waiting ──► called ──► done
-//!                └──► dropped by the user
+//! enqueue ──┬──────────────────► scheduled ──► dispatched ──► done
+//!           └──► held ── heal ──────┘
 //! ```
+//!
+//! The user can drop or dispatch a message that is scheduled or held.
 
-mod appointment;
-mod parcel;
+mod envelope;
+mod journal;
+mod queue;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
@@ -22,13 +24,15 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::base::sync::Mutex;
-use crate::base::types::{NodeId, Time};
+use crate::base::types::Time;
 use crate::model::wire::time::TimePace;
 
-pub(crate) use appointment::{Appointment, Called, QueuePlace};
-pub(crate) use parcel::Parcel;
+pub(crate) use envelope::{Blocker, Envelope, QueuedMessage};
+pub(crate) use journal::Incident;
+pub(crate) use queue::{Ticket, TicketId, TicketState, Work};
 
-use appointment::Waiter;
+use journal::Journal;
+use queue::Queue;
 
 /// Tokio's timer cannot represent times that are too far away.
 const NEVER: Duration = Duration::from_secs(365 * 24 * 3600);
@@ -44,7 +48,7 @@ struct SharedTime {
     was_stopped: AtomicBool,
     stands_still: AtomicBool,
     state: Mutex<Timetable>,
-    /// Notified when a called appointment is done.
+    /// Notified when dispatched work is done.
     done: Notify,
 }
 
@@ -58,11 +62,8 @@ struct Timetable {
     resumed_at: SystemTime,
     /// The shortest way of a message while the time stands still.
     travel_time: Duration,
-    waiting: BTreeMap<QueuePlace, Waiter>,
-    /// The work in progress, with the nodes that it needs.
-    called: BTreeMap<QueuePlace, Vec<NodeId>>,
-    appointments: u64,
-    messages: u64,
+    queue: Queue,
+    journal: Journal,
 }
 
 impl Default for SharedTime {
@@ -75,10 +76,8 @@ impl Default for SharedTime {
             resumed: start,
             resumed_at: SystemTime::now(),
             travel_time: Duration::ZERO,
-            waiting: BTreeMap::new(),
-            called: BTreeMap::new(),
-            appointments: 0,
-            messages: 0,
+            queue: Queue::default(),
+            journal: Journal::default(),
         };
 
         SharedTime {
@@ -94,6 +93,14 @@ impl Default for SharedTime {
 impl Timetable {
     fn runs(&self) -> bool {
         self.pace == TimePace::Running
+    }
+
+    fn latency(&self, delay: Duration) -> Duration {
+        if self.runs() {
+            delay
+        } else {
+            delay.max(self.travel_time)
+        }
     }
 
     fn now(&self) -> Time {
@@ -170,7 +177,7 @@ impl ClusterTime {
             return delay;
         }
 
-        delay.max(self.0.state.lock().travel_time)
+        self.0.state.lock().latency(delay)
     }
 
     /// Returns the pace before. The caller must wake the nodes, whose timers depend on it.
@@ -191,10 +198,14 @@ impl ClusterTime {
         state.travel_time = travel_time;
         self.0.stands_still.store(!state.runs(), Ordering::SeqCst);
 
-        for waiter in state.waiting.values() {
-            waiter.wake.notify_one();
-        }
+        state.journal = Journal::default();
+        state.queue.wake_all();
         before
+    }
+
+    /// Forgets the real time that a boot took before its stop. No node may run yet.
+    pub(crate) fn reset(&self) {
+        self.0.state.lock().shown = Time::ZERO;
     }
 
     /// Moves a time that stands still. It never goes back.

@@ -4,6 +4,7 @@ pub(crate) mod body;
 pub(crate) mod client_faults;
 mod internal;
 pub(crate) mod listing;
+mod no_wait;
 mod operation;
 pub mod preconditions;
 pub(crate) mod query;

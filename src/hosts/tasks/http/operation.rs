@@ -12,7 +12,7 @@ use crate::hosts::tasks::http::Service;
 use crate::hosts::tasks::node_task::EntrySlot;
 use crate::model::recording::EndedOperation;
 use crate::model::recording::fields::PortFacts;
-use crate::model::wire::data::{Consistency, LOAD_HEADER};
+use crate::model::wire::data::{Consistency, LOAD_HEADER, NO_WAIT_HEADER};
 
 /// A request for a key. It is recorded when it is answered, or dropped because the client has left.
 pub(super) struct Operation<'a> {
@@ -25,6 +25,8 @@ pub(super) struct Operation<'a> {
     pub(super) value: Option<Value>,
     pub(super) condition: Option<ConditionKind>,
     pub(super) level: Option<Consistency>,
+    /// The client does not wait for the result of its write.
+    pub(super) is_detached: bool,
     is_load: bool,
     entry: Option<EntrySlot>,
 }
@@ -39,6 +41,8 @@ impl<'a> Operation<'a> {
             value: None,
             condition: None,
             level: None,
+            is_detached: service.context.clock.stands_still()
+                && request.headers().contains_key(NO_WAIT_HEADER),
             is_load: request.headers().contains_key(LOAD_HEADER),
             entry: None,
         }
@@ -66,8 +70,38 @@ impl<'a> Operation<'a> {
         self.entry.clone()
     }
 
+    /// Takes a write out of its request. Another task resumes it with the returned function, and answers it.
+    pub(super) fn suspend(&mut self) -> impl FnOnce(&Service) -> Operation<'_> + use<> {
+        let Operation {
+            began,
+            condition,
+            is_load,
+            ..
+        } = *self;
+        let method = self.method.clone();
+        let key = self.key.take();
+        let value = self.value.take();
+        let entry = self.entry.take();
+
+        move |service| Operation {
+            service,
+            method,
+            began,
+            key,
+            value,
+            condition,
+            level: None,
+            is_detached: true,
+            is_load,
+            entry,
+        }
+    }
+
     pub(super) fn answer(mut self, response: &Response) {
-        self.count(response.status());
+        // A suspended write counts when it has its result.
+        if response.status() != StatusCode::ACCEPTED {
+            self.count(response.status());
+        }
         self.end(Some(response));
     }
 

@@ -15,7 +15,7 @@ use crate::hosts::cluster::requests::WatchedRequest;
 use crate::hosts::tasks::http::key::{self, InvalidKey};
 use crate::hosts::tasks::http::operation::Operation;
 use crate::hosts::tasks::http::preconditions::preconditions_or_response;
-use crate::hosts::tasks::http::{Service, body, response};
+use crate::hosts::tasks::http::{Service, body, no_wait, response};
 use crate::hosts::tasks::node_task::{ClientWrite, TaskInput};
 use crate::model::wire::data::{NotLeaderResponse, Redirection, WriteResponse};
 use crate::replica::kv::Preconditions;
@@ -71,6 +71,10 @@ pub(super) async fn put(
             operation,
         )
         .await;
+    let reply = match reply {
+        Written::Replied(reply) => reply,
+        Written::Detached(response) => return *response,
+    };
 
     let is_applied = matches!(reply, Reply::Applied { .. });
     if service.context.log_requests
@@ -113,6 +117,11 @@ pub(super) async fn delete(
             operation,
         )
         .await;
+    let reply = match reply {
+        Written::Replied(reply) => reply,
+        Written::Detached(response) => return *response,
+    };
+
     let existed = matches!(reply, Reply::Applied { .. });
     if service.context.log_requests && (existed || reply == Reply::NoSuchKey) {
         service.report(Event::Delete {
@@ -121,6 +130,12 @@ pub(super) async fn delete(
         });
     }
     write_response(service, &key, None, &[], reply)
+}
+
+enum Written {
+    Replied(Reply),
+    /// The response to a client that does not wait for the reply.
+    Detached(Box<Response>),
 }
 
 impl Service {
@@ -133,27 +148,33 @@ impl Service {
         watched: Option<Arc<WatchedRequest>>,
         client: &ClientConnection,
         operation: &mut Operation<'_>,
-    ) -> Reply {
+    ) -> Written {
         // The client may have given up while this process was suspended.
         if client.has_left() {
             let reason = "the client closed its connection before the request was executed";
-            return Reply::Unavailable {
+            return Written::Replied(Reply::Unavailable {
                 reason: reason.to_owned(),
-            };
+            });
         }
 
         let entry = operation.entry_slot(preconditions.is_some());
-        let input = |reply_to| {
-            TaskInput::Write(ClientWrite {
-                key,
-                change,
-                preconditions,
-                watched,
-                entry,
-                reply_to,
-            })
+        let is_detached = operation.is_detached && !matches!(change, WriteOp::Invalid);
+        let write = |reply_to| ClientWrite {
+            key,
+            change,
+            preconditions,
+            watched,
+            entry,
+            is_detached,
+            reply_to,
         };
-        self.ask(input).await
+
+        if is_detached {
+            // Boxed, so that the future of an ordinary write stays small.
+            let response = Box::pin(no_wait::submit(self, write, operation)).await;
+            return Written::Detached(Box::new(response));
+        }
+        Written::Replied(self.ask(|reply_to| TaskInput::Write(write(reply_to))).await)
     }
 
     pub(super) fn report(&self, event: Event) {
@@ -162,7 +183,7 @@ impl Service {
 }
 
 /// Turns the task's reply into HTTP. `value` is absent after a DELETE. `sent` is the body of the request.
-fn write_response(
+pub(super) fn write_response(
     service: &Service,
     key: &Key,
     value: Option<&Value>,

@@ -3,6 +3,9 @@
 //! While the time does not run, one task looks at it in short intervals. It takes the steps of slow time, and records
 //! each new state, because a client can send messages on their way at any moment.
 
+mod message_text;
+mod outlook;
+mod report;
 mod step;
 
 use std::sync::Weak;
@@ -13,14 +16,23 @@ use tokio::time::sleep;
 
 use crate::base::event::event_text::Lang;
 use crate::base::task;
-use crate::base::types::NodeId;
-use crate::hosts::cluster::time::{ClusterTime, as_micros};
+use crate::base::types::{Election, NodeId};
+use crate::hosts::cluster::host::StepCondition;
+use crate::hosts::cluster::time::{ClusterTime, QueuedMessage, as_micros};
 use crate::hosts::tasks::Cluster;
 use crate::model::engine::{Caller, EngineError};
-use crate::model::wire::time::{NodeTimer, TimePace, TimeReport, TimeRequest, TimeState};
+use crate::model::recording::fields::MessageFields;
+use crate::model::wire::time::{
+    NodeTimer, StepDetail, TimePace, TimeReport, TimeRequest, TimeState, TravellingMessage,
+};
 
-pub(super) use step::NodeOutlook;
+pub(super) use outlook::{NodeOutlook, Timers, await_idle};
 use step::{Goal, TimeStep};
+
+/// How long a step waits in real time for one piece of work.
+pub(super) const WORK_TIMEOUT: Duration = Duration::from_secs(10);
+
+const MAX_LISTED: usize = 200;
 
 const TRAVEL_TIME: Duration = Duration::from_millis(10);
 
@@ -72,7 +84,11 @@ impl Cluster {
             });
         }
 
-        let (messages, omitted) = time.messages(self.lang());
+        let queued = time.messages().into_iter();
+        let (held, scheduled) = queued.partition(|message| message.hold().is_some());
+        let (messages, omitted) = self.list_messages(scheduled);
+        let (held, omitted_held) = self.list_messages(held);
+
         TimeState {
             pace: time.pace(),
             now_us: as_micros(now.elapsed()),
@@ -80,6 +96,45 @@ impl Cluster {
             messages,
             omitted,
             timers,
+            held,
+            omitted_held: Some(omitted_held),
+            seed: self.extras.seed,
+        }
+    }
+
+    /// Also returns how many messages it leaves out. Idle ones go first.
+    fn list_messages(&self, messages: Vec<QueuedMessage>) -> (Vec<TravellingMessage>, usize) {
+        let mut listed = Vec::from_iter(messages.iter().enumerate());
+        listed.sort_by_key(|(_, message)| message.envelope.is_idle());
+        listed.truncate(MAX_LISTED);
+        listed.sort_by_key(|(position, _)| *position);
+
+        let described = listed
+            .iter()
+            .map(|(_, message)| self.describe_message(message));
+        (described.collect(), messages.len() - listed.len())
+    }
+
+    fn describe_message(&self, message: &QueuedMessage) -> TravellingMessage {
+        let envelope = &message.envelope;
+        let left = match message.hold() {
+            Some(_) => Duration::ZERO,
+            None => message.deliver_at - self.time().now(),
+        };
+        let is_raft = self.mode().election == Election::Raft;
+        let fields = serde_json::to_value(MessageFields::of(&envelope.message));
+
+        TravellingMessage {
+            number: message.number,
+            from: envelope.from.clone(),
+            to: envelope.to.clone(),
+            text: message_text::in_words(&envelope.message, self.lang()),
+            is_idle: envelope.is_idle(),
+            takes_us: as_micros(message.latency),
+            left_us: as_micros(left),
+            hold: message.hold().map(str::to_owned),
+            rpc: message_text::as_raft_rpc(envelope).filter(|_| is_raft),
+            fields: fields.expect("fields are always JSON"),
         }
     }
 
@@ -87,42 +142,81 @@ impl Cluster {
         &self,
         caller: &Caller,
         request: TimeRequest,
+        condition: Option<&dyn StepCondition>,
     ) -> Result<TimeReport, EngineError> {
         // A new pace ends a long step, so it does not wait for its turn.
         match request {
             TimeRequest::Stop => self.request_pace(TimePace::Stopped),
             TimeRequest::Slow => self.request_pace(TimePace::Slow),
             TimeRequest::Run => self.request_pace(TimePace::Running),
-            TimeRequest::Step { for_us } => {
+            TimeRequest::Step { for_us, .. } => {
                 check_span(for_us)?;
                 self.set_pace(TimePace::Stopped);
             }
-            TimeRequest::Drop { .. } | TimeRequest::Expire { .. } => {}
+            TimeRequest::Drop { .. } | TimeRequest::Deliver { .. } | TimeRequest::Expire { .. } => {
+            }
         }
         let _step_lock = caller.wait_for(self.step_lock.lock()).await?;
 
-        let mut report = TimeReport::default();
-        match request {
-            TimeRequest::Stop | TimeRequest::Slow | TimeRequest::Run => {}
-            TimeRequest::Step { for_us } => {
-                let next_change = Goal::NextChange(self.options().election_timeout * HORIZON);
-                let goal = for_us
-                    .map(Duration::from_micros)
-                    .map_or(next_change, Goal::Span);
-                report = TimeStep::new(self, caller).go(goal).await;
+        let step = TimeStep::new(self, caller, request.detail().unwrap_or_default());
+        let mut report = match request {
+            TimeRequest::Stop | TimeRequest::Slow | TimeRequest::Run => TimeReport::default(),
+            TimeRequest::Step { for_us, .. } => {
+                let goal = match (condition, for_us) {
+                    (Some(condition), _) => Goal::Until(condition),
+                    (None, Some(span)) => Goal::Span(Duration::from_micros(span)),
+                    (None, None) => Goal::NextChange(self.options().election_timeout * HORIZON),
+                };
+                step.go(goal).await
             }
-            TimeRequest::Drop { message } => {
-                let dropped = self.time().drop_message(message, self.lang());
-                report.dropped = Some(dropped.ok_or_else(|| self.no_such_message(message))?);
+            TimeRequest::Drop { message, also } => {
+                self.drop_messages(&[vec![message], also].concat())?
             }
-            TimeRequest::Expire { node } => {
+            TimeRequest::Deliver { message, .. } => {
+                self.check_delivery(message)?;
+                step.go(Goal::Delivery(message)).await
+            }
+            TimeRequest::Expire { node, .. } => {
                 self.check_timer(&node).await?;
-                report = TimeStep::new(self, caller).go(Goal::Timeout(node)).await;
+                step.go(Goal::Timeout(node)).await
             }
-        }
+        };
 
         report.time = self.record_time().await;
         Ok(report)
+    }
+
+    fn drop_messages(&self, numbers: &[u64]) -> Result<TimeReport, EngineError> {
+        let dropped = self.time().drop_messages(numbers);
+        let dropped = dropped.map_err(|number| self.no_such_message(number))?;
+
+        let mut described = dropped.iter().map(|message| self.describe_message(message));
+        Ok(TimeReport {
+            dropped: described.next(),
+            also_dropped: described.collect(),
+            ..TimeReport::default()
+        })
+    }
+
+    fn check_delivery(&self, number: u64) -> Result<(), EngineError> {
+        let mut queued = self.time().messages().into_iter();
+        let message = queued.find(|message| message.number == number);
+        let message = message.ok_or_else(|| self.no_such_message(number))?;
+
+        self.check_can_step(&message.envelope.to)
+    }
+
+    fn check_can_step(&self, node: &NodeId) -> Result<(), EngineError> {
+        let why = if !self.time().stands_still() {
+            let stop = self.core.command("time").operand("stop");
+            format!("the time runs; first type: {stop}")
+        } else if self.core.is_paused(node) {
+            let resume = self.core.command("resume").operand(node);
+            format!("{node} is paused; first type: {resume}")
+        } else {
+            return Ok(());
+        };
+        Err(EngineError::Refused(why))
     }
 
     fn request_pace(&self, pace: TimePace) {
@@ -136,6 +230,7 @@ impl Cluster {
             return;
         }
 
+        self.core.events.set_stepped(pace == TimePace::Stopped);
         for (_, slot) in self.slots() {
             slot.clock.wake();
         }
@@ -179,22 +274,12 @@ impl Cluster {
             )));
         };
 
-        let why = if state.pace == TimePace::Running {
-            format!(
-                "the time runs; first type: {}",
-                self.core.command("time").operand("stop")
-            )
-        } else if timer.is_paused {
-            format!(
-                "{node} is paused; first type: {}",
-                self.core.command("resume").operand(node)
-            )
-        } else if timer.left_us.is_none() {
-            format!("{node} leads, so it has no election timeout; name another node")
-        } else {
-            return Ok(());
-        };
-        Err(EngineError::Refused(why))
+        self.check_can_step(node)?;
+        if timer.left_us.is_none() {
+            let why = format!("{node} leads, so it has no election timeout; name another node");
+            return Err(EngineError::Refused(why));
+        }
+        Ok(())
     }
 
     async fn record_time(&self) -> TimeState {
@@ -210,12 +295,14 @@ impl Cluster {
     /// Returns how far slow time moves in this frame. It slows down further while a message is about to arrive.
     fn span_of_frame(&self) -> Duration {
         let usual = self.options().election_timeout / FRAMES_OF_TIMEOUT;
-        let Some(arrival) = self.time().next_news() else {
+        let now = self.time().now();
+        let is_news = |message: &QueuedMessage| message.deliver_at > now && message.is_news();
+        let Some(next) = self.time().messages().into_iter().find(is_news) else {
             return usual;
         };
 
         let shortest = self.travel_time() / FRAMES_OF_MESSAGE;
-        let until_near = (arrival - self.time().now()).saturating_sub(self.travel_time());
+        let until_near = (next.deliver_at - now).saturating_sub(self.travel_time());
         until_near.max(shortest).min(usual)
     }
 }
@@ -238,7 +325,9 @@ async fn attend(cluster: Weak<Cluster>, stop: u64) {
 
         if cluster.time().pace() == TimePace::Slow {
             let goal = Goal::NextChange(cluster.span_of_frame());
-            TimeStep::new(&cluster, &Caller::default()).go(goal).await;
+            TimeStep::new(&cluster, &Caller::default(), StepDetail::Changes)
+                .go(goal)
+                .await;
         }
         cluster.record_time().await;
 

@@ -1,78 +1,41 @@
 //! Moves a time that stands still.
 //!
 //! A step visits each moment at which a message arrives, a fault ends or a timer is due, so no node sees a stall. There
-//! it calls one appointment after the other, and then wakes the nodes whose timers are due. After each of these, it asks
-//! the nodes concerned for their [`NodeOutlook`]. A node answers only when its messages have left, so the step then
-//! knows all that comes next. It never asks a paused node.
+//! it dispatches one item of the queue after the other, and then fires the timers that are due. After each of these, it
+//! asks the nodes concerned for their [`NodeOutlook`], and so knows all that comes next. It never asks a paused node.
+//!
+//! Only one node works at a time, and no timer fires by itself. So the same commands give the same run.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use tokio::sync::oneshot;
 use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 
-use crate::base::types::{EntryId, Index, NodeId, Role, Term, Time, sooner};
-use crate::hosts::cluster::time::{Called, as_micros};
+use crate::base::event::message_outcome::Reason;
+use crate::base::types::{NodeId, Time, sooner};
+use crate::hosts::cluster::host::StepCondition;
+use crate::hosts::cluster::time::{Envelope, QueuedMessage, Work};
 use crate::hosts::tasks::Cluster;
-use crate::hosts::tasks::node_task::TaskInput;
+use crate::hosts::tasks::time::report::ReportBuilder;
+use crate::hosts::tasks::time::{NodeOutlook, Timers, WORK_TIMEOUT, outlook};
 use crate::model::engine::Caller;
-use crate::model::wire::log::LogPosition;
-use crate::model::wire::time::{TimeReport, TimedChange};
-use crate::replica::protocol::Node;
+use crate::model::wire::time::{StepDetail, TimeReport, UNTIL_HORIZON};
 
-/// How long a step waits in real time for one piece of work.
-const WORK_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Meanwhile it looks this often whether another terminal has paused a node, or has changed the pace.
+/// While a step waits for work, it looks this often whether another terminal has paused a node, or changed the pace.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 const MAX_UNCOLLECTED: usize = 32;
 
-const MAX_CHANGES: usize = 200;
-
-/// What a node says when it has nothing left to do. Its times are on its own clock.
-pub(in crate::hosts::tasks) struct NodeOutlook {
-    pub(in crate::hosts::tasks) deadline: Option<Time>,
-    timeout: Option<Time>,
-    visible: VisibleState,
-}
-
-/// What people see of a node. An idle heartbeat changes none of it.
-#[derive(PartialEq)]
-struct VisibleState {
-    role: Role,
-    term: Term,
-    leader: Option<NodeId>,
-    votes: usize,
-    last: Option<EntryId>,
-    commit: Index,
-    waiting_clients: usize,
-}
-
-impl NodeOutlook {
-    pub(in crate::hosts::tasks) fn of(node: &Node, waiting_clients: usize) -> NodeOutlook {
-        NodeOutlook {
-            deadline: node.next_deadline(),
-            timeout: node.timeout(),
-            visible: VisibleState {
-                role: node.role(),
-                term: node.term(),
-                leader: node.leader().cloned(),
-                votes: node.votes().len(),
-                last: node.log().last(),
-                commit: node.commit_index(),
-                waiting_clients,
-            },
-        }
-    }
-}
-
-pub(super) enum Goal {
+pub(super) enum Goal<'a> {
     /// The next change, if it comes within this span.
     NextChange(Duration),
     Span(Duration),
+    Until(&'a dyn StepCondition),
+    /// The delivery of the message with this number. No clock moves.
+    Delivery(u64),
     /// The end of this node's timeout. Only its own clock moves.
     Timeout(NodeId),
 }
@@ -82,71 +45,106 @@ pub(super) struct TimeStep<'a> {
     caller: &'a Caller,
     /// A later request for a pace ends this step.
     pace_requests: u64,
-    began: Time,
     paused: Vec<NodeId>,
     /// The last answer of each node that takes part.
     outlooks: BTreeMap<NodeId, NodeOutlook>,
-    /// The end of what the report has of the log.
-    position: LogPosition,
-    report: TimeReport,
+    report: ReportBuilder<'a>,
     /// The messages that have arrived since the recorder last collected them.
     uncollected: usize,
 }
 
 impl<'a> TimeStep<'a> {
-    pub(super) fn new(cluster: &'a Cluster, caller: &'a Caller) -> TimeStep<'a> {
+    pub(super) fn new(
+        cluster: &'a Cluster,
+        caller: &'a Caller,
+        detail: StepDetail,
+    ) -> TimeStep<'a> {
         TimeStep {
             cluster,
             caller,
             pace_requests: cluster.pace_requests.load(Ordering::SeqCst),
-            began: cluster.time().now(),
             paused: Vec::new(),
             outlooks: BTreeMap::new(),
-            position: LogPosition::default(),
-            report: TimeReport::default(),
+            report: ReportBuilder::new(cluster, detail),
             uncollected: 0,
         }
     }
 
-    pub(super) async fn go(mut self, goal: Goal) -> TimeReport {
-        self.report.is_unfinished = self.reach(goal).await.is_err();
-        self.report.is_interrupted = !self.is_wanted();
-        self.report.passed_us = self.passed_us();
-        self.report
+    pub(super) async fn go(mut self, goal: Goal<'_>) -> TimeReport {
+        let reached = self.reach(goal).await;
+        let is_interrupted = !self.is_wanted();
+
+        TimeReport {
+            is_unfinished: reached.is_err(),
+            is_interrupted,
+            has_given_up: reached == Ok(false) && !is_interrupted,
+            ..self.report.finish()
+        }
     }
 
-    async fn reach(&mut self, goal: Goal) -> Result<(), Elapsed> {
-        // What clients and faults have caused before is not part of this step.
+    /// Returns false if the step gives up.
+    async fn reach(&mut self, goal: Goal<'_>) -> Result<bool, Elapsed> {
         self.ask_all().await?;
-        self.position = self.cluster.core.events.end();
+        let has_news = self.report.begin();
 
-        let end = match &goal {
-            Goal::NextChange(span) | Goal::Span(span) => self.began + *span,
-            Goal::Timeout(node) => return self.expire(node).await,
-        };
+        let time = self.cluster.time();
+        let began = time.now();
+        match goal {
+            // The last command has lost its messages or got its answer, and has left nothing to wait for.
+            Goal::NextChange(_)
+                if has_news && time.messages().iter().all(|message| !message.is_news()) => {}
+            Goal::NextChange(span) => return self.go_to_change(began + span).await,
+            Goal::Until(condition) => return self.go_until(condition).await,
+            Goal::Span(span) => while self.go_to_change(began + span).await? {},
+            Goal::Timeout(node) => self.expire(&node).await?,
+            Goal::Delivery(number) => {
+                self.report.chosen_message = Some(number);
+                if let Some(work) = time.dispatch_message(number) {
+                    self.finish_work(work).await?;
+                }
+                self.end_moment().await?;
+            }
+        }
+        Ok(true)
+    }
 
+    /// Returns false if nothing has changed up to `end`.
+    async fn go_to_change(&mut self, end: Time) -> Result<bool, Elapsed> {
         while self.is_wanted() {
             let Some(moment) = self.next_moment().filter(|moment| *moment <= end) else {
                 self.cluster.time().advance_to(end);
                 break;
             };
 
-            let has_changed = self.visit(moment).await?;
-            if has_changed && matches!(goal, Goal::NextChange(_)) {
-                break;
+            if self.visit(moment).await? {
+                return Ok(true);
             }
         }
-        Ok(())
+        Ok(false)
+    }
+
+    async fn go_until(&mut self, condition: &dyn StepCondition) -> Result<bool, Elapsed> {
+        let time = self.cluster.time();
+        let election_timeout = self.cluster.options().election_timeout;
+        let end = time.now() + election_timeout * UNTIL_HORIZON;
+
+        while let Some(unmet) = timeout(WORK_TIMEOUT, condition.unmet()).await? {
+            if time.now() >= end || !self.is_wanted() {
+                self.report.set_unmet(unmet);
+                return Ok(false);
+            }
+
+            // A condition can also come true without a visible change.
+            self.go_to_change(end.min(time.now() + election_timeout))
+                .await?;
+        }
+        Ok(true)
     }
 
     fn is_wanted(&self) -> bool {
         let has_same_pace = self.cluster.pace_requests.load(Ordering::SeqCst) == self.pace_requests;
 
         has_same_pace && self.cluster.time().stands_still() && !self.caller.has_left()
-    }
-
-    fn passed_us(&self) -> u64 {
-        as_micros(self.cluster.time().now() - self.began)
     }
 
     /// Returns when the next timer of a node is due, in the time of the cluster.
@@ -173,39 +171,67 @@ impl<'a> TimeStep<'a> {
         time.give_up_on(&self.paused, self.cluster.options().election_timeout);
 
         // Messages come before timers, as they do in a node's own task.
-        let mut change = self.empty_change();
         while self.is_wanted()
-            && let Some(called) = time.call_next(&self.paused)
+            && let Some(work) = time.dispatch_next(&self.paused)
         {
-            self.settle().await?;
-
-            let Called::Message(journey) = called else {
-                self.ask_all().await?;
-                continue;
-            };
-            self.uncollected += 1;
-            if self.ask(&journey.parcel.to).await? {
-                change
-                    .arrived
-                    .push(journey.describe(moment, self.cluster.lang()));
-            }
-
-            // The port of a dead node refuses the connection, and the sender learns that at once.
-            if !self.outlooks.contains_key(&journey.parcel.to) {
-                self.ask(&journey.parcel.from).await?;
-            }
+            self.finish_work(work).await?;
         }
 
         for node in Vec::from_iter(self.outlooks.keys().cloned()) {
             let is_due = self
                 .deadline_of(&node)
                 .is_some_and(|deadline| deadline <= time.now());
-            if is_due && self.ask(&node).await? {
-                change.timed_out.push(node);
+            if is_due && self.ask(&node, Timers::Fire).await? {
+                self.report.add_timeout(node);
             }
         }
 
-        self.add(change).await
+        self.end_moment().await
+    }
+
+    /// Waits for dispatched work, and reports what it has caused.
+    async fn finish_work(&mut self, work: Work) -> Result<(), Elapsed> {
+        self.settle().await?;
+        let Work::Delivery(message) = work else {
+            self.ask_all().await?;
+            self.report.collect();
+            return Ok(());
+        };
+
+        self.uncollected += 1;
+        let Envelope { from, to, .. } = &*message.envelope;
+        let has_changed = self.ask(to, Timers::Wait).await?;
+
+        // The port of a dead node refuses the connection, and the sender learns that at once.
+        if !self.outlooks.contains_key(to) {
+            self.ask(from, Timers::Wait).await?;
+        }
+
+        let reason = match self.explain_arrival(&message) {
+            // The receiver has still taken its commit index.
+            Reason::AlreadyStored if has_changed => Reason::Arrived,
+            reason => reason,
+        };
+        self.report.add_delivery(&message, reason, has_changed);
+        Ok(())
+    }
+
+    fn explain_arrival(&self, message: &QueuedMessage) -> Reason {
+        let Envelope { from, to, .. } = &*message.envelope;
+
+        if let Some(reason) = self
+            .outlooks
+            .get(to)
+            .and_then(|outlook| outlook.declined.clone())
+        {
+            reason
+        } else if self.cluster.core.net.is_cut(from, to) {
+            Reason::SentBeforeCut
+        } else if !self.outlooks.contains_key(from) && !self.paused.contains(from) {
+            Reason::SentBeforeKill
+        } else {
+            Reason::Arrived
+        }
     }
 
     /// Moves the clock of a node through each of its deadlines, up to its timeout.
@@ -218,38 +244,25 @@ impl<'a> TimeStep<'a> {
             return Ok(());
         };
 
-        while slot.clock.now() < end && self.is_wanted() {
+        while self.is_wanted() {
             let deadline = self.outlooks.get(node).and_then(|outlook| outlook.deadline);
             slot.clock
                 .jump(deadline.unwrap_or(end).min(end) - slot.clock.now());
-            self.ask(node).await?;
+            self.ask(node, Timers::Fire).await?;
+
+            if slot.clock.now() >= end {
+                self.report.add_timeout(node.clone());
+                break;
+            }
         }
 
-        let mut change = self.empty_change();
-        if slot.clock.now() >= end {
-            change.timed_out.push(node.clone());
-        }
-        self.add(change).await?;
+        self.end_moment().await?;
         Ok(())
     }
 
-    fn empty_change(&self) -> TimedChange {
-        TimedChange {
-            after_us: self.passed_us(),
-            arrived: Vec::new(),
-            timed_out: Vec::new(),
-            items: Vec::new(),
-        }
-    }
-
-    /// Adds a moment to the report, with its part of the log. Returns false if nothing has changed.
-    async fn add(&mut self, mut change: TimedChange) -> Result<bool, Elapsed> {
+    /// Returns false if nothing has happened at this moment that should end a step.
+    async fn end_moment(&mut self) -> Result<bool, Elapsed> {
         let core = &self.cluster.core;
-        if core.events.end() != self.position {
-            let page = core.events.page(self.position);
-            self.position = page.next;
-            change.items = page.items;
-        }
 
         // A step sends messages faster than the recorder collects them by itself.
         if let Some(recorder) = &core.recorder
@@ -259,13 +272,8 @@ impl<'a> TimeStep<'a> {
             recorder.collect();
         }
 
-        if change.items.is_empty() && change.arrived.is_empty() && change.timed_out.is_empty() {
+        if !self.report.end_moment() {
             return Ok(false);
-        }
-        if self.report.changes.len() < MAX_CHANGES {
-            self.report.changes.push(change);
-        } else {
-            self.report.omitted += 1;
         }
 
         // The change may be a kill, a start or a pause from another terminal.
@@ -279,15 +287,15 @@ impl<'a> TimeStep<'a> {
         self.settle().await?;
 
         for node in &self.cluster.core.ids() {
-            self.ask(node).await?;
+            self.ask(node, Timers::Wait).await?;
         }
         Ok(())
     }
 
-    /// Lets a node do all that is due. Returns whether it looks different from the last time.
-    async fn ask(&mut self, node: &NodeId) -> Result<bool, Elapsed> {
+    /// Lets a node finish its work. Returns whether it looks different from the last time.
+    async fn ask(&mut self, node: &NodeId, timers: Timers) -> Result<bool, Elapsed> {
         let before = self.outlooks.remove(node);
-        let Some(outlook) = timeout(WORK_TIMEOUT, self.outlook_of(node)).await? else {
+        let Some(outlook) = timeout(WORK_TIMEOUT, self.outlook_of(node, timers)).await? else {
             return Ok(false);
         };
 
@@ -299,7 +307,7 @@ impl<'a> TimeStep<'a> {
     }
 
     /// Returns `None` if the node takes no part: it is dead or paused.
-    async fn outlook_of(&self, node: &NodeId) -> Option<NodeOutlook> {
+    async fn outlook_of(&self, node: &NodeId, timers: Timers) -> Option<NodeOutlook> {
         if self.cluster.core.is_paused(node) {
             return None;
         }
@@ -307,18 +315,16 @@ impl<'a> TimeStep<'a> {
         let slot = self.cluster.slot(node).ok()?;
         let inbox = slot.inbox().await?;
 
-        let (reply_to, mut outlook) = oneshot::channel();
-        inbox.send(TaskInput::Outlook { reply_to }).await.ok()?;
-
+        let mut outlook = pin!(outlook::ask(&inbox, timers));
         while self.is_wanted() && !self.cluster.core.is_paused(node) {
             if let Ok(answer) = timeout(POLL_INTERVAL, &mut outlook).await {
-                return answer.ok();
+                return answer;
             }
         }
         None
     }
 
-    /// Waits until the called messages have arrived, and until those that they caused are in the queue.
+    /// Waits until the dispatched messages have arrived, and until those that they caused are in the queue.
     async fn settle(&mut self) -> Result<(), Elapsed> {
         let time = self.cluster.time();
 

@@ -78,7 +78,7 @@ impl<D: ClusterDriver> Player<'_, D> {
 
     async fn request_time(&self, request: TimeRequest) -> Result<(), StepError> {
         let report = if let Some(host) = &self.time.host {
-            let report = host.change_time(&Caller::default(), request).await;
+            let report = host.change_time(&Caller::default(), request, None).await;
             report.map_err(|error| error.to_string())?
         } else {
             let report = self.live()?.observer.control.change_time(&request).await;
@@ -108,7 +108,7 @@ impl<D: ClusterDriver> Player<'_, D> {
             TimePace::Running => TimeRequest::Run,
             TimePace::Slow => TimeRequest::Slow,
             // Unlike a plain stop, this waits until the nodes have done all that is due.
-            TimePace::Stopped => TimeRequest::Step { for_us: Some(0) },
+            TimePace::Stopped => TimeRequest::quiet_step(Some(0)),
         };
         self.request_time(request).await
     }
@@ -131,10 +131,7 @@ impl<D: ClusterDriver> Player<'_, D> {
 
     pub(super) async fn let_time_pass(&self, span: Micros) -> Result<(), StepError> {
         match self.time.pace {
-            TimePace::Stopped => {
-                self.request_time(TimeRequest::Step { for_us: Some(span) })
-                    .await
-            }
+            TimePace::Stopped => self.request_time(TimeRequest::quiet_step(Some(span))).await,
             TimePace::Slow => {
                 self.driver.advance(span).await;
                 self.request_time(TimeRequest::Slow).await
@@ -208,16 +205,13 @@ impl<D: ClusterDriver> Player<'_, D> {
     async fn expire(&self, node: &NodeId) -> Result<(), StepError> {
         match self.driver.simulated() {
             Some(simulated) => Ok(simulated.expire(node)?),
-            None => {
-                self.request_time(TimeRequest::Expire { node: node.clone() })
-                    .await
-            }
+            None => self.request_time(TimeRequest::expire(node.clone())).await,
         }
     }
 
     async fn step_to_change(&mut self) -> Result<(), StepError> {
         if self.driver.live().is_some() {
-            return self.request_time(TimeRequest::Step { for_us: None }).await;
+            return self.request_time(TimeRequest::quiet_step(None)).await;
         }
 
         let end = self.now() + (self.setup.election_timeout * HORIZON).as_micros() as Micros;

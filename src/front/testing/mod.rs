@@ -1,5 +1,7 @@
 //! A cluster for the tests of Rust programs.
 
+mod stepping;
+
 use std::fmt;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -11,19 +13,24 @@ use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
+use crate::base::event::event_text::Lang;
 use crate::base::types::{Config, Mode, NodeId};
 use crate::client::control::{ControlClient, ControlError};
 use crate::front::control::{self, Access};
 use crate::hosts::cluster::ClusterOptions;
-use crate::hosts::cluster::boot::random_seed;
+use crate::hosts::cluster::boot::{BootExtras, random_seed};
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::tasks::Cluster;
 use crate::model::faults::target::Target;
 use crate::model::faults::{DiskDamage, Fault};
+use crate::model::recording::Recorder;
 use crate::model::wire::control::{ClusterStatus, NodeAddress};
 use crate::model::wire::faults::{FaultRequest, HealRequest};
 use crate::trials::harness::observer::describe_error;
 
+pub use stepping::{TestEntry, TestMessage};
+
+const RECORDING_SIZE: usize = 8 << 20;
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_NODES: usize = 1000;
 const AUTHOR: &str = "TestCluster";
@@ -47,6 +54,7 @@ pub struct TestClusterBuilder {
     nodes: usize,
     mode: Mode,
     data_dir: Option<PathBuf>,
+    extras: BootExtras,
 }
 
 /// Why a [`TestCluster`] did not start, refused a change, or did not reach a condition.
@@ -104,7 +112,41 @@ impl TestClusterBuilder {
         }
     }
 
-    /// Boots the cluster, and returns once all nodes follow one leader.
+    /// Sets the seed of the timeouts and faults. With [`time_stopped`](Self::time_stopped), the default is 0.
+    pub fn seed(mut self, seed: u64) -> TestClusterBuilder {
+        self.extras.seed = Some(seed);
+        self
+    }
+
+    /// Stops the time before the first election. The same seed and the same calls then give the same run.
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), cluster::TestClusterError> {
+    /// let cluster = cluster::TestCluster::builder().raft().seed(7).time_stopped().start().await?;
+    /// cluster.step_until("leader,equal").await?;
+    /// cluster.put_no_wait("name", r#""Alice""#).await?;
+    ///
+    /// // One follower gets the entry, and the other does not.
+    /// let mut appends = cluster.messages().await?;
+    /// appends.retain(|message| message.kind == "append");
+    /// cluster.deliver(appends[0].number).await?;
+    /// cluster.drop_messages(&[appends[1].number]).await?;
+    ///
+    /// let lines = cluster.step().await?;
+    /// assert!(lines.iter().any(|line| line.contains("acknowledges put name")));
+    /// assert!(cluster.entries("leader").await?[1].is_committed);
+    /// assert_eq!(cluster.entries(&appends[1].to).await?.len(), 1);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn time_stopped(mut self) -> TestClusterBuilder {
+        self.extras.is_stopped = true;
+        self.extras.seed.get_or_insert(0);
+        self
+    }
+
+    /// Boots the cluster. Unless its time is stopped, returns once all nodes follow one leader.
     pub async fn start(self) -> Result<TestCluster, TestClusterError> {
         if !(1..=MAX_NODES).contains(&self.nodes) {
             return Err(failed(format!(
@@ -113,7 +155,12 @@ impl TestClusterBuilder {
             )));
         }
         let heartbeat = Config::default_heartbeat(self.nodes);
+
+        // Without a recording, the lines of a step would not name the writes.
+        let is_stopped = self.extras.is_stopped;
+        let words = Lang::En.recorded_words(self.mode, Default::default());
         let options = ClusterOptions {
+            recorder: is_stopped.then(|| Recorder::new(RECORDING_SIZE, words)),
             nodes: Some(self.nodes),
             mode: self.mode,
             data_dir: self.data_dir,
@@ -130,7 +177,7 @@ impl TestClusterBuilder {
                 .enable_all()
                 .build()
             {
-                Ok(runtime) => runtime.block_on(serve(options, report, stopped)),
+                Ok(runtime) => runtime.block_on(serve(options, self.extras, report, stopped)),
                 Err(error) => drop(report.send(Err(failed(error)))),
             }
         });
@@ -144,13 +191,16 @@ impl TestClusterBuilder {
             addresses,
             _nodes: nodes,
         };
-        cluster.wait("leader").await?;
+        if !is_stopped {
+            cluster.wait("leader").await?;
+        }
         Ok(cluster)
     }
 }
 
 async fn serve(
     options: ClusterOptions,
+    extras: BootExtras,
     report: oneshot::Sender<Result<Addresses, TestClusterError>>,
     stop: CancellationToken,
 ) {
@@ -160,7 +210,7 @@ async fn serve(
             .map_err(failed)?;
         let control = format!("http://{}", listener.local_addr().map_err(failed)?);
         let token = format!("{:016x}", random_seed().map_err(failed)?);
-        let host: Arc<dyn NodeHost> = Cluster::boot(options).await.map_err(failed)?;
+        let host: Arc<dyn NodeHost> = Cluster::boot_with(options, extras).await.map_err(failed)?;
         let nodes = host.info().nodes;
         Ok((
             host,
@@ -201,6 +251,7 @@ impl TestCluster {
             nodes: 3,
             mode: Mode::default(),
             data_dir: None,
+            extras: BootExtras::default(),
         }
     }
 
