@@ -65,3 +65,11 @@ def busy_cores() -> Iterator[None]:
     finally:
         for process in processes:
             kit.end(process)
+
+
+def determinism(_options: argparse.Namespace) -> None:
+    """Plays 200 random scripts with stopped time, on idle and then on busy cores, and compares their text."""
+    LOGS.mkdir(parents=True, exist_ok=True)
+    command = "cargo test --profile checked --test live -- --ignored scripts_repeat_on_busy_cores_at_length"
+
+    run("determinism", "determinism", command)

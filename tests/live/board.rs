@@ -305,3 +305,23 @@ fn board_follows_an_exercise_and_ends_with_it() {
     exercise.finish();
     terminal.is_restored();
 }
+
+#[test]
+fn keys_stop_step_and_run_the_time() {
+    let up = Up::steady(&[CALM]);
+    up.says(&["put", "name", "Alice"]);
+    up.says(&["wait", "equal"]);
+    let mut terminal = Terminal::watch(up.home.path());
+    terminal.shows("node-3");
+
+    terminal.types("t");
+    terminal.shows("(cluster time stop)");
+    up.says(&["put", "name", "Bob"]);
+    assert_eq!(up.says(&["get", "name", "--from=node-2"]), "Alice");
+
+    terminal.types("s");
+    terminal.shows(" ms  node-");
+
+    terminal.types("c");
+    terminal.shows("the time runs");
+}

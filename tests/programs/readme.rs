@@ -164,20 +164,24 @@ impl Reader {
         })
     }
 
+    /// Gives the ports of this reader to each `cluster up` in `script`.
+    fn with_own_ports(&self, script: &str) -> String {
+        // With a command of its own, `up` chooses free ports.
+        if script.contains(" -- ") {
+            return self.adapt(script);
+        }
+
+        let first = self.first_port;
+        let up = format!("cluster up --port {} --control-port {first} ", first + 1);
+        self.adapt(script).replace("cluster up ", &up)
+    }
+
     fn bash(&self, command: &str) -> Command {
         let mut process = Command::new("bash");
         clean(&mut process, self.home.path());
         let path = std::env::var("PATH").unwrap_or_default();
         let path = format!("{}:{path}", self.home.path().join("bin").display());
-        let first = self.first_port;
-        let up = format!("cluster up --port {} --control-port {first} ", first + 1);
-        // With a command of its own, `up` chooses free ports.
-        let up = if command.contains(" -- ") {
-            "cluster up "
-        } else {
-            &up
-        };
-        let script = self.adapt(command).replace("cluster up ", up);
+        let script = self.with_own_ports(command);
         process
             .current_dir(self.home.path())
             .env("PATH", path)
@@ -222,6 +226,11 @@ impl Reader {
             Step::Save { name, text } => {
                 let path = self.home.path().join(name);
                 std::fs::create_dir_all(path.parent().expect("a parent")).expect("a directory");
+                let text = if name.ends_with(".sh") {
+                    &self.with_own_ports(text)
+                } else {
+                    text
+                };
                 std::fs::write(path, text).expect("a file");
                 Ok(())
             }

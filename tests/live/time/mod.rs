@@ -1,12 +1,14 @@
 //! `cluster time`. No test here waits for a time: each stops the time, and steps.
 
+mod determinism;
+mod messages;
 mod mixed;
 mod staged;
 mod steps;
 
 use serde_json::Value;
 
-use crate::support::{Up, await_that};
+use crate::support::{Home, Up, await_that};
 
 /// Real posts have the election timeout, and must not reach it on busy cores. In steps, long timers cost nothing.
 const LONG_TIMERS: [&str; 2] = ["--heartbeat=2s", "--election-timeout=12s"];
@@ -27,6 +29,15 @@ fn stopped(options: &[&str]) -> Up {
 
     // The last confirmations may still be on their way.
     play(&up, "time stop; time step 100ms");
+    up
+}
+
+/// Starts a cluster whose time has never run.
+fn seeded(flags: &str, seed: u64) -> Up {
+    let flags = format!("--time=stopped --seed={seed} {flags}");
+    let up = Up::spawn(Home::new(), &Vec::from_iter(flags.split_whitespace()));
+
+    up.await_state();
     up
 }
 

@@ -12,7 +12,10 @@ use crate::support::{Up, ask, await_that};
 fn step_passes_over_idle_heartbeats_and_says_so() {
     let up = stopped(&["--raft"]);
 
-    assert_eq!(play(&up, "time step"), "+120000 ms  no node has changed");
+    let expected =
+        "+120000 ms  no node has changed\n+120000 ms  next timer: the election timeout of node-";
+    let step = play(&up, "time step");
+    assert!(step.starts_with(expected), "{step}");
     assert_has(&play(&up, "time"), "node-2  times out in ");
 }
 
@@ -126,6 +129,8 @@ fn impossible_request_says_what_to_type() {
 
     for (command, advice) in [
         ("time drop 99999", "list the messages with: cluster time"),
+        ("time deliver 99999", "list the messages with: cluster time"),
+        ("time step --until node-9=up", "unknown node"),
         ("time expire node-1", "name another node"),
         ("time expire node-3", "cluster revive node-3"),
         ("time step 1h", "at most 10 minutes"),
