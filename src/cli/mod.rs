@@ -39,7 +39,7 @@ use clap_complete::CompleteEnv;
 
 use crate::base::secrets::mask_passwords;
 use crate::base::{debug_log, notes};
-use crate::cli::data::{dump, kv, load};
+use crate::cli::data::{dump, kv, load, reads};
 use crate::cli::faults::{inject, kill, trigger};
 use crate::cli::judge::{chaos, check, compare, crashtest, lost, sim, sweep};
 use crate::cli::learn::{completions, exercise, grade, init, manual};
@@ -89,10 +89,10 @@ enum Command {
     Wait(wait::Wait),
     #[command(alias = "set")]
     Put(kv::Put),
-    Get(kv::Get),
+    Get(reads::Get),
     #[command(aliases = ["rm", "del"])]
     Delete(kv::Delete),
-    Keys(kv::Keys),
+    Keys(reads::Keys),
     Load(load::Load),
     Export(dump::export::Export),
     Import(dump::import::Import),
@@ -406,9 +406,9 @@ fn run(cli: &Cli) -> Result<(), CliError> {
         Command::Status(status) => block_on(Box::pin(status::run(status, global))),
         Command::Wait(wait) => block_on(Box::pin(wait::run(wait, global))),
         Command::Put(put) => block_on(Box::pin(kv::put(put, global))),
-        Command::Get(get) => block_on(Box::pin(kv::get(get, global))),
+        Command::Get(get) => block_on(Box::pin(reads::get(get, global))),
         Command::Delete(delete) => block_on(Box::pin(kv::delete(delete, global))),
-        Command::Keys(keys) => block_on(Box::pin(kv::keys(keys, global))),
+        Command::Keys(keys) => block_on(Box::pin(reads::keys(keys, global))),
         Command::Load(load) => serve(Box::pin(load::run(load, global))),
         Command::Export(export) => block_on(Box::pin(dump::export::run(export, global))),
         Command::Import(import) => block_on(Box::pin(dump::import::run(import, global))),

@@ -5,3 +5,4 @@ mod election_wait;
 pub(super) mod kv;
 mod leader_finder;
 pub(super) mod load;
+pub(super) mod reads;
