@@ -19,6 +19,7 @@ use crate::base::event::{EntryRange, KEYS_NAMED, Loss, LostWrite};
 use crate::base::sync::Mutex;
 use crate::base::types::{EntryId, Incarnation, Index, Mode, NodeId, Replication, Term};
 use crate::hosts::cluster::loss_causes::{AcknowledgedWrite, LossCauses, RecentWrites};
+use crate::hosts::cluster::time::ClusterTime;
 use crate::model::wire::control::{GoneEntries, LostTotals, MissingWrites};
 use crate::model::wire::lost::Cause;
 use crate::replica::protocol::log::{held_upto, is_in, last_common_index, ranges};
@@ -210,6 +211,10 @@ impl SavedTracker {
 }
 
 impl AcknowledgedEntries {
+    pub(super) fn follow_time(&self, time: &ClusterTime) {
+        self.0.lock().recent.time = time.clone();
+    }
+
     pub fn save(&self) -> SavedTracker {
         let state = self.0.lock();
         SavedTracker {

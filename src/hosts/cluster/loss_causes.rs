@@ -4,14 +4,19 @@
 //! writes were acknowledged and which nodes discarded them; [`events`](crate::hosts::cluster::events) reports the faults and
 //! the nodes that stopped. When a write turns out to be lost, `LossCauses::explain` keeps its evidence for
 //! `cluster lost`.
+//!
+//! Spans count in the time of the cluster. So in a stepped run, a cause does not depend on how fast the user types.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, SystemTime};
 
 use crate::base::event::{EntryRange, Event, LostWrite};
-use crate::base::types::{Election, EntryId, Incarnation, Index, Mode, NodeId, Replication, Term};
+use crate::base::types::{
+    Election, EntryId, Incarnation, Index, Mode, NodeId, Replication, Term, Time,
+};
 use crate::base::value::{Key, Value};
 use crate::hosts::cluster::clock::rfc3339;
+use crate::hosts::cluster::time::ClusterTime;
 use crate::model::faults::{Fault, MessageClass, Permille, of_links};
 use crate::model::recording::shorten;
 use crate::model::wire::faults::ActiveFault;
@@ -60,6 +65,7 @@ impl AcknowledgedWrite {
 /// acknowledge many more, so the leader with the most writes makes room for new ones.
 #[derive(Debug, Default)]
 pub(super) struct RecentWrites {
+    pub(super) time: ClusterTime,
     by_leader: BTreeMap<(Term, NodeId, Incarnation), BTreeMap<Index, RecentWrite>>,
     count: usize,
 }
@@ -69,6 +75,7 @@ struct RecentWrite {
     key: Key,
     value: Option<Box<str>>,
     at: SystemTime,
+    cluster_time: Time,
     /// The nodes that have discarded the write, with the leaders that they followed.
     discarded: Vec<(NodeId, Option<NodeId>, SystemTime)>,
 }
@@ -81,6 +88,7 @@ impl RecentWrites {
             key,
             value,
             at,
+            cluster_time: self.time.now(),
             discarded: Vec::new(),
         };
         let writes = self.by_leader.entry(leader).or_default();
@@ -150,6 +158,8 @@ impl RecentWrites {
 /// What happened to the nodes and links, and the lost writes that it explains.
 #[derive(Debug, Default)]
 pub(super) struct LossCauses {
+    pub(super) time: ClusterTime,
+    last_wipes: BTreeMap<NodeId, Time>,
     /// From the oldest to the newest.
     faults: VecDeque<PastFault>,
     /// When nodes were killed or crashed, oldest first.
@@ -166,6 +176,8 @@ pub(super) struct LossCauses {
 struct PastFault {
     fault: ActiveFault,
     from: SystemTime,
+    /// `from` in the time of the cluster.
+    began: Time,
     until: Option<SystemTime>,
 }
 
@@ -178,9 +190,10 @@ impl PastFault {
         }
     }
 
-    /// Whether the fault was active when a leader acknowledged a write at `at`, and when it then sent the entry.
-    fn was_active(&self, at: SystemTime) -> bool {
-        self.from <= at + SENDING_TIME && self.until.is_none_or(|end| end >= at)
+    /// Whether the fault was active when a leader acknowledged `write`, and when it then sent the entry.
+    fn was_active(&self, write: &RecentWrite) -> bool {
+        self.began <= write.cluster_time + SENDING_TIME
+            && self.until.is_none_or(|end| end >= write.at)
     }
 
     /// Whether the fault kept most entries of `from` from `to`.
@@ -261,6 +274,7 @@ impl LossCauses {
         let past = PastFault {
             fault: fault.clone(),
             from: now,
+            began: self.time.now(),
             until: (!fault.lasts).then_some(now),
         };
         push_latest(&mut self.faults, past, MAX_HISTORY);
@@ -280,6 +294,7 @@ impl LossCauses {
                 push_latest(&mut self.stops, (node.clone(), now), MAX_HISTORY);
             }
             (Some(node), Event::Wiped) => {
+                self.last_wipes.insert(node.clone(), self.time.now());
                 push_latest(&mut self.wipes, (node.clone(), now), MAX_HISTORY);
             }
             (Some(node), Event::Listening { .. }) => {
@@ -298,12 +313,11 @@ impl LossCauses {
 
     /// Returns the leader for whose log `node` discarded entries just now; `None` if its disk was wiped.
     pub(super) fn new_leader(&self, node: &NodeId) -> Option<NodeId> {
-        let now = SystemTime::now();
-        let is_wiped = |(wiped, at): &(NodeId, SystemTime)| wiped == node && *at + ACCIDENT >= now;
-        match self.wipes.iter().any(is_wiped) {
-            true => None,
-            false => self.nodes.get(node).cloned().flatten(),
+        let last_wipe = self.last_wipes.get(node);
+        if last_wipe.is_some_and(|at| *at + ACCIDENT >= self.time.now()) {
+            return None;
         }
+        self.nodes.get(node).cloned().flatten()
     }
 
     /// Finds the cause of a lost write, and keeps the evidence. Returns `None` if the write was not acknowledged lately.
@@ -356,7 +370,7 @@ impl LossCauses {
         // The latest fault is the one that people have in mind.
         let faults = || {
             let faults = self.faults.iter().rev();
-            faults.filter(|past| past.was_active(write.at))
+            faults.filter(|past| past.was_active(write))
         };
         if let Some(past) = faults().find(|past| past.blocks(&entry.leader, &next)) {
             return past.to_cause(&entry.leader);

@@ -110,6 +110,7 @@ impl Cluster {
             core.net.peer_pool().resize(budget.peer_connections);
             let events = &core.events;
             events.expect_facts(&options);
+            events.follow_time(core.net.time());
             events
                 .acknowledged()
                 .set_mode(options.mode, layout.mode, count);

@@ -34,7 +34,7 @@ const FAULTS: [&str; 18] = [
     "isolate leader --for 800ms",
     "link all --loss 30%",
     "link all --jitter 40ms --duplicate 30%",
-    "link from leader --bandwidth 2kB/s",
+    "link from leader --bandwidth 2KiB/s",
     "link all --only replicate --hold requests",
     "link all --hold answers --for 100ms",
     "pause follower --for 400ms",

@@ -222,3 +222,20 @@ fn step_stays_at_a_lost_write_and_then_names_the_end_of_the_fault() {
         "a fault ends in 2000 ms",
     );
 }
+
+#[test]
+fn cause_of_a_loss_follows_the_time_of_the_cluster() {
+    for (span, is_cause) in [("1ms", true), ("101ms", false)] {
+        let up = led_by_node_1("--nodes=2");
+        play(&up, "link all --only replicate --hold requests; put a 1");
+        play(
+            &up,
+            &format!("time step {span}; cut 1 2; time step --until 2=leader"),
+        );
+
+        let step = play(&up, "heal; time step --until leader equal");
+
+        assert_has(&step, "LOST 1 acknowledged write");
+        assert_eq!(step.contains("cut-1 kept the writes"), is_cause, "{step}");
+    }
+}

@@ -22,6 +22,7 @@ use crate::base::sync::Mutex;
 use crate::base::types::{Election, Mode, NodeId};
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::acknowledged::{AcknowledgedEntries, LossCounter};
+use crate::hosts::cluster::time::ClusterTime;
 use crate::model::wire::control::{EventRecord, LostTotals};
 use crate::model::wire::faults::ActiveFault;
 use crate::model::wire::log::{LogPage, LogPosition};
@@ -131,6 +132,12 @@ impl EventLog {
             writes: options.recorder.is_some(),
             pre_votes: options.mode.election == Election::Raft && options.raft.pre_vote,
         });
+    }
+
+    /// Lets the causes of lost writes follow a time that the user can stop.
+    pub(crate) fn follow_time(&self, time: &ClusterTime) {
+        self.state.lock().lost.causes.time = time.clone();
+        self.acknowledged.follow_time(time);
     }
 
     /// In steps, real time must not decide what the log says. So it names every write, and adds nothing up.
