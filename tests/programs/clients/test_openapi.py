@@ -148,6 +148,12 @@ def test_control():
     assert api.call("GET /api/load")["running"] is False
     api.call("POST /api/time", body={"do": "step", "forUs": 100_000})
     assert api.call("GET /api/time")["pace"] == "stopped"
+    api.call("POST /api/time", body={"do": "step", "until": ["leader", "equal"]})
+    logs = api.call("GET /api/entries")["logs"]
+    follower = next(log["node"] for log in logs if log["entries"] and not log["followers"] and not log["isDead"])
+    api.call("POST /api/time", body={"do": "expire", "node": follower})
+    number = api.call("GET /api/time")["messages"][-1]["number"]
+    assert api.call("POST /api/time", body={"do": "deliver", "message": number})["events"]
     api.call("POST /api/time", body={"do": "run"})
     api.call("POST /api/lesson", body={"do": "leave"})
     api.call("POST /api/lesson", 409, {"do": "again"})
