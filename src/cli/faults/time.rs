@@ -46,8 +46,8 @@ enum TimeCommand {
     Run,
     /// Go to the next change, print it, and stop there
     ///
-    /// A step also stops at a message that is rejected, ignored, resent, lost or held. It gives up after 10 election
-    /// timeouts.
+    /// A step reports each message that is rejected, ignored, resent, lost or held, and stops there if no change is in
+    /// sight. It gives up after 10 election timeouts.
     Step {
         /// Go this far instead, such as 50ms
         #[arg(value_name = "DURATION", value_parser = duration)]

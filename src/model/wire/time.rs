@@ -220,7 +220,7 @@ impl TimeRequest {
 pub(crate) enum StepDetail {
     /// Only those that change a node.
     Changes,
-    /// Also those that are rejected, ignored, resent, lost or held. Each of these ends a step to the next change.
+    /// Also those that are rejected, ignored, resent, lost or held.
     #[default]
     Usual,
     /// Also each other delivery, except idle ones. The lines use the names of the Raft paper.

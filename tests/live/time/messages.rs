@@ -239,3 +239,20 @@ fn cause_of_a_loss_follows_the_time_of_the_cluster() {
         assert_eq!(step.contains("cut-1 kept the writes"), is_cause, "{step}");
     }
 }
+
+#[test]
+fn step_goes_past_an_incident_to_an_arrival_or_an_election() {
+    let up = led_by_node_1("");
+
+    let step = play(
+        &up,
+        "link from leader --only replicate --delay 200ms; put a 1; time step",
+    );
+    assert_has(&step, "node-1 resends");
+    assert_has(&step, "+200 ms  node-2 stores a = 1");
+
+    let up = led_by_node_1("");
+    let step = play(&up, "put a 1; time step; kill 1; time step");
+    assert_has(&step, "node-1 went down");
+    assert_has(&step, "starts an election");
+}

@@ -399,6 +399,11 @@ impl ClusterTime {
         Some(due)
     }
 
+    /// Returns the number of the latest message.
+    pub(crate) fn last_number(&self) -> u64 {
+        self.0.state.lock().queue.messages
+    }
+
     /// Dispatches the first item, if it is due.
     pub(crate) fn dispatch_next(&self, paused: &[NodeId]) -> Option<Work> {
         let mut state = self.0.state.lock();

@@ -32,7 +32,7 @@ pub(in crate::hosts::tasks) struct NodeOutlook {
 pub(super) struct VisibleState {
     role: Role,
     term: Term,
-    leader: Option<NodeId>,
+    pub(super) leader: Option<NodeId>,
     votes: usize,
     last: Option<EntryId>,
     commit: Index,

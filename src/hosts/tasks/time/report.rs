@@ -23,8 +23,8 @@ pub(super) struct ReportBuilder<'a> {
     position: LogPosition,
     /// The changes of the present moment.
     moment: TimedChange,
-    /// Whether a message was rejected, ignored, resent, lost or held at the present moment.
-    has_incident: bool,
+    /// Whether a message was rejected, ignored, resent, lost or held during this step.
+    pub(super) has_incident: bool,
     report: TimeReport,
 }
 
@@ -87,14 +87,13 @@ impl<'a> ReportBuilder<'a> {
         self.add_effects(incidents);
     }
 
-    /// Returns whether a step to the next change ends here.
+    /// Returns whether a node or a fault has changed.
     pub(super) fn end_moment(&mut self) -> bool {
         self.collect();
 
-        let has_incident = std::mem::take(&mut self.has_incident);
         let mut change = std::mem::take(&mut self.moment);
         if change.items.is_empty() && change.arrived.is_empty() && change.timed_out.is_empty() {
-            return has_incident;
+            return false;
         }
 
         change.after_us = self.passed_us();

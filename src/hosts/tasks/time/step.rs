@@ -90,10 +90,7 @@ impl<'a> TimeStep<'a> {
         let time = self.cluster.time();
         let began = time.now();
         match goal {
-            // The last command has lost its messages or got its answer, and has left nothing to wait for.
-            Goal::NextChange(_)
-                if has_news && time.messages().iter().all(|message| !message.is_news()) => {}
-            Goal::NextChange(span) => return self.go_to_change(began + span).await,
+            Goal::NextChange(span) => return self.go_to_news(began + span, has_news).await,
             Goal::Until(condition) => return self.go_until(condition).await,
             Goal::Span(span) => while self.go_to_change(began + span).await? {},
             Goal::Timeout(node) => self.expire(&node).await?,
@@ -106,6 +103,49 @@ impl<'a> TimeStep<'a> {
             }
         }
         Ok(true)
+    }
+
+    /// Goes to the next change. After an incident, such as a lost message, it goes on only while a change is in sight:
+    /// an election, or the arrival of a message that was already in flight. `has_news`: an incident came before the step.
+    async fn go_to_news(&mut self, end: Time, has_news: bool) -> Result<bool, Elapsed> {
+        let time = self.cluster.time();
+        let mut has_incident = has_news;
+        let mut last_known_message = time.last_number();
+
+        while !has_incident || self.expects_election() {
+            last_known_message = time.last_number();
+            let Some(moment) = self
+                .next_moment()
+                .filter(|moment| *moment <= end && self.is_wanted())
+            else {
+                return self.go_to_change(end).await;
+            };
+
+            if self.visit(moment).await? {
+                return Ok(true);
+            }
+            has_incident |= self.report.has_incident;
+        }
+
+        let mut in_flight = time.messages();
+        in_flight.retain(|message| {
+            message.is_news() && message.number <= last_known_message && message.deliver_at <= end
+        });
+        if let Some(last) = in_flight.last() {
+            self.go_to_change(last.deliver_at).await?;
+        }
+        Ok(true)
+    }
+
+    /// Whether a node has no leader whose heartbeats can reach it.
+    fn expects_election(&self) -> bool {
+        let net = &self.cluster.core.net;
+
+        self.outlooks.iter().any(|(node, outlook)| {
+            let reaches_node =
+                |leader: &NodeId| self.outlooks.contains_key(leader) && !net.is_cut(leader, node);
+            outlook.timeout.is_some() && !outlook.visible.leader.as_ref().is_some_and(reaches_node)
+        })
     }
 
     /// Returns false if nothing has changed up to `end`.
@@ -260,7 +300,7 @@ impl<'a> TimeStep<'a> {
         Ok(())
     }
 
-    /// Returns false if nothing has happened at this moment that should end a step.
+    /// Returns whether something has changed at this moment.
     async fn end_moment(&mut self) -> Result<bool, Elapsed> {
         let core = &self.cluster.core;
 
