@@ -15,11 +15,11 @@ use tokio_util::sync::CancellationToken;
 use crate::base::debug_log::OrLog;
 use crate::base::error_code::ErrorCode;
 use crate::base::task;
-use crate::hosts::launch::Launch;
-use crate::hosts::processes::StartError;
-use crate::hosts::servers::ways::Way;
-use crate::hosts::servers::written::Written;
-use crate::hosts::servers::{Environment, Names};
+use crate::external::launch::Launch;
+use crate::external::servers::ways::Way;
+use crate::external::servers::written::Written;
+use crate::external::servers::{Environment, Names};
+use crate::hosts::cluster::StartError;
 
 /// No host has this name (RFC 2606).
 const NOWHERE: &str = "cluster.invalid";

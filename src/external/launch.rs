@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use crate::base::error_code::ErrorCode;
 use crate::base::secrets::{Secrets, mask_passwords};
-use crate::hosts::cluster::ClusterOptions;
+use crate::external::processes::{self, EngineSpec};
+use crate::external::servers::{Environment, Names, Servers};
 use crate::hosts::cluster::boot::BootExtras;
 use crate::hosts::cluster::host::NodeHost;
-use crate::hosts::processes::{self, EngineSpec, StartError};
-use crate::hosts::servers::{Environment, Names, Servers};
+use crate::hosts::cluster::{ClusterOptions, StartError};
 use crate::hosts::sites::{self, SitesError};
 use crate::hosts::tasks::Cluster;
 use crate::model::wire::control::NodeAddress;

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use crate::base::shell::quote_path;
 use crate::base::text::join;
-use crate::compose::file_in;
+use crate::external::compose::file_in;
 
 /// The next word is the value of each other option, unless `=` gives one.
 const SWITCHES: &str = "--check --compress --debug -D --force-rm --help --load --no-cache --pull --push --quiet -q --rm --squash";

@@ -7,8 +7,8 @@ use clap_complete::engine::{CompletionCandidate, PathCompleter, ValueCompleter};
 
 use crate::cli::shared::args::flag_value;
 use crate::client::registry;
+use crate::external::stores::known::BUILT_IN;
 use crate::model::faults::target::Target;
-use crate::stores::known::BUILT_IN;
 
 pub(crate) fn one_node() -> Vec<CompletionCandidate> {
     nodes_and(&[Target::Leader, Target::Follower, Target::Random])

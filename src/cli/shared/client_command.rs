@@ -17,15 +17,15 @@ use tokio_util::sync::CancellationToken;
 use crate::cli::shared::{CliError, out};
 use crate::client::control::ControlClient;
 use crate::client::registry::StateFile;
-use crate::hosts::launch::Launch;
+use crate::external::crashtest::ClientOfAll;
+use crate::external::crashtest::servers::UsedStore;
+use crate::external::launch::Launch;
+use crate::external::points::runner::ClientOf;
+use crate::external::points::urls::{self, Role, UrlForms};
+use crate::external::stores::known;
 use crate::model::wire::store::StoreInfo;
 use crate::os::process::{Process, STOP_GRACE, find_program};
 use crate::os::signals::{IGNORES_HANGUP, TerminalKeys};
-use crate::stores::known;
-use crate::trials::crashtest::ClientOfAll;
-use crate::trials::crashtest::servers::UsedStore;
-use crate::trials::points::runner::ClientOf;
-use crate::trials::points::urls::{self, Role, UrlForms};
 
 /// The exit codes of shells for a program that cannot start, and for one that does not exist.
 const CANNOT_START: u8 = 126;

@@ -20,12 +20,12 @@ use crate::base::text::join;
 use crate::cli::shared::files::{Files, Output};
 use crate::cli::shared::report::{BROKEN, INTERRUPTED, REPEAT, UNKNOWN};
 use crate::cli::shared::{CliError, GlobalArgs, notices, out};
+use crate::external::launch::Launch;
+pub(crate) use crate::external::sweep::result::Verdict;
 use crate::front::views::junit::{self, Outcome, TestCase};
-use crate::hosts::launch::Launch;
 use crate::model::wire::programs::Networking;
 use crate::model::wire::store::StoreInfo;
 use crate::os::process;
-pub(crate) use crate::trials::sweep::result::Verdict;
 
 /// Exit code: the command line names something that the judge cannot use.
 pub(crate) const USAGE: u8 = 2;

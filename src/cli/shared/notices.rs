@@ -2,8 +2,8 @@
 
 use crate::base::sync::Mutex;
 use crate::cli::shared::{GlobalArgs, out};
-use crate::hosts::launch::Launch;
-use crate::hosts::servers::Names;
+use crate::external::launch::Launch;
+use crate::external::servers::Names;
 
 /// Begins the lines that `up --detach` and `down` pass on from the log of the background process.
 const NOTICE: &str = "notice: ";

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use crate::base::text::{clean_lines, cut};
 use crate::cli::shared::{GlobalArgs, out};
-use crate::trials::points::schedule::Progress;
+use crate::external::points::schedule::Progress;
 
 const REDRAW_INTERVAL: Duration = Duration::from_millis(250);
 

@@ -13,10 +13,10 @@ use crate::client::control::ControlClient;
 use crate::client::registry::{RegistryError, StateFile, StateFileLock};
 use crate::front::control::{self, Access};
 use crate::front::lessons::desk::Desk;
+use crate::hosts::cluster::StartError;
 use crate::hosts::cluster::boot::random_seed;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::sockets::ReservedPort;
-use crate::hosts::processes::StartError;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
 
 /// The port and the token of a control server. The clusters of a lesson share one, so that an open page reaches them all.

@@ -17,12 +17,12 @@ use crate::cli::shared::notices::{self, notify};
 use crate::cli::shared::serving::{ControlPort, publish};
 use crate::cli::shared::{CliError, GlobalArgs};
 use crate::client::registry::{self, StateFileLock};
-use crate::hosts::cluster::ClusterOptions;
+use crate::external::launch::{Launch, Nodes};
+use crate::external::processes::EngineSpec;
 use crate::hosts::cluster::boot::{self, random_seed};
 use crate::hosts::cluster::sockets::ReservedPort;
 use crate::hosts::cluster::warnings::ELECTION_HINT;
-use crate::hosts::launch::{Launch, Nodes};
-use crate::hosts::processes::{EngineSpec, StartError};
+use crate::hosts::cluster::{ClusterOptions, StartError};
 use crate::model::recording::Recorder;
 use crate::trials::harness::temporary_cluster::{
     BOOT_TIMEOUT, TemporaryCluster, is_ready, own_failover, poll_interval,

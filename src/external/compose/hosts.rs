@@ -13,7 +13,7 @@ use super::Project;
 use super::container::Container;
 use super::paths::names;
 use crate::base::text::join;
-use crate::programs::Rewritten;
+use crate::external::programs::Rewritten;
 
 pub(super) const ID_WORDS: [&str; 8] = [
     "id", "ids", "name", "names", "role", "mode", "type", "label",

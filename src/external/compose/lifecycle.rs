@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::keys::Level;
 use super::service::{items, text};
 use super::{PROJECT_NAME, Project, scalars};
-use crate::programs::{Condition, Dependency, Restart, ServiceSettings};
+use crate::external::programs::{Condition, Dependency, Restart, ServiceSettings};
 
 /// The caller adds what depends on the image.
 pub(super) fn read(name: &str, entry: &Value, project: &mut Project) -> Result<ServiceSettings> {

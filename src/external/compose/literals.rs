@@ -11,8 +11,8 @@ use super::Project;
 use super::container::Container;
 use super::layers::BUILT_DIRECTORIES;
 use crate::base::text::join;
+use crate::external::programs::{FixedPath, Part, Rewritten};
 use crate::os::text_file::read;
-use crate::programs::{FixedPath, Part, Rewritten};
 
 const MAX_FILES: usize = 500;
 const SHARED_ROOTS: [&str; 3] = ["/data", "/tmp", "/var"];

@@ -12,8 +12,8 @@ use anyhow::{Result, bail};
 
 use super::container::Container;
 use super::paths::names;
-use crate::hosts::proxy::Proxy;
-use crate::programs::PortUse;
+use crate::external::programs::PortUse;
+use crate::external::proxy::Proxy;
 
 /// The hosts with which a program binds a port.
 pub(super) const OWN_HOSTS: [&str; 4] = ["", "0.0.0.0", "127.0.0.1", "localhost"];

@@ -9,8 +9,8 @@ use super::container::{self, Container};
 use super::rewrite::{self, Rewriting};
 use super::service::{self, DeclaredService};
 use super::{Project, in_service, literals, ports};
-use crate::os::namespaces;
-use crate::programs::{Placement, Program, Rewritten};
+use crate::external::namespaces;
+use crate::external::programs::{Placement, Program, Rewritten};
 
 const NO_LINKS: &str = "warning: no variable or argument has the address of another service, so without [setup] in the routes the nodes cannot reach each other; add one such as PEERS=http://node2:4000";
 

@@ -20,9 +20,9 @@ use super::servers::{ServerPool, ServerSet};
 use super::trace::{Trace, traced_run};
 use crate::base::error_code::ErrorCode;
 use crate::base::text::format_duration;
-use crate::trials::points::run::{RunError, indented};
-use crate::trials::points::schedule::{MIN_LIMIT, Progress};
-use crate::trials::points::urls::UrlForms;
+use crate::external::points::run::{RunError, indented};
+use crate::external::points::schedule::{MIN_LIMIT, Progress};
+use crate::external::points::urls::UrlForms;
 
 /// After this time, a command may be a worker that never exits.
 const LONG_RUN: Duration = Duration::from_secs(15);

@@ -14,11 +14,11 @@ use tokio::time::{Instant, sleep};
 use super::comparison::Comparison;
 use super::listening::{Listening, says_port_is_taken};
 use super::servers::{ServerPool, ServerSet};
+use crate::external::points::command::Running;
+use crate::external::points::errors::StatedError;
+use crate::external::points::run::{Ending, RunError};
+use crate::external::proxy::Gate;
 use crate::hosts::cluster::requests::Passage;
-use crate::hosts::proxy::Gate;
-use crate::trials::points::command::Running;
-use crate::trials::points::errors::StatedError;
-use crate::trials::points::run::{Ending, RunError};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How long an idle worker may take to exit after SIGTERM.

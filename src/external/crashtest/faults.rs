@@ -10,9 +10,9 @@ use super::comparison::State;
 use super::execution::{CommandRunner, Execution, Failure, Passages};
 use super::listening::processes;
 use super::trace::{Occurrence, Occurrences, Trace};
+use crate::external::points::run::RunError;
 use crate::hosts::cluster::requests::Passage;
 use crate::model::wire::triggers::Moment;
-use crate::trials::points::run::RunError;
 
 /// After this time without a request, the rest of a pipeline has left the gate.
 const QUIET_TIME: Duration = Duration::from_millis(3);

@@ -13,10 +13,10 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::execution::Passages;
 use crate::base::task;
+use crate::external::points::command::Running;
 use crate::hosts::cluster::requests::Passage;
 use crate::os::process::table;
 use crate::os::sockets;
-use crate::trials::points::command::Running;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How systems and frameworks word `EADDRINUSE`, in small letters.

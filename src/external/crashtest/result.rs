@@ -12,8 +12,8 @@ use super::faults::Story;
 use super::point::{CommandFault, Point};
 use super::trace::Trace;
 use crate::base::text::{format_count, format_duration};
-use crate::trials::sweep::limits::Limits;
-use crate::trials::sweep::result::Verdict;
+use crate::external::sweep::limits::Limits;
+use crate::external::sweep::result::Verdict;
 
 #[derive(Clone)]
 pub(crate) enum Finding {

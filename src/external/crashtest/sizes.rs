@@ -10,7 +10,7 @@ use super::faults::{Action, Played};
 use super::point::{CommandFault, Point};
 use super::result::{Finding, Outcome};
 use super::{HOLD_IS_TO_BLAME, Trial, baseline};
-use crate::trials::points::run::RunError;
+use crate::external::points::run::RunError;
 
 /// A false alarm needs 7 faults with another size, and 7 further runs without faults with the size of the first. If a run
 /// has another size with the chance p, that chance is p^7 * (1 - p)^7. This is at most 1 in 16,384, whatever p is.

@@ -9,10 +9,10 @@ use std::time::Duration;
 use super::execution::{CommandRunner, Execution, Failure, Passages};
 use crate::base::error_code::ErrorCode;
 use crate::base::types::NodeId;
+use crate::external::points::run::RunError;
 use crate::hosts::cluster::requests::{LoggedRequest, MAX_LOGGED_REQUESTS};
 use crate::model::wire::effect::Effect;
 use crate::model::wire::triggers::{ClientRequest, Likeness, Moment};
-use crate::trials::points::run::RunError;
 
 /// Finds a request again in another run, in which connections may take their turns in another order.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]

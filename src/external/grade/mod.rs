@@ -13,9 +13,9 @@ use std::time::Duration;
 use serde::Serialize;
 
 use crate::base::event::event_text::{Lang, say};
+use crate::external::grade::finding::Finding;
+use crate::external::grade::overload::Overload;
 use crate::model::wire::data::Consistency;
-use crate::trials::grade::finding::Finding;
-use crate::trials::grade::overload::Overload;
 use crate::trials::scenario::check::CheckTable;
 use crate::trials::scenario::engine::Lack;
 use crate::trials::scenario::extras::Script;

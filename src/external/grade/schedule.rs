@@ -4,7 +4,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use tokio_util::sync::CancellationToken;
 
-use crate::trials::grade::{Check, Graded, Verdict};
+use crate::external::grade::{Check, Graded, Verdict};
 
 /// Plays at most `jobs` checks at a time, and passes each result to `report`. `play` must return soon after its token
 /// is cancelled. After `stop`, the remaining checks get no result.

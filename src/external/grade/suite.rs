@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::mem::discriminant;
 
-use crate::hosts::processes::EngineSpec;
+use crate::external::grade::{Check, Exclusion};
+use crate::external::processes::EngineSpec;
 use crate::model::wire::data::Consistency;
 use crate::model::wire::store::StoreInfo;
-use crate::trials::grade::{Check, Exclusion};
 use crate::trials::hunt::shapes;
 use crate::trials::scenario::check::{CheckTable, Feature, Level};
 use crate::trials::scenario::engine::ScenarioSource;

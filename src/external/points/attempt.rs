@@ -6,14 +6,14 @@
 
 use std::time::SystemTime;
 
+use crate::external::grade::overload::{HEAVY_STALLS, measure_stalls};
+use crate::external::points::data::RunData;
+use crate::external::points::point::{Matching, Point};
+use crate::external::points::run::{Ending, Run, RunError};
+use crate::external::points::runner::{Baseline, Runner};
+use crate::external::points::traffic::has_other_turns;
 use crate::hosts::cluster::requests::LoggedRequest;
 use crate::model::wire::triggers::ClientRequest;
-use crate::trials::grade::overload::{HEAVY_STALLS, measure_stalls};
-use crate::trials::points::data::RunData;
-use crate::trials::points::point::{Matching, Point};
-use crate::trials::points::run::{Ending, Run, RunError};
-use crate::trials::points::runner::{Baseline, Runner};
-use crate::trials::points::traffic::has_other_turns;
 
 const ATTEMPTS: usize = 3;
 /// On a busy machine, races shift the turns of some runs. This also limits the runs without faults.

@@ -8,9 +8,9 @@ use tokio::time::timeout;
 
 use crate::base::error_code::ErrorCode;
 use crate::base::types::NodeId;
+use crate::external::points::errors::{Cause, StatedError};
+use crate::external::points::run::{Ending, RunError, indented};
 use crate::os::process::{Guardian, OutputLog, Process, WaitsForTerminal, describe_exit};
-use crate::trials::points::errors::{Cause, StatedError};
-use crate::trials::points::run::{Ending, RunError, indented};
 
 /// How many of the command's lines a report has: for a whole trial, and for one point.
 const OUTPUT_LINES: (usize, usize) = (12, 200);

@@ -1,9 +1,9 @@
 //! How a run gets its data, and what follows from that.
 
 use crate::base::error_code::ErrorCode;
-use crate::hosts::launch::{Launch, Nodes};
-use crate::trials::points::run::{Run, RunError, indented};
-use crate::trials::points::traffic::has_turns;
+use crate::external::launch::{Launch, Nodes};
+use crate::external::points::run::{Run, RunError, indented};
+use crate::external::points::traffic::has_turns;
 
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum RunData {

@@ -5,10 +5,10 @@ use std::str::FromStr;
 
 use clap::ValueEnum;
 
+use crate::external::points::run::StoreFacts;
+use crate::external::points::runner::Baseline;
 use crate::hosts::cluster::requests::LoggedRequest;
 use crate::model::wire::triggers::{ClientRequest, Moment, RequestFault, Trigger};
-use crate::trials::points::run::StoreFacts;
-use crate::trials::points::runner::Baseline;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Point {

@@ -4,12 +4,12 @@ use std::fmt;
 use std::process::ExitStatus;
 use std::time::{Duration, SystemTime};
 
+use crate::external::points::errors::StatedError;
+use crate::hosts::cluster::StartError;
 use crate::hosts::cluster::requests::{LoggedRequest, Unwatched};
-use crate::hosts::processes::StartError;
 use crate::model::engine::DesiredState;
 use crate::model::wire::subject::Subject;
 use crate::os::process::describe_exit;
-use crate::trials::points::errors::StatedError;
 
 pub(crate) struct Run {
     pub(crate) requests: Vec<LoggedRequest>,

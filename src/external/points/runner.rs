@@ -11,9 +11,17 @@ use tokio_util::sync::CancellationToken;
 use crate::base::debug_log::OrLog;
 use crate::base::error_code::ErrorCode;
 use crate::base::event::event_text::Lang;
-use crate::hosts::launch::Launch;
-use crate::hosts::processes::StartError;
-use crate::hosts::servers::Servers;
+use crate::external::launch::Launch;
+use crate::external::points::attempt::ATTEMPTS_WITH_TURNS;
+use crate::external::points::command::Running;
+use crate::external::points::data::RunData;
+use crate::external::points::errors::StatedError;
+use crate::external::points::run::{Run, RunError, StoreFacts};
+use crate::external::points::schedule::{Budget, MIN_LIMIT, Progress};
+use crate::external::points::traffic::{confirm_turns, has_turns};
+use crate::external::points::urls::UrlForms;
+use crate::external::servers::Servers;
+use crate::hosts::cluster::StartError;
 use crate::model::engine::{Caller, EngineError};
 use crate::model::recording::Recorder;
 use crate::model::wire::pace::NO_VERDICT;
@@ -23,14 +31,6 @@ use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::temporary_cluster::{
     BOOT_TIMEOUT, Booting, TemporaryCluster, poll_interval,
 };
-use crate::trials::points::attempt::ATTEMPTS_WITH_TURNS;
-use crate::trials::points::command::Running;
-use crate::trials::points::data::RunData;
-use crate::trials::points::errors::StatedError;
-use crate::trials::points::run::{Run, RunError, StoreFacts};
-use crate::trials::points::schedule::{Budget, MIN_LIMIT, Progress};
-use crate::trials::points::traffic::{confirm_turns, has_turns};
-use crate::trials::points::urls::UrlForms;
 
 /// How long the proxy may need for the last bytes of a command that has ended.
 const DRAIN_TIME: Duration = Duration::from_millis(200);

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt, stream};
 
-use crate::hosts::launch::{Launch, Nodes};
+use crate::external::launch::{Launch, Nodes};
 
 /// Runs on the built-in store, or on one node of PostgreSQL, mostly wait for timeouts.
 pub(crate) const JOBS_PER_CORE: usize = 4;

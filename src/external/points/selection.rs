@@ -6,14 +6,14 @@ use std::time::Duration;
 use crate::base::error_code::ErrorCode;
 use crate::base::rng::Rng;
 use crate::base::text::{cut, format_count, join};
+use crate::external::launch::{Launch, Nodes};
+use crate::external::points::point::{self, Point};
+use crate::external::points::run::RunError;
+use crate::external::points::runner::Baseline;
+use crate::external::points::schedule::DEFAULT_BUDGET;
+use crate::external::points::shapes;
 use crate::hosts::cluster::requests::{LoggedRequest, MAX_LOGGED_REQUESTS};
-use crate::hosts::launch::{Launch, Nodes};
 use crate::model::wire::triggers::{Moment, RequestFault, Trigger};
-use crate::trials::points::point::{self, Point};
-use crate::trials::points::run::RunError;
-use crate::trials::points::runner::Baseline;
-use crate::trials::points::schedule::DEFAULT_BUDGET;
-use crate::trials::points::shapes;
 
 /// Which points the user asks for. An empty list allows all.
 pub(crate) struct Wanted<'a> {

@@ -5,12 +5,12 @@
 
 use std::collections::BTreeMap;
 
+use crate::external::points::point::Point;
+use crate::external::points::selection::Need;
+use crate::external::points::set_up;
 use crate::hosts::cluster::requests::LoggedRequest;
 use crate::model::wire::effect::Effect;
 use crate::model::wire::triggers::{ClientRequest, Likeness, Moment, Protocol, RequestFault};
-use crate::trials::points::point::Point;
-use crate::trials::points::selection::Need;
-use crate::trials::points::set_up;
 
 /// How many requests stand for their shape: the first, the last, and one between them.
 const CHOSEN: usize = 3;

@@ -12,11 +12,11 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use crate::base::error_code::ErrorCode;
-use crate::hosts::launch::Launch;
-use crate::hosts::servers::written::is_url_of_libpq;
+use crate::external::launch::Launch;
+use crate::external::points::run::RunError;
+use crate::external::points::schedule::{Budget, Progress};
+use crate::external::servers::written::is_url_of_libpq;
 use crate::model::wire::control::NodeAddress;
-use crate::trials::points::run::RunError;
-use crate::trials::points::schedule::{Budget, Progress};
 
 /// Shows what the forms look like before a server runs. No command gets it.
 const SAMPLE_URL: &str = "postgresql://postgres@127.0.0.1:1/postgres";

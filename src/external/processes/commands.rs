@@ -9,12 +9,12 @@ use tokio::process::Command;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
-use crate::hosts::processes::failure::{Cause, NodeFailure};
-use crate::hosts::processes::node::NodeProcesses;
-use crate::hosts::processes::programs::{
+use crate::external::processes::failure::{Cause, NodeFailure};
+use crate::external::processes::node::NodeProcesses;
+use crate::external::processes::programs::{
     create_directory, create_file, guardian_for, temporary_directory,
 };
-use crate::hosts::processes::recipe::ProcessRecipe;
+use crate::external::processes::recipe::ProcessRecipe;
 use crate::os::process::{Guardian, describe_exit};
 
 /// The results of `prepare-once` by the name of the process. All clusters of one command share them.

@@ -1,10 +1,10 @@
 //! Describes a cluster of processes for the control API.
 
 use crate::base::types::Mode;
+use crate::external::processes::layout::loopback;
+use crate::external::processes::node::Environment;
+use crate::external::processes::recipe::CLIENT_PORT;
 use crate::hosts::cluster::{ClusterOptions, boot};
-use crate::hosts::processes::layout::loopback;
-use crate::hosts::processes::node::Environment;
-use crate::hosts::processes::recipe::CLIENT_PORT;
 use crate::model::wire::control::{ClusterInfo, ModeInfo, NodeAddress};
 use crate::model::wire::store::{Promise, StoreInfo};
 

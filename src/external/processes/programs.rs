@@ -9,8 +9,9 @@ use std::sync::Arc;
 
 use crate::base::error_code::ErrorCode;
 use crate::base::shell::quote_path;
-use crate::hosts::processes::recipe::ProcessRecipe;
-use crate::hosts::processes::{EngineSpec, StartError};
+use crate::external::processes::EngineSpec;
+use crate::external::processes::recipe::ProcessRecipe;
+use crate::hosts::cluster::StartError;
 use crate::os::process::{Guardian, User, find_program};
 
 /// Returns the directories that `pattern` matches, the highest version first. A `*` stands for one name.

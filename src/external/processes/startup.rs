@@ -13,9 +13,9 @@ use tokio::sync::MutexGuard;
 use tokio::time::{Instant, timeout};
 
 use crate::base::own_connections;
-use crate::hosts::processes::failure::{Cause, NodeFailure};
-use crate::hosts::processes::node::NodeProcesses;
-use crate::hosts::processes::recipe::{CLIENT_PORT, ProcessRecipe};
+use crate::external::processes::failure::{Cause, NodeFailure};
+use crate::external::processes::node::NodeProcesses;
+use crate::external::processes::recipe::{CLIENT_PORT, ProcessRecipe};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// The poll intervals of a node that has started: with a closed front, and without.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::template::fill;
 use crate::base::types::NodeId;
-use crate::hosts::processes::recipe::{List, Recipe, Selection};
+use crate::external::processes::recipe::{List, Recipe, Selection};
 
 /// The process listens on the private port, and everyone else connects to the front port of the proxy.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]

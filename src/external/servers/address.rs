@@ -195,7 +195,7 @@ impl Parts {
             };
         }
         let is_set = |name: &&str| self.may_be_libpq && variables(name).is_some();
-        match crate::stores::postgres::OTHER_WAYS_OF_LIBPQ
+        match crate::external::stores::postgres::OTHER_WAYS_OF_LIBPQ
             .into_iter()
             .find(is_set)
         {

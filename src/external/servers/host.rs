@@ -12,14 +12,14 @@ use crate::base::event::Event;
 use crate::base::rng::Rng;
 use crate::base::task::{self, join_few};
 use crate::base::types::NodeId;
-use crate::hosts::cluster::ClusterOptions;
+use crate::external::processes::layout::{claim_port, loopback};
+use crate::external::proxy::{Front, Proxy, Senders};
+use crate::external::stores::postgres::protocol::Postgres;
 use crate::hosts::cluster::boot::{self, random_seed, reserve_port};
 use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::cluster::host::NodeHost;
 use crate::hosts::cluster::net::Network;
-use crate::hosts::processes::StartError;
-use crate::hosts::processes::layout::{claim_port, loopback};
-use crate::hosts::proxy::{Front, Proxy, Senders};
+use crate::hosts::cluster::{ClusterOptions, StartError};
 use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
 use crate::model::faults::{DiskDamage, Fault};
 use crate::model::wire::control::{ClusterInfo, NodeAddress};
@@ -27,7 +27,6 @@ use crate::model::wire::store::{
     Capabilities, LinkControl, NOT_OUR_SERVER, Promise, StoreInfo, Timers,
 };
 use crate::model::wire::triggers::Protocol;
-use crate::stores::postgres::protocol::Postgres;
 
 /// Servers have no failover. These make the faults of chaos last a second or two.
 const TIMERS: Timers = Timers {
@@ -172,7 +171,7 @@ impl NodeHost for ServerHost {
     }
 
     fn desired_states(&self) -> Vec<DesiredState> {
-        crate::hosts::processes::attached::always_running(&self.info)
+        crate::external::processes::attached::always_running(&self.info)
     }
 
     async fn find_leader(&self) -> Option<NodeId> {

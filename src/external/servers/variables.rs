@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use super::address::{self, Address, Parts, Piece, Refusal, UNKNOWN};
 use super::{Environment, Names, names};
-use crate::hosts::processes::StartError;
+use crate::hosts::cluster::StartError;
 
 /// Names the place of an address, for an error.
 pub(super) fn source(names: Option<&Names>) -> String {

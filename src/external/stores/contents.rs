@@ -12,7 +12,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 
 use crate::client::data::RequestError;
-use crate::stores::redis::contents::Dump;
+use crate::external::stores::redis::contents::Dump;
 
 /// The limits of what one comparison reads from a server.
 pub(super) const MAX_ROWS: usize = 2_000_000;

@@ -3,16 +3,16 @@
 use std::time::{Duration, SystemTime};
 
 use crate::base::text::{cut, format_count};
+use crate::external::points::attempt::Hit;
+use crate::external::points::errors::Cause;
+use crate::external::points::point::Point;
+use crate::external::points::run::{Ending, Run};
+use crate::external::points::runner::Baseline;
+use crate::external::sweep::reaction::Reaction;
+use crate::external::sweep::repeats::Repeat;
 use crate::hosts::cluster::requests::LoggedRequest;
 use crate::model::wire::effect::Effect;
 use crate::model::wire::triggers::{ClientRequest, Protocol, RequestFault};
-use crate::trials::points::attempt::Hit;
-use crate::trials::points::errors::Cause;
-use crate::trials::points::point::Point;
-use crate::trials::points::run::{Ending, Run};
-use crate::trials::points::runner::Baseline;
-use crate::trials::sweep::reaction::Reaction;
-use crate::trials::sweep::repeats::Repeat;
 
 /// How a command has failed, from the gravest to what any test without retries does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -4,14 +4,14 @@ use serde::Serialize;
 
 use crate::base::event::event_text::Lang;
 use crate::base::text::{format_count, format_duration};
+use crate::external::points::selection::Selection;
 use crate::trials::chaos::reach::describe_bypasses;
-use crate::trials::points::selection::Selection;
 
+use crate::external::launch::Launch;
+use crate::external::points::runner::Baseline;
+use crate::external::servers::Servers;
 use crate::hosts::cluster::requests::LoggedRequest;
-use crate::hosts::launch::Launch;
-use crate::hosts::servers::Servers;
 use crate::model::wire::triggers::Moment;
-use crate::trials::points::runner::Baseline;
 
 #[derive(Default, Serialize)]
 pub(crate) struct Limits {

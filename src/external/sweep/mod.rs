@@ -1,6 +1,6 @@
 //! Tries every fault at every request of a user's client, and judges how the client behaves.
 //!
-//! [`points`](crate::trials::points) runs the command once for each point. [`faulted`] reads from such a run what the
+//! [`points`](crate::external::points) runs the command once for each point. [`faulted`] reads from such a run what the
 //! client did after its fault, and [`result`] groups the failures and gives the verdict.
 
 pub(crate) mod faulted;
@@ -14,15 +14,15 @@ use std::cell::RefCell;
 use std::ops::ControlFlow::{Break, Continue};
 
 use crate::base::text::{cut, format_duration};
-use crate::trials::points::attempt::Miss;
-use crate::trials::points::data::RunData;
-use crate::trials::points::runner::{Baseline, Runner};
-use crate::trials::points::schedule::{Progress, Schedule};
-use crate::trials::points::selection::{Need, Selection, Wanted};
-use crate::trials::sweep::faulted::{FailureKind, FaultedRun};
-use crate::trials::sweep::limits::Limits;
-use crate::trials::sweep::result::{SweepResult, Verdict};
-use crate::trials::sweep::shared::SharedRuns;
+use crate::external::points::attempt::Miss;
+use crate::external::points::data::RunData;
+use crate::external::points::runner::{Baseline, Runner};
+use crate::external::points::schedule::{Progress, Schedule};
+use crate::external::points::selection::{Need, Selection, Wanted};
+use crate::external::sweep::faulted::{FailureKind, FaultedRun};
+use crate::external::sweep::limits::Limits;
+use crate::external::sweep::result::{SweepResult, Verdict};
+use crate::external::sweep::shared::SharedRuns;
 
 /// Tries the points of `selection`, which comes from `wanted`.
 pub(crate) async fn play(

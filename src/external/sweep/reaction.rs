@@ -1,8 +1,8 @@
 //! Tells from the requests after a fault what the client did about it.
 
+use crate::external::points::point::Point;
 use crate::hosts::cluster::requests::LoggedRequest;
 use crate::model::wire::triggers::{ClientRequest, MESSAGE, Moment, RequestFault, SUBSCRIPTIONS};
-use crate::trials::points::point::Point;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reaction {

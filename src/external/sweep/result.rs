@@ -6,11 +6,11 @@ use std::time::Duration;
 use serde::Serialize;
 
 use crate::base::text::format_count;
-use crate::trials::points::errors::StatedError;
-use crate::trials::points::point::Point;
-use crate::trials::points::selection::{Need, Selection};
-use crate::trials::sweep::faulted::{Doubling, FailureKind, FaultedRun, Signature};
-use crate::trials::sweep::limits::Limits;
+use crate::external::points::errors::StatedError;
+use crate::external::points::point::Point;
+use crate::external::points::selection::{Need, Selection};
+use crate::external::sweep::faulted::{Doubling, FailureKind, FaultedRun, Signature};
+use crate::external::sweep::limits::Limits;
 
 #[derive(Default)]
 pub(crate) struct SweepResult {

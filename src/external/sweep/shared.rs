@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 
 use crate::base::text::name_of;
 use crate::base::types::NodeId;
+use crate::external::points::point::Point;
+use crate::external::points::run::Ending;
+use crate::external::points::runner::{Baseline, Runner};
 use crate::model::wire::triggers::RequestFault;
-use crate::trials::points::point::Point;
-use crate::trials::points::run::Ending;
-use crate::trials::points::runner::{Baseline, Runner};
 
 /// A client without a timeout hangs at every lost answer, and each time costs the whole limit.
 const MAX_HANGS: usize = 2;

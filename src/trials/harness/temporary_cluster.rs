@@ -11,8 +11,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::client::control::ControlClient;
 use crate::client::registry::{StateFile, StateFileLock};
+use crate::hosts::cluster::StartError;
 use crate::hosts::cluster::host::NodeHost;
-use crate::hosts::processes::StartError;
 use crate::model::wire::control::ClusterStatus;
 use crate::model::wire::store::StoreInfo;
 use crate::model::wire::visible::Visible;

@@ -13,9 +13,9 @@ use crate::base::text::join;
 use crate::cli::docker::Grace;
 use crate::cli::run::down;
 use crate::cli::shared::{CliError, out, target};
-use crate::compose::plan::{Action, Command, Names, Plan};
-use crate::compose::{self, Mounts, Remains, State};
-use crate::hosts::processes::EngineSpec;
+use crate::external::compose::plan::{Action, Command, Names, Plan};
+use crate::external::compose::{self, Mounts, Remains, State};
+use crate::external::processes::EngineSpec;
 use crate::model::wire::programs::Networking;
 
 impl Project {

@@ -10,17 +10,17 @@ use crate::base::text::join;
 use crate::cli::judge::crashtest::Crashtest;
 use crate::cli::shared::ending::{self, outcome_of};
 use crate::cli::shared::report::repeat_line;
+use crate::external::crashtest::Setup;
+use crate::external::crashtest::baseline::Baseline;
+use crate::external::crashtest::comparison::Extent;
+use crate::external::crashtest::comparison::difference::{Difference, Kind};
+use crate::external::crashtest::faults::Story;
+use crate::external::crashtest::point::{CommandFault, Point, Shard};
+use crate::external::crashtest::result::{CrashtestResult, Finding, Outcome};
+use crate::external::sweep::limits::Limits;
+use crate::external::sweep::result::Verdict;
 use crate::front::views::junit::TestCase;
 use crate::model::wire::triggers::ClientRequest;
-use crate::trials::crashtest::Setup;
-use crate::trials::crashtest::baseline::Baseline;
-use crate::trials::crashtest::comparison::Extent;
-use crate::trials::crashtest::comparison::difference::{Difference, Kind};
-use crate::trials::crashtest::faults::Story;
-use crate::trials::crashtest::point::{CommandFault, Point, Shard};
-use crate::trials::crashtest::result::{CrashtestResult, Finding, Outcome};
-use crate::trials::sweep::limits::Limits;
-use crate::trials::sweep::result::Verdict;
 
 pub(super) struct Report<'a> {
     pub(super) args: &'a Crashtest,

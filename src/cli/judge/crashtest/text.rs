@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use crate::base::text::{clean, format_count, join};
 use crate::cli::judge::crashtest::report::{Failure, Report, Summary};
 use crate::cli::shared::report::{MAX_LISTED, also, repeat_line, shortened};
-use crate::trials::crashtest::comparison::Extent;
-use crate::trials::crashtest::result::{Finding, Outcome};
-use crate::trials::sweep::result::Verdict;
+use crate::external::crashtest::comparison::Extent;
+use crate::external::crashtest::result::{Finding, Outcome};
+use crate::external::sweep::result::Verdict;
 
 /// The text shows so many differences of a finding, and so many names of what is not compared.
 const SHOWN_DIFFERENCES: usize = 5;

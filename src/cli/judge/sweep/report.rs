@@ -8,18 +8,18 @@ use crate::cli::judge::sweep::Sweep;
 use crate::cli::shared::ending::{self, outcome_of};
 use crate::cli::shared::out;
 use crate::cli::shared::report::{MAX_LISTED, repeat_line};
+use crate::external::launch::Launch;
+use crate::external::points::point::Point;
+use crate::external::points::runner::Baseline;
+use crate::external::points::traffic::Traffic;
+use crate::external::sweep::faulted::{FailureKind, FaultedRun};
+use crate::external::sweep::limits::Limits;
+use crate::external::sweep::result::{Group, PointResult, SweepResult, Verdict};
 use crate::front::views::chaos::RunPage;
 use crate::front::views::junit::{self, TestCase};
 use crate::front::views::page::Tone;
-use crate::hosts::launch::Launch;
 use crate::model::wire::triggers::{ClientRequest, Moment, RequestFault};
 use crate::trials::harness::recorded_run::RecordedRun;
-use crate::trials::points::point::Point;
-use crate::trials::points::runner::Baseline;
-use crate::trials::points::traffic::Traffic;
-use crate::trials::sweep::faulted::{FailureKind, FaultedRun};
-use crate::trials::sweep::limits::Limits;
-use crate::trials::sweep::result::{Group, PointResult, SweepResult, Verdict};
 
 pub(super) struct Report<'a> {
     pub(super) args: &'a Sweep,

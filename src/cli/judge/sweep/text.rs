@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use crate::base::text::{clean, cut, format_count, join};
 use crate::cli::judge::sweep::report::{Failure, Report};
 use crate::cli::shared::report::{MAX_LISTED, also, repeat_line, shortened};
-use crate::trials::points::traffic::Traffic;
-use crate::trials::sweep::faulted::{Doubling, FailureKind};
-use crate::trials::sweep::limits::Limits;
-use crate::trials::sweep::result::Verdict;
+use crate::external::points::traffic::Traffic;
+use crate::external::sweep::faulted::{Doubling, FailureKind};
+use crate::external::sweep::limits::Limits;
+use crate::external::sweep::result::Verdict;
 
 /// The folded entry shows so many of its errors, each with at most so many characters.
 const FOLDED_ERRORS: (usize, usize) = (3, 160);

@@ -18,11 +18,11 @@ use crate::cli::shared::temporary_cluster::{RECORDING_SIZE, reserve_control_port
 use crate::cli::shared::{CliError, GlobalArgs, out, temporary_cluster};
 use crate::client::control::ControlClient;
 use crate::client::registry::{self, ClusterName, StateFileLock};
+use crate::external::launch::{Launch, Nodes};
 use crate::front::lessons::catalog::Part;
 use crate::front::lessons::desk::Desk;
 use crate::front::lessons::rule::mode_name;
 use crate::front::lessons::{LessonError, Stage, Staged};
-use crate::hosts::launch::{Launch, Nodes};
 use crate::model::recording::Recorder;
 use crate::replica::multi_leader::{Conflicts, Topology};
 use crate::trials::harness::temporary_cluster::TemporaryCluster;

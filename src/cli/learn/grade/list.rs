@@ -7,8 +7,8 @@ use crate::base::text::{clean, join};
 use crate::cli::learn::grade::{Grade, folder};
 use crate::cli::shared::command_line::name_of;
 use crate::cli::shared::{CliError, GlobalArgs, out};
-use crate::hosts::processes::EngineSpec;
-use crate::trials::grade::Check;
+use crate::external::grade::Check;
+use crate::external::processes::EngineSpec;
 
 pub(super) fn print(args: &Grade, global: &GlobalArgs) -> Result<(), CliError> {
     let program = EngineSpec::exec("true");

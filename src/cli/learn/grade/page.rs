@@ -2,10 +2,10 @@
 
 use crate::cli::learn::grade::Grade;
 use crate::cli::learn::grade::report::verdict_word;
+use crate::external::grade::{Graded, Verdict};
 use crate::front::views::chaos::RunPage;
 use crate::front::views::page::Tone;
 use crate::trials::chaos::verdict::Verdict as HistoryVerdict;
-use crate::trials::grade::{Graded, Verdict};
 use crate::trials::scenario::check::PlayedCheck;
 
 pub(super) fn draw(

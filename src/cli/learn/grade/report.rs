@@ -12,12 +12,12 @@ use crate::cli::learn::grade::Grade;
 use crate::cli::shared::command_line::name_of;
 use crate::cli::shared::ending::{self, Ending, Summary};
 use crate::cli::shared::{CliError, GlobalArgs, notices, out, report};
+use crate::external::grade::finding::Finding;
+use crate::external::grade::grader::interrupted;
+use crate::external::grade::minimum::Demand;
+use crate::external::grade::overload::Overload;
+use crate::external::grade::{Check, Graded, Verdict};
 use crate::front::views::junit::{Outcome, TestCase};
-use crate::trials::grade::finding::Finding;
-use crate::trials::grade::grader::interrupted;
-use crate::trials::grade::minimum::Demand;
-use crate::trials::grade::overload::Overload;
-use crate::trials::grade::{Check, Graded, Verdict};
 use crate::trials::scenario::check::Level;
 
 /// The columns before the text of a row.

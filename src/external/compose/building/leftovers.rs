@@ -10,14 +10,14 @@ use std::path::Path;
 
 use super::show;
 use crate::base::shell::quote_path;
-use crate::compose::patterns;
-use crate::compose::runs::RESULTS;
-use crate::programs::files::remove_all;
+use crate::external::compose::patterns;
+use crate::external::compose::runs::RESULTS;
+use crate::external::programs::files::remove_all;
 
 const PLACES: [&str; 2] = ["layers/draft*/settings", "images/*/settings"];
 
 /// The copies may have passwords, and users hand in their whole folder. So each command on the project calls this.
-pub(in crate::compose) fn remove_left_settings(project: &Path) {
+pub(in crate::external::compose) fn remove_left_settings(project: &Path) {
     let results = project.join(RESULTS);
     let found = PLACES
         .iter()

@@ -7,9 +7,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use crate::compose::service::Build;
-use crate::compose::{dockerfile, patterns};
-use crate::programs::Files;
+use crate::external::compose::service::Build;
+use crate::external::compose::{dockerfile, patterns};
+use crate::external::programs::Files;
 
 /// The permissions of a file in the copy of the context, before and during the lines.
 pub(super) struct LentMode {

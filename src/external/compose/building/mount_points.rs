@@ -7,15 +7,15 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::compose::service::DeclaredService;
-use crate::compose::{dockerfile, paths};
+use crate::external::compose::service::DeclaredService;
+use crate::external::compose::{dockerfile, paths};
 
 /// Paths of the machine, which need not exist.
 #[derive(Default)]
-pub(in crate::compose) struct MountPoints(BTreeSet<PathBuf>);
+pub(in crate::external::compose) struct MountPoints(BTreeSet<PathBuf>);
 
 impl MountPoints {
-    pub(in crate::compose) fn of(services: &[DeclaredService]) -> MountPoints {
+    pub(in crate::external::compose) fn of(services: &[DeclaredService]) -> MountPoints {
         let mut points = BTreeSet::new();
         for service in services {
             let needed = needed_paths(service);

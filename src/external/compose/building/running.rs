@@ -16,12 +16,12 @@ use std::{fs, io};
 
 use super::cache::{Cache, Draft};
 use super::{base, settings, stand_ins, variables};
-use crate::compose::dockerfile::steps::Run;
-use crate::compose::paths;
-use crate::os::namespaces::{self, Bind, EntryFailure, Plan, resolve_in};
-use crate::programs::files::within;
-use crate::programs::signs::LastOutput;
-use crate::programs::{Entry, Files, machine};
+use crate::external::compose::dockerfile::steps::Run;
+use crate::external::compose::paths;
+use crate::external::namespaces::{self, Bind, EntryFailure, Plan, resolve_in};
+use crate::external::programs::files::within;
+use crate::external::programs::signs::LastOutput;
+use crate::external::programs::{Entry, Files, machine};
 
 pub(super) const OURS: &str = "/.cluster/build";
 pub(super) const SETTINGS: &str = "/.cluster/build/settings";

@@ -10,11 +10,11 @@ use std::path::Path;
 
 use super::base::TOOLS;
 use crate::base::shell::quote_path;
-use crate::compose::dockerfile::steps::Run;
-use crate::compose::runs::SYSTEM_PROGRAMS;
-use crate::os::namespaces::Bind;
+use crate::external::compose::dockerfile::steps::Run;
+use crate::external::compose::runs::SYSTEM_PROGRAMS;
+use crate::external::namespaces::Bind;
+use crate::external::programs::Files;
 use crate::os::process::find_program;
-use crate::programs::Files;
 
 /// Only one user exists. These scripts run the command of `su -c`, and remove `-o app` from the arguments of `install`.
 const SU: &str =

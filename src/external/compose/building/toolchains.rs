@@ -1,6 +1,6 @@
 //! Explains a failed build whose base image brings a language that this machine lacks.
 
-use crate::compose::private::images::short_name;
+use crate::external::compose::private::images::short_name;
 use crate::os::process::find_program;
 
 /// Says what to install, if the main program of `image` is missing.

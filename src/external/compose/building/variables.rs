@@ -9,9 +9,9 @@ use super::base::{self, IS_BUILDING, LIBRARY_PATH, TOOLS};
 use super::running::{DOWNLOADS, OURS, SETTINGS};
 use super::settings;
 use crate::base::text::join;
-use crate::compose::dockerfile::BIN_DIRECTORIES;
-use crate::compose::dockerfile::steps::Run;
-use crate::programs::home;
+use crate::external::compose::dockerfile::BIN_DIRECTORIES;
+use crate::external::compose::dockerfile::steps::Run;
+use crate::external::programs::home;
 
 const CACHES: [(&str, &str); 5] = [
     ("GOCACHE", "go"),

@@ -20,8 +20,8 @@ use super::private::images::Server;
 use super::service::DeclaredService;
 use super::{Env, Project, paths, status_route};
 use crate::base::types::NodeId;
+use crate::external::programs::{BuildLines, Files, Placement, PortUse, Program, ServiceSettings};
 use crate::model::faults::target::unlike_roles;
-use crate::programs::{BuildLines, Files, Placement, PortUse, Program, ServiceSettings};
 
 /// A directory with such files is a package of the program, even if it is called `store`.
 pub(super) const CODE_ENDINGS: [&str; 8] = ["class", "go", "java", "js", "mjs", "py", "rb", "ts"];

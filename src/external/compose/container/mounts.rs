@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 
 use super::{CODE_ENDINGS, Container};
-use crate::compose::layers::Layers;
-use crate::compose::runs::RESULTS;
-use crate::compose::service::{DeclaredService, Volume};
-use crate::compose::{Project, paths, patterns};
-use crate::programs::{Entry, Mount, OutputPath, Source, Tmpfs};
+use crate::external::compose::layers::Layers;
+use crate::external::compose::runs::RESULTS;
+use crate::external::compose::service::{DeclaredService, Volume};
+use crate::external::compose::{Project, paths, patterns};
+use crate::external::programs::{Entry, Mount, OutputPath, Source, Tmpfs};
 
 /// What a volume holds.
 #[derive(Clone, Copy, PartialEq)]

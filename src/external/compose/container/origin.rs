@@ -8,11 +8,11 @@ use crc32fast::Hasher;
 use serde_json::{Value, json};
 
 use super::{Container, Unfit};
-use crate::compose::Project;
-use crate::compose::dockerfile::{self, Image};
-use crate::compose::plan::Digest;
-use crate::compose::service::{DeclaredService, Volume};
-use crate::programs::{Files, Origin, Restart, Source};
+use crate::external::compose::Project;
+use crate::external::compose::dockerfile::{self, Image};
+use crate::external::compose::plan::Digest;
+use crate::external::compose::service::{DeclaredService, Volume};
+use crate::external::programs::{Files, Origin, Restart, Source};
 
 /// `files` are those of the image, even where a mount will hide them.
 pub(super) fn of(
@@ -33,7 +33,7 @@ pub(super) fn of(
 
 impl Container {
     /// Returns the hash of the image of a service, without a look at its mounts.
-    pub(in crate::compose) fn image_of(
+    pub(in crate::external::compose) fn image_of(
         service: &DeclaredService,
         project: &mut Project,
     ) -> Result<Digest, Unfit> {

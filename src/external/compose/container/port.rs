@@ -6,9 +6,9 @@
 use anyhow::{Result, bail};
 
 use super::Container;
-use crate::compose::Project;
-use crate::compose::dockerfile::Image;
-use crate::compose::service::DeclaredService;
+use crate::external::compose::Project;
+use crate::external::compose::dockerfile::Image;
+use crate::external::compose::service::DeclaredService;
 use crate::model::wire::services::PublishedPort;
 
 impl Container {

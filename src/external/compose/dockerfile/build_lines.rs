@@ -11,7 +11,7 @@ use super::Image;
 use super::builder::Builder;
 use super::syntax::{Instruction, exec_form, split_flags};
 use crate::base::shell::quote_path;
-use crate::compose::runs;
+use crate::external::compose::runs;
 
 /// An image sets these for its own system and its own installations.
 const IMAGE_VARIABLES: [&str; 4] = ["PATH", "PIP_USER", "GOOS", "GOARCH"];

@@ -17,7 +17,7 @@ use super::mode::Mode;
 use super::steps::{Action, Step, is_base_directory};
 use super::syntax::{Instruction, split_flags};
 use super::{BIN_DIRECTORIES, Copied, Image, is_in_bin};
-use crate::compose::{paths, patterns};
+use crate::external::compose::{paths, patterns};
 
 /// Each stage can double the copies of the one before.
 const MAX_COPIES: usize = 2000;

@@ -12,7 +12,7 @@ use super::BIN_DIRECTORIES;
 use super::builder::Builder;
 use super::mode::Mode;
 use super::syntax::{exec_form, split_flags};
-use crate::compose::{Env, paths, runs};
+use crate::external::compose::{Env, paths, runs};
 
 const BASE_DIRECTORIES: [&str; 9] = [
     "/etc",
@@ -27,35 +27,35 @@ const BASE_DIRECTORIES: [&str; 9] = [
 ];
 
 #[derive(Clone)]
-pub(in crate::compose) struct Step {
-    pub(in crate::compose) line: usize,
+pub(in crate::external::compose) struct Step {
+    pub(in crate::external::compose) line: usize,
     /// The instruction as the user wrote it.
-    pub(in crate::compose) text: String,
-    pub(in crate::compose) action: Action,
+    pub(in crate::external::compose) text: String,
+    pub(in crate::external::compose) action: Action,
 }
 
 /// The cache of a build takes the text of `Debug` as the identity of an action.
 #[derive(Debug, Clone)]
-pub(in crate::compose) enum Action {
+pub(in crate::external::compose) enum Action {
     Workdir(PathBuf),
     Copy(CopyStep),
     Run(Run),
 }
 
 #[derive(Debug, Clone)]
-pub(in crate::compose) struct CopyStep {
-    pub(in crate::compose) from: Origin,
+pub(in crate::external::compose) struct CopyStep {
+    pub(in crate::external::compose) from: Origin,
     /// Each may have wildcards, which the build expands when it reaches this step.
-    pub(in crate::compose) sources: Vec<String>,
-    pub(in crate::compose) target: PathBuf,
+    pub(in crate::external::compose) sources: Vec<String>,
+    pub(in crate::external::compose) target: PathBuf,
     /// Otherwise one file gets the name of `target`, unless the image has a directory there.
-    pub(in crate::compose) is_into_directory: bool,
+    pub(in crate::external::compose) is_into_directory: bool,
     /// The permissions of `--chmod`.
-    pub(in crate::compose) mode: Option<Mode>,
+    pub(in crate::external::compose) mode: Option<Mode>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(in crate::compose) enum Origin {
+pub(in crate::external::compose) enum Origin {
     Context,
     /// By its position among the stages.
     Stage(usize),
@@ -64,22 +64,22 @@ pub(in crate::compose) enum Origin {
 }
 
 #[derive(Debug, Clone, Default)]
-pub(in crate::compose) struct Run {
-    pub(in crate::compose) command: Vec<String>,
+pub(in crate::external::compose) struct Run {
+    pub(in crate::external::compose) command: Vec<String>,
     /// Those of `ARG` and `ENV`.
-    pub(in crate::compose) env: Env,
-    pub(in crate::compose) workdir: PathBuf,
+    pub(in crate::external::compose) env: Env,
+    pub(in crate::external::compose) workdir: PathBuf,
     /// It tells uv or Poetry to install into the Python of the base image.
-    pub(in crate::compose) wants_system_python: bool,
+    pub(in crate::external::compose) wants_system_python: bool,
     /// The targets of its other mounts. A cache only saves time, so the command gets a plain directory.
-    pub(in crate::compose) directories: Vec<PathBuf>,
+    pub(in crate::external::compose) directories: Vec<PathBuf>,
     /// Each `--mount=type=bind` is a copy that only this command sees.
-    pub(in crate::compose) mounts: Vec<CopyStep>,
+    pub(in crate::external::compose) mounts: Vec<CopyStep>,
 }
 
 impl Action {
     /// Returns where it reads files from outside its own stage.
-    pub(in crate::compose) fn copies(&self) -> &[CopyStep] {
+    pub(in crate::external::compose) fn copies(&self) -> &[CopyStep] {
         match self {
             Action::Workdir(_) => &[],
             Action::Copy(copy) => slice::from_ref(copy),
@@ -221,7 +221,7 @@ impl Builder<'_> {
 }
 
 /// Whether every usual base image has a directory at `path`.
-pub(in crate::compose) fn is_base_directory(path: &Path) -> bool {
+pub(in crate::external::compose) fn is_base_directory(path: &Path) -> bool {
     let mut known = BIN_DIRECTORIES.iter().chain(&BASE_DIRECTORIES);
     known.any(|directory| path == Path::new(directory))
 }

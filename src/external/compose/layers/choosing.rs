@@ -9,11 +9,11 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use super::{BUILT_DIRECTORIES, Layers};
-use crate::compose::dockerfile::Image;
-use crate::compose::runs::RESULTS;
-use crate::compose::service::Build;
-use crate::compose::{paths, patterns};
-use crate::hosts::processes::stored_engine;
+use crate::external::compose::dockerfile::Image;
+use crate::external::compose::runs::RESULTS;
+use crate::external::compose::service::Build;
+use crate::external::compose::{paths, patterns};
+use crate::external::processes::stored_engine;
 
 const BUILT_ENDINGS: [&str; 8] = ["class", "dll", "jar", "js", "mjs", "py", "pyc", "so"];
 /// Cargo keeps gigabytes in these, beside the finished program.
@@ -27,7 +27,7 @@ impl Layers {
     }
 
     /// Whether `path` is excluded, and we have no reason to take it or to look into it.
-    pub(in crate::compose) fn is_ignored(&self, path: &Path) -> bool {
+    pub(in crate::external::compose) fn is_ignored(&self, path: &Path) -> bool {
         self.is_excluded(path) && !self.is_built(path) && !self.may_hold_exception(path)
     }
 
@@ -72,7 +72,7 @@ impl Layers {
 }
 
 /// Whether the context shows a result of the build lines.
-pub(in crate::compose) fn may_be_built_by_hand(build: &Build, image: &Image) -> bool {
+pub(in crate::external::compose) fn may_be_built_by_hand(build: &Build, image: &Image) -> bool {
     let mut claimed = image.copies.iter().filter(|copy| copy.is_result);
     if claimed.any(|copy| copy.origin.exists()) {
         return true;

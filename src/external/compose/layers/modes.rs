@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 
 use super::Layers;
 use super::choosing::{holds_dependencies, is_executable};
-use crate::compose::dockerfile::mode::{self, Mode, OWNER_KEEPS_RIGHTS};
-use crate::compose::{Project, paths};
-use crate::programs::Entry;
+use crate::external::compose::dockerfile::mode::{self, Mode, OWNER_KEEPS_RIGHTS};
+use crate::external::compose::{Project, paths};
+use crate::external::programs::Entry;
 
 /// One source of a `COPY`, after it has been added to the list.
 pub(super) struct Added<'a> {

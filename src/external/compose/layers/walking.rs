@@ -10,9 +10,9 @@ use anyhow::{Result, bail};
 
 use super::Layers;
 use super::choosing::{holds_dependencies, is_executable};
-use crate::compose::paths;
-use crate::programs::Entry;
-use crate::programs::mounts::leads_into_own_folder;
+use crate::external::compose::paths;
+use crate::external::programs::Entry;
+use crate::external::programs::mounts::leads_into_own_folder;
 
 /// What each node may get. A grading copies it for every check.
 pub(super) const MAX_BYTES: u64 = 512 << 20;
@@ -45,7 +45,7 @@ impl Size {
 impl Layers {
     /// Puts `origin` of this machine at `inside`. `depth` says how far `origin` is below the source of its layer. With
     /// `is_filtered`, `.dockerignore` applies.
-    pub(in crate::compose) fn add(
+    pub(in crate::external::compose) fn add(
         &mut self,
         inside: &Path,
         origin: &Path,

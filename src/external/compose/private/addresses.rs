@@ -8,8 +8,8 @@ use std::net::Ipv4Addr;
 
 use anyhow::{Context, Result, anyhow};
 
-use crate::compose::in_service;
-use crate::compose::service::DeclaredService;
+use crate::external::compose::in_service;
+use crate::external::compose::service::DeclaredService;
 
 /// The addresses come from here if the file has none.
 const SUBNET: Ipv4Addr = Ipv4Addr::new(172, 30, 0, 0);

@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 
 use super::DNS_SERVER;
 use crate::base::text::join;
-use crate::compose::container::Container;
-use crate::compose::dockerfile::BIN_DIRECTORIES;
-use crate::compose::{Project, paths};
+use crate::external::compose::container::Container;
+use crate::external::compose::dockerfile::BIN_DIRECTORIES;
+use crate::external::compose::{Project, paths};
+use crate::external::programs::{Entry, Files};
 use crate::os::process::find_program;
-use crate::programs::{Entry, Files};
 
 /// A program may write into these without making them.
 const DIRECTORIES: [&str; 10] = [

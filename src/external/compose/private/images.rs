@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
-use crate::compose::dockerfile::Image;
-use crate::compose::service::DeclaredService;
+use crate::external::compose::dockerfile::Image;
+use crate::external::compose::service::DeclaredService;
+use crate::external::programs::{Entry, Files};
 use crate::os::process::find_program;
-use crate::programs::{Entry, Files};
 
 /// A well-known image, and what the installed program needs to behave like it.
-pub(in crate::compose) struct Server {
+pub(in crate::external::compose) struct Server {
     image: &'static str,
     /// The program and its default arguments.
     command: &'static [&'static str],
@@ -82,33 +82,33 @@ const PLAIN: [&str; 7] = [
 ];
 
 /// Reads a name such as `docker.io/library/redis:7-alpine`.
-pub(in crate::compose) fn short_name(image: &str) -> Option<&str> {
+pub(in crate::external::compose) fn short_name(image: &str) -> Option<&str> {
     image.rsplit('/').next()?.split([':', '@']).next()
 }
 
 /// Whether the service runs a command of its own in such an image.
-pub(in crate::compose) fn is_plain(service: &DeclaredService) -> bool {
+pub(in crate::external::compose) fn is_plain(service: &DeclaredService) -> bool {
     let name = service.image.as_deref().and_then(short_name);
     let has_own_command = service.command.is_some() || service.entrypoint.is_some();
     has_own_command && name.is_some_and(|name| PLAIN.contains(&name))
 }
 
 impl Server {
-    pub(in crate::compose) fn of(image: &str) -> Option<&'static Server> {
+    pub(in crate::external::compose) fn of(image: &str) -> Option<&'static Server> {
         let name = short_name(image)?;
         SERVERS.iter().find(|server| server.image == name)
     }
 
-    pub(in crate::compose) fn program(&self) -> &'static str {
+    pub(in crate::external::compose) fn program(&self) -> &'static str {
         self.command[0]
     }
 
-    pub(in crate::compose) fn is_installed(&self) -> bool {
+    pub(in crate::external::compose) fn is_installed(&self) -> bool {
         find_program(self.program()).is_some()
     }
 
     /// Adds what `image` would inherit.
-    pub(in crate::compose) fn complete(&self, image: &mut Image) {
+    pub(in crate::external::compose) fn complete(&self, image: &mut Image) {
         if image.command.is_empty() && image.entrypoint.is_empty() {
             image.command = Vec::from_iter(self.command.iter().map(|&word| word.to_owned()));
         }

@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use crate::compose::Project;
-use crate::compose::container::Container;
-use crate::compose::service::{self, DeclaredService, Volume};
-use crate::programs::BorrowedVolume;
+use crate::external::compose::Project;
+use crate::external::compose::container::Container;
+use crate::external::compose::service::{self, DeclaredService, Volume};
+use crate::external::programs::BorrowedVolume;
 
 #[derive(Default)]
 pub(super) struct LentVolumes<'a> {

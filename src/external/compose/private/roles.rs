@@ -7,10 +7,10 @@ use anyhow::{Result, anyhow};
 use serde_json::{Map, Value};
 
 use super::images::Server;
-use crate::compose::container::{self, Container, Unfit};
-use crate::compose::service::{self, DeclaredService};
-use crate::compose::{Project, dockerfile, in_service};
-use crate::programs::Condition;
+use crate::external::compose::container::{self, Container, Unfit};
+use crate::external::compose::service::{self, DeclaredService};
+use crate::external::compose::{Project, dockerfile, in_service};
+use crate::external::programs::Condition;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Role {
@@ -149,7 +149,7 @@ fn has_connected_replicas(sketches: &[&Sketch]) -> bool {
 
 impl Project {
     /// Returns the services that run, each with its `is_node`.
-    pub(in crate::compose) fn select_with_helpers(
+    pub(in crate::external::compose) fn select_with_helpers(
         &mut self,
         entries: Map<String, Value>,
     ) -> Result<Vec<DeclaredService>> {

@@ -6,9 +6,9 @@
 use std::path::{Path, PathBuf};
 
 use super::images::Database;
-use crate::compose::container::Container;
-use crate::compose::{Project, paths};
-use crate::programs::Source;
+use crate::external::compose::container::Container;
+use crate::external::compose::{Project, paths};
+use crate::external::programs::Source;
 
 pub(super) fn warn(container: &Container, project: &mut Project) {
     let Some(server) = container.server else {

@@ -11,10 +11,10 @@ use anyhow::{Result, anyhow, bail};
 use super::Rewriter;
 use super::text::{is_in_word, take_while};
 use crate::base::text::join;
-use crate::compose::container::Container;
-use crate::compose::paths::names;
-use crate::compose::ports::OWN_HOSTS;
-use crate::programs::{Part, Text};
+use crate::external::compose::container::Container;
+use crate::external::compose::paths::names;
+use crate::external::compose::ports::OWN_HOSTS;
+use crate::external::programs::{Part, Text};
 
 const HTTP_PORT: u16 = 80;
 

@@ -9,11 +9,11 @@ use anyhow::{Result, bail};
 
 use super::text::literal;
 use super::{Rewriter, Word};
-use crate::compose::container::Container;
-use crate::compose::hosts::{Alone, HOST_WORDS, ID_WORDS};
-use crate::compose::paths::names;
-use crate::compose::ports::suggests_port;
-use crate::programs::{Part, Text};
+use crate::external::compose::container::Container;
+use crate::external::compose::hosts::{Alone, HOST_WORDS, ID_WORDS};
+use crate::external::compose::paths::names;
+use crate::external::compose::ports::suggests_port;
+use crate::external::programs::{Part, Text};
 
 const LOOPBACK: &str = "127.0.0.1";
 /// A setting with one of these words is probably about another node.

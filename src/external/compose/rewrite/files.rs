@@ -8,8 +8,8 @@ use std::path::Path;
 
 use super::text::in_copy;
 use super::{Rewriter, Source, Word};
-use crate::compose::paths::{self, DATA_WORDS, names};
-use crate::programs::{OutputPath, Part, Text};
+use crate::external::compose::paths::{self, DATA_WORDS, names};
+use crate::external::programs::{OutputPath, Part, Text};
 
 /// The directories in which programs keep data. Elsewhere, text such as `/status` need not be a file.
 const DATA_ROOTS: [&str; 9] = [

@@ -23,7 +23,7 @@ use anyhow::Result;
 use super::container::Container;
 use super::hosts::Alone;
 use super::{Project, paths};
-use crate::programs::{OutputPath, Part, Rewritten, Text};
+use crate::external::programs::{OutputPath, Part, Rewritten, Text};
 use text::{in_copy, literal};
 
 const SHELLS: [&str; 4] = ["sh", "ash", "bash", "dash"];

@@ -7,9 +7,9 @@ use std::path::Path;
 
 use super::text::{append, in_copy, literal};
 use super::{Rewriter, Source};
-use crate::compose::paths;
+use crate::external::compose::paths;
+use crate::external::programs::Text;
 use crate::os::process::find_program;
-use crate::programs::Text;
 
 impl<'a> Rewriter<'a> {
     /// Remembers that the next words are operands of the program `word`. Returns `None` for a name that stays.

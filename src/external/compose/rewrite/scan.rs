@@ -7,9 +7,9 @@ use anyhow::{Context, Result};
 
 use super::text::{append, is_in_word, literal, take_while};
 use super::{Rewriter, Source, Word};
-use crate::compose::hosts::{Alone, HOST_WORDS, PEER_WORDS};
-use crate::compose::paths::names;
-use crate::programs::{Part, Text};
+use crate::external::compose::hosts::{Alone, HOST_WORDS, PEER_WORDS};
+use crate::external::compose::paths::names;
+use crate::external::programs::{Part, Text};
 
 /// How far the reading of one text has come.
 struct Scan<'a> {

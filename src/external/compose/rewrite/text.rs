@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::programs::{Part, Text};
+use crate::external::programs::{Part, Text};
 
 pub(super) fn is_in_word(c: char) -> bool {
     c.is_alphanumeric() || "_-./".contains(c)

@@ -7,7 +7,7 @@ use anyhow::Result;
 
 use super::apart::is_host_label;
 use super::{Rewriter, Source, Word};
-use crate::programs::Text;
+use crate::external::programs::Text;
 
 /// Each absolute operand of these programs is a file, and must not be one of this machine.
 const FILE_PROGRAMS: [&str; 15] = [

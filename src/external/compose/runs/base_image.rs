@@ -19,7 +19,7 @@ const FILE_PROGRAMS: &str = "cat chmod cp echo find ln ls mv printf rm rmdir sed
 /// A project may keep its own files below these.
 const PROJECT_ROOTS: [&str; 3] = ["/usr/local", "/usr/src", "/var/www"];
 
-pub(in crate::compose) fn tolerate_failures(script: &str, workdir: &Path) -> String {
+pub(in crate::external::compose) fn tolerate_failures(script: &str, workdir: &Path) -> String {
     let commands = split_with_separators(script);
     let is_tolerated = |command: &Command| changes_base(command, workdir);
     // With `||`, the script deals with a failure itself.

@@ -34,7 +34,7 @@ pub(super) use base_image::tolerate_failures;
 pub(super) use needs::SYSTEM_PROGRAMS;
 use translator::Translator;
 
-pub(super) const RESULTS: &str = crate::os::namespaces::OWN_FOLDER;
+pub(super) const RESULTS: &str = crate::external::namespaces::OWN_FOLDER;
 
 /// Two Dockerfiles of one project often build different programs at one path, so each stage has a folder of its own.
 pub(super) fn results_folder(build: &Build, stage: usize) -> PathBuf {

@@ -6,7 +6,7 @@
 use super::command::{Command, is_assignment, is_script_flag};
 
 /// These programs set up a system.
-pub(in crate::compose) const SYSTEM_PROGRAMS: &str = "add-apt-repository addgroup adduser apk apt apt-get \
+pub(in crate::external::compose) const SYSTEM_PROGRAMS: &str = "add-apt-repository addgroup adduser apk apt apt-get \
     apt-key apt-mark chgrp chown chpasswd debconf-set-selections dnf dpkg dpkg-reconfigure gpasswd groupadd groupmod \
     ldconfig locale-gen microdnf pacman passwd rpm setcap update-alternatives update-ca-certificates update-locale \
     useradd usermod yum zypper";

@@ -5,8 +5,8 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::compose::dockerfile::{Copied, Image};
-use crate::compose::paths;
+use crate::external::compose::dockerfile::{Copied, Image};
+use crate::external::compose::paths;
 
 impl Copied {
     fn origin_of(&self, path: &Path) -> Option<PathBuf> {
@@ -72,7 +72,7 @@ impl Image {
 
     /// Returns the folder in which the user runs what the image runs in its working directory. There is none if the
     /// whole context is somewhere else in the image.
-    pub(in crate::compose) fn work_folder(&self, context: &Path) -> Option<PathBuf> {
+    pub(in crate::external::compose) fn work_folder(&self, context: &Path) -> Option<PathBuf> {
         if let Some(folder) = self.copied_folder(&self.workdir) {
             return Some(folder);
         }

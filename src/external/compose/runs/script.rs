@@ -6,8 +6,8 @@
 use anyhow::Result;
 
 use super::command::{Command, OPERATORS};
-use crate::compose::Env;
-use crate::programs::variables::Interpolator;
+use crate::external::compose::Env;
+use crate::external::programs::variables::Interpolator;
 
 /// These operators end a command. The others stay inside it.
 const SEPARATORS: [&str; 3] = ["&&", ";", "\n"];

@@ -11,8 +11,8 @@ use super::command::{Command, is_assignment, unquoted};
 use super::path_word::PathWord;
 use super::{RESULTS, script};
 use crate::base::shell::quote_path;
-use crate::compose::dockerfile::{BIN_DIRECTORIES, Copied, Image, is_in_bin};
-use crate::compose::paths;
+use crate::external::compose::dockerfile::{BIN_DIRECTORIES, Copied, Image, is_in_bin};
+use crate::external::compose::paths;
 
 /// A command that names a file there sets up the system.
 const SYSTEM_ROOTS: [&str; 5] = ["/etc", "/var/cache", "/var/lib", "/var/log", "/var/run"];

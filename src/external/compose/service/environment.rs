@@ -4,8 +4,8 @@ use anyhow::{Result, bail};
 use serde_json::Value;
 
 use super::values::{items, scalar, text, texts};
-use crate::compose::keys::Level;
-use crate::compose::{Env, Project, env_file, paths};
+use crate::external::compose::keys::Level;
+use crate::external::compose::{Env, Project, env_file, paths};
 
 pub(super) fn read(entry: &Value, project: &mut Project) -> Result<Env> {
     // A value in a file may use the variables of `environment`, so these are also read before the files.

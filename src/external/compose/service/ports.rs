@@ -5,8 +5,8 @@ use serde_json::Value;
 
 use super::Port;
 use super::values::{items, scalar, text};
-use crate::compose::keys::Level;
-use crate::compose::{Project, scalars};
+use crate::external::compose::keys::Level;
+use crate::external::compose::{Project, scalars};
 
 pub(super) fn read(entry: &Value, project: &mut Project) -> Result<Vec<Port>> {
     let mut ports = Vec::new();

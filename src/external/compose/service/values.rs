@@ -3,7 +3,7 @@
 use anyhow::{Result, bail};
 use serde_json::Value;
 
-pub(in crate::compose) fn items(value: &Value) -> &[Value] {
+pub(in crate::external::compose) fn items(value: &Value) -> &[Value] {
     match value {
         Value::Null => &[],
         Value::Array(items) => items,
@@ -17,7 +17,7 @@ pub(super) fn texts(entry: &Value, key: &str) -> Result<Vec<String>> {
 }
 
 /// Returns `None` if `key` is missing or has no value.
-pub(in crate::compose) fn text(entry: &Value, key: &str) -> Result<Option<String>> {
+pub(in crate::external::compose) fn text(entry: &Value, key: &str) -> Result<Option<String>> {
     match &entry[key] {
         Value::Null => Ok(None),
         value => scalar(value, key).map(Some),

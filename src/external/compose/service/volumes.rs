@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::{DeclaredService, Volume};
-use crate::compose::{Project, paths};
+use crate::external::compose::{Project, paths};
 
 /// Warns of each volume that several services write to, unless `except` has its name.
-pub(in crate::compose) fn warn_of_shared_volumes<'a>(
+pub(in crate::external::compose) fn warn_of_shared_volumes<'a>(
     services: impl IntoIterator<Item = &'a DeclaredService>,
     except: &[&str],
     project: &mut Project,

@@ -4,10 +4,10 @@
 
 use serde_json::Value;
 
-use crate::compose::scalars;
+use crate::external::compose::scalars;
 
 #[derive(Clone, Default)]
-pub(in crate::compose) struct Findings {
+pub(in crate::external::compose) struct Findings {
     /// Each one says why we must not go on, and what the user can write instead.
     pub(super) objections: Vec<String>,
     /// Each one says what differs from Docker. The services still run.

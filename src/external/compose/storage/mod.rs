@@ -23,7 +23,7 @@ use tracing::debug;
 use super::service::{DeclaredService, Volume};
 use super::volumes::Volumes;
 use super::{PROJECT_NAME, Project};
-use crate::programs::Source;
+use crate::external::programs::Source;
 pub(super) use declared::DeclaredVolume;
 pub(super) use findings::Findings;
 pub(super) use mounts::{Storage, read};

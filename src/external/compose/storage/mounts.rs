@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::findings::{Findings, Keys, own_keys};
-use crate::compose::keys::is_misspelling;
-use crate::compose::runs::RESULTS;
-use crate::compose::service::{Volume, items};
-use crate::compose::{Project, paths, scalars};
-use crate::programs::mounts::leads_into_own_folder;
+use crate::external::compose::keys::is_misspelling;
+use crate::external::compose::runs::RESULTS;
+use crate::external::compose::service::{Volume, items};
+use crate::external::compose::{Project, paths, scalars};
+use crate::external::programs::mounts::leads_into_own_folder;
 
 const IS_ANONYMOUS: &str = "so it is an anonymous volume, and `down` removes its data";
 
@@ -51,10 +51,10 @@ const OF_IMAGE: Keys = Keys {
     harmless: &["subpath"],
 };
 
-pub(in crate::compose) struct Storage {
-    pub(in crate::compose) volumes: Vec<Volume>,
-    pub(in crate::compose) tmpfs: Vec<Volume>,
-    pub(in crate::compose) findings: Findings,
+pub(in crate::external::compose) struct Storage {
+    pub(in crate::external::compose) volumes: Vec<Volume>,
+    pub(in crate::external::compose) tmpfs: Vec<Volume>,
+    pub(in crate::external::compose) findings: Findings,
 }
 
 struct Item {
@@ -69,7 +69,7 @@ struct Reader<'a> {
     findings: Findings,
 }
 
-pub(in crate::compose) fn read(entry: &Value, project: &mut Project) -> Storage {
+pub(in crate::external::compose) fn read(entry: &Value, project: &mut Project) -> Storage {
     let mut findings = Findings::default();
 
     // It protects only the files of the image, and those are a copy here.

@@ -3,7 +3,7 @@
 use super::*;
 use crate::base::event::event_text::Lang;
 use crate::base::text::VERBATIM;
-use crate::programs::BuildLines;
+use crate::external::programs::BuildLines;
 
 const PROJECT: [(&str, &str); 4] = [
     ("go.mod", ""),

@@ -4,7 +4,7 @@ mod ports;
 use std::fs;
 
 use super::*;
-use crate::programs::{Part, Text};
+use crate::external::programs::{Part, Text};
 
 const DOCKERFILE: &str =
     "FROM python\nWORKDIR /app\nCOPY . .\nEXPOSE 4000\nCMD [\"python\", \"src/node.py\"]\n";

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use super::containers::{move_folder, remove_if_present};
 use super::{Volumes, encoded};
 use crate::base::types::NodeId;
-use crate::programs::files::within;
+use crate::external::programs::files::within;
 
 pub(super) const WAITING: &str = "waiting";
 

@@ -14,10 +14,10 @@ use super::containers::{move_folder, remove_if_present};
 use super::places::Use;
 use super::records::{Images, List, State};
 use super::{Volumes, with_part};
-use crate::compose::plan::{File, Names, Record, Records};
+use crate::external::compose::plan::{File, Names, Record, Records};
+use crate::external::programs::mounts::is_empty;
+use crate::external::programs::{Origin, Program, Source};
 use crate::model::wire::programs::Networking;
-use crate::programs::mounts::is_empty;
-use crate::programs::{Origin, Program, Source};
 
 /// It lists the services that were built since their start, or is empty for all.
 const REBUILT: &str = "rebuilt";

@@ -10,7 +10,7 @@
 use std::path::{Path, PathBuf};
 
 use super::folders::Folders;
-use crate::programs::{Files, Mount, Program};
+use crate::external::programs::{Files, Mount, Program};
 
 /// A place where a service has a mount, or would have it without real mounts.
 #[derive(Clone)]

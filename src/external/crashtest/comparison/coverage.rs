@@ -10,7 +10,7 @@ use super::group::{Group, GroupName};
 use super::names::without_numbers;
 use super::noise::Level;
 use super::{Comparison, lines};
-use crate::stores::contents::{Table, TableKind};
+use crate::external::stores::contents::{Table, TableKind};
 
 /// How much data is compared.
 #[derive(Default, Serialize)]

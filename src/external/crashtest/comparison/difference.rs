@@ -13,7 +13,7 @@ use super::names::without_numbers;
 use super::rows::{Cell, Row, hashes, rows, surplus};
 use super::view::{View, Views};
 use crate::base::text::{cut, format_count, join};
-use crate::stores::contents::{NULL, TableKind};
+use crate::external::stores::contents::{NULL, TableKind};
 
 /// A report shows so many cells of a row, each with at most so many characters.
 const SHOWN_CELLS: usize = 3;

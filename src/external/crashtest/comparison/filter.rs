@@ -9,7 +9,7 @@ use serde::Deserialize;
 
 use super::names::without_numbers;
 use crate::base::glob::name_matches;
-use crate::stores::contents::{Table, TableKind};
+use crate::external::stores::contents::{Table, TableKind};
 
 pub(crate) struct Filter {
     only: Vec<String>,

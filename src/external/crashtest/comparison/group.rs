@@ -11,8 +11,8 @@ use super::links::{self, Link};
 use super::noise::{Leaf, Level, Noise, Survey};
 use super::times::Period;
 use super::values::may_be_json;
+use crate::external::stores::contents::{Column, Rows, Table, TableKind};
 use crate::model::wire::triggers::Likeness;
-use crate::stores::contents::{Column, Rows, Table, TableKind};
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct GroupName {

@@ -11,7 +11,7 @@ use super::names::without_numbers;
 use super::shapes::Shapes;
 use super::view::{Purpose, View};
 use super::{CleanState, Comparison, State, repeats};
-use crate::stores::contents::TableKind;
+use crate::external::stores::contents::TableKind;
 
 /// A key that expires is compared if it has at least this time left, besides the times that a point waits.
 const LASTING: Duration = Duration::from_secs(100);

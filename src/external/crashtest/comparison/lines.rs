@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::stores::contents::{Table, TableKind};
+use crate::external::stores::contents::{Table, TableKind};
 
 const SEPARATORS: [char; 6] = [' ', '\t', '|', ',', '=', ':'];
 /// The last word of a longer line takes all the rest.

@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use super::values::Token;
+use crate::external::stores::contents::{NULL, Reference, Rows, Table};
 use crate::model::wire::triggers::Likeness;
-use crate::stores::contents::{NULL, Reference, Rows, Table};
 
 /// A value in more columns than this names a run, and not a row.
 const MAX_OWNERS: usize = 8;

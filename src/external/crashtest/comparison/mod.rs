@@ -34,7 +34,7 @@ mod view;
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
-use crate::stores::contents::{Rows, Table};
+use crate::external::stores::contents::{Rows, Table};
 pub(crate) use coverage::Extent;
 use difference::Difference;
 use filter::Filter;

@@ -10,8 +10,8 @@ use std::sync::LazyLock;
 
 use super::times::Period;
 use super::values::{Token, children, tokens};
+use crate::external::stores::contents::NULL;
 use crate::model::wire::triggers::Likeness;
-use crate::stores::contents::NULL;
 
 const NEW: &str = "<new>";
 /// These values are never random, so they stay at each level that compares anything.

@@ -8,7 +8,7 @@ use std::collections::{HashMap, HashSet};
 use super::group::{Basis, GroupName, Member, Role};
 use super::noise::Level;
 use super::view::View;
-use crate::stores::contents::Rows;
+use crate::external::stores::contents::Rows;
 
 #[derive(Clone, Copy)]
 pub(super) struct Row<'a> {

@@ -15,7 +15,7 @@ use super::links::{self, Pair};
 use super::names::Names;
 use super::noise::{Level, Noise, Rule, Survey, Vocabularies, Vocabulary};
 use super::view::{Purpose, View};
-use crate::stores::contents::{Expiry, Table};
+use crate::external::stores::contents::{Expiry, Table};
 
 const MAX_RETRIED_PAIRS: usize = 32;
 

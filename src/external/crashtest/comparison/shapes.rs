@@ -14,7 +14,7 @@ use super::names::without_numbers;
 use super::noise::Level;
 use super::values::{Token, tokens};
 use super::view::View;
-use crate::stores::contents::TableKind;
+use crate::external::stores::contents::TableKind;
 
 /// A fault can add so many digits to a number inside a word, such as `job-9`.
 const LENGTH_TOLERANCE: usize = 3;

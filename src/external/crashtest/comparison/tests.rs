@@ -7,7 +7,7 @@ use super::filter::Filter;
 use super::repeats::Repeat;
 use super::times::Period;
 use super::{Comparison, Start, State, lines};
-use crate::stores::contents::{Expiry, NULL, Reference, Table, TableKind};
+use crate::external::stores::contents::{Expiry, NULL, Reference, Table, TableKind};
 
 const UUIDS: [&str; 3] = [
     "0b0e7a52-9f0c-4c0e-8d55-1f6c8f6f0001",

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use serde_json::value::RawValue;
 
 use super::times::{Time, read_time};
-use crate::stores::contents::NULL;
+use crate::external::stores::contents::NULL;
 
 /// None of these occurs inside a token in hexadecimal or Base64.
 const SEPARATORS: &[u8] = b" \t\r\n,;:|=&?\"'()[]{}<>";

@@ -13,8 +13,8 @@ use super::noise::{Leaf, Level};
 use super::rules::Rules;
 use super::times::Period;
 use super::values::{Token, tokens};
+use crate::external::stores::contents::{Table, TableKind};
 use crate::model::wire::triggers::Likeness;
-use crate::stores::contents::{Table, TableKind};
 
 const LINK_STEPS: usize = 2;
 

@@ -12,11 +12,11 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::hosts::processes::failure::{Cause, NodeFailure};
-use crate::hosts::processes::layout::{link_port, loopback};
-use crate::hosts::processes::node::NodeProcesses;
-use crate::hosts::processes::template::PortPair;
-use crate::programs::{Part, PortUse, Rewritten};
+use crate::external::processes::failure::{Cause, NodeFailure};
+use crate::external::processes::layout::{link_port, loopback};
+use crate::external::processes::node::NodeProcesses;
+use crate::external::processes::template::PortPair;
+use crate::external::programs::{Part, PortUse, Rewritten};
 
 const PREFIX: &str = "port-";
 /// How long after the port for clients a port for nodes may begin to listen.
@@ -24,7 +24,7 @@ const LISTEN_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Returns the name in the layout of the front through which the node at `from` reaches `port` of the node at `to`.
-pub(in crate::hosts::processes) fn further_port(
+pub(in crate::external::processes) fn further_port(
     nodes: &[&Rewritten],
     from: usize,
     to: usize,
@@ -39,7 +39,7 @@ pub(in crate::hosts::processes) fn further_port(
     )
 }
 
-pub(in crate::hosts::processes) fn is_further_port(name: &str) -> bool {
+pub(in crate::external::processes) fn is_further_port(name: &str) -> bool {
     name.starts_with(PREFIX)
 }
 

@@ -3,9 +3,9 @@
 use std::io;
 
 use super::Isolated;
-use crate::hosts::processes::failure::{Cause, NodeFailure};
-use crate::hosts::processes::node::NodeProcesses;
-use crate::os::namespaces::EntryFailure;
+use crate::external::namespaces::EntryFailure;
+use crate::external::processes::failure::{Cause, NodeFailure};
+use crate::external::processes::node::NodeProcesses;
 
 /// The programs and the system calls that change the user, or the owner of a file.
 const USER_CHANGES: [&str; 11] = [
@@ -34,7 +34,7 @@ const REFUSALS: [&str; 8] = [
 ];
 
 impl NodeProcesses {
-    pub(in crate::hosts::processes) async fn explain_private_end(
+    pub(in crate::external::processes) async fn explain_private_end(
         &self,
         service: &Isolated,
     ) -> NodeFailure {

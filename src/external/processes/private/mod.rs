@@ -10,11 +10,11 @@ mod node;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use super::EngineSpec;
 use super::node::Environment;
-use super::{EngineSpec, StartError};
-use crate::hosts::cluster::ClusterOptions;
-use crate::hosts::proxy::{Endpoint, Proxy, Switch};
-use crate::programs::{Isolation, Program};
+use crate::external::programs::{Isolation, Program};
+use crate::external::proxy::{Endpoint, Proxy, Switch};
+use crate::hosts::cluster::{ClusterOptions, StartError};
 
 pub(super) use node::PortSearch;
 

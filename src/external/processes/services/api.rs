@@ -8,10 +8,10 @@ use tokio::time::sleep;
 use super::{PortHistory, TrackedService};
 use crate::base::event::event_text::Lang;
 use crate::base::task::join_few;
-use crate::hosts::processes::boot::{connect, try_routes};
-use crate::hosts::processes::host::ProcessHost;
-use crate::hosts::processes::node::Environment;
-use crate::hosts::processes::own_program::ask_for_status;
+use crate::external::processes::boot::{connect, try_routes};
+use crate::external::processes::host::ProcessHost;
+use crate::external::processes::node::Environment;
+use crate::external::processes::own_program::ask_for_status;
 use crate::model::wire::programs::ProjectStart;
 
 /// How often we look again while no node listens.

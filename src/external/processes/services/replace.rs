@@ -9,12 +9,12 @@ use std::sync::Arc;
 
 use super::{PortHistory, TrackedService};
 use crate::base::types::NodeId;
+use crate::external::processes::host::{ProcessHost, system};
+use crate::external::programs::{AnonymousVolumes, Placement, Program, ServiceSettings};
+use crate::hosts::cluster::StartError;
 use crate::hosts::cluster::process_control::ProcessControl;
-use crate::hosts::processes::StartError;
-use crate::hosts::processes::host::{ProcessHost, system};
 use crate::model::engine::{Caller, EngineError};
 use crate::model::wire::services::{Replaced, Replacement, ReplacementKind, ServiceState};
-use crate::programs::{AnonymousVolumes, Placement, Program, ServiceSettings};
 
 type Variables = BTreeMap<String, String>;
 type Read = dyn Fn(Variables) -> Result<Vec<Program>, StartError> + Send + Sync;
@@ -44,7 +44,7 @@ impl fmt::Debug for Rereader {
 }
 
 impl ProcessHost {
-    pub(in crate::hosts::processes) async fn replace(
+    pub(in crate::external::processes) async fn replace(
         &self,
         caller: &Caller,
         request: Replacement,

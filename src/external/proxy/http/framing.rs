@@ -15,7 +15,7 @@ use crate::model::recording::http_messages::BodyExcerpt;
 use crate::model::wire::data::OBSERVER_HEADER;
 use crate::model::wire::triggers::{ClientRequest, Likeness};
 
-pub(in crate::hosts::proxy) const MAX_MESSAGE_BYTES: usize = 16 << 20;
+pub(in crate::external::proxy) const MAX_MESSAGE_BYTES: usize = 16 << 20;
 const MAX_HEAD_BYTES: usize = 64 << 10;
 const MAX_HEADERS: usize = 128;
 const READ_BYTES: usize = 4 << 10;
@@ -38,7 +38,7 @@ fn may_be_request(bytes: &[u8]) -> bool {
 
 /// Why the bytes are no whole message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::hosts::proxy) enum Stop {
+pub(in crate::external::proxy) enum Stop {
     Closed,
     /// The connection was reset, or the proxy has no memory left for it.
     Broken,
@@ -47,7 +47,7 @@ pub(in crate::hosts::proxy) enum Stop {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::hosts::proxy) enum Framing {
+pub(in crate::external::proxy) enum Framing {
     Length(usize),
     Chunked,
     UntilClose,
@@ -55,7 +55,7 @@ pub(in crate::hosts::proxy) enum Framing {
 
 /// What comes next in a body that passes in pieces.
 #[derive(Clone, Copy)]
-pub(in crate::hosts::proxy) enum Rest {
+pub(in crate::external::proxy) enum Rest {
     Bytes(u64),
     ChunkSize,
     Chunk(u64),
@@ -65,7 +65,7 @@ pub(in crate::hosts::proxy) enum Rest {
 
 impl Framing {
     /// Returns `None` for an empty body.
-    pub(in crate::hosts::proxy) fn rest(self) -> Option<Rest> {
+    pub(in crate::external::proxy) fn rest(self) -> Option<Rest> {
         match self {
             Framing::Length(0) => None,
             Framing::Length(length) => Some(Rest::Bytes(length as u64)),
@@ -75,35 +75,35 @@ impl Framing {
     }
 }
 
-pub(in crate::hosts::proxy) struct RequestHead {
-    pub(in crate::hosts::proxy) method: String,
+pub(in crate::external::proxy) struct RequestHead {
+    pub(in crate::external::proxy) method: String,
     /// The path with its query.
-    pub(in crate::hosts::proxy) target: String,
-    pub(in crate::hosts::proxy) framing: Framing,
-    pub(in crate::hosts::proxy) keeps_alive: bool,
-    pub(in crate::hosts::proxy) expects_continue: bool,
-    pub(in crate::hosts::proxy) is_observer: bool,
+    pub(in crate::external::proxy) target: String,
+    pub(in crate::external::proxy) framing: Framing,
+    pub(in crate::external::proxy) keeps_alive: bool,
+    pub(in crate::external::proxy) expects_continue: bool,
+    pub(in crate::external::proxy) is_observer: bool,
     idempotency_key: Option<u64>,
     operation: Option<Operation>,
 }
 
-pub(in crate::hosts::proxy) struct ResponseHead {
-    pub(in crate::hosts::proxy) status: u16,
+pub(in crate::external::proxy) struct ResponseHead {
+    pub(in crate::external::proxy) status: u16,
     /// `None`: another protocol follows.
-    pub(in crate::hosts::proxy) framing: Option<Framing>,
-    pub(in crate::hosts::proxy) keeps_alive: bool,
+    pub(in crate::external::proxy) framing: Option<Framing>,
+    pub(in crate::external::proxy) keeps_alive: bool,
 }
 
 /// The length and the meaning of a part of a message; `None` if more bytes are needed.
-pub(in crate::hosts::proxy) type Parsed<T> = Result<Option<(usize, T)>, Stop>;
+pub(in crate::external::proxy) type Parsed<T> = Result<Option<(usize, T)>, Stop>;
 
 impl RequestHead {
-    pub(in crate::hosts::proxy) fn path(&self) -> &str {
+    pub(in crate::external::proxy) fn path(&self) -> &str {
         self.target.split('?').next().unwrap_or_default()
     }
 
     /// `message` has this head, and as much of the body as was read.
-    pub(in crate::hosts::proxy) fn describe(
+    pub(in crate::external::proxy) fn describe(
         &self,
         node: &NodeId,
         net: &Network,
@@ -157,7 +157,7 @@ impl RequestHead {
 }
 
 impl ResponseHead {
-    pub(in crate::hosts::proxy) fn parse(bytes: &[u8], method: &str) -> Parsed<ResponseHead> {
+    pub(in crate::external::proxy) fn parse(bytes: &[u8], method: &str) -> Parsed<ResponseHead> {
         let mut headers = [EMPTY_HEADER; MAX_HEADERS];
         let mut response = httparse::Response::new(&mut headers);
         let parsed = ParserConfig::default()
@@ -241,14 +241,14 @@ fn parse_line(bytes: &[u8]) -> Parsed<bool> {
 }
 
 /// Bytes that count against the memory of the proxy.
-pub(in crate::hosts::proxy) struct Frame {
-    pub(in crate::hosts::proxy) bytes: Vec<u8>,
-    pub(in crate::hosts::proxy) body: BodyExcerpt,
+pub(in crate::external::proxy) struct Frame {
+    pub(in crate::external::proxy) bytes: Vec<u8>,
+    pub(in crate::external::proxy) body: BodyExcerpt,
     _memory: Option<OwnedSemaphorePermit>,
 }
 
 /// Buffers a stream until a message is whole. A cancelled call loses no bytes.
-pub(in crate::hosts::proxy) struct Reader<S> {
+pub(in crate::external::proxy) struct Reader<S> {
     stream: S,
     bytes: Vec<u8>,
     /// How many of `bytes` are known to belong to the present message.
@@ -259,7 +259,7 @@ pub(in crate::hosts::proxy) struct Reader<S> {
 }
 
 impl<S: AsyncRead + Unpin> Reader<S> {
-    pub(in crate::hosts::proxy) fn new(stream: S, memory: &Arc<Semaphore>) -> Reader<S> {
+    pub(in crate::external::proxy) fn new(stream: S, memory: &Arc<Semaphore>) -> Reader<S> {
         Reader {
             stream,
             bytes: Vec::new(),
@@ -272,21 +272,21 @@ impl<S: AsyncRead + Unpin> Reader<S> {
         }
     }
 
-    pub(in crate::hosts::proxy) fn stream(&mut self) -> &mut S {
+    pub(in crate::external::proxy) fn stream(&mut self) -> &mut S {
         &mut self.stream
     }
 
-    pub(in crate::hosts::proxy) fn is_empty(&self) -> bool {
+    pub(in crate::external::proxy) fn is_empty(&self) -> bool {
         self.bytes.is_empty()
     }
 
     /// Returns the bytes that were read and not yet taken.
-    pub(in crate::hosts::proxy) fn buffered(&self) -> &[u8] {
+    pub(in crate::external::proxy) fn buffered(&self) -> &[u8] {
         &self.bytes
     }
 
     /// Removes the message that was read.
-    pub(in crate::hosts::proxy) fn take(&mut self) -> Frame {
+    pub(in crate::external::proxy) fn take(&mut self) -> Frame {
         let length = std::mem::take(&mut self.parsed);
         let rest = self.bytes.split_off(length);
         Frame {
@@ -296,11 +296,11 @@ impl<S: AsyncRead + Unpin> Reader<S> {
         }
     }
 
-    pub(in crate::hosts::proxy) fn take_all(&mut self) -> Frame {
+    pub(in crate::external::proxy) fn take_all(&mut self) -> Frame {
         self.take_first(self.bytes.len())
     }
 
-    pub(in crate::hosts::proxy) fn take_first(&mut self, length: usize) -> Frame {
+    pub(in crate::external::proxy) fn take_first(&mut self, length: usize) -> Frame {
         self.parsed = length;
         self.take()
     }
@@ -312,7 +312,7 @@ impl<S: AsyncRead + Unpin> Reader<S> {
     }
 
     /// Returns when the other side sends no more. Behind many pipelined requests, the end stays unseen.
-    pub(in crate::hosts::proxy) async fn closed(&mut self) {
+    pub(in crate::external::proxy) async fn closed(&mut self) {
         while self.bytes.len() < MAX_HEAD_BYTES {
             if self.fill().await.is_err() {
                 return;
@@ -322,7 +322,7 @@ impl<S: AsyncRead + Unpin> Reader<S> {
     }
 
     /// Some clients send an empty line after a body.
-    pub(in crate::hosts::proxy) async fn skip_empty_lines(&mut self) {
+    pub(in crate::external::proxy) async fn skip_empty_lines(&mut self) {
         while self.bytes.iter().all(|byte| b"\r\n".contains(byte)) {
             if !self.is_empty() {
                 self.discard(self.bytes.len()).await;
@@ -334,7 +334,7 @@ impl<S: AsyncRead + Unpin> Reader<S> {
         }
     }
 
-    pub(in crate::hosts::proxy) async fn request_head(&mut self) -> Result<RequestHead, Stop> {
+    pub(in crate::external::proxy) async fn request_head(&mut self) -> Result<RequestHead, Stop> {
         loop {
             if self.is_empty() {
                 self.fill().await?;
@@ -354,7 +354,7 @@ impl<S: AsyncRead + Unpin> Reader<S> {
 
     /// Returns the head of the final response. Interim responses travel with it, except for `100 Continue`, which
     /// the proxy has sent itself.
-    pub(in crate::hosts::proxy) async fn response_head(
+    pub(in crate::external::proxy) async fn response_head(
         &mut self,
         method: &str,
     ) -> Result<ResponseHead, Stop> {
@@ -376,7 +376,7 @@ impl<S: AsyncRead + Unpin> Reader<S> {
         }
     }
 
-    pub(in crate::hosts::proxy) async fn body(&mut self, framing: Framing) -> Result<(), Stop> {
+    pub(in crate::external::proxy) async fn body(&mut self, framing: Framing) -> Result<(), Stop> {
         match framing {
             Framing::Length(length) => self.content(length).await,
             Framing::Chunked => self.chunks().await,
@@ -400,7 +400,7 @@ impl<S: AsyncRead + Unpin> Reader<S> {
     }
 
     /// Reads the next piece of a body that passes as it arrives. Returns what remains of the body.
-    pub(in crate::hosts::proxy) async fn piece(
+    pub(in crate::external::proxy) async fn piece(
         &mut self,
         rest: Rest,
     ) -> Result<Option<Rest>, Stop> {
@@ -425,7 +425,7 @@ impl<S: AsyncRead + Unpin> Reader<S> {
         })
     }
 
-    pub(in crate::hosts::proxy) async fn content(&mut self, length: usize) -> Result<(), Stop> {
+    pub(in crate::external::proxy) async fn content(&mut self, length: usize) -> Result<(), Stop> {
         let range = self.parsed..self.parsed.saturating_add(length);
         if range.end > MAX_MESSAGE_BYTES {
             return Err(Stop::Opaque);
@@ -438,7 +438,7 @@ impl<S: AsyncRead + Unpin> Reader<S> {
         Ok(())
     }
 
-    pub(in crate::hosts::proxy) async fn parse<T>(
+    pub(in crate::external::proxy) async fn parse<T>(
         &mut self,
         parse: impl Fn(&[u8]) -> Parsed<T>,
     ) -> Result<T, Stop> {
@@ -455,7 +455,7 @@ impl<S: AsyncRead + Unpin> Reader<S> {
         }
     }
 
-    pub(in crate::hosts::proxy) async fn fill(&mut self) -> Result<(), Stop> {
+    pub(in crate::external::proxy) async fn fill(&mut self) -> Result<(), Stop> {
         let memory = self.memory.semaphore().clone();
         // An earlier call has run out of memory, and its caller only waited for the end of the stream.
         if self.memory.num_permits() < self.bytes.len() {

@@ -8,8 +8,8 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::hosts::proxy::front::Route;
-use crate::hosts::proxy::sender::Sender;
+use crate::external::proxy::front::Route;
+use crate::external::proxy::sender::Sender;
 
 const SILENCE: Duration = Duration::from_millis(50);
 

@@ -13,9 +13,9 @@ use tokio::time::timeout;
 use super::framing::MAX_MESSAGE_BYTES;
 use super::*;
 use crate::base::types::{NodeId, Role, Time};
+use crate::external::proxy::{Front, MESSAGE_MEMORY_BYTES, Proxy};
 use crate::hosts::cluster::net::Network;
 use crate::hosts::cluster::sockets::ReservedPort;
-use crate::hosts::proxy::{Front, MESSAGE_MEMORY_BYTES, Proxy};
 use crate::model::faults::{LinkExtras, LinkFault, MessageClass};
 use crate::model::recording::Recorder;
 

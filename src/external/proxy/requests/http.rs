@@ -6,7 +6,7 @@ use base64::engine::general_purpose::STANDARD;
 use tokio::time::{Instant, timeout};
 
 use super::{MAX_HELD_BYTES, MAX_HELD_TIME, Message, Side};
-use crate::hosts::proxy::http::framing::{Frame, Framing, ResponseHead, Rest, Stop};
+use crate::external::proxy::http::framing::{Frame, Framing, ResponseHead, Rest, Stop};
 use crate::model::wire::triggers::ClientRequest;
 
 /// A request with a body of at most this size waits until it is whole, so that the body can give it a key.

@@ -34,11 +34,11 @@ use super::front::{Route, carry_both_ways};
 use super::http::framing::{Frame, Reader, Rest, Stop};
 use super::link::Link;
 use crate::base::sync::Mutex;
+use crate::external::stores::postgres::protocol::Postgres;
 use crate::hosts::cluster::requests::{Interruption, RequestWatch, WatchedRequest};
 use crate::model::wire::effect::Access;
 use crate::model::wire::effect::Answer;
 use crate::model::wire::triggers::{ClientRequest, Moment, Protocol};
-use crate::stores::postgres::protocol::Postgres;
 use turns::Turns;
 
 /// So many pipelined messages share one write.

@@ -9,12 +9,12 @@ use std::sync::Arc;
 use tokio::time::timeout;
 
 use super::{MAX_HELD_TIME, Message, Side};
+use crate::external::proxy::http::framing::Stop;
+use crate::external::stores::postgres::protocol::session::{Ended, Outcome, Request, Session};
+use crate::external::stores::postgres::protocol::{NOT_AUTHORIZED, answer, describe};
 use crate::hosts::cluster::requests::WatchedRequest;
-use crate::hosts::proxy::http::framing::Stop;
 use crate::model::wire::effect::Answer;
 use crate::model::wire::triggers::{ClientRequest, MESSAGE, Protocol};
-use crate::stores::postgres::protocol::session::{Ended, Outcome, Request, Session};
-use crate::stores::postgres::protocol::{NOT_AUTHORIZED, answer, describe};
 
 pub(super) type WatchedSession = Session<Option<Arc<WatchedRequest>>>;
 

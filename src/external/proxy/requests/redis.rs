@@ -5,13 +5,13 @@
 use tokio::io::AsyncRead;
 
 use super::{Message, Side};
-use crate::hosts::proxy::http::framing::{Frame, Reader, Stop};
-use crate::model::wire::effect::Access;
-use crate::model::wire::triggers::{ClientRequest, Likeness, MESSAGE, Protocol, SUBSCRIPTIONS};
-use crate::stores::redis::protocol::{
+use crate::external::proxy::http::framing::{Frame, Reader, Stop};
+use crate::external::stores::redis::protocol::{
     IN_TRANSACTION, SCRIPTS, access, answer, is_among, name_and_kind, script_name, text,
 };
-use crate::stores::redis::resp::{self, Head};
+use crate::external::stores::redis::resp::{self, Head};
+use crate::model::wire::effect::Access;
+use crate::model::wire::triggers::{ClientRequest, Likeness, MESSAGE, Protocol, SUBSCRIPTIONS};
 
 impl Side<'_> {
     pub(super) async fn command(&mut self) -> Result<Message, Stop> {

@@ -13,8 +13,8 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
 use super::{MAX_HELD_BYTES, MAX_HELD_TIME, Message, Side};
+use crate::external::proxy::http::framing::Frame;
 use crate::hosts::cluster::requests::WatchedRequest;
-use crate::hosts::proxy::http::framing::Frame;
 use crate::model::wire::effect::Answer;
 use crate::model::wire::triggers::{ClientRequest, MESSAGE, Moment, Protocol, TURN, Turn};
 

@@ -22,10 +22,10 @@ use super::waiting::WaitingSyns;
 use super::{Member, Switch};
 use crate::base::debug_log::OrLog;
 use crate::base::task::join_few;
+use crate::external::namespaces::Kind;
+use crate::external::proxy::Front;
+use crate::external::proxy::sender::Sender;
 use crate::hosts::cluster::sockets::ReservedPort;
-use crate::hosts::proxy::Front;
-use crate::hosts::proxy::sender::Sender;
-use crate::os::namespaces::Kind;
 
 /// Some programs open a new port for each transfer. A front that has had no connection for this time is removed.
 const IDLE_TIME: Duration = Duration::from_secs(60);

@@ -4,7 +4,7 @@
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 
-use crate::os::namespaces::ADMITTED;
+use crate::external::namespaces::ADMITTED;
 
 pub(super) const ICMP: u8 = 1;
 pub(super) const TCP: u8 = 6;

@@ -10,8 +10,6 @@ mod scan;
 mod tls;
 mod writes;
 
-pub(crate) use self::failure::is_out_of_space;
-
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

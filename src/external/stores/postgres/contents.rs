@@ -17,12 +17,12 @@ use tokio::sync::OnceCell;
 use tokio::time::sleep;
 
 use crate::client::data::RequestError;
-use crate::stores::contents::{
+use crate::external::stores::contents::{
     Answer, Column, Contents, MAX_ROWS, NULL, Reference, Saved, Size, Table, TableKind, Wanted,
     Work,
 };
-use crate::stores::postgres::connection::Pool;
-use crate::stores::postgres::schema::{self, Schema};
+use crate::external::stores::postgres::connection::Pool;
+use crate::external::stores::postgres::schema::{self, Schema};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 const START_TIMEOUT: Duration = Duration::from_secs(60);

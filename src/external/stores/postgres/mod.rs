@@ -13,14 +13,14 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 use self::connection::{Failure, Pool, Rows};
-use super::{
-    Endpoint, Page, RawEntry, ReadResult, Scan, StoreClient, WriteResult, bytes, unsupported,
-};
 use crate::base::types::{NodeId, Role};
 use crate::base::value::{Key, Value};
 use crate::client::data::{RequestError, WriteOptions, WriteOutcome};
 use crate::model::wire::data::{Consistency, NodeStatus};
 use crate::model::wire::store::ClientCapabilities;
+use crate::stores::{
+    Endpoint, Page, RawEntry, ReadResult, Scan, StoreClient, WriteResult, bytes, unsupported,
+};
 
 /// With one of these variables, libpq may connect to another place than the host and the port.
 pub(crate) const OTHER_WAYS_OF_LIBPQ: [&str; 2] = ["PGHOSTADDR", "PGSERVICE"];

@@ -13,7 +13,7 @@ use regex_lite::Regex;
 use tokio::process::Command;
 
 use super::contents::{OWN_DATABASE, names};
-use crate::stores::contents::{Answer, ContentsError, Table, TableKind};
+use crate::external::stores::contents::{Answer, ContentsError, Table, TableKind};
 
 /// The objects whose names begin with that of their table.
 const OF_TABLES: &str = "TABLE,VIEW,MATERIALIZED VIEW,FOREIGN TABLE,TABLE ATTACH,CONSTRAINT,FK CONSTRAINT,CHECK CONSTRAINT,DEFAULT,TRIGGER,RULE,POLICY,ROW SECURITY";

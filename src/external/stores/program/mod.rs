@@ -13,13 +13,13 @@ use futures_util::future::try_join_all;
 
 use self::pool::{Pool, Program};
 use self::protocol::{Request, Response};
-use super::{Endpoint, ReadResult, StoreClient, WriteResult, bytes, unsupported};
 use crate::base::types::{NodeId, Role};
 use crate::base::value::{Key, Value};
 use crate::client::data::{RequestError, WriteOptions};
 use crate::model::wire::data::{Consistency, NodeStatus};
 use crate::model::wire::store::ClientCapabilities;
 use crate::os::process::{Guardian, OutputLog, find_program};
+use crate::stores::{Endpoint, ReadResult, StoreClient, WriteResult, bytes, unsupported};
 
 /// Returns a client that runs `command` in `directory`, once a process for each node has answered a probe.
 pub(crate) async fn start(

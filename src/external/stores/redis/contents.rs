@@ -8,8 +8,10 @@ use async_trait::async_trait;
 use redis::{Cmd, Value as Reply, cmd};
 
 use crate::client::data::RequestError;
-use crate::stores::contents::{Answer, Contents, Expiry, Saved, Size, Table, TableKind, Wanted};
-use crate::stores::redis::connection::{Connection, Pool};
+use crate::external::stores::contents::{
+    Answer, Contents, Expiry, Saved, Size, Table, TableKind, Wanted,
+};
+use crate::external::stores::redis::connection::{Connection, Pool};
 
 /// So many commands share one round trip.
 const BATCH: usize = 2000;

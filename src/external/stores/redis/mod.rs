@@ -18,16 +18,16 @@ use redis::{Cmd, FromRedisValue, ToRedisArgs, Value as Reply, cmd};
 
 use self::connection::{Connection, Pool};
 use self::probe::{MASTER_NAME, SentinelView, ServerView};
-use super::digest::Digest;
-use super::{
-    Endpoint, Page, RawEntry, ReadResult, Scan, StoreClient, WriteResult, bytes, unsupported,
-};
 use crate::base::text;
 use crate::base::types::{NodeId, Role};
 use crate::base::value::{Key, Value};
 use crate::client::data::{RequestError, WriteOptions, WriteOutcome};
 use crate::model::wire::data::{Consistency, NodeStatus};
 use crate::model::wire::store::ClientCapabilities;
+use crate::stores::digest::Digest;
+use crate::stores::{
+    Endpoint, Page, RawEntry, ReadResult, Scan, StoreClient, WriteResult, bytes, unsupported,
+};
 
 /// The errors with which Redis refuses a command before it changes anything.
 const REFUSALS: [&str; 11] = [

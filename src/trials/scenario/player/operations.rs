@@ -12,7 +12,7 @@ use crate::base::value::Key;
 use crate::model::faults::target::Target;
 use crate::model::plan::Micros;
 use crate::model::wire::data::Consistency;
-use crate::stores::routes::Badness;
+use crate::stores::Badness;
 use crate::trials::harness::cluster_driver::{
     ClusterDriver, OperationKind, OperationResult, Precondition,
 };
