@@ -55,7 +55,7 @@ pub mod cli;
 #[doc(hidden)]
 pub mod client;
 #[cfg(not(feature = "simulator-only"))]
-mod compose;
+mod external;
 #[cfg(not(feature = "simulator-only"))]
 mod front;
 #[cfg(not(feature = "simulator-only"))]
@@ -63,8 +63,6 @@ mod hosts;
 mod model;
 #[cfg(not(feature = "simulator-only"))]
 mod os;
-#[cfg(not(feature = "simulator-only"))]
-mod programs;
 mod released;
 #[cfg(not(feature = "planted"))]
 mod replica;

@@ -2,7 +2,6 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `namespaces` | a private network and root directory for a program |
 //! | `sockets` | the table of TCP sockets, and the processes that hold them |
 //! | `process` | child processes that never outlive this one, and their output |
 //! | `signals` | recognizes `nohup`, and the signals of a terminal's keys |
@@ -13,7 +12,6 @@
 
 pub(crate) mod checksum;
 pub(crate) mod desktop_files;
-pub(crate) mod namespaces;
 mod platform;
 pub(crate) mod process;
 pub(crate) mod signals;

@@ -16,7 +16,7 @@ pub(crate) struct Digest(HashMap<u64, (u64, bool)>);
 
 impl Digest {
     /// A key that `expires_soon` may be gone from a node that is read a moment later.
-    pub(super) fn add(&mut self, key: impl Hash, value: impl Hash, expires_soon: bool) {
+    pub(crate) fn add(&mut self, key: impl Hash, value: impl Hash, expires_soon: bool) {
         self.0.insert(hash(key), (hash(value), expires_soon));
     }
 

@@ -1,17 +1,8 @@
-//! All that we know of outside stores, with one folder for each.
-//!
-//! A folder has a [`StoreClient`], which executes operations on the nodes and probes them. A database may also have a
-//! recipe that starts it, its [`contents`] for a crash test, and a reader of its protocol. `known` lists those.
+//! [`StoreClient`] executes operations on the nodes of any store, and probes them. `sites` implements it for our
+//! multi-leader nodes, and `external/stores` for outside stores.
 
 pub(crate) mod bytes;
-pub(crate) mod contents;
 pub(crate) mod digest;
-pub(crate) mod etcd;
-pub(crate) mod known;
-pub(crate) mod postgres;
-pub(crate) mod program;
-pub(crate) mod redis;
-pub(crate) mod routes;
 pub(crate) mod sites;
 
 use std::collections::BTreeMap;
@@ -40,8 +31,13 @@ pub(crate) type WriteResult = Result<WriteOutcome, RequestError>;
 pub(crate) trait StoreClient: Send + Sync {
     fn capabilities(&self) -> ClientCapabilities;
 
-    /// Returns the client behind this one, if it speaks HTTP by routes.
-    fn as_routes(&self) -> Option<&routes::RoutesClient> {
+    /// Returns the latest bad answer, and forgets it. Only a client that speaks HTTP by routes keeps one.
+    fn take_bad_answer(&self) -> Option<BadAnswer> {
+        None
+    }
+
+    /// Returns a user's own routes, if the client follows such.
+    fn recognizer(&self) -> Option<Arc<dyn Recognizer>> {
         None
     }
 
@@ -105,8 +101,14 @@ pub(crate) trait StoreClient: Send + Sync {
     }
 }
 
+/// Reads the requests of clients, so that a trigger can select them.
+pub(crate) trait Recognizer: std::fmt::Debug + Send + Sync {
+    /// Returns the operation (`PUT`, `DELETE` or `GET`) and the key. `target` is the path with its query.
+    fn recognize(&self, method: &str, target: &str, body: &[u8]) -> Option<(&'static str, String)>;
+}
+
 /// Imports `entries` with one write each, through an `api` that takes only text.
-async fn put_each(
+pub(crate) async fn put_each(
     client: &dyn StoreClient,
     node: &NodeId,
     entries: &[RawEntry],
@@ -129,7 +131,7 @@ async fn put_each(
     Ok(())
 }
 
-fn unsupported(what: &str) -> RequestError {
+pub(crate) fn unsupported(what: &str) -> RequestError {
     RequestError::Unavailable(format!("the client of this store cannot {what}"))
 }
 
@@ -150,6 +152,24 @@ pub(crate) struct StoreClients {
     pub(crate) client: Arc<dyn StoreClient>,
     /// Reaches the nodes directly.
     pub(crate) observer: Arc<dyn StoreClient>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Badness {
+    /// A correct node may answer so until a leader is ready.
+    Temporary,
+    /// It looks wrong, but a user's routes need not list every refusal of a new leader.
+    Suspect,
+    /// The chapter's contract forbids it at any time.
+    Wrong,
+}
+
+pub(crate) struct BadAnswer {
+    pub(crate) badness: Badness,
+    /// Such as `it answered 400 Bad Request`.
+    pub(crate) text: String,
+    pub(crate) node: NodeId,
+    pub(crate) key: Key,
 }
 
 /// Why a running node gives no status.

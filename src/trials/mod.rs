@@ -4,10 +4,6 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `crashtest` | kills or doubles a user's command at each write, and compares the data that it leaves |
-//! | `sweep` | judges how a user's client behaves after each fault at each moment of each request |
-//! | `points` | runs a command on a cluster with one fault in each run; chooses the points, and keeps the budget |
-//! | `grade` | plays checks on a student's node side by side, and explains their failures |
 //! | `hunt` | plays short schedules until one breaks the promise, and writes it as a scenario |
 //! | `compare` | measures all modes side by side |
 //! | `scenario` | plays faults and expectations from a file |
@@ -17,11 +13,7 @@
 
 pub mod chaos;
 pub mod compare;
-pub(crate) mod crashtest;
-pub(crate) mod grade;
 pub mod harness;
 pub(crate) mod hunt;
 pub(crate) mod load;
-pub(crate) mod points;
 pub mod scenario;
-pub(crate) mod sweep;

@@ -5,8 +5,7 @@ use crate::base::error_code::ErrorCode;
 use crate::base::shell::{CommandLine, quote_path};
 use crate::cli::shared::{CliError, typed_command};
 use crate::client::registry::{self, RegistryError, UnsafeReason};
-use crate::hosts::cluster::BootError;
-use crate::hosts::processes::StartError;
+use crate::hosts::cluster::{BootError, StartError};
 use crate::replica::disk::DiskError;
 
 /// Stands for the control server where a [`BootError`] names a node.
@@ -136,7 +135,7 @@ pub(crate) fn disk_failure(error: &DiskError) -> CliError {
             ))
         }
         DiskError::OldCopy { .. } => CliError::new(ErrorCode::OldCopy, message)
-            .hint("nothing was changed; put the newer directory back; or, to give up what was written since, move this one alone into a new --data-dir"),
+            .hint("nothing was changed; put the newer directory back; or, to discard all later writes, move this one alone into a new --data-dir"),
         DiskError::WrongCluster { .. } => CliError::new(ErrorCode::ForeignDisk, message)
             .hint("put the directory that this node had in its place"),
         DiskError::Damaged { path, .. } if path.ends_with("nodes.json") => {

@@ -10,15 +10,16 @@ use http::{HeaderMap, Method, StatusCode};
 use crate::base::types::NodeId;
 use crate::base::value::{Key, Value};
 use crate::client::data::{RequestError, WriteOptions, WriteOutcome, has_load_mark};
-use crate::hosts::monitor::Shared;
+use crate::external::monitor::Shared;
 use crate::model::recording::fields::PortFacts;
 use crate::model::recording::{EndedOperation, WriteCounters};
 use crate::model::wire::data::{Consistency, NodeStatus};
 use crate::model::wire::outcome::Outcome;
 use crate::model::wire::store::ClientCapabilities;
 use crate::stores::digest::Digest;
-use crate::stores::routes::RoutesClient;
-use crate::stores::{Page, RawEntry, ReadResult, Scan, StoreClient, WriteResult};
+use crate::stores::{
+    BadAnswer, Page, RawEntry, ReadResult, Recognizer, Scan, StoreClient, WriteResult,
+};
 
 pub(super) type Counters = BTreeMap<NodeId, WriteCounters>;
 
@@ -156,8 +157,12 @@ impl StoreClient for WatchedClient {
         self.inner.capabilities()
     }
 
-    fn as_routes(&self) -> Option<&RoutesClient> {
-        self.inner.as_routes()
+    fn take_bad_answer(&self) -> Option<BadAnswer> {
+        self.inner.take_bad_answer()
+    }
+
+    fn recognizer(&self) -> Option<Arc<dyn Recognizer>> {
+        self.inner.recognizer()
     }
 
     /// The monitor learns from each answer, so the events never lag behind what a command has seen.

@@ -26,9 +26,11 @@ pub(crate) mod probed_roles;
 pub(crate) mod process_control;
 pub(crate) mod requests;
 pub mod sockets;
+mod start_error;
 mod terms;
 pub(crate) mod time;
 pub(crate) mod warnings;
 
 pub use boot::{BootError, ClusterOptions};
 pub use observer::{StepObserver, StepRecord};
+pub(crate) use start_error::StartError;

@@ -20,7 +20,7 @@ use crate::model::wire::key;
 use crate::model::wire::triggers::{
     ClientRequest, Moment, PassedRequest, Protocol, RequestFault, Trigger, TriggerState,
 };
-use crate::stores::routes::Routes;
+use crate::stores::Recognizer;
 
 pub(super) const MAX_TRIGGERS: usize = 100;
 pub(crate) const MAX_LOGGED_REQUESTS: usize = 100_000;
@@ -36,7 +36,7 @@ pub(crate) struct RequestWatch {
     last_connection: AtomicU64,
     state: Mutex<State>,
     /// A user's routes, from the first trigger on. Only they say where a request has its key.
-    pub(super) routes: OnceLock<Arc<Routes>>,
+    pub(super) routes: OnceLock<Arc<dyn Recognizer>>,
     /// How many triggers wait for a term, or are injecting their fault.
     pub(super) term_watches: AtomicUsize,
     /// Held while a new term fires triggers.

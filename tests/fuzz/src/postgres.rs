@@ -2,15 +2,15 @@
 //! request at most once.
 
 // These files import nothing else, and the crate does not export them.
-#[path = "../../../src/stores/postgres/protocol/framing.rs"]
+#[path = "../../../src/external/stores/postgres/protocol/framing.rs"]
 mod framing;
-#[path = "../../../src/stores/postgres/protocol/session.rs"]
+#[path = "../../../src/external/stores/postgres/protocol/session.rs"]
 #[allow(dead_code, reason = "the proxy uses the rest of it")]
 mod session;
-#[path = "../../../src/stores/postgres/protocol/statement.rs"]
+#[path = "../../../src/external/stores/postgres/protocol/statement.rs"]
 #[allow(dead_code, reason = "the proxy uses the rest of it")]
 mod statement;
-#[path = "../../../src/stores/postgres/protocol/transaction.rs"]
+#[path = "../../../src/external/stores/postgres/protocol/transaction.rs"]
 mod transaction;
 
 use std::collections::BTreeSet;

@@ -7,24 +7,7 @@ use super::RoutesClient;
 use super::answer::Answer;
 use crate::base::types::NodeId;
 use crate::base::value::Key;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Badness {
-    /// A correct node may answer so until a leader is ready.
-    Temporary,
-    /// It looks wrong, but a user's routes need not list every refusal of a new leader.
-    Suspect,
-    /// The chapter's contract forbids it at any time.
-    Wrong,
-}
-
-pub(crate) struct BadAnswer {
-    pub(crate) badness: Badness,
-    /// Such as `it answered 400 Bad Request`.
-    pub(crate) text: String,
-    pub(crate) node: NodeId,
-    pub(crate) key: Key,
-}
+use crate::stores::{BadAnswer, Badness};
 
 impl RoutesClient {
     /// Returns `None` for a status such as 500 or 429, which may or may not pass with time.
@@ -46,9 +29,5 @@ impl RoutesClient {
             node: node.clone(),
             key: key.clone(),
         });
-    }
-
-    pub(crate) fn take_bad_answer(&self) -> Option<BadAnswer> {
-        self.bad_answer.lock().take()
     }
 }

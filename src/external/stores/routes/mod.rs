@@ -32,13 +32,13 @@ use crate::model::wire::data::{Consistency, NodeStatus};
 use crate::model::wire::store::ClientCapabilities;
 use crate::stores::bytes::compact;
 use crate::stores::{
-    Page, ProbeFailure, RawEntry, ReadResult, Scan, StoreClient, WriteResult, unsupported,
+    BadAnswer, Page, ProbeFailure, RawEntry, ReadResult, Recognizer, Scan, StoreClient,
+    WriteResult, put_each, unsupported,
 };
 
 use RequestError::{OutcomeUnknown, Unavailable, UnexpectedResponse};
 use answer::Answer;
 pub(crate) use attempts::TrialError;
-pub(crate) use bad_answer::{BadAnswer, Badness};
 pub(crate) use description::{CHAPTER, Routes};
 use request::{Request, Route, Values};
 use roles::Roles;
@@ -73,10 +73,6 @@ impl RoutesClient {
     pub(crate) fn speaking(mut self, lang: Lang) -> RoutesClient {
         self.transport.lang = lang;
         self
-    }
-
-    pub(crate) fn routes(&self) -> &Arc<Routes> {
-        &self.routes
     }
 
     async fn send(&self, node: &NodeId, request: &Request) -> Result<Answer, RequestError> {
@@ -168,8 +164,15 @@ impl StoreClient for RoutesClient {
         self.routes.capabilities(self.is_raft)
     }
 
-    fn as_routes(&self) -> Option<&RoutesClient> {
-        Some(self)
+    fn take_bad_answer(&self) -> Option<BadAnswer> {
+        self.bad_answer.lock().take()
+    }
+
+    fn recognizer(&self) -> Option<Arc<dyn Recognizer>> {
+        if self.routes.is_chapter {
+            return None;
+        }
+        Some(self.routes.clone())
     }
 
     async fn probe(&self, node: &NodeId) -> Result<NodeStatus, RequestError> {
@@ -211,6 +214,6 @@ impl StoreClient for RoutesClient {
     }
 
     async fn put_all(&self, node: &NodeId, entries: &[RawEntry]) -> Result<(), RequestError> {
-        super::put_each(self, node, entries, "the API").await
+        put_each(self, node, entries, "the API").await
     }
 }

@@ -4,7 +4,7 @@
 //! routes may leave out a refusal, so there the wrong answers must last for some time.
 
 use crate::model::plan::Micros;
-use crate::stores::routes::{BadAnswer, Badness};
+use crate::stores::{BadAnswer, Badness};
 use crate::trials::harness::cluster_driver::ClusterDriver;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::scenario::failure::{Concern, Mismatch, words};
@@ -21,7 +21,7 @@ impl<D: ClusterDriver> Player<'_, D> {
             .store_clients
             .iter()
             .flat_map(|it| [&it.client, &it.observer]);
-        Vec::from_iter(clients.filter_map(|it| it.as_routes()?.take_bad_answer()))
+        Vec::from_iter(clients.filter_map(|client| client.take_bad_answer()))
     }
 
     /// Concurrent clients get bad answers too, so the node and the key must fit.

@@ -53,7 +53,7 @@ impl<D: ClusterDriver> Player<'_, D> {
             is_broken = self.has_broken_promise(script).await;
             if is_broken {
                 self.report(
-                    "the operations so far break the promise, so the remaining steps are skipped",
+                    "the operations so far violate the guarantee, so the remaining steps are skipped",
                 );
                 break;
             }
