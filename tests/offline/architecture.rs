@@ -3,9 +3,11 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
 /// The page with the table of folders, below `src`.
 const MAP: &str = "README.md";
+static FOLDERS: LazyLock<Vec<String>> = LazyLock::new(|| order(MAP));
 
 fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
@@ -40,7 +42,7 @@ fn order(file: &str) -> Vec<String> {
         .map(|line| line.trim_start_matches(['/', '!', ' ']));
 
     let table = lines
-        .skip_while(|line| !line.starts_with("| folder |") && !line.starts_with("| module |"))
+        .skip_while(|line| !line.starts_with("| directory |") && !line.starts_with("| module |"))
         .take_while(|line| line.starts_with('|'));
 
     let names = table.skip(1).filter_map(|row| row.split('`').nth(1));
@@ -80,22 +82,40 @@ fn may_use(order: &[String], own: &str, used: &str) -> bool {
         .is_some_and(|(own, used)| own <= used)
 }
 
-fn import_violations(file: &str, text: &str) -> Vec<String> {
-    let (folder, module) = place(file);
-    let (folders, modules) = (order(MAP), order(&format!("{folder}/mod.rs")));
-    let is_allowed = |&(used_folder, used_module): &(&str, &str)| match (folder, used_folder) {
+/// Returns the highest place of the core that this module of `external` may import.
+fn ceiling(module: &str) -> &'static str {
+    match module {
+        "crashtest" | "sweep" | "points" | "grade" => "trials/mod.rs",
+        "compose" => "hosts/mod.rs",
+        "guard" | "launch" | "servers" | "processes" => "hosts/sites",
+        "monitor" | "proxy" => "hosts/cluster",
+        "programs" | "stores" => "stores/mod.rs",
+        _ => "os/mod.rs",
+    }
+}
+
+fn may_import((folder, module): (&str, &str), used: (&str, &str)) -> bool {
+    let (used_folder, used_module) = used;
+
+    match (folder, used_folder) {
         // Some commands parse a whole command line.
         ("cli", "cli") if matches!(used_module, "Cli" | "Command") => true,
-        _ if folder == used_folder && !modules.is_empty() => {
-            module == "mod" || may_use(&modules, module, used_module)
+        _ if folder == used_folder => {
+            let modules = order(&format!("{folder}/mod.rs"));
+            let is_in_order =
+                modules.is_empty() || module == "mod" || may_use(&modules, module, used_module);
+            is_in_order && may_use(&FOLDERS, folder, folder)
         }
-        ("compose" | "hosts" | "programs" | "stores" | "client" | "os", "sim") => false,
-        ("check", _) => used_folder == "check",
-        _ => may_use(&folders, folder, used_folder),
-    };
+        ("external", _) => may_import(place(ceiling(module)), used),
+        ("hosts" | "stores" | "client" | "os", "sim") | ("check", _) => false,
+        _ => may_use(&FOLDERS, folder, used_folder),
+    }
+}
+
+fn import_violations(file: &str, text: &str) -> Vec<String> {
     // With its own place among them, a file fails if no table lists it.
-    let used = imports(text).chain([(folder, module)]);
-    used.filter(|used| !is_allowed(used))
+    let used = imports(text).chain([place(file)]);
+    used.filter(|used| !may_import(place(file), *used))
         .map(|(folder, module)| {
             format!("{file} may not use {folder}::{module}; see the tables in {MAP} and mod.rs")
         })
@@ -145,12 +165,15 @@ fn forbidden_imports_are_detected() {
         ("replica/kv/mod.rs", "use crate::replica::protocol::Node;"),
         ("hosts/cluster/core.rs", "use crate::hosts::tasks::Cluster;"),
         ("hosts/tasks/slot.rs", "use crate::sim::World;"),
-        ("hosts/launch.rs", "use crate::compose::project;"),
-        ("compose/project.rs", "use crate::trials::harness;"),
-        ("compose/project.rs", "use crate::sim::World;"),
-        ("programs/files.rs", "use crate::hosts::processes;"),
+        ("front/words.rs", "use crate::external::proxy;"),
+        ("external/launch.rs", "use crate::external::compose;"),
+        ("external/compose/plan.rs", "use crate::trials::harness;"),
+        ("external/compose/plan.rs", "use crate::sim::World;"),
+        ("external/programs/files.rs", "use crate::hosts::cluster;"),
+        ("external/proxy/link.rs", "use crate::hosts::tasks;"),
+        ("external/stores/known.rs", "use crate::external::proxy;"),
+        ("external/sweep/mod.rs", "use crate::front::views;"),
         ("sim/world.rs", "use crate::hosts::tasks::Cluster;"),
-        ("stores/redis/mod.rs", "use crate::hosts::proxy::Front;"),
         ("check/search.rs", "use crate::base::rng::Rng;"),
         ("cli/run/up.rs", "use crate::runtime::Cluster;"),
         ("cli/run/up.rs", "use crate::released::runtime;"),
@@ -165,10 +188,36 @@ fn forbidden_imports_are_detected() {
     }
 }
 
+/// Whether the code has a path with `external`. Unlike `imports`, this also finds `super::`, aliases and `#[path]`.
+fn names_external(text: &str) -> bool {
+    let forms = ["external::", "external as ", "external/"];
+
+    text.lines()
+        .filter(|line| !line.trim_start().starts_with("//"))
+        .any(|line| forms.iter().any(|form| line.contains(form)))
+}
+
+#[test]
+fn only_cli_imports_external() {
+    for (file, text) in sources() {
+        if !matches!(place(&file).0, "cli" | "external" | "released") {
+            assert!(!names_external(&text), "{file} may not use external");
+        }
+    }
+
+    for hidden in [
+        "#[cfg(test)]\nuse super::super::external::proxy;",
+        "use super::{\n    external as other,\n};",
+        "#[path = \"../external/launch.rs\"]\nmod launch;",
+    ] {
+        assert!(names_external(hidden), "{hidden}");
+    }
+}
+
 #[test]
 fn source_holds_the_folders_of_the_map_and_little_else() {
     let mut expected = order(MAP);
-    assert_eq!(expected.len(), 14);
+    assert_eq!(expected.len(), 13);
     expected.extend([MAP, "lib.rs", "main.rs", "manual", "released.rs"].map(str::to_owned));
     expected.sort();
     let entries = fs::read_dir(root().join("src")).expect("src").flatten();
