@@ -8,6 +8,7 @@ use crate::base::types::{NodeId, Term};
 use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::cluster::process_control::{ProcessControl, ServiceControl};
 use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
+use crate::model::faults::prediction::Baseline;
 use crate::model::faults::{DiskDamage, Fault};
 use crate::model::wire::control::{ClusterInfo, KeptData, LostTotals, NodeAddress};
 use crate::model::wire::entries::LogTails;
@@ -39,6 +40,11 @@ pub(crate) trait NodeHost: Send + Sync + 'static {
 
     /// Returns the running node that leads the highest term.
     async fn find_leader(&self) -> Option<NodeId>;
+
+    /// Returns what predictions of faults start from. Only a healthy cluster of the built-in store has that.
+    async fn baseline(&self) -> Option<Baseline> {
+        None
+    }
 
     /// Asks a running node for its term.
     async fn term_of(&self, _node: &NodeId) -> Option<Term> {

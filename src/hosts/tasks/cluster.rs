@@ -148,6 +148,8 @@ impl Cluster {
             }
         });
         if cluster.extras.is_stopped {
+            // The lock keeps the time from being recorded before its reset.
+            let _step_lock = cluster.step_lock.lock().await;
             cluster.set_pace(TimePace::Stopped);
             cluster.core.net.time().reset();
         }

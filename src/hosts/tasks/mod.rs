@@ -6,6 +6,7 @@
 //!
 //! `src/README.md` follows a PUT and a kill through these files.
 
+mod baseline;
 pub mod cluster;
 mod crash;
 mod directory;

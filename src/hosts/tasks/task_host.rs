@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
+use crate::base::event::Event;
 use crate::base::types::{NodeId, Term};
 use crate::hosts::cluster::ClusterOptions;
 use crate::hosts::cluster::core::ClusterCore;
@@ -13,6 +14,7 @@ use crate::hosts::tasks::cluster::Cluster;
 use crate::hosts::tasks::membership::role_and_term;
 use crate::hosts::tasks::slot::{Slot, SlotState};
 use crate::model::engine::{Caller, DesiredState, EngineError, Revived};
+use crate::model::faults::prediction::Baseline;
 use crate::model::faults::{DiskDamage, Fault, of_links, of_nodes};
 use crate::model::wire::control::{ClusterInfo, KeptData, LostTotals, NodeAddress};
 use crate::model::wire::entries::LogTails;
@@ -87,6 +89,10 @@ impl NodeHost for Cluster {
         self.leader().await.map(|(id, _)| id)
     }
 
+    async fn baseline(&self) -> Option<Baseline> {
+        self.healthy_baseline().await
+    }
+
     async fn term_of(&self, node: &NodeId) -> Option<Term> {
         let (_, slot) = self.slots().into_iter().find(|(id, _)| id == node)?;
         Some(role_and_term(&slot).await?.1)
@@ -107,7 +113,7 @@ impl NodeHost for Cluster {
         id: &NodeId,
         force_voter: bool,
     ) -> Result<Revived, EngineError> {
-        let changed = self.revive_node(caller, id).await?;
+        let changed = self.revive_node(caller, id, Event::Revived).await?;
         if force_voter {
             self.force_voter(caller, id, changed).await
         } else {
@@ -268,25 +274,5 @@ impl Cluster {
                 "its sync has failed, and it was started again",
             );
         }
-    }
-
-    /// Restarts a node whose disk failed, because it takes no part until then. If it cannot start, it stays dead, and
-    /// the next call tries again.
-    async fn restart_if_failed(&self, id: &NodeId, slot: &Slot) -> Result<(), EngineError> {
-        let has_failed = match &*slot.state.lock().await {
-            SlotState::Running(node) => node.view().read(|view| view.disk_error.is_some()),
-            SlotState::Killed(..) | SlotState::Gone => false,
-        };
-        if has_failed {
-            self.kill_node(&Caller::default(), id, DiskDamage::None)
-                .await?;
-            slot.set_restart_pending(true);
-        }
-        if slot.is_restart_pending() {
-            // The disk may also be slow, and this fault may be healed after the present one.
-            let _fast_disk = self.suspend_slow_disk(id);
-            self.revive_node(&Caller::default(), id).await?;
-        }
-        Ok(())
     }
 }

@@ -26,14 +26,14 @@ pub(crate) struct LinkExtras {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Hold {
-    /// Requests and answers, or the bytes of a stream
+    /// Requests and responses, or the bytes of a stream
     #[default]
     All,
     /// Only requests
     Requests,
-    /// Only answers
+    /// Only responses
     Answers,
-    /// A copy of each request; the request itself arrives without delay
+    /// A duplicate of each request; the original is delivered without delay
     Copies,
 }
 
@@ -121,17 +121,17 @@ impl LinkExtras {
     pub(crate) fn expected_effect(&self) -> Option<&'static str> {
         match (self.hold, self.grow) {
             _ if self.outage => Some(
-                "open connections are reset, and new ones are refused; the server itself runs on",
+                "open connections are reset, and new ones are refused; the server itself keeps running",
             ),
             (Some(Hold::Copies), _) => Some(
-                "nothing yet; when you heal it, each request arrives again, and is old by then",
+                "nothing yet; when you heal it, a stale duplicate of each request is delivered",
             ),
             (Some(_), _) => Some(
-                "nodes act as if these messages were lost; when you heal it, they arrive after all",
+                "nodes act as if these messages were lost; when you heal it, they are delivered",
             ),
-            (None, Some(_)) => Some(
-                "messages keep arriving, so the nodes see no failure, but what they hear gets older",
-            ),
+            (None, Some(_)) => {
+                Some("messages keep arriving, so the nodes detect no failure, but the lag grows")
+            }
             (None, None) => None,
         }
     }

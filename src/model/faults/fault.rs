@@ -19,7 +19,7 @@ use crate::model::faults::{DiskDamage, LinkFault, MessageClass, json};
 ///
 /// - **its effect**: `src/model/faults/extras.rs` has the field and its words, and `Rule` in
 ///   `src/model/faults/delivery.rs` decides what happens to each message. Built-in nodes carry that out in
-///   `src/hosts/tasks/peer_sender.rs`, and the proxy in `src/hosts/proxy/link.rs` and `src/hosts/proxy/http/exchange.rs`.
+///   `src/hosts/tasks/peer_sender.rs`, and the proxy in `src/external/proxy/link.rs` and `src/external/proxy/http/exchange.rs`.
 ///   The simulator (`src/sim/network.rs`) knows no extras;
 /// - **its JSON** and the lists of allowed fields: `src/model/wire/faults.rs`;
 /// - **the stores that cannot have it**: `Capabilities` in `src/model/wire/store.rs`;

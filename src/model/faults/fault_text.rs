@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use crate::base::shell::CommandLine;
-use crate::base::types::{Election, Mode, NodeId, Replication};
+use crate::base::types::NodeId;
 use crate::model::faults::target::{Target, join};
 use crate::model::faults::{
     Direction, DiskDamage, Fault, LinkFault, MessageClass, Permille, of_links, of_nodes,
@@ -200,7 +200,7 @@ fn spares_heartbeats(classes: &[MessageClass]) -> bool {
     !classes.is_empty() && !classes.contains(&MessageClass::Heartbeats)
 }
 
-/// Describes what a user will probably observe.
+/// Describes the usual effect of this kind of fault. It ignores modes, roles and timers, so a cluster does not print it.
 pub fn expected_effect(fault: &Fault) -> &'static str {
     match fault {
         Fault::Links { only, .. } if is_only(only, &[MessageClass::Votes]) => {
@@ -210,31 +210,31 @@ pub fn expected_effect(fault: &Fault) -> &'static str {
             "only linearizable reads are affected: they take longer or are refused"
         }
         Fault::Links { only, .. } if is_only(only, &[MessageClass::Heartbeats]) => {
-            "heartbeats are late or lost: followers may start an election although the leader runs"
+            "heartbeats are delayed or lost: followers may start an election although the leader is up"
         }
         Fault::Links { fault, .. } if fault.cut => {
-            "a follower that does not hear the leader starts an election; \
+            "a follower that receives no heartbeats starts an election; \
             with raft and bully it needs the votes of a majority"
         }
         Fault::Links { fault, only, .. }
             if fault.loss == 1000 && is_only(only, &[MessageClass::Replicate]) =>
         {
-            "followers behind these links still hear their leader, but get none of its new writes"
+            "followers behind these links still receive heartbeats, but no new writes"
         }
         Fault::Links { fault, only, .. } if fault.loss > 0 && spares_heartbeats(only) => {
-            "lost messages are sent again: followers lag, but still hear their leader"
+            "lost messages are retransmitted: followers lag, but still receive heartbeats"
         }
         Fault::Links { fault, .. } if fault.loss > 0 => {
-            "lost messages are sent again: followers lag, and elections may start without need"
+            "lost messages are retransmitted: followers lag, and may start unnecessary elections"
         }
         Fault::Links { fault, .. } if fault.bandwidth > 0 => {
             "large values and snapshots take longer, and so do the messages behind them"
         }
         Fault::Links { fault, .. } if fault.delay.is_zero() && fault.jitter.is_zero() => {
-            "clients notice nothing: a message that arrives twice or late is applied once"
+            "clients notice nothing: a duplicated or reordered message is applied once"
         }
         Fault::Links { .. } => {
-            "on links of the leader, followers lag by that time: reads from them are stale, \
+            "on the leader's links, the delay adds replication lag: reads from followers are stale, \
             and writes that wait for followers take longer"
         }
         Fault::Partition { .. } | Fault::Split { .. } => {
@@ -243,35 +243,35 @@ pub fn expected_effect(fault: &Fault) -> &'static str {
         }
         Fault::Bridge { .. } | Fault::Ring => {
             "nodes disagree about which nodes are alive: with raft one leader \
-            leads the nodes it hears; with lowest-id several nodes lead"
+            serves the nodes it can reach; with lowest-id there are several leaders"
         }
         Fault::Isolate { nodes, .. } if nodes.contains(&Target::All) => {
-            "every node is alone: with raft and bully no node leads for long, with lowest-id every node leads"
+            "every node is isolated: with raft and bully no node stays leader for long; with lowest-id every node becomes a leader"
         }
         Fault::Isolate {
             direction: Direction::In,
             ..
         } => {
-            "if it leads, the others soon elect another leader: with raft it steps down; with \
-            lowest-id and bully it leads on, and loses what it writes meanwhile when it is healed"
+            "if it is the leader, the others soon elect another leader: with raft it steps down; with \
+            lowest-id and bully it stays leader, and healing discards its new writes"
         }
         Fault::Isolate { .. } => {
             "the others continue without it if they are a majority, or \
             with lowest-id in any case; compare what it reports meanwhile"
         }
         Fault::Client { .. } => {
-            "only clients notice: the nodes hear each other as before, \
-            and a leader that no client reaches continues to lead"
+            "only clients notice: traffic between nodes is unaffected, \
+            and a leader that no client can reach stays leader"
         }
         Fault::Pause { .. } => {
             "the others consider it dead; when it resumes it acts \
-            on what it knew before, until it hears from the others"
+            on stale state until it hears from the others"
         }
         Fault::ClockSkew { rate_ppm, .. } if *rate_ppm > 1_000_000 => {
-            "its election timeout ends too early: it starts elections that no other node sees a reason for"
+            "its election timeout expires too early, so it starts unnecessary elections"
         }
         Fault::ClockSkew { .. } => {
-            "as a leader it sends heartbeats too seldom, as a follower \
+            "as a leader it sends heartbeats too rarely, and as a follower \
             it waits too long: other nodes start elections first"
         }
         Fault::ClockJump { .. } => {
@@ -285,7 +285,7 @@ pub fn expected_effect(fault: &Fault) -> &'static str {
         }
         Fault::FullDisk { .. } => {
             "its next write fails: it reports a failed disk, does not \
-            acknowledge the write, and takes no part until it is healed"
+            acknowledge the write, and is out of service until it is healed"
         }
         Fault::FailSync { .. } => {
             "its next write fails: it reports a failed disk, does not \
@@ -293,7 +293,7 @@ pub fn expected_effect(fault: &Fault) -> &'static str {
         }
         Fault::Kill { .. } => {
             "the others continue if they are a majority, or with lowest-id \
-            in any case; when it is revived it copies what it missed"
+            in any case; when it is revived it catches up"
         }
         Fault::CorruptTail { .. } => {
             "when it is revived it truncates the torn end of its log, and has every write that it acknowledged"
@@ -301,103 +301,30 @@ pub fn expected_effect(fault: &Fault) -> &'static str {
     }
 }
 
-/// The same for a cluster in `mode`. Returns `None` if the effect is the same in every mode.
-pub(super) fn expected_mode_effect(fault: &Fault, mode: Mode) -> Option<&'static str> {
-    let needs_votes = mode.election != Election::LowestId;
-    let needs_majority = needs_votes || mode.waits_for_commit();
-
-    Some(match fault {
-        Fault::Links { fault, .. } if !fault.cut => return None,
-        Fault::Links { only, .. } if has_own_effect(only) => return None,
-        Fault::Links { .. } if needs_votes => {
-            "a follower that does not hear the leader tries to replace it, and needs the votes of a majority"
-        }
-        Fault::Links { .. } => {
-            "a follower that does not hear the leader starts an election, and needs no votes to lead"
-        }
-        Fault::Partition { .. } | Fault::Split { .. } if needs_votes => {
-            "only a side with a majority can elect a leader"
-        }
-        Fault::Partition { .. } | Fault::Split { .. } if mode.waits_for_commit() => {
-            "each side has a leader, but a leader that reaches too few nodes acknowledges no write"
-        }
-        Fault::Partition { .. } | Fault::Split { .. } => {
-            "each side has a leader, and all but one lose their writes when it heals"
-        }
-        Fault::Bridge { .. } | Fault::Ring if needs_votes => {
-            "nodes disagree about which nodes are alive, but a new leader needs the votes of a majority"
-        }
-        Fault::Bridge { .. } | Fault::Ring => {
-            "nodes disagree about which nodes are alive, so several nodes can lead"
-        }
-        Fault::Isolate { nodes, .. } if nodes.contains(&Target::All) && needs_votes => {
-            "every node is alone, so none can win an election"
-        }
-        Fault::Isolate { nodes, .. } if nodes.contains(&Target::All) => {
-            "every node is alone, so every node leads"
-        }
-        Fault::Isolate {
-            direction: Direction::In,
-            ..
-        } if mode.election == Election::Raft => {
-            "if it leads, it hears no majority; once it steps down, the others elect another leader"
-        }
-        Fault::Isolate {
-            direction: Direction::In,
-            ..
-        } => {
-            "if it leads, the others soon elect another leader; it leads on, \
-            and loses what it writes meanwhile when it is healed"
-        }
-        Fault::Isolate { .. } | Fault::Kill { .. } if mode.replication == Replication::Sync => {
-            "a write needs every node, so none is acknowledged until this node is back"
-        }
-        Fault::Isolate { .. } if needs_majority => {
-            "the others continue without it if they are a majority; compare what it reports meanwhile"
-        }
-        Fault::Isolate { .. } => {
-            "the others continue without it; compare what it reports meanwhile"
-        }
-        Fault::Kill { .. } if needs_majority => {
-            "the others continue if they are a majority; when it is revived it copies what it missed"
-        }
-        Fault::Kill { .. } => "the others continue; when it is revived it copies what it missed",
-        _ => return None,
-    })
-}
-
-/// Whether [`expected_effect`] has one sentence for every fault of these messages.
-fn has_own_effect(only: &[MessageClass]) -> bool {
-    let classes = [
-        MessageClass::Votes,
-        MessageClass::Reads,
-        MessageClass::Heartbeats,
-    ];
-    classes.into_iter().any(|class| is_only(only, &[class]))
-}
-
 /// Like [`expected_effect`], for a cluster with several leaders, which either `keeps_siblings` or compares timestamps.
 pub(crate) fn expected_site_effect(fault: &Fault, keeps_siblings: bool) -> &'static str {
     match fault {
-        Fault::Client { .. } => "only clients notice: the nodes hear each other as before",
+        Fault::Client { .. } => "only clients notice: traffic between nodes is unaffected",
         Fault::Pause { .. } | Fault::Kill { .. } | Fault::CorruptTail { .. } => {
-            "the lowest id that still answers leads its site; the node catches up when it returns"
+            "the lowest reachable id becomes the leader of its site; the node catches up when it returns"
         }
         Fault::ClockSkew { .. } | Fault::ClockJump { .. } if keeps_siblings => {
-            "its timeouts and the order of siblings change, but no clock decides which write stays"
+            "its timeouts and the order of siblings change, but conflict resolution does not depend on clocks"
         }
         Fault::ClockSkew { .. } | Fault::ClockJump { .. } => {
             "its timestamps are wrong from now on, so a newer write can lose to an older one"
         }
-        Fault::SlowDisk { .. } => "the node acknowledges and shows each write later",
+        Fault::SlowDisk { .. } => {
+            "each write takes longer to be acknowledged and to become visible"
+        }
         Fault::FullDisk { .. } | Fault::FailSync { .. } => {
-            "at its next write the node stops leading, and tries again until the disk works"
+            "at its next write the node steps down, and retries until the disk works"
         }
         _ if keeps_siblings => {
-            "every leader goes on accepting writes; concurrent writes to a key become siblings"
+            "every leader keeps accepting writes; concurrent writes to a key become siblings"
         }
         of_links!() => {
-            "every leader goes on accepting writes; of concurrent writes to a key, all but one will be lost"
+            "every leader keeps accepting writes; if writes to a key conflict, all but one will be lost"
         }
     }
 }
@@ -410,18 +337,18 @@ pub(crate) fn expected_engine_effect(
 ) -> String {
     let effect = match fault {
         Fault::Client { .. } => {
-            return "only clients notice: the nodes hear each other as before".to_owned();
+            return "only clients notice: traffic between nodes is unaffected".to_owned();
         }
         Fault::Links { fault, .. } if carries_messages && !fault.cut && fault.loss == 0 => {
-            "requests and responses can arrive late, twice or out of order, so nodes may lag or see old messages"
+            "requests and responses can be delayed, duplicated or reordered, so nodes may lag or receive stale messages"
         }
         _ if carries_messages && fault.affects_links() => {
-            "a node whose request or response is lost hears nothing, until it times out or the link heals"
+            "a node whose request or response is lost waits until it times out or the link heals"
         }
         Fault::Links { fault, .. } if !fault.cut => {
-            "the bytes on these links arrive late, so nodes may lag or time out"
+            "traffic on these links is delayed, so nodes may lag or time out"
         }
-        Fault::Pause { .. } => "its processes stop, and its connections stay open without answers",
+        Fault::Pause { .. } => "its processes stop, and its connections stay open but unresponsive",
         Fault::Kill { .. } => "its processes end, and its ports refuse connections",
         Fault::ClockSkew { .. }
         | Fault::ClockJump { .. }
@@ -434,11 +361,11 @@ pub(crate) fn expected_engine_effect(
         }
     };
     let promise = if keeps_writes {
-        "promises"
+        "guarantees"
     } else {
-        "does not promise"
+        "does not guarantee"
     };
-    format!("{effect}; this store {promise} to keep acknowledged writes")
+    format!("{effect}; this store {promise} that acknowledged writes survive")
 }
 
 /// Returns the command that heals the fault; empty if it cannot be healed.

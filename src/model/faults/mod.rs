@@ -6,13 +6,13 @@
 
 pub mod clock;
 mod delivery;
-mod election_risk;
 mod extras;
 mod fault;
 pub mod fault_text;
 pub(crate) mod french_text;
 mod json;
 pub mod partitions;
+pub(crate) mod prediction;
 mod selector;
 pub mod target;
 
@@ -21,7 +21,6 @@ pub use delivery::{
     Delivery, DeliveryRules, DiskDamage, LinkFault, MessageClass, MessageMeta, Permille,
     UNBREAKABLE,
 };
-pub(crate) use election_risk::ElectionRules;
 pub(crate) use extras::{Cargo, Hold, LinkExtras};
 pub use fault::{AffectedLinks, Direction, Fault, Link, endpoints, list_links};
 pub(crate) use selector::MessageSelector;

@@ -10,6 +10,9 @@ use crate::base::types::NodeId;
 use crate::model::faults::target::{ResolvedRole, Target};
 use crate::model::faults::{Fault, Link, LinkExtras, MessageSelector, fault_text};
 
+/// The `by` of the faults that take a service off its network. Its fault of clients also closes the published ports.
+pub(crate) const DISCONNECT: &str = "docker network disconnect";
+
 /// Why a cluster takes no path in `only`.
 pub(crate) const NO_PATHS: &str = "a path selects messages only between nodes of `up --exec` or `up --compose`; \
     for the built-in store, name a kind such as replicate";
@@ -151,7 +154,7 @@ pub struct ActiveFault {
     /// The effect and the affected nodes, in words.
     #[serde(rename = "what")]
     pub description: String,
-    /// What a user will probably observe, in words.
+    /// What a client will or can observe, in words; empty if there is no prediction.
     pub expect: String,
     /// The fault, with roles replaced by node names.
     #[serde(flatten)]

@@ -10,9 +10,10 @@ use crate::support::{PATIENT, TIMEOUT, Up, await_that, connect};
 fn paused_leader_accepts_connections_without_answering_and_is_replaced() {
     let up = Up::steady(&["--raft"]);
     let old = leader(&up);
+    up.says(&["wait", "equal", PATIENT]);
     let output = up.says(&["pause", "leader", "--wait", PATIENT]);
     assert!(
-        output.contains("expect: the others consider it dead"),
+        output.contains("expect: writes will stop until a new leader is elected"),
         "{output}"
     );
     // On a busy machine, the quiet time of --wait can pass before the election.

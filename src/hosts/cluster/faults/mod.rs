@@ -15,8 +15,9 @@ use crate::base::types::Time;
 use crate::hosts::cluster::clock::rfc3339;
 use crate::hosts::cluster::core::ClusterCore;
 use crate::model::engine::{Caller, DesiredState, EngineError};
+use crate::model::faults::prediction::Prediction;
 use crate::model::faults::target::{ResolvedRole, Resolver, Target};
-use crate::model::faults::{ElectionRules, Fault, Link, LinkExtras, fault_text};
+use crate::model::faults::{Fault, Link, LinkExtras, fault_text};
 use crate::model::wire::faults::{ActiveFault, FaultRequest, HealRequest, Healed, NO_PATHS};
 use crate::model::wire::store::{LinkControl, StoreInfo};
 use crate::model::wire::subject::Subject;
@@ -62,8 +63,8 @@ struct NewFault {
 struct FaultContext {
     /// `None` for the built-in store.
     store: Option<StoreInfo>,
-    /// Only the built-in store follows them.
-    election_rules: ElectionRules,
+    /// Only the built-in store has one.
+    prediction: Prediction,
     extras: LinkExtras,
     roles: Vec<ResolvedRole>,
     began: Time,
@@ -71,6 +72,23 @@ struct FaultContext {
     by: String,
     seed: u64,
     nodes: Vec<NodeId>,
+}
+
+impl FaultContext {
+    fn expected_effect(&self, fault: &Fault) -> String {
+        let Some(store) = &self.store else {
+            return self.prediction.to_string();
+        };
+
+        if let Some(effect) = self.extras.expected_effect() {
+            effect.to_owned()
+        } else if store.subject().has_sites() {
+            fault_text::expected_site_effect(fault, store.promise.siblings).to_owned()
+        } else {
+            let keeps_writes = store.promise.no_lost_acks;
+            fault_text::expected_engine_effect(fault, carries_messages(store), keeps_writes)
+        }
+    }
 }
 
 impl FaultRegistry {
@@ -117,6 +135,7 @@ impl FaultRegistry {
                 _ => None,
             },
             by: context.by.clone(),
+            expect: context.expected_effect(&entry.fault),
             ..ActiveFault::new(
                 name,
                 &entry.fault,
@@ -125,26 +144,7 @@ impl FaultRegistry {
                 &context.nodes,
             )
         };
-        if let Some(store) = context.store.as_ref().filter(|it| it.subject().has_sites()) {
-            active.expect =
-                fault_text::expected_site_effect(&entry.fault, store.promise.siblings).to_owned();
-        } else if let Some(store) = &context.store {
-            active.expect = fault_text::expected_engine_effect(
-                &entry.fault,
-                carries_messages(store),
-                store.promise.no_lost_acks,
-            );
-        }
         active.description = context.extras.describe(&entry.fault, &active.description);
-        if let Some(effect) = context.extras.expected_effect() {
-            effect.clone_into(&mut active.expect);
-        }
-        let rules = &context.election_rules;
-        if context.store.is_none()
-            && let Some(effect) = rules.expected_effect(&entry.fault, &context.extras)
-        {
-            active.expect = effect;
-        }
         if active.lasts {
             state.faults.push(RegisteredFault {
                 number,
@@ -250,13 +250,20 @@ impl ClusterCore {
         }
     }
 
-    fn election_rules(&self) -> Result<ElectionRules, EngineError> {
-        let info = self.host()?.info();
-        Ok(ElectionRules {
-            mode: info.mode.mode(),
-            heartbeat: Duration::from_millis(info.heartbeat_ms),
-            election_timeout: Duration::from_millis(info.election_timeout_ms),
-        })
+    /// Predicts the effects of `fault`, unless another fault is active.
+    async fn predict(
+        &self,
+        fault: &Fault,
+        extras: &LinkExtras,
+        duration: Option<Duration>,
+    ) -> Result<Prediction, EngineError> {
+        if self.fault_registry.has_any(|_| true) {
+            return Ok(Prediction::default());
+        }
+
+        let baseline = self.host()?.baseline().await;
+        let prediction = baseline.map(|baseline| baseline.predict(fault, extras, duration));
+        Ok(prediction.unwrap_or_default())
     }
 
     /// Returns the nodes that targets select now.
@@ -350,14 +357,15 @@ impl ClusterCore {
             false => self.resolver(seed).await?,
         };
         let (fault, roles) = resolver.fault(request.fault)?;
+        let duration = request.for_ms.map(Duration::from_millis);
         let context = FaultContext {
             nodes: self.ids_for(&fault, store.as_ref()),
             store,
-            election_rules: self.election_rules()?,
+            prediction: self.predict(&fault, &extras, duration).await?,
             extras,
             roles,
             began: self.net.now(),
-            duration: request.for_ms.map(Duration::from_millis),
+            duration,
             by: request.by,
             seed,
         };
