@@ -57,6 +57,8 @@ pub mod model_check;
 mod nemesis;
 mod network;
 mod node_invariants;
+#[cfg(test)]
+mod prediction_tests;
 mod queue;
 pub mod recording;
 mod reference_log;
