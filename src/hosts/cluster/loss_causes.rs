@@ -339,7 +339,7 @@ impl LossCauses {
             entry: entry.clone(),
             acknowledged_at: rfc3339(known.at),
             discarded: discarded.collect(),
-            because: cause.to_string(),
+            because: cause.explanation(),
             cause: cause.clone(),
             prevention: None,
         };

@@ -11,7 +11,7 @@ use crate::hosts::tasks::cluster::Cluster;
 use crate::hosts::tasks::node_task::RunningNode;
 use crate::hosts::tasks::slot::{Slot, SlotState, recover_disk};
 use crate::model::engine::{Caller, Engine, EngineError, Revived};
-use crate::model::faults::DiskDamage;
+use crate::model::faults::{DiskDamage, Fault};
 use crate::replica::disk::DiskError;
 use crate::replica::protocol::Node;
 
@@ -41,7 +41,8 @@ impl Cluster {
 
         match std::mem::replace(&mut *state, SlotState::Gone) {
             SlotState::Running(node) => {
-                self.kill_running(id, &slot, &mut state, node, damage)
+                self.core.end_pause_of_killed(id);
+                self.kill_running(id, &slot, &mut state, node, damage, Some(Event::Killed))
                     .await?;
                 Ok(true)
             }
@@ -64,7 +65,64 @@ impl Cluster {
         }
     }
 
-    /// Kills `node`, which was taken out of `state`, and leaves its disk and port there.
+    /// Restarts a node whose disk failed, because it takes no part until then. If it cannot start, it stays dead, and
+    /// the next call tries again. The log shows no kill, as when the node restarts by itself.
+    pub(super) async fn restart_if_failed(
+        &self,
+        id: &NodeId,
+        slot: &Slot,
+    ) -> Result<(), EngineError> {
+        let has_failed = self.stop_if_failed(id, slot).await?;
+        if !slot.is_restart_pending() {
+            return Ok(());
+        }
+
+        let occasion = if has_failed {
+            Event::DiskRecovered
+        } else {
+            Event::Revived
+        };
+
+        // The disk may also be slow, and this fault may be healed after the present one.
+        let _fast_disk = self.suspend_slow_disk(id);
+        let started = self.revive_node(&Caller::default(), id, occasion).await;
+
+        if has_failed && let Err(EngineError::System { source, .. }) = &started {
+            let failure = Event::DiskFailed {
+                why: source.to_string(),
+                cannot_start: true,
+            };
+            self.report(Some(id.clone()), failure);
+        }
+        started.map(drop)
+    }
+
+    /// Returns whether the node was running with a failed disk.
+    async fn stop_if_failed(&self, id: &NodeId, slot: &Slot) -> Result<bool, EngineError> {
+        let has_failed = |node: &RunningNode| node.view().read(|view| view.disk_error.is_some());
+
+        let mut state = slot.state.lock().await;
+        let node = match std::mem::replace(&mut *state, SlotState::Gone) {
+            SlotState::Running(node) if has_failed(&node) => node,
+            other => {
+                *state = other;
+                return Ok(false);
+            }
+        };
+
+        let is_pause = |fault: &Fault| matches!(fault, Fault::Pause { .. });
+        self.core
+            .remove_matching_faults(id, is_pause, "it restarts after the disk error");
+
+        let _fast_disk = self.suspend_slow_disk(id);
+        self.kill_running(id, slot, &mut state, node, DiskDamage::None, None)
+            .await?;
+        self.context.acknowledged.set_running(id, false);
+        slot.set_restart_pending(true);
+        Ok(true)
+    }
+
+    /// Kills `node`, which was taken out of `state`, and leaves its disk and port there. It reports `occasion`.
     async fn kill_running(
         &self,
         id: &NodeId,
@@ -72,14 +130,16 @@ impl Cluster {
         state: &mut SlotState,
         node: RunningNode,
         damage: DiskDamage,
+        occasion: Option<Event>,
     ) -> Result<(), EngineError> {
         // Record the kill before the port refuses, so that an observer does not take it for a crash.
-        self.core.end_pause_of_killed(id);
         slot.set_desired(false);
 
         // End the node, and reserve its port at once, so that no other process takes it.
         let disk = node.kill().await;
-        self.report(Some(id.clone()), Event::Killed);
+        if let Some(event) = occasion {
+            self.report(Some(id.clone()), event);
+        }
         let reserved = ReservedPort::for_dead_node(slot.address).await;
 
         let mut disk = match disk {
@@ -149,11 +209,12 @@ impl Cluster {
         }
     }
 
-    /// Starts a killed node on the disk and port in its slot. Returns false if it is running already.
+    /// Starts a killed node on the disk and port in its slot, and reports `occasion`. Returns false if it runs already.
     pub(super) async fn revive_node(
         &self,
         caller: &Caller,
         id: &NodeId,
+        occasion: Event,
     ) -> Result<bool, EngineError> {
         let slot = self.slot(id)?;
         let mut state = caller.wait_for(slot.state.lock()).await?;
@@ -162,7 +223,7 @@ impl Cluster {
             SlotState::Gone => return Err(EngineError::Stopping),
             SlotState::Killed(..) => {
                 self.remove_ended_faults(id);
-                let started = self.start(id, &slot, &mut state, Some(Event::Revived));
+                let started = self.start(id, &slot, &mut state, Some(occasion));
                 if let Err(source) = started.await {
                     let source = match source.downcast::<DiskError>() {
                         Ok(error) => std::io::Error::other(self.mark_unreadable(id, &error)),
@@ -403,7 +464,6 @@ mod tests {
     use crate::hosts::cluster::boot::ClusterOptions;
     use crate::hosts::cluster::observer::StepObserver;
     use crate::hosts::cluster::sockets::tests::{connect, listen_on, own_address};
-    use crate::model::faults::Fault;
     use crate::model::faults::target::Target;
     use crate::model::wire::control::EventRecord;
     use crate::model::wire::faults::FaultRequest;

@@ -9,6 +9,10 @@ use crate::replica::kv::Store;
 use crate::replica::protocol::log::id_in;
 use crate::replica::protocol::{LeaderEpoch, Node, Status};
 
+/// The view shares the store of its node again when this many keys are new, or this fraction of all keys if that is more.
+const MIN_UNSHARED_KEYS: usize = 1024;
+const UNSHARED_FRACTION: usize = 64;
+
 /// The state of a node after its last batch.
 #[derive(Debug, Clone)]
 pub struct ReadView {
@@ -23,6 +27,8 @@ pub struct ReadView {
     pub leader_epochs: Arc<Vec<LeaderEpoch>>,
     /// Counts how often the whole store was replaced.
     store_epoch: u64,
+    /// The number of keys when `store` was last cloned from the node, or the lowest number since.
+    shared_keys: usize,
     /// When the election timeout ends.
     pub(super) timeout: Option<Time>,
     pub(super) recent_entries: RecentEntries,
@@ -40,6 +46,7 @@ impl ReadView {
             syncs: 0,
             leader_epochs: node.log().history().clone(),
             store_epoch: node.store_epoch(),
+            shared_keys: node.store().len(),
             timeout: node.timeout(),
             recent_entries: RecentEntries::of(node.log()),
             next_indexes: Vec::new(),
@@ -69,6 +76,29 @@ impl ReadView {
             .then_some("it is a new leader, and has not applied its log yet")
     }
 
+    /// Brings the store up to date.
+    ///
+    /// A clone after each batch would make each write copy the part of the tree that it changes. At 100,000 keys this
+    /// costs a third of the throughput. So the view applies the same entries to its own store. That holds each new key a
+    /// second time, until the next clone shares it.
+    fn follow_store(&mut self, node: &Node) {
+        let keys = node.store().len();
+        self.shared_keys = self.shared_keys.min(keys);
+        let has_grown = keys - self.shared_keys >= MIN_UNSHARED_KEYS.max(keys / UNSHARED_FRACTION);
+
+        match node.applied_since(self.store_epoch, self.status.applied) {
+            Some(entries) if !has_grown => {
+                for entry in entries {
+                    self.store.apply(&entry.id, &entry.command);
+                }
+            }
+            _ => {
+                self.store = node.store().clone();
+                self.shared_keys = keys;
+            }
+        }
+    }
+
     fn clear_leader(&mut self) {
         self.status.role = Role::Follower;
         self.status.leader = None;
@@ -87,21 +117,9 @@ impl SharedView {
     }
 
     /// Publishes the state of `node`.
-    ///
-    /// The view has its own store, to which the same entries are applied. If it shared the node's store, each write
-    /// would copy the part of the tree that it changes. At 100,000 keys this costs a third of the throughput.
     pub fn publish(&self, node: &Node, now: Time, syncs: u64) {
         let mut view = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        let (epoch, applied) = (view.store_epoch, view.status.applied);
-        let store = &mut view.store;
-        match node.applied_since(epoch, applied) {
-            Some(entries) => {
-                for entry in entries {
-                    store.apply(&entry.id, &entry.command);
-                }
-            }
-            None => *store = node.store().clone(),
-        }
+        view.follow_store(node);
         (view.status, view.at, view.store_epoch) = (node.status(now), now, node.store_epoch());
         view.timeout = node.timeout();
         (view.syncs, view.leader_epochs) = (syncs, node.log().history().clone());

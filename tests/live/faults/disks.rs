@@ -70,6 +70,21 @@ fn node_with_a_full_disk_returns_when_there_is_space() {
 }
 
 #[test]
+fn healed_disk_logs_a_restart_and_no_kill() {
+    for fault in ["--full", "--fail-fsync"] {
+        let up = Up::start(&["--nodes", "1"]);
+        up.says(&["disk", "node-1", fault]);
+        fails_to_put(&up);
+
+        up.says(&["heal", "--wait"]);
+
+        let log = up.says(&["logs"]);
+        assert!(log.contains("restarts with the synced data"), "{log}");
+        assert!(!log.contains("killed") && !log.contains("revived"), "{log}");
+    }
+}
+
+#[test]
 fn node_with_a_failed_sync_works_again_after_a_restart() {
     let home = tempfile::TempDir::new().expect("a directory");
     let memory = Up::steady(&[]);
@@ -256,6 +271,8 @@ fn heal_can_be_repeated_if_the_node_could_not_start() {
         assert!(output.contains("node-2: cannot start again"), "{output}");
         assert_eq!(active_faults(&up), ["disk-1"]);
     }
+    assert!(up.says(&["logs"]).contains("[node-2] ✗ cannot start"));
+
     std::fs::write(&path, intact).expect("to repair it");
     up.run(&["heal", "--wait"]).assert().success();
     assert!(active_faults(&up).is_empty());

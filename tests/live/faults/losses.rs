@@ -29,14 +29,14 @@ fn lost_command_names_the_fault_the_leaders_and_the_values() {
         causes.starts_with("✗ 2 acknowledged writes are lost"),
         "{causes}"
     );
-    let because = "partition-1 kept the writes of node-1 from the next leader";
+    let because = "not replicated from node-1 before the failover (partition-1: ";
     assert!(causes.contains(&format!("2 writes: {because}")), "{causes}");
 
     let story = up.says(&["lost", "x"]);
     for part in [
         "✗ x = \"<2>\" is lost",
         "node-1 acknowledged it as leader of term 1",
-        "node-1 discarded it to copy the log of node-2",
+        "node-1 discarded it to match the log of node-2",
         because,
         "cluster up --raft",
         "node-2 leads and has 3",
@@ -47,7 +47,8 @@ fn lost_command_names_the_fault_the_leaders_and_the_values() {
     assert!(story.starts_with("✗ the delete of kept is lost"), "{story}");
 
     let events = up.says(&["logs"]);
-    assert!(events.contains(because), "{events}");
+    let logged = "partition-1 kept the writes of node-1 from the next leader";
+    assert!(events.contains(logged), "{events}");
 
     let report = up.json(&["lost", "x", "--json"]);
     assert_eq!(report["count"], 1, "{report:#}");

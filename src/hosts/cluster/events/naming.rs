@@ -2,13 +2,16 @@
 //!
 //! The decision falls once, when a leader takes the write. So a write has a line on all nodes, or on none. Each write
 //! uses up some credit, which comes back with time. A person never runs out of it, and steady traffic never has any.
+//! Our own load is only counted and uses no credit, so that it hides no write of a person.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use crate::base::event::fact::{Fact, WriteFact, WriteStage};
 use crate::base::types::EntryId;
+use crate::base::value::Value;
 use crate::model::recording::shorten;
+use crate::model::wire::data::is_load_key;
 use crate::replica::protocol::notes::WriteNote;
 
 /// The time in which the credit for one write comes back.
@@ -61,7 +64,7 @@ impl Naming {
                 .iter()
                 .any(|(entry, key)| *entry == write.entry && *key == short_key());
         }
-        if now.is_some_and(|now| !self.take_credit(now)) {
+        if now.is_some_and(|now| is_of_load(write) || !self.take_credit(now)) {
             return false;
         }
 
@@ -78,6 +81,13 @@ impl Naming {
         self.used = needed.min(limit);
         needed <= limit
     }
+}
+
+/// A load writes only numbers to its keys, and deletes them at its end.
+fn is_of_load(write: &WriteNote) -> bool {
+    let is_number = |value: &Value| value.as_str().parse::<u64>().is_ok();
+
+    is_load_key(&write.key) && write.value.as_ref().is_none_or(is_number)
 }
 
 fn named(write: WriteNote) -> Fact {

@@ -7,7 +7,7 @@ use crate::hosts::cluster::core::ClusterCore;
 use crate::hosts::cluster::faults::{FaultContext, NewFault, OUTAGE};
 use crate::model::engine::{Caller, EngineError};
 use crate::model::faults::{Fault, Link, LinkFault, of_links};
-use crate::model::wire::faults::ActiveFault;
+use crate::model::wire::faults::{ActiveFault, DISCONNECT};
 
 pub(in crate::hosts) fn invalid_request(why: &str) -> EngineError {
     EngineError::InvalidRequest(why.to_owned())
@@ -17,6 +17,10 @@ pub(in crate::hosts) fn invalid_request(why: &str) -> EngineError {
 fn is_same_kind(a: &Fault, b: &Fault) -> bool {
     let stacks = matches!(a, Fault::Client { .. } | Fault::ClockJump { .. });
     !stacks && std::mem::discriminant(a) == std::mem::discriminant(b)
+}
+
+fn is_disconnect(fault: &Fault, by: &str) -> bool {
+    matches!(fault, Fault::Client { .. }) && by == DISCONNECT
 }
 
 /// A burst continues a loss, so it requires a loss rate.
@@ -104,6 +108,10 @@ impl ClusterCore {
         }
         let mut injected = Vec::new();
         for (id, fault) in ready {
+            if is_disconnect(&fault, &context.by) {
+                self.set_published(&id, false).await?;
+            }
+
             let number = self.fault_registry.next_number();
             let number_and_seed = (number, mix(context.seed ^ mix(injected.len() as u64)));
             let result = match context.extras.outage {
@@ -122,6 +130,13 @@ impl ClusterCore {
             injected.push(self.fault_registry.add(number, entry, context));
         }
         Ok(injected)
+    }
+
+    async fn set_published(&self, id: &NodeId, is_published: bool) -> Result<(), EngineError> {
+        match self.host()?.service_control() {
+            Some(services) => services.set_published(id, is_published).await,
+            None => Ok(()),
+        }
     }
 
     /// Heals the first faults of a request after a later one has failed.
@@ -205,6 +220,10 @@ impl ClusterCore {
         number: u32,
     ) -> Result<(), EngineError> {
         for id in &fault.affected_nodes {
+            if is_disconnect(&fault.fault, &fault.by) {
+                self.set_published(id, true).await?;
+            }
+
             match &fault.fault {
                 outage if fault.name.starts_with(OUTAGE) => {
                     let goes_on = |other: &ActiveFault| {
