@@ -284,7 +284,10 @@ impl RunRecorder {
         let count = self.counts.entry(prefix).or_default();
         *count += 1;
         let name = format!("{prefix}-{count}");
-        let active = ActiveFault::new(name, &fault, affected, links, &nodes);
+        let active = ActiveFault {
+            expect: String::new(),
+            ..ActiveFault::new(name, &fault, affected, links, &nodes)
+        };
         self.faults.push((number, active));
     }
 

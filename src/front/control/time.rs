@@ -12,7 +12,7 @@ use crate::front::control::{
     unknown_route, wait,
 };
 use crate::front::views::log_lines::LogStyle;
-use crate::front::views::step::step_lines;
+use crate::front::views::step::{step_lines, step_sentences};
 use crate::hosts::cluster::host::StepCondition;
 use crate::model::engine::{Engine, EngineError};
 use crate::model::wire::control::NodeState;
@@ -63,7 +63,8 @@ pub(super) async fn change<E: Engine>(State(shared): Shared<E>, body: Bytes) -> 
         let mut report = host.change_time(&caller, request, condition).await?;
 
         if let Some(detail) = detail {
-            report.lines = step_lines(&report, LogStyle::of(&host.info(), true), detail);
+            report.sentences = step_sentences(&report, LogStyle::of(&host.info(), true), detail);
+            report.lines = step_lines(&report.sentences);
         }
         Ok(report)
     })

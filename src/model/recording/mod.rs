@@ -127,6 +127,8 @@ pub struct Recording {
     waiting: Vec<WaitingMessage>,
     /// The last recorded state of a time that does not run.
     time: Option<TimeState>,
+    /// Where the tape ended after the last record of the time.
+    time_recorded_at: u64,
     cluster: ClusterView,
     /// The language of operations, faults and the causes of losses.
     lang: Lang,
@@ -218,6 +220,7 @@ impl Recording {
             fault_kinds: FaultKinds::default(),
             waiting: Vec::new(),
             time: None,
+            time_recorded_at: 0,
             cluster: ClusterView::default(),
             lang: Lang::En,
         }

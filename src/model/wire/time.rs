@@ -269,6 +269,9 @@ pub(crate) struct TimeReport {
     pub(crate) also_dropped: Vec<TravellingMessage>,
     /// What a step or an ended timeout has changed, in lines for people.
     pub(crate) lines: Vec<String>,
+    /// The same lines, each with its time apart from its text.
+    #[serde(default)]
+    pub(crate) sentences: Vec<TimedSentence>,
     /// The state afterwards.
     pub(crate) time: TimeState,
 }
@@ -284,6 +287,17 @@ impl TimeReport {
             _ => Some("the step has ended before its condition held".to_owned()),
         }
     }
+}
+
+/// One line of the report of a step.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct TimedSentence {
+    /// The time since the step began, in microseconds.
+    pub(crate) after_us: u64,
+    /// What has happened, in words.
+    pub(crate) text: String,
 }
 
 /// A moment at which something has changed.

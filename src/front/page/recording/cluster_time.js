@@ -47,6 +47,11 @@ export class ClusterTime {
     return this.marks[this.position(t)].runs;
   }
 
+  /** Returns the mark since which the time has not run; undefined while it runs. */
+  get stop() {
+    return this.marks.at(this.marks.findLastIndex((mark) => mark.runs) + 1);
+  }
+
   /** Returns the time that the cluster had reached at `t`. @param {number} t */
   reached(t) {
     const mark = this.marks[this.position(t)];

@@ -17,7 +17,7 @@ export function linkFault(faults, from, to) {
 
 /** Names the messages to which a fault is limited. @param {string} name As in `--only`. */
 function messageClassText(name) {
-  return { replicate: say("copies"), votes: say("votes") }[name] ?? name;
+  return { replicate: say("replication"), votes: say("votes") }[name] ?? name;
 }
 
 /** Describes each faulty link. @param {Fault[]} faults @returns {Map<string, string>} */
@@ -28,8 +28,8 @@ function describeLinks(faults) {
     if (delayMs || jitterMs) words.push(`+${duration((delayMs || jitterMs || 0) * 1000)}`);
     if (bytesPerSecond) words.push(say("slow"));
     if (cut || loss === 100) words.push(say("dropped"));
-    else if (loss) words.push(say("{loss} % lost", { loss }));
-    const effect = words.join(", ") || say("disturbed");
+    else if (loss) words.push(say("{loss} % loss", { loss }));
+    const effect = words.join(", ") || say("degraded");
     const text = kind !== "links" || (cut && !only?.length) ? "cut" : only?.length === 1 ? labelled(messageClassText(only[0]), effect) : effect;
     for (const { from, to } of links) {
       const key = `${from} ${to}`;

@@ -3,10 +3,12 @@
 import { NUMBERS } from "../base/format.js";
 import { firstWhere } from "../base/lists.js";
 import { ClusterTime } from "./cluster_time.js";
+import { discardEvent, findDiscard } from "./discards.js";
 import { asksForPreVotes, upgradeState, upgradeTraffic } from "./earlier.js";
 import { store, Store } from "./store.js";
 
 /** @import { TimeState } from "./cluster_time.js" */
+/** @import { Discard } from "./discards.js" */
 /** @import { Message, Operation } from "./traffic.js" */
 /** @import { Held, NoEffect } from "./values.js" */
 
@@ -173,6 +175,8 @@ export class Recording {
   events = [];
   /** Those of the events that tell of lost writes, or of writes that were found again. @type {any[]} */
   losses = [];
+  /** @type {Discard[]} */
+  discards = [];
   /** Faults with their beginning and end; the end is null while they last. */
   faults = [];
   /** How the nodes answered the writes of clients. */
@@ -236,8 +240,13 @@ export class Recording {
     segment.lines.push(line);
     segment.records.push(record);
     this.size += line.length;
+
+    const changed = record.view ? [record.view.node] : Object.keys(record.state?.nodes ?? {});
+    const earlier = changed.map((node) => ({ node, view: this.latest.views.get(node) }));
     this.latest.apply(record);
+
     this.index(record);
+    for (const { node, view } of earlier) this.indexDiscard(record.t, node, view);
   }
 
   /** Adds a message, an operation, or a record about the whole run. Returns whether it is one. */
@@ -356,6 +365,7 @@ export class Recording {
     }
     this.events.splice(0, firstWhere(this.events, (one) => one.t >= t));
     this.losses = this.losses.filter((one) => one.t >= t);
+    this.discards = this.discards.filter((one) => one.t >= t);
     this.writes.splice(0, firstWhere(this.writes, (one) => one.t >= t));
     this.leftOut.splice(0, firstWhere(this.leftOut, (one) => one.t >= t));
     this.faults = this.faults.filter((fault) => fault.to === null || fault.to >= t);
@@ -394,6 +404,16 @@ export class Recording {
     if (event.event === "fault-set" && !event.until && event.faultKind === "kill") return;
     this.events.push({ t, ...event });
     if (["lost", "found"].includes(event.event)) this.losses.push(this.events.at(-1));
+  }
+
+  /** @param {number} t @param {string} node @param {View | undefined} before */
+  indexDiscard(t, node, before) {
+    const discard = findDiscard(this.latest, node, before, t);
+    if (!before || !discard) return;
+    this.discards.push(discard);
+
+    const event = discardEvent(this.latest, discard, before);
+    if (event) this.events.push(event);
   }
 
   indexNode(t, id) {

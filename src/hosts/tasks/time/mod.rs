@@ -292,6 +292,14 @@ impl Cluster {
         state
     }
 
+    async fn record_start_of_step(&self) {
+        if let Some(recorder) = &self.core.recorder {
+            let state = self.describe_time().await;
+            recorder.collect();
+            recorder.begin_step(&state);
+        }
+    }
+
     /// Returns how far slow time moves in this frame. It slows down further while a message is about to arrive.
     fn span_of_frame(&self) -> Duration {
         let usual = self.options().election_timeout / FRAMES_OF_TIMEOUT;

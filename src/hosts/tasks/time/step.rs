@@ -40,6 +40,12 @@ pub(super) enum Goal<'a> {
     Timeout(NodeId),
 }
 
+impl Goal<'_> {
+    fn moves_time(&self) -> bool {
+        !matches!(self, Goal::Delivery(_) | Goal::Timeout(_))
+    }
+}
+
 pub(super) struct TimeStep<'a> {
     cluster: &'a Cluster,
     caller: &'a Caller,
@@ -86,6 +92,9 @@ impl<'a> TimeStep<'a> {
     async fn reach(&mut self, goal: Goal<'_>) -> Result<bool, Elapsed> {
         self.ask_all().await?;
         let has_news = self.report.begin();
+        if goal.moves_time() {
+            self.cluster.record_start_of_step().await;
+        }
 
         let time = self.cluster.time();
         let began = time.now();
