@@ -40,7 +40,7 @@ export function answerOf(recording, request) {
   if (outcome === "refused" && !isDead) return { ...refusalOf(recording, request), tone: "no" };
 
   const mayTakeEffect = call !== "get" && outcome === "unknown";
-  const answer = hasAnswer && mayTakeEffect ? say("outcome unknown") : say("no answer");
+  const answer = hasAnswer && mayTakeEffect ? say("outcome unknown") : say("no response");
   if (!mayTakeEffect) return { answer, tone: "no", text: say("The client gets no result from {node}.", { node }) };
 
   const text = say("The client gets no acknowledgement, so it cannot know whether the write will take effect.");
@@ -54,16 +54,16 @@ function readAnswer(recording, read) {
 
   // The values of an engine may be secret, so its recording has no field for them.
   if (values.length === 0 && status === 200)
-    return { answer: "OK", tone: "yes", text: say("{node} answers.", { node }) };
+    return { answer: "OK", tone: "yes", text: say("{node} responds.", { node }) };
 
   const answer = values.length > 0 ? plainValue(...values) : say("no value");
-  const found = say("{node} answers: {value}.", { node, value: answer });
-  const text = values.length > 0 ? found : say("{node} answers that it has no such key.", { node });
+  const found = say("{node} returns {value}.", { node, value: answer });
+  const text = values.length > 0 ? found : say("{node} responds that it has no such key.", { node });
 
   const missed = missedWrite(recording, read);
   if (!missed) return { answer, tone: "yes", text };
 
-  const reason = say("That is stale: {write} was acknowledged before.", { write: writeText(missed) });
+  const reason = say("This is a stale read: {write} was already acknowledged.", { write: writeText(missed) });
   return { answer, tone: "stale", text: sentences(text, reason) };
 }
 
@@ -122,7 +122,7 @@ function refusalOf(recording, request) {
     return { answer: say("not the leader"), text };
   }
 
-  const unsure = say("{node} has no value that is sure to be current, so it refuses the read.", { node });
+  const unsure = say("{node} cannot confirm that its value is current, so it refuses the read.", { node });
   const isUnsure = recording.store.isBuiltIn && status === 503 && level === "linearizable";
   return { answer: say("refused"), text: isUnsure ? unsure : say("{node} refuses the request.", { node }) };
 }
@@ -135,7 +135,7 @@ function noEffectReason(effect, { key, condition }) {
     return say("{key} does not exist", values);
   }
   if (effect === "repeated") return say("another write has used its idempotency key");
-  if (condition === "absent") return say("{key} exists already", values);
+  if (condition === "absent") return say("{key} already exists", values);
   if (condition === "version") return say("{key} does not have that version", values);
   return noEffectText(effect);
 }
@@ -146,9 +146,9 @@ function acknowledgementText({ header, store }, node) {
 
   /** @type {Record<string, string>} */
   const texts = {
-    async: say("{node} acknowledges the write, and waits for no copy.", { node }),
-    quorum: say("{node} acknowledges the write, because a majority has it.", { node }),
-    sync: say("{node} acknowledges the write, because every node has it.", { node }),
+    async: say("{node} acknowledges the write without waiting for replication.", { node }),
+    quorum: say("{node} acknowledges the write, because a quorum has it.", { node }),
+    sync: say("{node} acknowledges the write, because every replica has it.", { node }),
   };
   return texts[header.cluster.mode.replication];
 }

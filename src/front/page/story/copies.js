@@ -5,14 +5,16 @@
 
 import { firstOfEach, firstWhere } from "../base/lists.js";
 import { say } from "../base/words.js";
+import { holdersOf } from "../recording/discards.js";
 import { linkFault } from "../recording/links.js";
 import { entryAt, lastIndex } from "../recording/recording.js";
 import { AFTERMATH, SLACK } from "../recording/times.js";
 import { announcedCommit, appendOf, isRejection } from "../recording/traffic.js";
 import { tellFollowers } from "./elections.js";
 import { holds } from "./history.js";
+import { discardNote } from "./outcomes.js";
 import { effectText, isAnsweredAfterApplying, noteCopies, tellAnswer } from "./requests.js";
-import { failures, flightOf } from "./story.js";
+import { failures, flightOf, lateFailures } from "./story.js";
 import { LISTS, names, sentences, writeText } from "./texts.js";
 
 /** @import { Entry, View } from "../recording/recording.js" */
@@ -162,6 +164,7 @@ export class Copies {
     // The request of this write may have no step, and no node must get an entry before its leader has it.
     this.picture.store(leader, first.source, first.index);
     if (!story.store.hasCommits) this.picture.commit(leader, first.index);
+    story.depart();
 
     const copies = this.broadcastOf(first);
     const flights = [];
@@ -202,8 +205,8 @@ export class Copies {
     const flights = waiting.flatMap((copy) => story.finish(copy.message));
     const effects = waiting.map((copy) => this.deliver(copy));
     const reached = flights.filter((one) => one.fate === "arrived").map((one) => one.to);
-    const text = reached.length > 0 ? say("The late copy reaches {nodes}.", { nodes: names(reached) }) : "";
-    story.add(arrives, sentences(text, failures(flights), ...effects), flights);
+    const text = reached.length > 0 ? say("The delayed replication message from {from} reaches {nodes}.", { from, nodes: names(reached) }) : "";
+    story.add(arrives, sentences(text, lateFailures(flights), ...effects), flights);
   }
 
   /** Stores a copy at its receiver. Returns a sentence if that replaces entries. @param {Copy} copy */
@@ -223,7 +226,7 @@ export class Copies {
     picture.commit(node, story.mode.replication === "async" ? index : Math.min(index, known));
 
     const replaced = picture.struck.slice(struck).map(writeText);
-    return replaced.length > 0 ? say("{node} drops {writes}, which its leader does not have.", { node, writes: LISTS.format(replaced) }) : "";
+    return replaced.length > 0 ? say("{node} discards {writes}, which its leader does not have.", { node, writes: LISTS.format(replaced) }) : "";
   }
 
   /** Tells a confirmation for which a leader waits, and what the leader does then. @param {Message} message */
@@ -236,7 +239,7 @@ export class Copies {
     const writes = story.pending.filter((write) => write.leader === leader && !write.holders.has(node) && isOpen(write) && isConfirmed(write));
     if (!story.store.hasCommits || writes.length === 0 || picture.state.condition(leader) !== "leader") return;
 
-    const { index } = writes[writes.length - 1];
+    const { index, entry } = writes[writes.length - 1];
     const attempt = `${node} ${leader} confirms ${index} ${story.isSlow(message) || message.fate}`;
     if (this.attempts.has(attempt)) return;
     this.attempts.add(attempt);
@@ -244,14 +247,14 @@ export class Copies {
     const flight = story.send(message, say("stored"), "yes");
     if (flight.fate === "arrived") return this.countConfirmation(message, writes, [flight]);
 
-    story.add(sent, sentences(say("{node} confirms entry {index}.", { node, index }), failures([flight])), [flight]);
+    story.add(sent, sentences(say("{node} confirms entry {index}.", { node, index: confirmedIndex(index, entry) }), failures([flight])), [flight]);
     if (flight.fate === "waiting") story.plan(arrives, () => this.countConfirmation(message, writes, story.finish(message)));
   }
 
   /** @param {Message} message @param {PendingWrite[]} writes @param {Flight[]} flights */
   countConfirmation({ from: node, to: leader, arrives, fate, term }, writes, flights) {
     const { story, picture } = this;
-    if (fate !== "arrived") return story.add(arrives, failures(flights), flights);
+    if (fate !== "arrived") return story.add(arrives, lateFailures(flights), flights);
     if (picture.state.condition(leader) !== "leader") return;
 
     const { index, entry, holders } = writes[writes.length - 1];
@@ -263,13 +266,42 @@ export class Copies {
     const commits = hasMajority && picture.view(leader).commit < index && applied?.term === (term || picture.view(leader).term);
     if (commits) picture.commit(leader, index);
 
-    const confirmed = say("{node} confirms entry {index}: {leader} knows that {held} of {count} nodes hold it.", { node, leader, index, held: holders.size, count });
-    story.add(arrives, sentences(confirmed, commits ? say("That is a majority, so {leader} commits it.", { leader }) : "", commits ? effectText(story, leader, index) : ""), flights, aboutEntries(writes.map((write) => write.entry), "confirmation"));
+    // A synchronous write waits for the last confirmation, so no fold may hide that one.
+    const topic = story.mode.replication === "sync" && holders.size === count ? undefined : "confirmation";
+    const confirmed = say("{node} confirms entry {index}: {leader} knows that {held} of {count} nodes hold it.", { node, leader, index: confirmedIndex(index, entry), held: holders.size, count });
+    story.add(arrives, sentences(confirmed, commits ? say("That is a quorum, so {leader} commits it.", { leader }) : "", commits ? effectText(story, leader, index) : ""), flights, aboutEntries(writes.map((write) => write.entry), topic));
 
     for (const { request, holders } of writes) {
       const hasEnough = story.mode.replication === "sync" ? holders.size === count : commits;
-      if (hasEnough && request && isAnsweredAfterApplying(request)) tellAnswer(story, request, arrives);
+      if (hasEnough && request && isAnsweredAfterApplying(request)) this.acknowledge(request, arrives);
     }
+  }
+
+  /**
+   * Without Raft elections, `sync` answers only after a second round, in which the followers may apply the write.
+   * @param {NonNullable<PendingWrite["request"]>} request
+   * @param {number} confirmed When the leader had enough confirmations.
+   */
+  acknowledge(request, confirmed) {
+    const { story } = this;
+    const hasSecondRound = story.mode.replication === "sync" && story.mode.election !== "raft";
+    if (!hasSecondRound) return tellAnswer(story, request, confirmed);
+
+    const ended = Math.max(confirmed, request.ended);
+    story.plan(Math.min(ended, story.until), () => {
+      if (!request.isAnswered) this.tellSecondRound(request.node, ended);
+      tellAnswer(story, request, ended);
+    });
+  }
+
+  /** @param {string} leader @param {number} t */
+  tellSecondRound(leader, t) {
+    const { story } = this;
+    const responses = story.messages.filter((one) => one.to === leader && one.fate === "arrived" && one.sent <= t);
+    const latest = firstOfEach(responses.reverse(), (one) => one.from);
+    const flights = latest.map((one) => flightOf(one, say("yes"), "yes"));
+
+    story.add(t, say("In a second round, every follower confirms that it still follows {leader}.", { leader }), flights);
   }
 
   /** Tells the followers that learn of a commit. @param {Message} first @param {number} commit */
@@ -288,7 +320,7 @@ export class Copies {
     const firsts = firstOfEach(notices.filter((one) => learns(one.to)), (one) => one.to);
 
     for (const { to } of firsts) picture.commit(to, index);
-    const flights = firsts.map((one) => flightOf(one, say("commit {index}", { index }), "ask"));
+    const flights = firsts.map((one) => flightOf(one, say("commit #{index}", { index }), "ask"));
     const values = { leader, index, content: copiedEntryText(/** @type {Entry} */ (entry)), nodes: names(firsts.map((one) => one.to)) };
     story.add(first.arrives, say("{leader} tells {nodes} that entry {index} ({content}) is committed.", values), flights, aboutEntries([/** @type {Entry} */ (entry)], "commit"));
   }
@@ -296,7 +328,9 @@ export class Copies {
   /** @param {Message} message */
   tellRejection(message) {
     const { from: node, to: leader, sent, rejection, lastIndex: index = 0, lastTerm: term = 0, term: ownTerm = 0 } = message;
-    const attempt = `${node} ${leader} rejects ${index} ${ownTerm}`;
+
+    // A dead leader learns nothing from rejections, so one stands for all.
+    const attempt = message.fate === "unheard" ? `${leader} misses a rejection` : `${node} ${leader} rejects ${index} ${ownTerm}`;
     const isStale = rejection === "stale-term";
     const isOutdated = !isStale && lastIndex(this.picture.view(node)) !== index;
     if (!rejection || this.attempts.has(attempt) || isOutdated || !this.story.focus.showsLogs) return;
@@ -305,8 +339,11 @@ export class Copies {
     const text = isStale
       ? say("{node} rejects the entries of {leader}, which it does not accept as the leader in term {term}.", { node, leader, term: ownTerm })
       : say("{node} tells {leader} that their logs do not match: its own ends with entry {index} of term {term}.", { node, leader, index, term });
-    const flight = flightOf(message, say("no"), "no");
-    this.story.add(sent, sentences(text, failures([flight])), [flight]);
+
+    // A running leader misses the answer if it has restarted since its request, or dies later.
+    const isMissed = message.fate === "unheard" && this.picture.state.entries.get(leader)?.state === "up";
+    const flights = isMissed ? [] : [flightOf(message, say("no"), "no")];
+    this.story.add(sent, sentences(text, failures(flights)), flights);
   }
 
   /** @param {Message} message */
@@ -322,8 +359,20 @@ export class Copies {
 
     const [key] = story.focus.keys;
     const value = key === undefined ? undefined : picture.held(node, key)?.values[0];
-    const label = value === undefined ? say("all data") : writeText({ key, value });
-    story.add(arrives, say("{leader} sends all its data to {node}, where it replaces the old data.", { leader, node }), [flightOf(message, label, "ask")]);
+    const label = value === undefined ? say("snapshot") : writeText({ key, value });
+    const text = say("{leader} sends a snapshot to {node}, where it replaces the old data.", { leader, node });
+    story.add(arrives, sentences(text, this.noteDiscard(node, installed.t)), [flightOf(message, label, "ask")]);
+  }
+
+  /** Returns a sentence if a snapshot costs a node a write that others still have. @param {string} node @param {number} t */
+  noteDiscard(node, t) {
+    const { story, picture } = this;
+    const discard = story.recording.discards.find((one) => one.node === node && one.t === t);
+    const write = discard?.writes.findLast((one) => this.isTold(one, one.index));
+    if (!write || holdersOf(picture.state, write).length === 0) return "";
+
+    picture.discardNotes.set(node, discardNote(write));
+    return say("{node} discards {writes}, which its leader does not have.", { node, writes: writeText(write) });
   }
 }
 
@@ -335,6 +384,11 @@ function hasOtherBeginning(view, before) {
 /** @param {Entry[]} entries @param {string} [topic] That of a step about more than no-ops. */
 function aboutEntries(entries, topic) {
   return { topic: entries.length > 0 && entries.every(({ op }) => op === "noop") ? "no-op" : topic };
+}
+
+/** The no-op of a new leader may have the same index as a write at the old one. @param {number} index @param {Entry} entry */
+function confirmedIndex(index, { op, term }) {
+  return op === "noop" ? say("{index} (the no-op of term {term})", { index, term }) : index;
 }
 
 /** @param {Entry} entry */
@@ -352,7 +406,7 @@ export function copyLabel({ entries }, count = entries.length) {
 /** @param {Copy} copy @param {Focus} focus */
 function copyText({ entries, first, index }, { showsLogs }) {
   const list = LISTS.format(entries.slice(-3).map(copiedEntryText));
-  if (!showsLogs) return say("a copy of {writes}", { writes: list });
+  if (!showsLogs) return list;
 
   return entries.length > 1 ? say("entries {first} to {index} ({list})", { first, index, list }) : say("entry {index} ({list})", { index, list });
 }

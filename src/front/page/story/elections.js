@@ -88,7 +88,8 @@ function planLostHeartbeats(story) {
 
     // The fault's own step comes first, although the cluster may record its event after the first message that it drops.
     const { sent } = all[0];
-    const t = Math.min(story.time.together(sent, VIEW_DELAY), ...changes.filter((one) => one.t > sent).map((one) => one.t - SLACK));
+    const healed = eventsOf(story).find((one) => one.event === "fault-undone" && one.t > sent)?.t ?? Infinity;
+    const t = Math.min(story.time.together(sent, VIEW_DELAY), healed - 1, ...changes.filter((one) => one.t > sent).map((one) => one.t - SLACK));
     story.plan(t, () => story.add(t, text, flights, { topic: "timeout" }));
   }
 }
@@ -103,7 +104,8 @@ function tellVictory(story, node, view, t) {
 
   const hasLed = story.history.next(node, 0, (earlier) => earlier.role === "leader" && earlier.term < view.term);
   const hasDied = eventsOf(story).some((one) => one.event === "killed" && one.node === node && one.t < t);
-  picture.notes.set(node, hasLed && !hasDied ? say("stepped down, won again") : say("new leader"));
+  picture.notes.delete(node);
+  picture.leaderNotes.set(node, hasLed && !hasDied ? say("stepped down, won again") : say("new leader"));
   picture.takeRole(node, view);
 
   // A Raft leader begins its term with an empty entry.
@@ -122,13 +124,13 @@ function tellVictory(story, node, view, t) {
 /** @param {Story} story @param {string} node @param {number} term */
 function victoryText(story, node, term) {
   const values = { node, leads: story.store.leads(term) };
-  if (story.store.hasSites) return say("{node} hears no lower id in its site. Without any vote, it {leads}.", values);
+  if (story.store.hasSites) return say("{node} cannot reach a lower id in its site. Without a vote, it {leads}.", values);
   if (!story.store.isBuiltIn) return `${node} ${values.leads}.`;
 
   const texts = {
     raft: say("{node} has the votes of a majority, so it {leads}.", values),
     bully: say("{node} has the votes of a majority, and no node with a higher id objects, so it {leads}.", values),
-    "lowest-id": say("{node} hears no lower id that can lead. Without any vote, it {leads}.", values),
+    "lowest-id": say("{node} cannot reach an eligible node with a lower id. Without a vote, it {leads}.", values),
   };
   return texts[story.mode.election];
 }
@@ -159,8 +161,9 @@ export function tellFollowers(story, leader, term, t) {
   }
 
   const nodes = names(followers.map(({ node }) => node));
-  const text = followers.length > 1 ? say("{nodes} learn that {leader} leads, and follow it.", { leader, nodes }) : say("{nodes} learns that {leader} leads, and follows it.", { leader, nodes });
-  story.add(followers[0].t, sentences(text, ...replaced), flights, replaced.length > 0 ? {} : { topic: "followers" });
+  const text = followers.length > 1 ? say("{nodes} learn that {leader} is the leader and follow it.", { leader, nodes }) : say("{nodes} learns that {leader} is the leader and follows it.", { leader, nodes });
+  const outdated = picture.state.condition(leader) === "killed" ? say("{leader} sent this message before it was killed.", { leader }) : "";
+  story.add(followers[0].t, sentences(text, outdated, ...replaced), flights, replaced.length > 0 ? {} : { topic: "followers" });
 }
 
 /** Tells why a leader gives up, unless it simply follows another one. @param {Story} story @param {string} node @param {View} view @param {number} t */
@@ -179,5 +182,5 @@ function tellStepDown(story, node, view, t) {
   if (!picture.notes.has(node)) picture.notes.set(node, say("stepped down"));
 
   if (hasNewTerm) story.add(t, say("{node} sees the higher term {term}, so it steps down.", { node, term: view.term }), flights);
-  else story.add(t, hasNoQuorum ? say("{node} hears no majority, so it steps down (check-quorum).", { node }) : say("{node} steps down.", { node }));
+  else story.add(t, hasNoQuorum ? say("{node} has not heard from a quorum, so it steps down (check-quorum).", { node }) : say("{node} steps down.", { node }));
 }

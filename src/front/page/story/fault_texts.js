@@ -10,28 +10,33 @@ import { LISTS, names } from "./texts.js";
 
 /** @param {Fault | undefined} fault @param {string[]} ids All nodes. @param {string} what */
 export function faultBeginningText(fault, ids, what) {
-  return (fault && plainFaultText(fault, ids)) || say("A fault begins — {what}.", { what });
+  return (fault && plainFaultText(fault, ids)) || say("A fault is injected — {what}.", { what });
 }
 
 /** @param {Fault | undefined} fault @param {string[]} ids @param {string} what */
 export function faultEndText(fault, ids, what) {
-  if (fault?.kind === "pause" && fault.struck.length === 1) return say("{node} runs again.", { node: fault.struck[0] });
+  if (fault?.kind === "pause" && fault.struck.length === 1) return say("{node} resumes.", { node: fault.struck[0] });
 
   const way = fault?.links?.length && wayText(fault.links, ids);
-  if (way) return say("The fault that disturbed {messages} ends.", { messages: `${affectedMessages(fault)} ${way}` });
+  if (way)
+    return say("The fault that affected {messages} is healed.", { messages: `${affectedMessages(fault)} ${way}` });
 
-  return say("This fault ends — {what}.", { what });
+  return say("This fault is healed — {what}.", { what });
 }
 
 /** @param {Fault} fault @param {string[]} ids */
 function plainFaultText(fault, ids) {
   const { kind, struck, links = [] } = fault;
-  if (kind === "pause" && struck.length === 1) return say("{node} is paused, and answers nobody.", { node: struck[0] });
+  if (kind === "pause" && struck.length === 1)
+    return say("{node} is paused and does not respond.", { node: struck[0] });
   if (links.length === 0) return "";
 
   const parts = partsOf(ids, [fault]).sort((one, other) => one.length - other.length);
   if (parts.length === 2) {
-    return say("A partition separates {nodes} from {others}.", { nodes: names(parts[0]), others: names(parts[1]) });
+    return say("A network partition separates {nodes} from {others}.", {
+      nodes: names(parts[0]),
+      others: names(parts[1]),
+    });
   }
 
   const way = wayText(links, ids);
@@ -42,11 +47,11 @@ function plainFaultText(fault, ids) {
 function affectedMessages({ only = [] }) {
   /** @type {Record<string, string | undefined>} */
   const texts = {
-    replicate: say("the copies"),
+    replicate: say("replication messages"),
     heartbeats: say("the heartbeats"),
-    votes: say("the messages of elections"),
+    votes: say("election messages"),
     snapshots: say("the snapshots"),
-    reads: say("the messages of reads"),
+    reads: say("the messages for reads"),
   };
   return only.length === 0 ? say("the messages") : LISTS.format(only.map((kind) => texts[kind] ?? kind));
 }
@@ -69,9 +74,10 @@ function linkEffectText({ kind, cut, held, loss, delayMs, jitterMs, bytesPerSeco
   if (kind !== "links" || cut || loss === 100) return say("From now on, the network drops {messages}.", { messages });
 
   const effects = [loss, delayMs, bytesPerSecond].filter(Boolean);
+  if (held && effects.length === 0) return say("From now on, the network holds back {messages}.", { messages });
   if (effects.length !== 1 || held || jitterMs) return "";
 
-  if (loss) return say("From now on, the network drops {messages} with a chance of {loss} %.", { messages, loss });
-  if (!delayMs) return say("From now on, {messages} travel slowly.", { messages });
-  return say("From now on, {messages} arrive {time} late.", { messages, time: duration(delayMs * 1000) });
+  if (loss) return say("From now on, the network drops {messages} with a probability of {loss} %.", { messages, loss });
+  if (!delayMs) return say("From now on, {messages} have a bandwidth limit.", { messages });
+  return say("From now on, {messages} are delayed by {time}.", { messages, time: duration(delayMs * 1000) });
 }

@@ -7,6 +7,7 @@ import { AFTERMATH, VIEW_DELAY } from "../recording/times.js";
 import { isSameId, isWrite } from "../recording/traffic.js";
 import { asInLog, hasWrite, heldAt } from "../recording/values.js";
 import { faultBeginningText, faultEndText } from "./fault_texts.js";
+import { timeOfFault } from "./fault_times.js";
 import { holds } from "./history.js";
 import { writeText } from "./texts.js";
 
@@ -17,12 +18,19 @@ import { writeText } from "./texts.js";
 
 const FAULT_EVENTS = ["killed", "crashed", "wiped", "revived", "fault-set", "fault-undone"];
 
+/** The state of a node after each event. @type {Record<string, string | undefined>} */
+const NODE_STATES = { killed: "killed", crashed: "down", revived: "up" };
+
 /** @param {Story} story */
 export function planFaults(story) {
-  for (const event of eventsOf(story)) {
+  const candidates = [...unshownEvents(story), ...eventsOf(story, VIEW_DELAY)];
+  const dated = candidates.map((event) => ({ ...event, happened: timeOfFault(story, event) }));
+  const events = dated.filter(({ happened }) => happened <= story.until);
+
+  for (const event of events) {
     // A kill has an event of its own besides that of its fault.
     const isFault = FAULT_EVENTS.includes(event.event) && event.faultKind !== "kill";
-    if (isFault) story.planBarrier(event.event === "killed" ? timeOfKill(story, event) : event.t, () => tellFault(story, event));
+    if (isFault) story.planBarrier(event.happened, () => tellFault(story, event));
   }
 
   // A new or removed member changes what a majority is.
@@ -34,19 +42,30 @@ export function planFaults(story) {
   for (const [node, lane] of story.recording.lanes) {
     const isBack = (/** @type {any} */ spell, /** @type {number} */ at) => lane[at - 1]?.condition === "killed" && spell.condition !== "silent";
     for (const { t } of lane.filter((spell, at) => spell.t > story.from && isBack(spell, at))) {
-      const hasEvent = eventsOf(story).some((one) => one.event === "revived" && one.node === node && Math.abs(one.t - t) < AFTERMATH);
+      const hasEvent = events.some((one) => one.event === "revived" && one.node === node && Math.abs(one.t - t) < AFTERMATH);
       if (!hasEvent) story.planBarrier(t, () => tellFault(story, { t, event: "revived", node }));
     }
   }
 }
 
-/** A kill is recorded when the node has ended, so after the first messages and clients that miss it. @param {Story} story @param {{node: string, t: number}} event */
-function timeOfKill({ messages, recording }, { node, t }) {
-  const unheard = messages.filter((one) => one.to === node && one.fate === "unheard").map((one) => one.arrives);
-  const unanswered = recording.operations.filter((one) => one.node === node && one.status === undefined && one.outcome === "unknown").map((one) => one.ended ?? t);
+/** A story may begin between the event of a fault and the state that shows it. @param {Story} story */
+function unshownEvents({ recording, history, picture, from }) {
+  const [next] = history.clusters;
+  if (!next) return [];
 
-  const since = Math.max(t - VIEW_DELAY, recording.spell(node, t - 1)?.t ?? 0);
-  return Math.min(t, ...[...unheard, ...unanswered].filter((time) => time > since));
+  const earlier = recording.recordsBetween(from - VIEW_DELAY, from);
+  const since = earlier.findLast(({ cluster }) => cluster)?.t ?? from - VIEW_DELAY;
+
+  const recent = recording.events.filter(({ t }) => since < t && t < from);
+  return recent.filter((event) => hasTakenEffect(next.cluster, event) && !hasTakenEffect(picture.state.cluster, event));
+}
+
+/** @param {Cluster} cluster @param {{event: string, node: string, name: string}} event */
+function hasTakenEffect(cluster, { event, node, name }) {
+  const newState = NODE_STATES[event];
+  if (!newState) return showsEvent(cluster, event, name);
+
+  return cluster.nodes.some(({ id, state }) => id === node && state === newState);
 }
 
 /** @param {Picture} picture @param {Cluster} cluster */
@@ -55,13 +74,13 @@ function takeMembers({ state }, cluster) {
   state.setCluster({ ...state.cluster, nodes });
 }
 
-/** @param {Story} story */
-export function eventsOf({ recording, from, until }) {
-  return recording.events.filter(({ t }) => t >= from && t <= until);
+/** @param {Story} story @param {number} [margin] How long after the period an event still counts. */
+export function eventsOf({ recording, from, until }, margin = 0) {
+  return recording.events.filter(({ t }) => t >= from && t <= until + margin);
 }
 
 /** @param {Story} story @param {any} event */
-function tellFault(story, { t, event, node, name, what }) {
+function tellFault(story, { t, happened = t, event, node, name, what }) {
   const { picture, history, recording } = story;
 
   // The cluster records its new state just before or after the event. A loss gets a step of its own.
@@ -76,19 +95,20 @@ function tellFault(story, { t, event, node, name, what }) {
   if (event === "fault-undone") noteRepair(story, name, cluster);
   picture.state.setCluster({ ...cluster, lost: picture.state.cluster.lost });
 
+  if (event === "killed" || event === "crashed") picture.notes.delete(node);
   if (event === "revived") restart(story, node, t);
   if (event === "wiped") picture.takeData(node, recording.at(t).views.get(node) ?? picture.view(node));
   story.forgetDropped(({ from, to }) => from === node || linkFault(cluster.faults, from, to) === "");
 
   const texts = {
-    killed: say("{node} is killed, and sends nothing any more.", { node }),
+    killed: say("{node} is killed and stops sending messages.", { node }),
     crashed: say("{node} crashes.", { node }),
     wiped: say("The disk of {node} is wiped.", { node }),
-    revived: say("{node} starts again, with what its disk holds.", { node }),
+    revived: say("{node} restarts with the data on its disk.", { node }),
     "fault-set": faultBeginningText(cluster.faults.find((fault) => fault.name === name), cluster.nodes.map(({ id }) => id), what),
-    "fault-undone": hadLinkFaults && !hasLinkFaults(cluster) ? say("The network works again.") : faultEndText(ended, cluster.nodes.map(({ id }) => id), what),
+    "fault-undone": hadLinkFaults && !hasLinkFaults(cluster) ? say("The network is healed.") : faultEndText(ended, cluster.nodes.map(({ id }) => id), what),
   };
-  story.add(t, texts[event]);
+  story.add(happened, texts[event]);
 }
 
 /** Marks the nodes that a fault of links has kept from their leader, if they hear it again. @param {Story} story @param {string} name @param {Cluster} next */
@@ -103,7 +123,7 @@ function noteRepair({ picture }, name, next) {
   for (const node of minority) picture.notes.set(node, say("back after a partition"));
 
   const isOneLink = parts.length === 1 && repaired.length === 1;
-  if (isOneLink) picture.notes.set(repaired[0].to, say("its link is repaired"));
+  if (isOneLink) picture.notes.set(repaired[0].to, say("its link is healed"));
 }
 
 /** @param {Cluster} cluster */
@@ -124,7 +144,7 @@ function showsEvent({ faults }, event, name) {
  * @param {string | null} changed
  */
 function nodesAfter(state, next, event, changed) {
-  const newState = { killed: "killed", crashed: "down", revived: "up" }[event];
+  const newState = NODE_STATES[event];
 
   return next.nodes.map((node) => {
     if (node.id === changed) return { ...node, state: newState ?? node.state };
@@ -138,7 +158,7 @@ function nodesAfter(state, next, event, changed) {
 function restart({ picture, history }, node, t) {
   const first = history.next(node, t - VIEW_DELAY, (view) => view.role === "follower" && !view.leader);
 
-  picture.notes.set(node, say("started again"));
+  picture.notes.set(node, say("restarted"));
   if (first && first.t < t + VIEW_DELAY) picture.takeView(node, first.view);
   else if (picture.view(node).role) picture.change(node, { role: "follower", leader: null });
 }
@@ -179,6 +199,9 @@ function tellLoss(story, write) {
     const after = history.next(node, since, (view) => !hasLostWrite(view, write));
     if (after) picture.takeData(node, after.view);
   }
+
+  // The note of a lost write takes the place of that of its discard.
+  picture.discardNotes.clear();
 
   strikeLost(story, write);
   picture.state.setCluster({ ...picture.state.cluster, lost: picture.state.cluster.lost + 1, missing: 0 });

@@ -1,6 +1,11 @@
 // @ts-check
 // Shortens the replay of a card. A step may name a topic, and steps of the same topic in a row become one.
 // That one shows the picture of the last, so a fold loses sentences, but no change.
+//
+// Elections keep their causes. A step that `wins` belongs to the winning round, which a card about an election shows in
+// full. A step with a `candidacy` begins a term, and a fold keeps that short sentence.
+
+import { withDepartures } from "./story.js";
 
 /** @import { ReplayStep } from "./story.js" */
 
@@ -22,15 +27,30 @@ const FOLDED_TOPICS = [
 
 /** @param {ReplayStep[]} steps @param {boolean} hasRequests A card without requests is about its election. */
 export function foldSteps(steps, hasRequests) {
-  // The first refusal explains why an election fails.
-  const refusal = steps.find((step) => step.refusesVote && (step.decides || !hasRequests));
-  let folded = steps.map((step) => (step === refusal ? { ...step, topic: undefined } : step));
+  let folded = joinFirstRefusals(withDepartures(steps), hasRequests);
+  if (!hasRequests) folded = folded.map((step) => (step.wins ? { ...step, topic: undefined } : step));
 
   for (const topics of hasRequests ? FOLDED_TOPICS : FOLDED_TOPICS.slice(0, -1)) {
     if (folded.findIndex((step) => step.decides) < MAX_STEPS_TO_ANSWER) break;
     folded = runsOfTopics(folded, topics).map(foldRun);
   }
   return folded;
+}
+
+/**
+ * The first refusals explain why an election fails, and a split vote needs two. They share a step that no fold takes.
+ * @param {ReplayStep[]} steps
+ * @param {boolean} hasRequests
+ */
+function joinFirstRefusals(steps, hasRequests) {
+  const first = steps.findIndex((step) => step.refusesVote && (step.decides || !hasRequests));
+  if (first < 0) return steps;
+
+  const refusals = steps.slice(first, first + 2).filter((step) => step.refusesVote);
+  const joined = { ...foldRun(refusals), topic: undefined, decides: refusals.some((step) => step.decides) };
+  if (refusals.length > 1) joined.flights = [refusals[0].flights[0], ...joined.flights];
+
+  return [...steps.slice(0, first), joined, ...steps.slice(first + refusals.length)];
 }
 
 /** @param {ReplayStep[]} steps @param {string[]} topics */
@@ -48,17 +68,28 @@ function runsOfTopics(steps, topics) {
   return runs;
 }
 
-/** Keeps the victories of a run, or else its first and last sentences. @param {ReplayStep[]} run @returns {ReplayStep} */
+/** Keeps the victories of a run, or else its outline. @param {ReplayStep[]} run @returns {ReplayStep} */
 function foldRun(run) {
   const last = run[run.length - 1];
   if (run.length === 1) return last;
 
   const parts = run.flatMap((step) => step.parts ?? [step]);
   const victories = parts.filter((step) => step.topic === "victory");
-  const kept = victories.length > 0 ? victories : [parts[0], parts[parts.length - 1]];
-  const text = kept.map((step) => step.text).join(parts.length > 2 ? " … " : " ");
+  const kept = victories.length > 0 ? victories.map((step) => step.text) : outlineOf(parts);
+  const text = kept.join(parts.length > kept.length ? " … " : " ");
 
   const moving = run.findLast((step) => step.flights.some((one) => one.tone !== "faint" && !one.wasUnderWay)) ?? last;
   const flights = victories.length > 0 ? last.flights.filter(({ fate }) => fate !== "arrived") : moving.flights;
-  return { ...last, text, flights, parts };
+  const { departure } = victories.length > 0 ? last : moving;
+
+  return { ...last, text, flights, departure, parts };
+}
+
+/** Returns the first and last sentences, and the latest candidacies between them. @param {ReplayStep[]} parts */
+function outlineOf(parts) {
+  if (parts.length === 2) return parts.map((step) => step.text);
+
+  const candidacies = parts.slice(1, -1).filter((step) => step.candidacy);
+  const kept = [parts[0], ...candidacies.slice(-2), parts[parts.length - 1]];
+  return kept.map((step) => step.candidacy ?? step.text);
 }

@@ -3,6 +3,7 @@
 // so that the replay tells little else.
 
 import { firstOfEach } from "../base/lists.js";
+import { discardsOf, holdersOf, isOnlyOnDeadNodes } from "../recording/discards.js";
 import { namesWrite } from "../recording/lost.js";
 import { entryAt, lastIndex } from "../recording/recording.js";
 import { AFTERMATH, SLACK, VIEW_DELAY } from "../recording/times.js";
@@ -98,7 +99,7 @@ export function endOfWrite(recording, write, found) {
 
   if (found) {
     const decided = write.outcome === "unknown" ? timeOfDecision(recording, found, write) : write.ended;
-    return endOfEntry(recording, found, write.invoked, decided);
+    return Math.max(endOfEntry(recording, found, write.invoked, decided), endOfHolders(recording, found));
   }
   return recording.store.hasSites && write.outcome !== "refused" ? endOfSiteWrite(recording, write) : write.ended;
 }
@@ -111,11 +112,29 @@ function endOfLoss(recording, t, write) {
   return Math.max(t, ...times) + 1;
 }
 
-/** Returns when the leader of an open entry has applied it or dropped it. @param {Recording} recording @param {FoundEntry} found @param {ClientRequest} write */
+/** Returns when the last node has discarded an entry, or has died with it; 0 if none has. @param {Recording} recording @param {FoundEntry} found */
+function endOfHolders(recording, { entry, index }) {
+  const write = { ...entry, index };
+  const discards = discardsOf(recording, write);
+
+  const isMissing = isOnlyOnDeadNodes(recording.latest, write);
+  const holders = isMissing ? holdersOf(recording.latest, write) : [];
+  const deaths = recording.events.filter(({ event }) => event === "killed" || event === "crashed");
+  const death = deaths.findLast(({ node }) => holders.includes(node));
+
+  return Math.max(0, death?.t ?? 0, ...discards.map(({ t }) => t));
+}
+
+/** Returns when an open entry is committed or dropped. Its leader may be dead by then. @param {Recording} recording @param {FoundEntry} found @param {ClientRequest} write */
 function timeOfDecision(recording, { leader, index, entry }, { ended }) {
   const history = new NodeHistory(recording, ended, recording.time.after(ended, MAX_FOLLOWED));
 
-  return history.next(leader, 0, (view) => view.commit >= index || !holds(view, index, entry))?.t ?? ended;
+  const atLeader = history.next(leader, 0, (view) => view.commit >= index || !holds(view, index, entry));
+  const commits = firstTimes(history, (view) => view.commit >= index);
+  if (commits.length > 0) return Math.max(atLeader?.t ?? ended, Math.min(...commits));
+
+  // The entry is still open, so the replay shows how far it has come.
+  return Math.max(atLeader?.t ?? ended, ...firstTimes(history, (view) => holds(view, index, entry)));
 }
 
 /**

@@ -9,7 +9,6 @@ import { say } from "../base/words.js";
 import { entryAt } from "../recording/recording.js";
 import { hasWrite, heldAt, noEffectAt } from "../recording/values.js";
 import { holds } from "./history.js";
-import { plainValue } from "./texts.js";
 
 /** @import { State, View } from "../recording/recording.js" */
 /** @import { Held } from "../recording/values.js" */
@@ -23,6 +22,10 @@ export class Picture {
   struck = [];
   /** What has happened to a node that its state no longer shows, such as a restart. @type {Map<string, string>} */
   notes = new Map();
+  /** The notes that hold only while their nodes lead. @type {Map<string, string>} */
+  leaderNotes = new Map();
+  /** The notes on discarded writes that are not lost yet. @type {Map<string, string>} */
+  discardNotes = new Map();
 
   /** @param {State} state @param {NodeHistory} history @param {string[]} keys Those whose values the nodes show. */
   constructor(state, history, keys) {
@@ -34,6 +37,12 @@ export class Picture {
   /** @param {string} node */
   view(node) {
     return /** @type {View} */ (this.state.views.get(node) ?? {});
+  }
+
+  /** @param {string} node */
+  note(node) {
+    const leads = this.state.condition(node) === "leader";
+    return this.notes.get(node) ?? (leads ? this.leaderNotes : this.discardNotes).get(node);
   }
 
   /** @param {string} node @param {Partial<View>} fields */
@@ -125,7 +134,7 @@ export class Picture {
       const { key = "", value = "" } = entry;
       const isApplied = index <= view.commit;
       this.strike(node, key, value, isApplied ? undefined : index);
-      if (!isApplied) this.notes.set(node, say("dropped {value} from its log", { value: plainValue(value) }));
+      if (!isApplied) this.notes.set(node, say("dropped entry #{index} from its log", { index }));
     }
   }
 

@@ -4,17 +4,19 @@
 
 import { firstWhere } from "../base/lists.js";
 import { say } from "../base/words.js";
+import { discardsOf, missingWrites } from "../recording/discards.js";
 import { lostWrites } from "../recording/lost.js";
 import { AFTERMATH } from "../recording/times.js";
 import { isRead, isWrite, requestOf } from "../recording/traffic.js";
 import { answerOf } from "./answers.js";
 import { Copies } from "./copies.js";
 import { hasLinkFaults, strikeEarlierLosses } from "./faults.js";
+import { discardNote } from "./outcomes.js";
 import { SiteCopies } from "./sites.js";
 import { Story } from "./story.js";
 import { names, requestText } from "./texts.js";
 
-/** @import { Recording, View } from "../recording/recording.js" */
+/** @import { Recording, State, View } from "../recording/recording.js" */
 /** @import { Operation } from "../recording/traffic.js" */
 /** @import { Exchange, Focus, Scene } from "./story.js" */
 
@@ -42,8 +44,23 @@ export function presentOf(recording, t) {
   surroundingsByRun.set(recording.header, surroundings);
 
   const { focus, flights, struck, exchanges } = surroundings;
-  const state = withAwaitedNodes(recording, t);
+  const state = withDiscards(recording, withAwaitedNodes(recording, t), t);
   return { focus, scene: { t, state, time: state.time, flights, progress: 1, struck, exchanges } };
+}
+
+/** A value that goes back needs a note, also before its write counts as lost. @param {Recording} recording @param {State} recorded @param {number} t */
+function withDiscards(recording, recorded, t) {
+  const missing = missingWrites(recorded);
+  if (missing.length === 0) return recorded;
+
+  const state = recorded.copy();
+  for (const write of missing) {
+    for (const { node } of discardsOf(recording, write, t)) {
+      const view = state.views.get(node);
+      if (view) state.views.set(node, { ...view, note: discardNote(write) });
+    }
+  }
+  return state;
 }
 
 /** With `sync`, a committed write still waits for every node, and no box would show why. @param {Recording} recording @param {number} t */

@@ -21,21 +21,24 @@ export function refusalReason(story, round, answer) {
     case "leads":
       return say("it leads term {term} itself", { term });
     case "lost-disk":
-      return say("it lost its disk, and may not vote yet");
+      return say("it lost its disk and may not vote yet");
     case "old-term":
-      return say("it is in term {term} already", { term });
+      return say("it is already in term {term}", { term });
     case "has-voted":
       if (vote === from) return say("it has voted for itself in this term");
       return say("it has voted for {node} in this term", { node: vote ?? say("another node") });
     case "older-log":
-      if (!last) return say("its log is newer");
-      return say("its log is newer, with entry {index} of term {term}", { index: lastIndex(view), term: last.term });
+      if (!last) return say("its log is more up to date");
+      return say("its log is more up to date, with entry {index} of term {term}", {
+        index: lastIndex(view),
+        term: last.term,
+      });
     case "higher-id":
       return say("it has a higher id");
     case "less-data":
-      return say("{candidate} has restarted, and may lack data", { candidate: round.candidate });
+      return say("{candidate} has restarted and may lack data", { candidate: round.candidate });
     case "hears-leader":
-      return leader ? say("it still follows {leader}", { leader }) : say("its own timeout has not run out");
+      return leader ? say("it still follows {leader}", { leader }) : say("its own timeout has not expired");
     default:
       return say("the recording does not show why");
   }

@@ -43,7 +43,7 @@ function tellNoLeader(story, request) {
   const text = requestText(request);
   story.exchanges = [...story.exchanges, { request: text, node: say("leader"), answer: say("no leader"), tone: "no" }];
 
-  story.add(request.ended, say("A client finds no leader that takes {request}.", { request: text }));
+  story.add(request.ended, say("A client finds no leader that accepts {request}.", { request: text }));
   request.lastStep = story.steps.length - 1;
 }
 
@@ -96,10 +96,10 @@ function tellAppend(story, request) {
   story.pending.push(write);
 
   if (story.mode.replication !== "async" && story.nodeCount > 1) {
-    return story.add(invoked, say("{node} appends the write to its log as entry {index}, and waits for copies.", { node, index }), [], { topic: "append" });
+    return story.add(invoked, say("{node} appends the write to its log as entry {index} and waits for replication.", { node, index }), [], { topic: "append" });
   }
   picture.commit(node, index);
-  story.add(invoked, sentences(say("{node} stores the write, and applies it at once.", { node }), effectText(story, node, index)), [], { topic: "append" });
+  story.add(invoked, sentences(say("{node} stores the write and applies it immediately.", { node }), effectText(story, node, index)), [], { topic: "append" });
   if (isAnsweredAfterApplying(request)) tellAnswer(story, request, invoked);
 }
 
@@ -111,7 +111,7 @@ function tellSiteWrite(story, request) {
 
   if (stored) {
     story.picture.takeValue(node, key, stored);
-    story.add(invoked, say("{node} stores the write, and applies it at once.", { node }));
+    story.add(invoked, say("{node} stores the write and applies it immediately.", { node }));
   } else if (own.length > 0 && keepsValue(story, node, key, invoked)) {
     story.add(invoked, say("{node} keeps {value}.", { node, value: plainValue(...own) }));
   }
@@ -127,6 +127,7 @@ export function tellAnswer(story, request, t) {
   // A node acknowledges only what it has committed, also if the recording lacks the confirmations.
   const write = story.pending.find((one) => one.request === request);
   if (write && isAnsweredAfterApplying(request)) story.picture.commit(write.leader, write.index);
+  story.depart();
 
   const { node, hasAnswer } = request;
   const { answer, tone, text } = answerOf(story.recording, request);
@@ -143,10 +144,10 @@ function unappliedText({ picture }, { node, key }, write) {
   const waits = (/** @type {string} */ id) => numberedEntries(picture.view(id)).some((entry) => entry.key === key && entry.index > picture.view(id).commit && entry.index === (write ?? entry).index);
   const waiting = (write ? [...picture.state.entries.keys()] : [node]).filter(waits);
   if (waiting.length === 0) return "";
-  if (!write) return say("{node} has stored a later write, and not yet applied it.", { node });
+  if (!write) return say("{node} has stored a later write but not yet applied it.", { node });
 
   const nodes = names(waiting);
-  return waiting.length > 1 ? say("{nodes} have stored the write, and not yet applied it.", { nodes }) : say("{nodes} has stored the write, and not yet applied it.", { nodes });
+  return waiting.length > 1 ? say("{nodes} have stored the write but not yet applied it.", { nodes }) : say("{nodes} has stored the write but not yet applied it.", { nodes });
 }
 
 /** A busy cluster leaves out messages. A view of the node still shows what the read has seen. @param {Story} story @param {ToldRequest} request */
@@ -161,7 +162,7 @@ function catchUpWithRead(story, request) {
 
   const wasKnown = picture.held(node, key) !== null;
   picture.takeData(node, shown.view);
-  if (wasKnown) story.add(invoked, say("Meanwhile, {node} has got {write}.", { node, write: writeText({ key, value }) }));
+  if (wasKnown) story.add(invoked, say("Meanwhile, {node} has received {write}.", { node, write: writeText({ key, value }) }));
 }
 
 /** Plans the messages by which a node makes sure that a linearizable read is current. @param {Story} story @param {ToldRequest} request */
@@ -177,8 +178,8 @@ function planReadChecks(story, { node, level, invoked, ended }) {
 
   const checks = [
     { messages: question ? [question] : [], label: say("committed?"), tone: "ask", text: say("{node} asks its leader {leader} which entries are committed.", { node, leader }) },
-    { messages: asked, label: say("do I lead?"), tone: "ask", text: say("Before it answers, {leader} asks the others whether it still leads.", { leader }) },
-    { messages: confirmed, label: say("yes"), tone: "yes", text: say("{leader} hears from {nodes} that it still leads.", { leader, nodes: names(confirmed.map((one) => one.from)) }) },
+    { messages: asked, label: say("still leader?"), tone: "ask", text: say("Before it responds, {leader} asks the others whether it is still the leader.", { leader }) },
+    { messages: confirmed, label: say("yes"), tone: "yes", text: say("{leader} learns from {nodes} that it is still the leader.", { leader, nodes: names(confirmed.map((one) => one.from)) }) },
     { messages: answer ? [answer] : [], label: say("committed"), tone: "yes", text: say("{leader} tells {node} which entries it needs for the read.", { node, leader }) },
   ];
 

@@ -8,7 +8,7 @@ import { SLACK } from "../recording/times.js";
 import { ballotOf } from "../recording/traffic.js";
 import { victoriesOf } from "./elections.js";
 import { refusalReason } from "./refusals.js";
-import { failures, flightOf } from "./story.js";
+import { failures, flightOf, lateFailures } from "./story.js";
 import { names, sentences } from "./texts.js";
 
 /** @import { Recording } from "../recording/recording.js" */
@@ -17,7 +17,7 @@ import { names, sentences } from "./texts.js";
 
 /**
  * The requests that a candidate sent at once, and the answers to them. `kind` is `pre-vote`, `vote` or `ping`.
- * @typedef {{candidate: string, kind: string, term: number, requests: Message[], answers: Message[]}} Round
+ * @typedef {{candidate: string, kind: string, term: number, requests: Message[], answers: Message[], wins?: boolean}} Round
  */
 
 /** A story tells this many rounds that elect nobody, and only counts the others. */
@@ -82,11 +82,13 @@ function courseOf({ candidate, kind, requests, answers }) {
 export function planRounds(story) {
   const rounds = roundsOf(story);
   const winning = winningRounds(story, rounds);
+  for (const round of winning) round.wins = true;
 
   // A node that pings and does not win only waits for its leader.
-  const failed = rounds.filter((round) => round.kind !== "ping" && !winning.includes(round));
-  const hasEnded = (/** @type {Round} */ round) => !story.time.runsAt(story.until) || round.requests.every((one) => one.arrives <= story.until);
-  const firsts = firstOfEach(failed.filter(hasEnded), courseOf);
+  const failed = rounds.filter((round) => round.kind !== "ping" && !round.wins);
+  const firstAttempts = story.time.runsAt(story.until) ? [] : firstOfEach(failed, ({ candidate, kind }) => `${candidate} ${kind}`);
+  const mayTell = (/** @type {Round} */ round) => firstAttempts.includes(round) || round.requests.every((one) => one.arrives <= story.until);
+  const firsts = firstOfEach(failed.filter(mayTell), courseOf);
   const hasClient = story.requests.length > 0;
   const refused = story.tellsRefusal ? rounds.filter((round) => round.answers.some((one) => one.granted === false)) : [];
   const told = [...new Set([...winning, ...refused.slice(0, 1), ...firsts.slice(0, hasClient ? 1 : MAX_FAILED_ROUNDS)])];
@@ -119,8 +121,8 @@ function planRound(story, round) {
 }
 
 /** @param {Round} round */
-function topicOfRound({ kind }) {
-  return kind === "vote" ? "vote" : "pre-vote";
+function aboutRound({ kind, wins }) {
+  return { topic: kind === "vote" ? "vote" : "pre-vote", wins };
 }
 
 /** Sums up rounds that get no steps of their own. @param {Story} story @param {Round[]} rounds @param {number} end */
@@ -156,7 +158,7 @@ function standAsCandidate({ picture }, { candidate, kind, term }) {
 }
 
 /** Tells why a node begins a round, unless it is a candidate already. @param {Story} story @param {string} node @param {number} t @param {boolean} isPreVote */
-export function tellTimeout(story, node, t, isPreVote) {
+export function tellTimeout(story, node, t, isPreVote, wins = false) {
   const { picture, recording } = story;
   if (picture.state.condition(node) === "candidate") return;
 
@@ -164,7 +166,7 @@ export function tellTimeout(story, node, t, isPreVote) {
   const began = since?.condition === "candidate" ? Math.min(since.t, t) : t;
   picture.change(node, { role: "candidate", leader: null, votes: [], isPreVote });
 
-  story.add(began, timeoutText(story, node, began), [], { topic: "timeout" });
+  story.add(began, timeoutText(story, node, began), [], { topic: "timeout", wins });
 }
 
 /** @param {Story} story @param {string} node @param {number} began */
@@ -172,38 +174,58 @@ function timeoutText({ recording, time }, node, began) {
   const before = recording.at(began - 1);
   const left = timeLeft(before.time, node);
   const passed = time.ofAction(began) - time.reached(began - 1);
-  if (left && passed === 0) return say("The election timeout of {node} is ended by hand.", { node });
+  if (left && passed === 0) return say("The election timeout of {node} is triggered manually.", { node });
 
   const deadline = before.views.get(node)?.deadline ?? Infinity;
   const hasRunOut = before.time ? (left ?? Infinity) <= passed + SLACK : deadline <= began + SLACK;
-  return hasRunOut ? say("The election timeout of {node} runs out: it has heard no leader.", { node }) : say("{node} tries to become the leader.", { node });
+  return hasRunOut ? say("The election timeout of {node} expires: it has not heard from a leader.", { node }) : say("{node} tries to become the leader.", { node });
+}
+
+/** Tells the timeout after which a Raft candidate tries a new term. @param {Story} story @param {Round} round */
+function tellRetry(story, { candidate: node, kind, term, requests, wins }) {
+  const view = story.picture.view(node);
+  const hasFailed = view.role === "candidate" && !view.isPreVote && view.term < term;
+  if (story.mode.election !== "raft" || kind !== "vote" || !hasFailed) return;
+
+  const text = say("{node} has not won term {term}. Its election timeout expires again, so it retries.", { node, term: view.term });
+  story.add(requests[0].sent, text, [], { topic: "timeout", wins });
 }
 
 /** @param {Story} story @param {Round} round */
 function tellBallot(story, round) {
   const { candidate: node, kind, term, requests } = round;
   const { sent } = requests[0];
-  tellTimeout(story, node, sent, kind === "pre-vote");
+  tellRetry(story, round);
+  tellTimeout(story, node, sent, kind === "pre-vote", round.wins);
   standAsCandidate(story, round);
 
   const texts = {
-    ping: say("{node} asks {nodes} for a sign of life.", { node, nodes: names(requests.map((one) => one.to)) }),
-    "pre-vote": say("{node} asks whether the others would vote for it. This pre-vote changes no term.", { node }),
-    vote: say("{node} votes for itself, and asks the others for their votes in term {term}.", { node, term }),
+    ping: say("{node} probes {nodes} for liveness.", { node, nodes: names(requests.map((one) => one.to)) }),
+    "pre-vote": say("{node} asks whether the others would vote for it. This pre-vote does not change the term.", { node }),
+    vote: say("{node} votes for itself and asks the others for their votes in term {term}.", { node, term }),
   };
   const late = requests.filter((one) => one.fate === "arrived" && story.isSlow(one));
-  const flights = requests.map((one) => (late.includes(one) ? story.send(one, ballotLabel(round), "ask") : flightOf(one, ballotLabel(round), "ask")));
-  story.add(sent, sentences(texts[kind], failures(flights)), flights, { topic: topicOfRound(round) });
+  const unheard = requests.filter((one) => one.fate === "unheard" && story.picture.state.entries.get(one.to)?.state === "up");
+  const flights = requests.map((one) => (late.includes(one) || unheard.includes(one) ? story.send(one, ballotLabel(round), "ask") : flightOf(one, ballotLabel(round), "ask")));
+  const candidacy = kind === "vote" ? say("{node} votes for itself in term {term}.", { node, term }) : undefined;
+  story.add(sent, sentences(texts[kind], failures(flights)), flights, { ...aboutRound(round), candidacy });
 
-  if (late.length > 0) story.plan(late[0].arrives, () => tellLateBallot(story, late));
+  if (late.length > 0) story.plan(late[0].arrives, () => tellLateBallot(story, round, late));
+  for (const request of unheard) story.plan(request.arrives, () => tellUnheardBallot(story, round, request));
 }
 
-/** @param {Story} story @param {Message[]} requests */
-function tellLateBallot(story, requests) {
+/** Tells a request whose receiver has died while it was in flight. @param {Story} story @param {Round} round @param {Message} request */
+function tellUnheardBallot(story, round, request) {
+  const flights = story.finish(request);
+  story.add(request.arrives, lateFailures(flights), flights, aboutRound(round));
+}
+
+/** @param {Story} story @param {Round} round @param {Message[]} requests */
+function tellLateBallot(story, { wins }, requests) {
   const [{ from: node, arrives }] = requests;
   const flights = requests.flatMap((one) => story.finish(one));
 
-  story.add(arrives, say("The late request of {node} reaches {nodes}.", { node, nodes: names(requests.map((one) => one.to)) }), flights, { topic: "vote" });
+  story.add(arrives, say("The delayed request from {node} reaches {nodes}.", { node, nodes: names(requests.map((one) => one.to)) }), flights, { topic: "vote", wins });
 }
 
 /** @param {Story} story @param {Round} round @param {Message} answer */
@@ -227,7 +249,10 @@ function tellVote(story, round, answer) {
   const labels = { ping: say("alive"), "pre-vote": say("yes"), vote: say("vote, term {term}", { term }) };
   const flight = flightOf(answer, isYes ? labels[kind] : say("no"), isYes ? "yes" : "no");
   const text = isYes ? grantText(story, round, node) : say("{node} refuses: {reason}.", { node, reason: refusalReason(story, round, answer) });
-  story.add(arrives, sentences(text, failures([flight])), [flight], { topic: topicOfRound(round), refusesVote: !isYes });
+
+  flight.wasUnderWay = fate === "arrived" && !story.isOpen(answer) && story.nextBarrier(answer.sent) < arrives;
+  const remark = flight.wasUnderWay ? say("This response was sent before the fault began.") : "";
+  story.add(arrives, sentences(text, remark, failures([flight])), [flight], { ...aboutRound(round), refusesVote: !isYes });
 }
 
 /** @param {Story} story @param {Round} round @param {string} node */

@@ -7,7 +7,7 @@ import { AFTERMATH, SLACK, VIEW_DELAY } from "../recording/times.js";
 import { hasSameValues, hasWrite, heldAt } from "../recording/values.js";
 import { BROADCAST } from "./copies.js";
 import { noteCopies } from "./requests.js";
-import { failures, flightOf } from "./story.js";
+import { failures, flightOf, lateFailures } from "./story.js";
 import { LISTS, names, plainValue, sentences, writeText } from "./texts.js";
 
 /** @import { Message, Write } from "../recording/traffic.js" */
@@ -101,8 +101,9 @@ export class SiteCopies {
     if (!this.isUntold(first)) return;
 
     for (const write of this.news(first)) this.showAtSender(first, write);
+    story.depart();
 
-    const entries = say("a copy of {writes}", { writes: LISTS.format(this.news(first).map(writeText)) });
+    const entries = LISTS.format(this.news(first).map(writeText));
     const flights = [];
     const effects = [];
     for (const message of this.broadcastOf(first)) {
@@ -135,7 +136,7 @@ export class SiteCopies {
     const flights = this.story.finish(message);
     if (this.news(message).length === 0) return;
 
-    const text = message.fate === "arrived" ? say("The late copy reaches {nodes}.", { nodes: message.to }) : failures(flights);
+    const text = message.fate === "arrived" ? say("The delayed replication message from {from} reaches {nodes}.", { from: message.from, nodes: message.to }) : lateFailures(flights);
 
     this.story.add(message.arrives, sentences(text, ...this.deliver(message)), flights);
   }
@@ -154,7 +155,7 @@ export class SiteCopies {
 
       const value = plainValue(...own);
       if (!merged) return keepsValue(this.story, node, write.key, message.arrives) ? say("{node} keeps {value}.", { node, value }) : "";
-      return (picture.held(node, write.key)?.values.length ?? 0) > own.length ? say("{node} keeps both values.", { node }) : say("At {node}, it replaces {value}.", { node, value });
+      return (picture.held(node, write.key)?.values.length ?? 0) > own.length ? say("{node} keeps both values as siblings.", { node }) : say("At {node}, it replaces {value}.", { node, value });
     });
   }
 }

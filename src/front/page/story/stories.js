@@ -13,17 +13,18 @@ import { planElections } from "./elections.js";
 import { planFaults, planLosses } from "./faults.js";
 import { foldSteps } from "./folds.js";
 import { holds, NodeHistory } from "./history.js";
+import { tellOutcome } from "./outcomes.js";
 import { endOfRead, endOfWrite, findEntry, periodOfElection } from "./periods.js";
 import { focusAt } from "./present.js";
 import { planRequest } from "./requests.js";
 import { SiteCopies } from "./sites.js";
-import { Story } from "./story.js";
+import { Story, withDepartures } from "./story.js";
 import { names, requestText } from "./texts.js";
 
 /** @import { Recording, View } from "../recording/recording.js" */
 /** @import { ClientRequest, Message, Operation } from "../recording/traffic.js" */
 /** @import { ToldRequest } from "./requests.js" */
-/** @import { Focus } from "./story.js" */
+/** @import { Flight, Focus } from "./story.js" */
 
 /** The replay of a write also tells this many other writes of its key, because one of them may replace it. */
 const MAX_RIVALS = 3;
@@ -108,6 +109,7 @@ export function operationStory(recording, operation) {
 
   const steps = story.run(say("This is the cluster before the request."));
   tellRest(story);
+  if (found) tellOutcome(story, request, found);
   story.end();
 
   const title = writes ? say("A write with {replication}", { replication: story.mode.replication }) : say("A read");
@@ -150,8 +152,10 @@ function rivalsOf({ recording, until }, { key, invoked }) {
 /** Returns only those steps of an operation in which messages move. @param {Recording} recording @param {Operation} operation */
 export function travelSteps(recording, operation) {
   const { steps } = operationStory(recording, operation);
+  const moves = (/** @type {Flight} */ { tone, fate, wasUnderWay }) =>
+    tone !== "faint" && (!wasUnderWay || fate === "arrived");
 
-  return steps.filter(({ flights }) => flights.some((one) => one.tone !== "faint" && !one.wasUnderWay));
+  return withDepartures(steps).filter(({ flights }) => flights.some(moves));
 }
 
 /**
@@ -211,7 +215,7 @@ function tellRest(story) {
 
   story.add(
     until,
-    say("More has happened meanwhile. The picture now shows {nodes} as at the end.", { nodes: names(changed) }),
+    say("More has happened since. The picture now shows the final state of {nodes}.", { nodes: names(changed) }),
   );
   return true;
 }

@@ -26,9 +26,11 @@ import { names, sentences } from "./texts.js";
  * @typedef {{from: string, to: string, label: string, tone: string, fate: string, wasUnderWay?: boolean}} Flight
  * A request as the client sees it. `answer` is null while the client waits.
  * @typedef {{request: string, node: string, answer: string | null, tone: string, invoked?: number}} Exchange
- * A step of a replay: its sentence, and what the picture shows once its flights have arrived.
- * @typedef {{t: number, text: string, state: State, flights: Flight[], struck: Picture["struck"], exchanges: Exchange[],
- *   decides?: boolean, topic?: string, refusesVote?: boolean, parts?: ReplayStep[]}} ReplayStep
+ * A step of a replay: its sentence, and what the picture shows once its flights have arrived. They leave in the
+ * picture of the step before, unless it has a `departure`.
+ * @typedef {{t: number, state: State, struck: Picture["struck"], exchanges: Exchange[]}} Still
+ * @typedef {{t: number, text: string, state: State, flights: Flight[], struck: Picture["struck"], exchanges: Exchange[], departure?: Still,
+ *   decides?: boolean, topic?: string, refusesVote?: boolean, wins?: boolean, candidacy?: string, parts?: ReplayStep[]}} ReplayStep
  * What the picture shows in one frame. `progress` says how far the messages have come, from 0 to 1.
  * @typedef {Omit<ReplayStep, "text"> & {progress: number, time?: TimeState | null}} Scene
  * The keys whose values the nodes show, and whether they show their logs.
@@ -46,18 +48,36 @@ export function flightOf({ from, to, fate }, label, tone) {
   return { from, to, fate, label, tone };
 }
 
+/** Returns what the picture shows while the messages of a step are in flight. @param {ReplayStep[]} steps @param {number} at @returns {Still} */
+export function departureOf(steps, at) {
+  return steps[at].departure ?? steps[at - 1] ?? steps[at];
+}
+
+/** Gives each step its departure, so that it keeps its causes when other steps are left out. @param {ReplayStep[]} steps @returns {ReplayStep[]} */
+export function withDepartures(steps) {
+  return steps.map((step, at) => ({ ...step, departure: departureOf(steps, at) }));
+}
+
 /** Returns sentences about the messages that did not arrive; nothing if all did. @param {{to: string, fate: string}[]} messages */
 export function failures(messages) {
   const receivers = (/** @type {string} */ fate) => messages.filter((one) => one.fate === fate).map((one) => one.to);
-  const parts = [...new Set(receivers("unheard"))].map((node) => say("{node} does not run.", { node }));
+  const parts = [...new Set(receivers("unheard"))].map((node) => say("{node} is not running.", { node }));
 
   const [lost, waiting] = [receivers("lost"), receivers("waiting")];
   if (lost.length === 1) parts.push(say("The network drops the message to {nodes}.", { nodes: lost[0] }));
   if (lost.length > 1) parts.push(say("The network drops the messages to {nodes}.", { nodes: names(lost) }));
-  if (waiting.length === 1) parts.push(say("The message to {nodes} is still on its way.", { nodes: waiting[0] }));
-  if (waiting.length > 1) parts.push(say("The messages to {nodes} are still on their way.", { nodes: names(waiting) }));
+  if (waiting.length === 1) parts.push(say("The message to {nodes} is still in flight.", { nodes: waiting[0] }));
+  if (waiting.length > 1) parts.push(say("The messages to {nodes} are still in flight.", { nodes: names(waiting) }));
 
   return sentences(...parts);
+}
+
+/** Like `failures`, for messages that left in an earlier step. @param {Flight[]} flights */
+export function lateFailures(flights) {
+  const unheard = flights.filter(({ fate }) => fate === "unheard");
+  const texts = unheard.map(({ from, to, label }) => say("The message from {from} ({label}) does not arrive, because {to} went down.", { from, to, label }));
+
+  return sentences(...texts, failures(flights.filter((flight) => !unheard.includes(flight))));
 }
 
 export class Story {
@@ -79,6 +99,8 @@ export class Story {
   requests = [];
   /** Whether the first refused vote gets a step, even if it changes nothing. */
   tellsRefusal = false;
+  /** That of the next step. @type {Still | undefined} */
+  departure;
 
   /** @param {Recording} recording @param {number} from @param {number} until @param {Focus} focus @param {Message[]} [waiting] */
   constructor(recording, from, until, focus, waiting) {
@@ -125,6 +147,8 @@ export class Story {
 
   /** Plans a beat past which no step moves. @param {number} t @param {() => void} tell */
   planBarrier(t, tell) {
+    if (t > this.until) return;
+
     this.barriers.splice(firstWhere(this.barriers, (barrier) => barrier > t), 0, t);
     this.plan(t, tell);
   }
@@ -147,15 +171,26 @@ export class Story {
     return this.steps;
   }
 
-  /** Adds a step that ends in the present picture. @param {number} t @param {string} text @param {Flight[]} [flights] @param {Pick<ReplayStep, "topic" | "refusesVote">} [about] */
+  /** Lets the messages of the next step leave in the present picture, in which their sender has what it sends. */
+  depart() {
+    this.departure = this.pictureAt(this.steps[this.steps.length - 1].t);
+  }
+
+  /** Adds a step that ends in the present picture. @param {number} t @param {string} text @param {Flight[]} [flights] @param {Pick<ReplayStep, "topic" | "refusesVote" | "wins" | "candidacy">} [about] */
   add(t, text, flights = [], about = {}) {
     const before = this.steps.at(-1)?.t ?? this.from;
     const time = Math.max(t, before);
 
+    // A message may outlive its sender, but does not leave a dead node.
+    for (const flight of flights) {
+      if (this.picture.state.condition(flight.from) === "killed") flight.wasUnderWay = true;
+    }
+
     const shown = [...flights, ...this.restingFlights(flights)];
     const heartbeats = this.heartbeats(before, time, shown);
 
-    this.steps.push({ ...this.pictureAt(time), ...about, text, flights: [...shown, ...heartbeats] });
+    this.steps.push({ ...this.pictureAt(time), ...about, text, flights: [...shown, ...heartbeats], departure: this.departure });
+    this.departure = undefined;
   }
 
   /** Lets the last step last until the end of the period, whose state it shows. */
@@ -169,7 +204,7 @@ export class Story {
     state.time = this.recording.at(t).time;
     for (const [node, recorded] of this.recording.at(t).views) {
       const deadline = this.deadline(node, recorded, t);
-      state.views.set(node, { ...this.picture.view(node), deadline, note: this.picture.notes.get(node) });
+      state.views.set(node, { ...this.picture.view(node), deadline, note: this.picture.note(node) });
     }
     return { t, state, struck: this.picture.stillStruck(), exchanges: this.exchanges };
   }
@@ -210,6 +245,7 @@ export class Story {
   /** Returns whether a message needs a step of its own to arrive. @param {Message} message */
   isSlow({ from, to, sent, arrives, fate }) {
     if (fate === "lost") return false;
+    if (fate === "unheard" && this.picture.state.entries.get(to)?.state === "up") return true;
 
     const isAhead = (/** @type {Message} */ one) => one.from === from && one.to === to && one.fate === "arrived" && one.sent < sent && one.arrives > sent;
     if (!this.time.runsAt(sent) && [...this.resting.keys()].some(isAhead)) return true;

@@ -14,7 +14,7 @@ export function describeTravelling(message) {
 
   if (isRejection(message) || (type === "vote-ack" && !granted)) return { label: say("no"), tone: "no" };
   if (granted) return { label: pre ? say("yes") : say("vote, term {term}", { term: forTerm }), tone: "yes" };
-  if (typeof stored === "number") return { label: say("stored {index}", { index: stored }), tone: "yes" };
+  if (typeof stored === "number") return { label: say("stored #{index}", { index: stored }), tone: "yes" };
   if (type === "probe-ack" || type === "heartbeat-ack") return { label: say("alive"), tone: "yes" };
 
   // Many requests for votes travel at once, so they leave out their term.
@@ -33,8 +33,8 @@ function travellingRequest(message) {
   if (ballot) return ballotLabel(ballot);
   if (isHeartbeat(message)) return say("heartbeat");
   if (entries.length > 0) return copyLabel({ entries }, message.count);
-  if (type === "append") return say("commit {index}", { index: commit });
-  if (type === "install-snapshot") return say("all data");
+  if (type === "append") return say("commit #{index}", { index: commit });
+  if (type === "install-snapshot") return say("snapshot");
   if (type === "read-index") return say("committed?");
 
   return type ?? text;
