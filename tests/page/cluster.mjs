@@ -51,6 +51,13 @@ export class Cluster {
 
   /** Starts a cluster that ends with the test. */
   static async up(test, ...options) {
+    const cluster = await Cluster.start(test, ...options);
+    await cluster.settle();
+    return cluster;
+  }
+
+  /** Like `up`, without waiting for a leader. */
+  static async start(test, ...options) {
     const cluster = new Cluster();
     const timers = ["--heartbeat=100ms", "--election-timeout=1500ms"];
     const output = await cluster.run("up", "-d", "--json", "--port=0", "--control-port=0", ...timers, ...options);
@@ -60,7 +67,6 @@ export class Cluster {
     cluster.urls = new Map(nodes.map(({ id, url }) => [id, url]));
     cluster.control = nodes[0].control;
 
-    await cluster.settle();
     return cluster;
   }
 

@@ -25,7 +25,7 @@ function stepsOf(recording, position) {
 test("a value that looks like an entry adds none to an earlier recording", () => {
   const steps = stepsOf(raft, 0);
 
-  inOrder(steps, "put a=b = meet 3@1 to", "sends entry 2 (a=b = meet 3@1) to node-2 and node-3", "a majority has it");
+  inOrder(steps, "put a=b = meet 3@1 to", "sends entry 2 (a=b = meet 3@1) to node-2 and node-3", "a quorum has it");
   assert.deepEqual(shownValues(steps.at(-1), "a=b"), Array(3).fill("meet 3@1"));
 });
 
@@ -37,7 +37,7 @@ test("a refused write of an earlier recording becomes no value", () => {
 });
 
 test("a key beyond the first twelve of an earlier recording is unknown", () => {
-  const [answer] = inOrder(stepsOf(raft, -1), "node-1 answers: 1.");
+  const [answer] = inOrder(stepsOf(raft, -1), "node-1 returns 1.");
 
   assert.deepEqual(shownValues(answer, "z"), ["?", "?", "?"]);
 });
@@ -49,7 +49,7 @@ test("an election of an earlier recording has its votes", () => {
 });
 
 test("siblings of an earlier recording stay apart", () => {
-  const [answer] = inOrder(stepsOf(sites, -1), "answers:");
+  const [answer] = inOrder(stepsOf(sites, -1), "returns");
   const [{ values }] = answer.state.views.get("node-1").data.keys;
 
   assert.deepEqual([...values].sort(), ['"a | b"', '"c"']);

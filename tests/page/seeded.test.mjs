@@ -1,5 +1,5 @@
 // Random requests and faults in each mode. After each one, the test asks the nodes themselves what they hold. Then it
-// compares the end of every replay with those answers. SEED chooses other runs.
+// compares the end of every replay with those answers, and checks each frame on the way. SEED chooses other runs.
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -7,9 +7,11 @@ import { isDeepStrictEqual } from "node:util";
 
 import { entryAt, lastIndex } from "../../src/front/page/recording/recording.js";
 import { heldAt } from "../../src/front/page/recording/values.js";
-import { electionStory, operationStory } from "../../src/front/page/story/stories.js";
+import { foldSteps } from "../../src/front/page/story/folds.js";
+import { electionStory, operationStory, travelSteps } from "../../src/front/page/story/stories.js";
 import { abridged, plainValue } from "../../src/front/page/story/texts.js";
 import { Cluster, recordingOf } from "./cluster.mjs";
+import { checkFrames } from "./frames.mjs";
 
 const SEED = Number(process.env.SEED ?? 1);
 
@@ -139,6 +141,16 @@ function storiesOf(recording) {
   ];
 }
 
+/** The live picture and the lessons leave out steps. */
+function checkShortened(recording, operation) {
+  const keys = [operation.key];
+  checkFrames(recording, keys, travelSteps(recording, operation));
+
+  const { steps } = operationStory(recording, operation);
+  steps.at(-1).decides = true;
+  checkFrames(recording, keys, foldSteps(steps, true));
+}
+
 function drawn(state, node, keys) {
   const view = state.views.get(node);
   return { values: keys.map((key) => heldAt(view, key)?.values), log: view?.log, commit: view?.commit };
@@ -216,7 +228,7 @@ function outline({ steps, focus }, original) {
 
 describe(`replays of random runs, seed ${SEED}`, { concurrency: 4 }, () => {
   for (const [number, mode] of [...ONE_LEADER, ...SEVERAL_LEADERS].entries()) {
-    it(`end in what the nodes held, whatever the keys and values are: ${mode.join(" ")}`, async (test) => {
+    it(`show causes first, and end in what the nodes held, whatever the keys and values are: ${mode.join(" ")}`, async (test) => {
       const cluster = await Cluster.up(test, ...mode);
       const run = new Run(cluster, 7919 * SEED + number);
       await run.play();
@@ -227,6 +239,9 @@ describe(`replays of random runs, seed ${SEED}`, { concurrency: 4 }, () => {
       const confirmed = checks.filter(Boolean).length;
       test.diagnostic(`the nodes confirmed ${confirmed} of ${checks.length} boxes`);
       assert.ok(3 * confirmed > checks.length);
+
+      for (const { focus, steps } of stories) checkFrames(cluster.recording, focus.keys, steps);
+      for (const operation of cluster.recording.operations) checkShortened(cluster.recording, operation);
 
       const { recording, original } = renamed(cluster.lines);
       for (const [at, story] of storiesOf(recording).entries()) {

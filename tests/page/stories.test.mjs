@@ -33,14 +33,14 @@ describe("a story", { concurrency: 4 }, () => {
     await cluster.send("node-1", "GET", "lock");
 
     const write = await stepsOf(cluster, -2);
-    const parts = ["Eve (if absent)", "appends", "sends entry", "has no effect", "lock exists already"];
+    const parts = ["Eve (if absent)", "appends", "sends entry", "has no effect", "lock already exists"];
     const [, appended] = inOrder(write, ...parts);
     assert.deepEqual([...appended.state.views.values()].map(lastIndex).sort(), [14, 14, 15]);
     assert.equal(lastIndex(appended.state.views.get(await cluster.leader())), 15);
     assert.equal(noEffectAt(write.at(-1).state.views.get("node-1"), 15), "condition-failed");
 
     const read = await stepsOf(cluster, -1);
-    inOrder(read, "node-1 answers: Ann.");
+    inOrder(read, "node-1 returns Ann.");
     for (const step of [...write, ...read]) assert.deepEqual(shownValues(step, "lock"), ["Ann", "Ann", "Ann"]);
   });
 
@@ -62,7 +62,7 @@ describe("a story", { concurrency: 4 }, () => {
     await cluster.settle();
 
     const steps = await stepsOf(cluster, -1);
-    const [, , lost] = inOrder(steps, "acknowledges", "The network works again", "the write is lost");
+    const [, , lost] = inOrder(steps, "acknowledges", "The network is healed", "the write is lost");
     assert.deepEqual(shownValues(lost, "x"), ["1", "1", "1"]);
     assert.deepEqual(lost.struck, [{ node: "node-1", key: "x", value: "2", index: undefined }]);
     assert.doesNotMatch(wholeText(steps), /commit/);
@@ -77,7 +77,7 @@ describe("a story", { concurrency: 4 }, () => {
     await cluster.send("node-1", "GET", "user");
     await cluster.send("node-3", "GET", "user");
 
-    const [answer] = inOrder(await stepsOf(cluster, -1), "30}. That is stale");
+    const [answer] = inOrder(await stepsOf(cluster, -1), "30}. This is a stale read");
     const { scene, focus } = presentOf(cluster.recording, cluster.recording.last);
     for (const { flights } of [answer, scene]) {
       assert.match(flights.find(({ fate, to }) => fate === "waiting" && to === "node-3").label, /^user = .*31}$/);
@@ -88,12 +88,21 @@ describe("a story", { concurrency: 4 }, () => {
   });
 
   it("says that followers have stored a write that they have not applied", async (test) => {
-    const cluster = await Cluster.up(test, "--replication=sync", "--nodes=2");
+    const cluster = await Cluster.up(test, "--replication=sync", "--election=raft", "--nodes=2");
+    await cluster.leadBy("node-1");
     await put(cluster, "note", "");
 
-    const parts = ['put note = "" to node-1', "node-2 has stored the write, and not yet applied it"];
+    const parts = ['put note = "" to node-1', "node-2 has stored the write but not yet applied it"];
     const [, answer] = inOrder(await stepsOf(cluster, 0), ...parts);
     assert.deepEqual(shownValues(answer, "note"), ['""', "-"]);
+  });
+
+  it("acknowledges a synchronous write after its second round, in which the followers apply it", async (test) => {
+    const cluster = await Cluster.up(test, "--replication=sync");
+    await put(cluster, "x", 1);
+
+    const [, , answer] = inOrder(await stepsOf(cluster, 0), "3 of 3", "second round", "acknowledges");
+    assert.deepEqual(shownValues(answer, "x"), ["1", "1", "1"]);
   });
 
   it("copies a key with an equals sign between sites", async (test) => {
@@ -101,12 +110,12 @@ describe("a story", { concurrency: 4 }, () => {
     await put(cluster, "a=b", "c");
 
     const steps = await stepsOf(cluster, 0);
-    inOrder(steps, "put a=b = c", "a copy of a=b = c");
+    inOrder(steps, "put a=b = c", "sends a=b = c");
     assert.deepEqual(shownValues(steps[0], "a=b"), ["-", "-", "-", "-"]);
     assert.deepEqual(shownValues(steps.at(-1), "a=b"), ["c", "c", "c", "c"]);
   });
 
-  const rounds = { "lowest-id": "for a sign of life", bully: "votes for node-2", raft: "would vote for node" };
+  const rounds = { "lowest-id": "for liveness", bully: "votes for node-2", raft: "would vote for node" };
   for (const [election, round] of Object.entries(rounds)) {
     it(`tells the messages of an election beside the values: ${election}`, async (test) => {
       const cluster = await Cluster.up(test, `--election=${election}`);
@@ -134,9 +143,9 @@ describe("a story", { concurrency: 4 }, () => {
 
     inOrder(
       cardSteps(recording, { began, keys: [], recorded: { ended: recording.last } }),
-      "From now on, the messages of elections between all nodes arrive 400 ms late.",
-      "From now on, the network drops the copies between node-1 and node-2.",
-      "A partition separates node-3 from node-1 and node-2.",
+      "From now on, election messages between all nodes are delayed by 400 ms.",
+      "From now on, the network drops replication messages between node-1 and node-2.",
+      "A network partition separates node-3 from node-1 and node-2.",
     );
   });
 
