@@ -40,7 +40,7 @@ export function clientFigure({ x, y, width, height }) {
 function exchangeRow({ request, node, answer, tone }, isStopped) {
   const reply =
     answer === null
-      ? html("i", {}, isStopped ? say("waits for a step …") : say("waits …"))
+      ? html("i", {}, isStopped ? say("waiting for a step …") : say("waiting …"))
       : html("b", { class: tone }, answer);
   const mark = answer !== null && tone === "stale" ? [" ", html("mark", {}, `⚠ ${say("stale")}`)] : [];
   const cells = [

@@ -53,13 +53,15 @@ function createToken({ from, tone, fate }, label, size) {
     return { token: svg("g", {}, dot, ...(sign ? [svg("path", { class: "sign", d: sign })] : [])), extent: { width: 14, height: 14 } };
   }
 
-  const note = { lost: say("from {node}: dropped", { node: from }), waiting: say("delayed") }[fate] ?? (tone === "stale" ? `⚠ ${say("stale")}` : "");
+  const note = { lost: say("from {node}: dropped", { node: from }), waiting: say("delayed") }[fate] ?? "";
+  // The room between the nodes and the client holds only one line.
+  const text = tone === "stale" ? `${label} ⚠ ${say("stale")}` : label;
   const indent = sign ? TOKEN_SIGN : 0;
-  const width = Math.max(textWidth(label, size), textWidth(note, size - 4)) + indent + 20;
+  const width = Math.max(textWidth(text, size), textWidth(note, size - 4)) + indent + 20;
   const height = size + 12 + (note ? size - 3 : 0);
   const baseline = -height / 2 + size + 3.5;
 
-  const parts = [svg("rect", { ...boxAround([0, 0], { width, height }), rx: 13 }), svg("text", { class: "label", x: indent / 2, y: baseline, "font-size": size }, label)];
+  const parts = [svg("rect", { ...boxAround([0, 0], { width, height }), rx: 13 }), svg("text", { class: "label", x: indent / 2, y: baseline, "font-size": size }, text)];
   if (sign) parts.push(svg("path", { class: "sign", d: sign, transform: `translate(${17 - width / 2} 0)` }));
   if (note) parts.push(svg("text", { class: "note", x: indent / 2, y: baseline + size - 2, "font-size": size - 4 }, note));
   return { token: svg("g", {}, ...parts), extent: { width, height } };
@@ -97,6 +99,19 @@ function routeOf(flight, flights, places, extent) {
   return { way: wide, middle: stopOnLink(wide, places) };
 }
 
+/** A token that stays must not seem to lie on another link of its sender. In a larger ring, links cross anyway. @param {Flight} flight @param {Places} places */
+function otherLinks(flight, places) {
+  if (!staysOnLink(flight) || flight.from === CLIENT || places.centres.size > 3) return [];
+
+  const others = [...places.centres.keys()].filter((id) => id !== flight.from && id !== flight.to);
+  return others.flatMap((id) => wayBetween(places, flight.from, id)?.boxes() ?? []);
+}
+
+/** Returns whether a token on an arrow would leave too little of it to show its direction. @param {Way} way @param {Extent} extent */
+function hidesArrow(way, extent) {
+  return way.length - 2 * way.exit(extent) < 2 * ARROW_HEAD;
+}
+
 export class Flights {
   arrows = svg("g", { "aria-hidden": "true" });
   tokens = svg("g", { "aria-hidden": "true" });
@@ -106,6 +121,8 @@ export class Flights {
   room = null;
   /** Each function draws one message at a progress from 0 to 1. @type {((progress: number) => void)[]} */
   movers = [];
+  /** The nodes without a note. Messages of the client use that room, to stay on their arrows. @type {string[]} */
+  blankNotes = [];
 
   /** @param {Flight[]} flights @param {number} progress @param {Places} places @param {Labels} room What the nodes and the faults have taken. */
   draw(flights, progress, places, room) {
@@ -129,8 +146,9 @@ export class Flights {
 
   /** @param {Flight} flight @param {Places} places @param {Labels} labels */
   create(flight, places, labels) {
+    const isOfClient = [flight.from, flight.to].includes(CLIENT);
     // Labels of many messages would cover each other.
-    const isCrowded = places.centres.size > MAX_CAPTIONED && this.flights.length > 3 && ![flight.from, flight.to].includes(CLIENT);
+    const isCrowded = places.centres.size > MAX_CAPTIONED && this.flights.length > 3 && !isOfClient;
     const { token, extent } = createToken(flight, isCrowded ? "" : shortened(flight.label ?? "", MAX_TOKEN_LETTERS), TOKEN_SIZE);
 
     const route = routeOf(flight, this.flights, places, extent);
@@ -139,8 +157,9 @@ export class Flights {
     const { way, middle } = route;
     const [first, last] = [flight.wasUnderWay ? middle : 0, staysOnLink(flight) ? middle : way.length];
     const wanted = staysOnLink(flight) ? middle : Math.max(way.length / 2, way.length - ARROW_HEAD - 8 - way.exit(extent));
+    const arrowParts = isOfClient && hidesArrow(way, extent) ? way.boxes() : [];
     const tip = boxAround(way.point(way.length - ARROW_HEAD / 2), { width: ARROW_HEAD, height: ARROW_HEAD });
-    const rest = labels.place(way, wanted, extent, [tip]);
+    const rest = labels.place(way, wanted, extent, [tip, ...arrowParts, ...otherLinks(flight, places)], isOfClient ? this.blankNotes : []);
     const start = isMoving(flight) ? way.point(first) : rest;
 
     const trail = svg("line", { class: "trail" });
@@ -148,17 +167,20 @@ export class Flights {
     const ahead = flight.fate === "waiting" ? [svg("line", { class: "ahead", x1: middle, x2: way.length })] : [];
     const arrow = svg("g", { class: `flight ${flight.tone}`, transform: `translate(${way.from}) rotate(${degrees(way.angle)})` }, ...ahead, trail, head);
 
+    const pointer = svg("path", { class: "pointer", d: way.pointerFrom(rest, extent) });
+
     this.movers.push((progress) => {
       const reached = first + progress * (last - first);
       const hasEnded = progress === 1 || !isMoving(flight);
       const fate = hasEnded ? flight.fate : "moving";
 
+      set(pointer, { visibility: !hasEnded && "hidden" });
       set(trail, { x2: Math.max(0, reached - ARROW_HEAD / 2) });
       set(head, { transform: `translate(${fate === "waiting" ? way.length : reached} 0)`, class: `head ${fate}` });
       set(token, { transform: `translate(${pointBetween(start, rest, progress)})`, class: `token ${fate}` });
     });
 
-    const carrier = svg("g", { class: `flight ${flight.tone}`, "data-from": flight.from, "data-to": flight.to }, token);
+    const carrier = svg("g", { class: `flight ${flight.tone}`, "data-from": flight.from, "data-to": flight.to }, pointer, token);
     return [{ arrow, carrier }];
   }
 }

@@ -70,6 +70,22 @@ export class Way {
     return new Way(this.point(0, shift), this.point(this.length, shift));
   }
 
+  /** Returns small boxes that cover the way. */
+  boxes() {
+    const side = 2 * SHIFTS.along;
+    const boxAt = (_, at) => boxAround(this.point((at + 0.5) * side), { width: side, height: side });
+
+    return Array.from({ length: Math.ceil(this.length / side) }, boxAt);
+  }
+
+  /** Returns a path that ties a label to the way; empty if it touches the way. @param {Point} centre @param {Extent} extent */
+  pointerFrom(centre, extent) {
+    const label = boxAround(centre, extent);
+    const touches = this.boxes().some((box) => sharedArea(box, label) > 0);
+
+    return touches ? "" : `M${centre}L${this.point(this.length / 2)}`;
+  }
+
   /** Returns how far the way runs from the centre of a box to its edge. @param {Extent} extent */
   exit({ width, height }) {
     const [dx, dy] = polar(this.angle);
@@ -90,16 +106,18 @@ export class Labels {
    * @param {number} wanted The distance from the beginning of the way.
    * @param {Extent} extent
    * @param {Box[]} [avoided] What only this label must leave free.
+   * @param {string[]} [blankNotes] The nodes whose room for a note this label may use.
    * @returns {Point}
    */
-  place(way, wanted, extent, avoided = []) {
+  place(way, wanted, extent, avoided = [], blankNotes = []) {
     const padded = { width: extent.width + 6, height: extent.height + 6 };
+    const taken = this.taken.filter(({ noteOf }) => !noteOf || !blankNotes.includes(noteOf));
     // To cover what is there counts twice as much as to cover what may come.
-    const obstacles = [...this.taken, ...this.taken, ...avoided];
+    const obstacles = [...taken, ...taken, ...avoided];
     let best = { cost: Infinity, point: way.point(wanted) };
 
     // Between two close boxes, the only free places lie beyond the ends of the way.
-    const beyond = way.length < 2 * extent.height ? SHIFTS.most * SHIFTS.along : 0;
+    const beyond = way.length < Math.max(2 * extent.height, extent.width / 2) ? SHIFTS.most * SHIFTS.along : 0;
 
     for (let along = (wanted % SHIFTS.along) - beyond; along <= way.length + beyond; along += SHIFTS.along) {
       for (let side = -SHIFTS.most; side <= SHIFTS.most; side++) {

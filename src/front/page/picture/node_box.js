@@ -107,7 +107,7 @@ export class NodeBox {
 
     this.term = svg("text", { class: "term", x: x + width - 8, y: y + 23 });
     this.caption = svg("text", { class: "caption", x: x + 50, y: y + 42 });
-    this.detail = svg("text", { class: "detail", y: y + height + 21 });
+    this.detail = svg("text", { class: "detail", y: y + height + 15 });
     this.placeName(shortName, box);
 
     this.group = svg(
@@ -158,7 +158,7 @@ export class NodeBox {
     set(this.group, { class: `node ${condition} ${plate.kind} ${isOld ? "old" : ""}` });
     setText(this.term, typeof view?.term === "number" ? say("term {term}", { term: view.term }) : "");
     setFittedText(this.caption, isOld ? say("OLD LEADER") : roleWord(state, id).toUpperCase(), 15, plate.width - 58);
-    setFittedText(this.detail, this.note(state, leaders, content), 16, plate.width + 16);
+    setFittedText(this.detail, this.note(state, leaders, content), 14, plate.width + 16);
     this.drawData(content);
 
     // Screen readers read the title, and it is the tooltip.

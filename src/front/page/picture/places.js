@@ -13,8 +13,11 @@ import { boxAround, Way } from "./labels.js";
 /** With more nodes, the picture leaves out idle links and the labels of most messages. */
 export const MAX_CAPTIONED = 9;
 
-/** The space beside a box, and above the first row. */
+/** The space beside a box. */
 const PLATE_MARGIN = 12;
+
+/** The space above the first row, which holds its timers. */
+const TOP_MARGIN = 20;
 
 /** The height of the label of a site. */
 const SITE_LABEL = 26;
@@ -24,7 +27,7 @@ const LEAST_SPREAD = 0.8;
 
 /**
  * @typedef {[number, number]} Point
- * @typedef {{x: number, y: number, width: number, height: number}} Box
+ * @typedef {{x: number, y: number, width: number, height: number, noteOf?: string}} Box
  * @typedef {[Point, Point]} Border
  * @typedef {{plate: Plate, centres: Map<string, Point>, borders: Border[], sites: Box[], client: Box}} Places
  */
@@ -121,7 +124,7 @@ export function neededExtent(groups, plate) {
   const rows = groupRows(groups);
   const widths = rows.map((row) => sumOf(row.map((group) => groupWidth(group, plate))));
   const boxes = Math.max(...groups.map((group) => ringRows(group.length, plate.isStacked)));
-  const height = boxes * (plate.height + plate.below) + PLATE_MARGIN + (store.hasSites ? SITE_LABEL : 0);
+  const height = boxes * (plate.height + plate.below) + TOP_MARGIN + (store.hasSites ? SITE_LABEL : 0);
 
   return { width: Math.max(...widths), height: rows.length * height + CLIENT_STRIP };
 }
@@ -145,7 +148,7 @@ function groupAreas(groups, frame) {
 
 /** @param {string[]} group @param {Box} area @param {Plate} plate @returns {[string, Point][]} */
 function groupCentres(group, area, plate) {
-  const above = PLATE_MARGIN + (store.hasSites ? SITE_LABEL : 0);
+  const above = TOP_MARGIN + (store.hasSites ? SITE_LABEL : 0);
   const reachX = (area.width - plate.width) / 2 - PLATE_MARGIN;
   const reachY = (area.height - above - plate.below - plate.height) / 2;
   const top = area.y + above + plate.height / 2;
@@ -218,10 +221,14 @@ export function places(groups, parts, frame) {
   };
 }
 
-/** Returns what the nodes and their notes cover. @param {Places} places @returns {Box[]} */
+/** Returns what the nodes cover, and the room for their notes. @param {Places} places @returns {Box[]} */
 export function nodeBoxes({ centres, plate }) {
-  const extent = { width: plate.width, height: plate.height + plate.below };
-  return [...centres.values()].map(([x, y]) => boxAround([x, y + plate.below / 2], extent));
+  const note = { width: plate.width, height: plate.below };
+
+  return [...centres].flatMap(([id, [x, y]]) => [
+    boxAround([x, y], plate),
+    { ...boxAround([x, y + (plate.height + plate.below) / 2], note), noteOf: id },
+  ]);
 }
 
 /**

@@ -47,7 +47,11 @@ export function entryStage(view, index) {
 
 /** @param {EntryStage} stage */
 export function stageText(stage) {
-  return { committed: say("committed"), uncommitted: say("not known here as committed"), stored: say("stored") }[stage];
+  return {
+    committed: say("committed"),
+    uncommitted: say("not yet known to be committed on this node"),
+    stored: say("stored"),
+  }[stage];
 }
 
 /** Returns the value of an entry, or the word for what else it does. @param {Entry} entry */
@@ -218,7 +222,7 @@ function snapshotSlot(columns) {
 export function logLegend({ width, height }, client) {
   const sample = (/** @type {EntryStage} */ stage) =>
     html("span", {}, html("span", { class: `slot ${stage}` }), stageText(stage));
-  const example = html("span", {}, say("Legend: # = entry number, t = term"));
+  const example = html("span", {}, say("# = entry number, t = term"));
   const samples = html("div", {}, ...(store.hasCommits ? [sample("committed"), sample("uncommitted")] : []));
 
   // The samples need the wider side.

@@ -25,6 +25,11 @@ const MAX_CROSSES = 12;
 /** The font size of the label of a fault. */
 const FAULT_SIZE = 17;
 
+/** Breaks a text after each colon. @param {string} text */
+function shortLines(text) {
+  return text.split(/(?<=: )/);
+}
+
 export class Ring {
   frame = frameOf({ width: 0, height: 0 }, [[]], { keys: [], showsLogs: false });
   places = places([[]], [[]], this.frame);
@@ -87,8 +92,12 @@ export class Ring {
 
     this.drawLinks(state, ids, selected);
     this.exchanges.draw(scene.exchanges, ids.length > 4 || this.size.width < NARROW_DRAWING ? 2 : 3, scene.time?.pace === "stopped");
-    this.flights.draw(scene.flights, scene.progress, this.places, this.room);
-    this.timeLayer.draw(scene.time, this.places, this.room);
+    this.flights.blankNotes = ids.filter((id) => !this.drawn.get(id)?.detail.textContent);
+    this.timeLayer.draw(scene.time, this.places, this.room, selected);
+
+    // A label gives way only to messages that stand still. Moving ones would make it jump.
+    const stoppedRoom = scene.time?.pace === "stopped" ? this.timeLayer.room : null;
+    this.flights.draw(scene.flights, scene.progress, this.places, stoppedRoom ?? this.room);
     this.isMoving = scene.progress < 1;
   }
 
@@ -208,7 +217,9 @@ export class Ring {
     const { width } = this.frame;
     const strip = { x: 0, y: this.places.client.y, width, height: CLIENT_STRIP };
     this.room = new Labels(this.frame, [...nodeBoxes(this.places), strip]);
-    const labels = isCrowded ? [] : shown.flatMap((link) => this.createFaultLabel(link, ids));
+    const healthy = ids.length > MAX_CAPTIONED ? [] : shown.filter((link) => link.leads && !link.faults.some(Boolean));
+    const avoided = healthy.flatMap(({ a, b }) => wayBetween(this.places, ids[a], ids[b])?.boxes() ?? []);
+    const labels = isCrowded ? [] : shown.flatMap((link) => this.createFaultLabel(link, ids, avoided));
     this.links.replaceChildren(...shown.flatMap((link) => this.createLink(link, ids, isCrowded)));
     this.faultLabels.replaceChildren(...labels);
   }
@@ -229,7 +240,9 @@ export class Ring {
     if (isCut && !isCrowded) {
       // A link that is cut in one direction has its mark near the node that hears nothing.
       const at = there === back ? length / 2 : there === "cut" ? length - 18 : 18;
-      parts.push(svg("path", { class: "mark", d: `M${at - 8} -8 l16 16 m0 -16 l-16 16` }));
+      // A cross that turned with its link could look like a plus.
+      const upright = `translate(${at} 0) rotate(${-degrees(way.angle)})`;
+      parts.push(svg("path", { class: "mark", d: "M-8 -8l16 16m0 -16l-16 16", transform: upright }));
     }
 
     const area = svg("line", { x2: length, class: "area", click: (event) => this.select([ids[a], ids[b]], event.shiftKey) });
@@ -238,18 +251,21 @@ export class Ring {
   }
 
   /** Says what a fault does to a link. The label stands near the sender and outside the ring, and leaves the link to the messages. */
-  createFaultLabel({ a, b, faults: [there, back] }, ids) {
+  createFaultLabel({ a, b, faults: [there, back] }, ids, avoided) {
     const way = there ? wayBetween(this.places, ids[a], ids[b]) : wayBetween(this.places, ids[b], ids[a]);
     if (!way || !(there || back) || there === "cut" || back === "cut") return [];
 
     const text = there === back ? there : `${way.arrow} ${there || back}`;
     const size = FAULT_SIZE;
-    const extent = { width: textWidth(text, size) + 10, height: size + 6 };
+    const lines = this.size.width < NARROW_DRAWING ? shortLines(text) : [text];
+    const extent = { width: Math.max(...lines.map((line) => textWidth(line, size))) + 10, height: lines.length * size + 6 };
     const messages = boxAround(way.point(way.length / 2), { width: 12 * size, height: (there && back ? 6.4 : 3.2) * size });
     const outside = way.beside(extent, [this.frame.width / 2, (this.frame.height - CLIENT_STRIP) / 2]);
-    const centre = this.room.place(outside, way.length * 0.25, extent, [messages]);
+    const centre = this.room.place(outside, way.length * 0.25, extent, [messages, ...avoided]);
 
-    const label = svg("text", { class: "fault", x: centre[0], y: centre[1] + size * 0.35 }, text);
-    return [svg("g", { class: "fault-label" }, svg("rect", { ...boxAround(centre, extent), rx: 6 }), label)];
+    const box = boxAround(centre, extent);
+    const texts = lines.map((line, at) => svg("text", { class: "fault", x: centre[0], y: box.y + (at + 1) * size }, line));
+    const pointer = svg("path", { class: "pointer", d: way.pointerFrom(centre, extent) });
+    return [svg("g", { class: "fault-label" }, pointer, svg("rect", { ...box, rx: 6 }), ...texts)];
   }
 }

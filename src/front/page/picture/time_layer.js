@@ -14,14 +14,39 @@ import { degrees, wayBetween } from "./places.js";
 /** @import { Extent } from "./frame.js" */
 /** @import { Places, Point } from "./places.js" */
 
-/** @typedef {{drop: (message: number) => void, expire: (node: string) => void, command: (...words: string[]) => string}} TimeActions */
+/**
+ * @typedef {{messageAction: "drop" | "deliver", actOn: (message: number) => void, expire: (node: string) => void,
+ *   command: (...words: string[]) => string}} TimeActions
+ */
 
 /** More labels would cover each other. */
 const MAX_LABELLED = 12;
 
+/** Among more messages, only the selected nodes show their heartbeats. */
+const MAX_WITH_HEARTBEATS = 8;
+
 const PILL_SIZE = 16;
 const TIMER_PILL = { width: 96, height: 22 };
 const SMALL_PILL = { width: 18, height: 18 };
+
+/** @param {Travelling[]} messages @param {string[]} selected */
+function shownHeartbeats(messages, selected) {
+  const idle = messages.filter(({ isIdle }) => isIdle);
+  if (messages.length <= MAX_WITH_HEARTBEATS || idle.length === messages.length) return idle;
+
+  return idle.filter(({ from, to }) => selected.includes(from) || selected.includes(to));
+}
+
+/** In a large ring, only one of equal messages says its content. @param {Travelling} message @param {Travelling[]} all @param {Places} places */
+function pillLabel(message, all, { centres }) {
+  const { label, brief } = describeTravelling(message);
+  const ends = [message.from, message.to].map((id) => distinctEnd(id, [...centres.keys()])).join("→");
+
+  const areEqual = all.every((other) => describeTravelling(other).label === label);
+  if (centres.size > 5 && areEqual && message !== all.at(all.length / 2)) return ends;
+
+  return `${ends} ${shortened(brief ?? label, MAX_TOKEN_LETTERS)}`;
+}
 
 class Pill {
   title = svg("title");
@@ -73,23 +98,33 @@ export class TimeLayer {
   causes = [];
   /** Null where nobody can change the time, as in the past. @type {TimeActions | null} */
   actions = null;
+  /** What is covered, with the messages and the timers. @type {Labels | null} */
+  room = null;
 
-  /** @param {TimeState | null | undefined} time @param {Places} places @param {Labels} room */
-  draw(time, places, room) {
-    const causes = [time, places, room, this.actions];
+  /** @param {TimeState | null | undefined} time @param {Places} places @param {Labels} room @param {string[]} selected */
+  draw(time, places, room, selected) {
+    const causes = [time, places, room, this.actions, this.actions?.messageAction, selected.join()];
     if (causes.every((cause, at) => cause === this.causes[at])) return;
     this.causes = causes;
 
     const labels = new Labels(room.bounds, room.taken);
     const timers = time?.timers.filter(({ leftUs, isPaused }) => leftUs !== null && !isPaused) ?? [];
     const news = time?.messages.filter(({ isIdle }) => !isIdle) ?? [];
-    const idle = time?.messages.filter(({ isIdle }) => isIdle) ?? [];
+    const idle = shownHeartbeats(time?.messages ?? [], selected);
 
+    this.room = labels;
     this.ways.replaceChildren();
     this.keepOnly([
       ...timers.map((timer) => this.drawTimer(timer, places, labels)),
-      ...news.map((message, at) => this.drawMessage(message, at < MAX_LABELLED, places, labels)),
-      ...idle.map((message) => this.drawMessage(message, false, places, labels)),
+      ...news.map((message, at) =>
+        this.drawMessage(
+          message,
+          at < MAX_LABELLED ? pillLabel(message, news.slice(0, MAX_LABELLED), places) : "",
+          places,
+          labels,
+        ),
+      ),
+      ...idle.map((message) => this.drawMessage(message, "", places, labels)),
     ]);
   }
 
@@ -130,14 +165,14 @@ export class TimeLayer {
     /** @type {Point} */
     const centre =
       plate.kind === "full" && centres.size <= 5 && !isBelowNote
-        ? [x + (plate.width - TIMER_PILL.width) / 2 - 6, Math.max(TIMER_PILL.height / 2, y - plate.height / 2 - 6)]
+        ? [x + (plate.width - TIMER_PILL.width) / 2 - 6, Math.max(TIMER_PILL.height / 2, y - plate.height / 2 - 8)]
         : [x + (inwards * (plate.width + TIMER_PILL.width)) / 2, y - (plate.height - TIMER_PILL.height) / 2];
     labels.taken.push(boxAround(centre, TIMER_PILL));
 
     const { actions } = this;
     const time = duration(leftUs);
     const text = say("the timer of {node}, {time} left", { node, time });
-    const title = actions ? `${say("End {timer}", { timer: text })}\n${actions.command("expire", node)}` : text;
+    const title = actions ? `${say("Fire {timer}", { timer: text })}\n${actions.command("expire", node)}` : text;
 
     const pill = this.pill(`timer ${node}`);
     pill.draw({
@@ -152,18 +187,16 @@ export class TimeLayer {
     return pill;
   }
 
-  /** @param {Travelling} message @param {boolean} hasLabel @param {Places} places @param {Labels} labels */
-  drawMessage(message, hasLabel, places, labels) {
+  /** @param {Travelling} message @param {string} label @param {Places} places @param {Labels} labels */
+  drawMessage(message, label, places, labels) {
     const { number, from, to, leftUs, takesUs, isIdle } = message;
     const way = wayBetween(places, from, to, LANE);
     if (!way) return null;
 
     const { actions } = this;
-    const { label: content, brief, tone } = describeTravelling(message);
+    const { label: content, tone } = describeTravelling(message);
     const kind = `flight ${isIdle ? "idle" : tone}`;
-    const ends = [from, to].map((id) => distinctEnd(id, [...places.centres.keys()]));
-    const label = hasLabel ? `${ends.join("→")} ${shortened(brief ?? content, MAX_TOKEN_LETTERS)}` : "";
-    const extent = hasLabel ? { width: textWidth(label, PILL_SIZE) + 16, height: 26 } : SMALL_PILL;
+    const extent = label ? { width: textWidth(label, PILL_SIZE) + 16, height: 26 } : SMALL_PILL;
 
     // Near its sender, the links of a node are too close to each other to tell their messages apart.
     const progress = 1 - leftUs / Math.max(1, takesUs);
@@ -176,12 +209,16 @@ export class TimeLayer {
       content,
       time: duration(leftUs),
     });
+    const offers = {
+      drop: say("Drop {message}", { message: text }),
+      deliver: say("Deliver {message}", { message: text }),
+    };
     const title = actions
-      ? `${say("Drop {message}", { message: text })}\n${actions.command("drop", String(number))}`
+      ? `${offers[actions.messageAction]}\n${actions.command(actions.messageAction, String(number))}`
       : text;
 
     const pill = this.pill(`message ${number}`);
-    pill.draw({ kind, centre, extent, label, title, action: actions && (() => actions.drop(number)) });
+    pill.draw({ kind, centre, extent, label, title, action: actions && (() => actions.actOn(number)) });
     return pill;
   }
 
