@@ -87,6 +87,10 @@ function selectNodes(ids, isAdded) {
   if (lesson.isShown && ids.length === 1) clientForm?.aimAt(ids[0], playback.focus?.keys[0]);
 }
 
+function showsAllControls() {
+  return document.body.classList.contains("all-controls");
+}
+
 function showsTables() {
   return document.body.classList.contains("with-tables") && !lesson.isShown;
 }
@@ -130,7 +134,7 @@ function pictureHint() {
   if (playback.isHeld || savedLesson?.awaits === "action") return say("The cluster before the experiment.");
   return saved
     ? say("The cluster after the experiment.")
-    : say("The cluster now. Click a node to write, to read, or to break it.");
+    : say("The live cluster. Click a node to write, read, or inject a fault.");
 }
 
 /** @param {State} state @param {number} t */
@@ -139,9 +143,10 @@ function drawTexts(state, t) {
   if (!saved && moment === null && store.hasHttpLinks) diagram.follow(t, selected);
   else if (!scene) diagram.draw(saved ? t : moment, selected);
 
-  pageHeader.draw(state, t);
+  const request = clientForm?.requests.at(-1);
+  pageHeader.draw(state, t, request?.isSlowMotion ?? false);
   summary?.draw(state);
-  eventList.draw(t);
+  eventList.draw(t, timeControls?.steps, Boolean(saved) || moment !== null || showsAllControls());
   losses.draw(state, t);
   timeBar.draw();
 
@@ -154,7 +159,8 @@ function drawTexts(state, t) {
   set(byId("live"), { "aria-pressed": moment === null });
   document.body.classList.toggle("gone", !connection.isOpen);
   byId("tours").hidden = selected.length > 0 || !lesson.hasTours;
-  controls?.draw(selected);
+  byId("slow-motion").hidden = !request?.usesSlowMotion;
+  controls?.draw(selected, showsAllControls());
   clientForm?.draw();
   timeControls?.draw();
 }
@@ -289,7 +295,12 @@ function openSavedLesson() {
 /** @param {Connection} connection @param {Controls} controls */
 async function openLive(connection, controls) {
   onClick("unselect", () => selectNodes([], false));
-  onClick("live", () => show(null));
+  onClick("live", () => {
+    show(null);
+    // The present hides this button.
+    timeline.canvas.focus();
+  });
+  expandOnClick("show-more", "all-controls");
   new LoadButton(byId("load"), controls).follow(connection);
 
   takeToken().then(() => {

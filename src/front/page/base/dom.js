@@ -49,6 +49,20 @@ export function setText(element, text) {
   else element.textContent = text;
 }
 
+/** Returns a text in which no line breaks inside `node-1`, `--raft` or `200 ms`. @param {string} text @returns {HTMLElement} */
+export function withWholeNames(text) {
+  const parts = text.split(/(\bnode-\d+|\b\d+ ms\b|\B--[a-z][a-z-]{0,24})/);
+  const marked = parts.map((part, at) => (at % 2 === 1 ? html("span", { class: "whole" }, part) : part));
+
+  return html("span", {}, ...marked);
+}
+
+/** A line must not break at the hyphen of a flag or a name. @param {string} command @param {Record<string, string>} [attributes] */
+export function commandText(command, attributes = {}) {
+  const words = command.split(" ").flatMap((word) => [" ", html("span", {}, word)]);
+  return html("code", attributes, ...words.slice(1));
+}
+
 /** @returns {any} */
 export function byId(id) {
   return document.getElementById(id);

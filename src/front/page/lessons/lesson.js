@@ -1,7 +1,7 @@
 // The panel of a lesson. It draws one card: first its text and question, and its results and reasons once the replay has
 // shown them. All texts come from a teacher's file, so they enter the page only as text.
 
-import { byId, html, setText } from "../base/dom.js";
+import { byId, commandText, html, setText, withWholeNames } from "../base/dom.js";
 import { labelled, say } from "../base/words.js";
 
 /** @import { CardPlayback } from "./card_playback.js" */
@@ -141,12 +141,15 @@ export class LessonPanel {
 
   /** @param {LessonState} state */
   bar({ title, card, menu, isClassroom }) {
-    const place = [title, card?.mode, card?.place].filter(Boolean).join(" · ");
+    const count = card?.progress ? [html("b", {}, card.progress)] : [];
+    const name = html("span", { title: title ?? "" }, title ?? "");
+    const mode = card?.mode ? [html("small", {}, card.mode)] : [];
+
     const buttons = [];
-    if (card && !card.offersAgain && !card.table) buttons.push(this.button(say("Begin this part again"), { do: "again" }));
+    if (card && !card.offersAgain && !card.table) buttons.push(this.button(say("Restart this part"), { do: "again" }));
     if (menu.length > 0) buttons.push(this.button(isClassroom ? say("Menu") : say("Leave the lesson"), { do: "leave" }));
 
-    return html("div", { class: "title" }, html("span", {}, place), ...buttons);
+    return html("div", { class: "title" }, ...count, name, ...buttons, ...mode);
   }
 
   /** @param {LessonState} state */
@@ -198,17 +201,17 @@ export class LessonPanel {
     const buttons = [];
 
     if (card.next !== null) buttons.push(this.button(card.next, { do: "next", card: card.number }, "primary"));
-    else if (menu.length === 0) buttons.push(this.button(say("Begin the lesson again"), { do: "leave" }, "primary"));
+    else if (menu.length === 0) buttons.push(this.button(say("Restart the lesson"), { do: "leave" }, "primary"));
     else buttons.push(this.button(isClassroom ? say("Choose another lesson") : say("Back to the cluster"), { do: "leave" }, "primary"));
 
-    if (card.offersAgain) buttons.push(this.button(say("Begin this part again"), { do: "again" }));
+    if (card.offersAgain) buttons.push(this.button(say("Restart this part"), { do: "again" }));
     return html("div", { class: "action" }, ...buttons);
   }
 }
 
 /** @param {string} text */
 function lessonHeading(text) {
-  return html("h2", { id: "lesson-title", tabindex: -1 }, text);
+  return html("h2", { id: "lesson-title", tabindex: -1 }, unbroken(text));
 }
 
 /** @param {Card} card */
@@ -218,17 +221,12 @@ function modeRule({ rule }) {
 
 /** The heading of the card shows a title. @param {string[]} texts */
 function lessonParagraphs(texts) {
-  return texts.filter((text) => !text.startsWith("# ")).map((text) => html("p", {}, ...withWholeNames(unbroken(text))));
-}
-
-/** A line must not break at the hyphen of `node-1`. @param {string} text */
-function withWholeNames(text) {
-  return text.split(/(\bnode-\d+)/).map((part, at) => (at % 2 === 1 ? html("span", { class: "whole" }, part) : part));
+  return texts.filter((text) => !text.startsWith("# ")).map((text) => html("p", {}, unbroken(text)));
 }
 
 /** French puts a space before some marks, and a line must not break there. @param {string} text */
 function unbroken(text) {
-  return text.replace(/\s(?=[;:?!»])|(?<=«)\s/g, "\u00a0");
+  return withWholeNames(text.replace(/\s(?=[;:?!»])|(?<=«)\s/g, "\u00a0"));
 }
 
 /** @param {{ask: string, choices: string[]}} question */
@@ -237,12 +235,6 @@ function questionChoices({ ask, choices }) {
     html("label", {}, html("input", { type: "radio", name: "prediction", value }), unbroken(text));
 
   return html("fieldset", {}, html("legend", {}, html("small", {}, say("Your prediction")), " ", unbroken(ask)), ...choices.map(option));
-}
-
-/** A line must not break at the hyphen of a flag. @param {string} command */
-function commandText(command) {
-  const words = command.split(" ").flatMap((word) => [" ", html("span", {}, word)]);
-  return html("code", {}, ...words.slice(1));
 }
 
 /** @param {string[]} commands */
@@ -254,17 +246,17 @@ function commandList(commands) {
 function resultList({ results }) {
   const deeds = results.filter((result) => result.kind === "deed");
   const row = (/** @type {StepResult} */ { command, output }) =>
-    html("li", {}, ...(command ? [commandText(command), " "] : []), html("samp", {}, output));
+    html("li", {}, ...(command ? [commandText(command), " "] : []), html("samp", {}, withWholeNames(output)));
 
   return html("ul", { class: "commands", lang: "en" }, ...deeds.map(row));
 }
 
 /** Returns what the student waits for. @param {Card | null} card */
 function progress(card) {
-  if (!card || card.next !== null) return say("The nodes get ready …");
+  if (!card || card.next !== null) return say("Preparing the nodes …");
 
   // A remark in the middle of an experiment may give its result away.
-  if (card.question) return card.hasAction ? say("The experiment is running …") : say("The nodes get ready …");
+  if (card.question) return card.hasAction ? say("The experiment is running …") : say("Preparing the nodes …");
 
   const last = card.results.at(-1);
   return last?.kind === "remark" ? last.output : say("The experiment is running …");
@@ -284,7 +276,7 @@ function answerRows({ question, answer, prediction, offersAgain }) {
 
   const { right, reasons } = answer;
   const row = (/** @type {string} */ style, /** @type {string} */ label, /** @type {number} */ choice) =>
-    html("p", { class: `answer ${style}` }, html("b", {}, unbroken(label)), " ", html("span", {}, unbroken(reasons[choice])));
+    html("p", { class: `answer ${style}` }, html("b", {}, unbroken(label)), " ", unbroken(reasons[choice]));
   const values = (/** @type {number} */ choice) => ({ choice: question.choices[choice] });
 
   const rows = [html("h3", {}, unbroken(question.ask))];
@@ -304,7 +296,7 @@ function lessonTable({ columns, rows }) {
 
   const head = html("tr", {}, html("td"), ...columns.map((mode) => html("th", { scope: "col" }, mode)));
   const row = (/** @type {string[]} */ [label, ...cells]) =>
-    html("tr", {}, html("th", { scope: "row" }, label), ...cells.map((cell) => html("td", {}, cell)));
+    html("tr", {}, html("th", { scope: "row" }, label), ...cells.map((cell) => html("td", {}, withWholeNames(cell))));
 
   const table = html("table", {}, html("thead", {}, head), html("tbody", {}, ...rows.map(row)));
 

@@ -12,7 +12,7 @@ import { report } from "../panels/controls.js";
  *   question: {ask: string, choices: string[]} | null, commands: string[], hasAction: boolean, began: number,
  *   prediction: number | null, results: StepResult[], answer: {right: number | null, reasons: string[]} | null,
  *   surprise: string[], offersAgain: boolean, conclusion: string[], table: {columns: string[], rows: string[][]} | null,
- *   next: string | null, rule: string | null, keys: string[],
+ *   next: string | null, rule: string | null, keys: string[], progress: string | null,
  *   recorded: {ended: number} | null}} Card
  * @typedef {{menu: {name: string, title: string}[], isClassroom: boolean, title: string | null, card: Card | null,
  *   awaits: "cluster" | "action" | "next", failure: string | null}} LessonState

@@ -85,12 +85,12 @@ export function authorization() {
 /** Posts to the control server. */
 export async function post(path, body) {
   if (!mayChange()) {
-    throw new Refusal(say("this page may only look"), say("to change the cluster from here, open it with: cluster open"));
+    throw new Refusal(say("this page is read-only"), say("to change the cluster from here, open it with: cluster open"));
   }
   const headers = authorization();
   const response = await fetch(path, { method: "POST", headers, body: body && JSON.stringify(body) }).catch(() => null);
   const answer = await response?.json().catch(() => null);
-  if (!response || !answer) throw outcomeUnknown(say("the control server did not answer"));
+  if (!response || !answer) throw outcomeUnknown(say("the control server did not respond"));
   if (outcomeOf(response.status) === "done") return answer;
   if (response.status === 401) {
     sessionStorage.removeItem(TOKEN);
@@ -103,7 +103,7 @@ export async function post(path, body) {
 export async function ask(node, method, key, query, content, timeRuns) {
   // Browsers take these for directories, even if they are encoded.
   if (key === "." || key === "..") throw new Refusal(say("{key} cannot be a key: in a URL it means a directory", { key }));
-  if (!store.isBuiltIn && !mayChange()) throw new Refusal(say("this page may only look; to read and write, open it with: cluster open"));
+  if (!store.isBuiltIn && !mayChange()) throw new Refusal(say("this page is read-only; to send requests, open it with: cluster open"));
   // A node that listens on every address is reached where this page is.
   const url = !store.isBuiltIn ? `/api/nodes/${encodeURIComponent(node.id)}` : node.url.replace("//0.0.0.0:", `//${location.hostname}:`);
   const path = `${url}/key/${encodeURIComponent(key)}${query}`;
@@ -115,12 +115,12 @@ export async function ask(node, method, key, query, content, timeRuns) {
     });
   }
   const answer = await exchange(path, method, content, timeRuns).catch((error) => {
-    const why = error.name === "TimeoutError" ? say("{id} did not answer within 5 s", node) : say("the connection to {id} failed", node);
+    const why = error.name === "TimeoutError" ? say("{id} did not respond within 5 s", node) : say("the connection to {id} failed", node);
     throw isWrite ? outcomeUnknown(why) : new Error(why);
   });
   if (answer.status === 401) throw earlierRun();
   if (isWrite && outcomeOf(answer.status) === "unknown") {
-    throw outcomeUnknown(say("{id} answered: {reason}", { id: node.id, reason: fieldsOf(answer.text).reason ?? answer.text }));
+    throw outcomeUnknown(say("{id} responded: {reason}", { id: node.id, reason: fieldsOf(answer.text).reason ?? answer.text }));
   }
   return answer;
 }

@@ -15,6 +15,20 @@ import { OwnRequest } from "./own_request.js";
 
 /** @typedef {{call: "put" | "get" | "delete", key: string, value?: string, level?: string, idempotencyKey?: string}} FormRequest */
 
+/** The default values are words, because nodes, terms and entries are small numbers. */
+const FRUITS = ["apple", "pear", "kiwi", "mango", "plum", "lime", "fig", "melon"];
+
+/** Counts a number up, and goes through the fruits: after `melon` comes `apple2`. Other texts stay. @param {string} text */
+function nextValue(text) {
+  if (/^\d{1,9}$/.test(text)) return String(Number(text) + 1);
+
+  const [, word, round] = text.match(/^([a-z]+)(\d{0,9})$/) ?? [];
+  if (!FRUITS.includes(word)) return text;
+
+  const next = FRUITS[FRUITS.indexOf(word) + 1];
+  return next ? `${next}${round}` : `${FRUITS[0]}${Number(round || 1) + 1}`;
+}
+
 /** Returns JSON text: the given text if it is JSON, otherwise a string, as `cluster put` does. @param {string} text */
 function jsonText(text) {
   try {
@@ -120,6 +134,7 @@ export class ClientForm {
 
     form.addEventListener("submit", (event) => {
       event.preventDefault();
+      form.classList.add("used");
       showPresent();
       this.submit(event.submitter?.getAttribute("value") ?? "put");
     });
@@ -129,7 +144,7 @@ export class ClientForm {
       const preview = () => this.showCommand(button.value);
       if (button.value) set(button, { focus: preview, pointerenter: preview });
     }
-    onClick("data-command", () => copy(byId("data-command").textContent));
+    onClick("copy-request", () => copy(byId("data-command").textContent));
   }
 
   forget() {
@@ -206,13 +221,13 @@ export class ClientForm {
     if (target) return this.send(target, request, own);
 
     own.cancel(say("no leader"));
-    report(say("not sent: no node leads now; choose a node, or try again when one leads"), true);
+    report(say("not sent: there is no leader; choose a node, or retry after the election"), true);
   }
 
   /** The next write gets another value, so that a stale or lost one can be told from it. @param {FormRequest} write */
   acknowledge(write) {
     const { value } = this.fields;
-    if (write.value === value.value && /^\d{1,9}$/.test(value.value)) value.value = Number(write.value) + 1;
+    if (write.value === jsonText(value.value)) value.value = nextValue(value.value);
 
     this.offerRetry(null);
   }
@@ -239,7 +254,7 @@ export class ClientForm {
       if (call !== "get" && !hasFailed) this.acknowledge(request);
       report(own.isStepped ? sentence : `${sentence} (${response.time.toFixed(0)} ms)`, hasFailed);
     } catch (error) {
-      const silence = call === "get" ? say("no answer") : say("outcome unknown");
+      const silence = call === "get" ? say("no response") : say("outcome unknown");
 
       own.end(error instanceof Refusal ? say("not sent") : silence, "no", false);
       if (idempotencyKey && !(error instanceof Refusal)) this.offerRetry(request);

@@ -1,12 +1,13 @@
 // What a user can do to the selected nodes. Each control shows the command that does the same.
 
-import { byId, html, onClick, set, setText } from "../base/dom.js";
+import { byId, commandText, html, onClick, set, setText } from "../base/dom.js";
 import { say } from "../base/words.js";
+import { distinctEnd } from "../picture/labels.js";
 import { timeLeft } from "../recording/cluster_time.js";
 import { store } from "../recording/store.js";
 import { post } from "./access.js";
 
-/** @import { Recording } from "../recording/recording.js" */
+/** @import { Recording, State } from "../recording/recording.js" */
 
 /** Quotes a word for a shell. */
 function quoted(word) {
@@ -37,10 +38,20 @@ const USUAL_DELAY_MS = 200;
 
 const REPAIR = ["heal", THEN, "revive", "all"];
 
+/** @param {{state: string}} node */
+function needsRevival({ state }) {
+  return state === "killed" || state === "down";
+}
+
+/** Returns which repairs would change something. @param {State} state */
+function possibleRepairs({ cluster: { nodes, faults } }) {
+  return { canHeal: faults.length > 0 || nodes.some(({ state }) => state === "paused"), canRevive: nodes.some(needsRevival) };
+}
+
 /** Revives the nodes that are dead now. They may have been alive when the page drew the button. @param {Recording} recording */
 async function reviveAll(recording) {
-  for (const { id, state } of recording.latest.cluster.nodes) {
-    if (state === "killed" || state === "down") await post(`/api/nodes/${encodeURIComponent(id)}/revive`);
+  for (const { id } of recording.latest.cluster.nodes.filter(needsRevival)) {
+    await post(`/api/nodes/${encodeURIComponent(id)}/revive`);
   }
 }
 
@@ -49,26 +60,49 @@ async function reviveAll(recording) {
  * @typedef {[string, string[], () => Promise<any>, boolean?]} Choice
  */
 
+/** @param {object} body */
+function injectFault(body) {
+  return post("/api/faults", { ...body, by: "live page" });
+}
+
+/** Returns what can be done while no node is selected. @param {Recording} recording @param {boolean} showsAll */
+function clusterChoices(recording, showsAll) {
+  /** @type {Choice[]} */
+  const all = [
+    [say("Kill the leader"), ["kill", "leader"], () => injectFault({ kind: "kill", nodes: ["leader"] })],
+    [say("Isolate the leader"), ["isolate", "leader"], () => injectFault({ kind: "isolate", nodes: ["leader"] })],
+  ];
+
+  if (store.sites.length > 1) {
+    const groups = store.sites.flatMap((site) => ["/", site.join()]).slice(1);
+    all.push([say("Partition the sites"), ["partition", ...groups], () => injectFault({ kind: "partition", groups: store.sites })]);
+  } else if (showsAll || !store.hasRoles) {
+    all.push([say("Split in half"), ["partition", "--random"], () => injectFault({ kind: "split" })]);
+  }
+
+  const { canHeal, canRevive } = possibleRepairs(recording.latest);
+  if (showsAll || canHeal) all.push([say("Heal all faults"), ["heal"], () => post("/api/heal", {})]);
+  if (showsAll || canRevive) all.push([say("Revive all nodes"), ["revive", "all"], () => reviveAll(recording)]);
+  return all;
+}
+
+/** @param {string} from @param {string} to @param {State} state @returns {Choice} */
+function oneWayCut(from, to, state) {
+  const ids = [...state.entries.keys()];
+  const label = say("Cut {from} → {to}", { from: distinctEnd(from, ids), to: distinctEnd(to, ids) });
+
+  return [label, ["cut", from, to, "--one-way"], () => injectFault({ kind: "links", from: [from], to: [to], cut: true, oneWay: true })];
+}
+
 /**
  * Returns what can be done.
  * @param {Recording} recording
  * @returns {Choice[]}
  */
-function choices(recording, selected, election, delayMs) {
+function choices(recording, selected, election, delayMs, showsAll) {
   const state = recording.latest;
   const node = (id, verb) => post(`/api/nodes/${encodeURIComponent(id)}/${verb}`);
-  const fault = (body) => post("/api/faults", { ...body, by: "live page" });
-  if (selected.length === 0) {
-    return [
-      [say("Kill the leader"), ["kill", "leader"], () => fault({ kind: "kill", nodes: ["leader"] })],
-      [say("Isolate the leader"), ["isolate", "leader"], () => fault({ kind: "isolate", nodes: ["leader"] })],
-      store.sites.length > 1
-        ? [say("Cut the sites apart"), ["partition", ...store.sites.flatMap((site) => ["/", site.join()]).slice(1)], () => fault({ kind: "partition", groups: store.sites })]
-        : [say("Split in halves"), ["partition", "--random"], () => fault({ kind: "split" })],
-      [say("Heal all faults"), ["heal"], () => post("/api/heal", {})],
-      [say("Revive all nodes"), ["revive", "all"], () => reviveAll(recording)],
-    ];
-  }
+  if (selected.length === 0) return clusterChoices(recording, showsAll);
   if (selected.length === 1) {
     const [id] = selected;
     const condition = state.condition(id);
@@ -85,18 +119,18 @@ function choices(recording, selected, election, delayMs) {
       condition === "paused"
         ? [say("Resume"), ["resume", id], () => node(id, "resume")]
         : [say("Pause"), ["pause", id], () => node(id, "pause")],
-      [say("Isolate"), ["isolate", id], () => fault({ kind: "isolate", nodes: [id] })],
+      [say("Isolate"), ["isolate", id], () => injectFault({ kind: "isolate", nodes: [id] })],
       [say("Kill and wipe disk"), ["kill", id, "--wipe"], () => node(id, "kill?disk=wipe")],
     ];
     if (store.hasServers) {
       all.push(
-        [say("Refuse connections"), ["client", id, "--outage"], () => fault({ kind: "client", nodes: [id], outage: true })],
-        [say("Delay"), ["client", id, "--delay", `${delayMs}ms`], () => fault({ kind: "client", nodes: [id], delayMs }), true],
+        [say("Refuse connections"), ["client", id, "--outage"], () => injectFault({ kind: "client", nodes: [id], outage: true })],
+        [say("Delay"), ["client", id, "--delay", `${delayMs}ms`], () => injectFault({ kind: "client", nodes: [id], delayMs }), true],
         [say("Heal all faults"), ["heal"], () => post("/api/heal", {})],
       );
     }
     if (timeLeft(state.time, id) !== null && condition !== "paused") {
-      all.push([say("End its timer"), ["time", "expire", id], () => post("/api/time", { do: "expire", node: id })]);
+      all.push([say("Fire its timer"), ["time", "expire", id], () => post("/api/time", { do: "expire", node: id })]);
     }
     if (store.canTransfer(election) && condition === "follower") {
       all.push([say("Make it leader"), ["transfer", id], () => post(`/api/transfer?to=${encodeURIComponent(id)}`)]);
@@ -105,7 +139,7 @@ function choices(recording, selected, election, delayMs) {
   }
   const others = state.cluster.nodes.map((one) => one.id).filter((id) => !selected.includes(id));
   /** @type {Choice} */
-  const partition = [say("Partition from the rest"), ["partition", selected.join(",")], () => fault({ kind: "partition", groups: [selected] })];
+  const partition = [say("Partition from the rest"), ["partition", selected.join(",")], () => injectFault({ kind: "partition", groups: [selected] })];
   if (selected.length > 2) return others.length > 0 ? [partition] : [];
   const [a, b] = selected;
   const link = { kind: "links", from: [a], to: [b] };
@@ -113,13 +147,14 @@ function choices(recording, selected, election, delayMs) {
   const holdNames = state.cluster.faults.filter(({ held, links }) => held && links?.some(isOnLink)).map(({ name }) => name);
   /** @type {Choice[]} */
   const all = [
-    [say("Cut the link"), ["cut", a, b], () => fault({ ...link, cut: true })],
-    [say("Cut one way"), ["cut", a, b, "--one-way"], () => fault({ ...link, cut: true, oneWay: true })],
-    [say("Delay"), ["link", a, b, "--delay", `${delayMs}ms`], () => fault({ ...link, delayMs }), true],
+    [say("Cut the link"), ["cut", a, b], () => injectFault({ ...link, cut: true })],
+    oneWayCut(a, b, state),
+    oneWayCut(b, a, state),
+    [say("Delay"), ["link", a, b, "--delay", `${delayMs}ms`], () => injectFault({ ...link, delayMs }), true],
     holdNames.length > 0
-      ? [say("Release the copies"), ["heal", ...holdNames], () => post("/api/heal", { names: holdNames })]
-      : [say("Hold the copies"), ["link", a, b, "--only", "replicate", "--hold"], () => fault({ ...link, only: ["replicate"], hold: "all" })],
-    [say("Lose half"), ["link", a, b, "--loss", "50%"], () => fault({ ...link, loss: 50 })],
+      ? [say("Release replication"), ["heal", ...holdNames], () => post("/api/heal", { names: holdNames })]
+      : [say("Hold replication"), ["link", a, b, "--only", "replicate", "--hold"], () => injectFault({ ...link, only: ["replicate"], hold: "all" })],
+    [say("50% packet loss"), ["link", a, b, "--loss", "50%"], () => injectFault({ ...link, loss: 50 })],
     [say("Heal the link"), ["heal", a, b], () => post("/api/heal", { between: [a, b] })],
   ];
   if (others.length > 0) all.push(partition);
@@ -144,9 +179,11 @@ export async function copy(text) {
 }
 
 /** @param {string} cluster @param {string[]} words */
-function commandButton(cluster, words) {
+function copyableCommand(cluster, words) {
   const command = commandLine(cluster, ...words);
-  return html("button", { type: "button", class: "command", title: say("Copy this command"), "aria-label": say("Copy: {command}", { command }), click: () => copy(command) }, command);
+  const button = html("button", { type: "button", title: say("Copy this command"), "aria-label": say("Copy: {command}", { command }), click: () => copy(command) }, "❐");
+
+  return html("span", { class: "copyable" }, commandText(command, { class: "command" }), button);
 }
 
 export class Controls {
@@ -183,15 +220,17 @@ export class Controls {
     }
   }
 
-  /** Shows what can be done to the selected nodes. @param {string[]} selected */
-  draw(selected) {
+  /** Shows what can be done to the selected nodes. @param {string[]} selected @param {boolean} showsAll Also what is rarely of use now. */
+  draw(selected, showsAll) {
     const info = this.recording.header.cluster;
-    set(byId("afresh"), { title: commandLine(info.name, ...REPAIR), hidden: store.isAttached && "" });
+    const { canHeal, canRevive } = possibleRepairs(this.recording.latest);
+    const needsBoth = canHeal && canRevive && !store.isAttached;
+    set(byId("afresh"), { title: commandLine(info.name, ...REPAIR), hidden: !needsBoth && "" });
     byId("unselect").hidden = selected.length === 0;
     byId("how-to-select").hidden = selected.length > 1 || store.isAttached;
     document.body.classList.toggle("selecting", selected.length > 0);
 
-    const current = () => choices(this.recording, selected, info.mode.election, Number(this.delay.value || USUAL_DELAY_MS)).filter(([, words]) => store.allows(words));
+    const current = () => choices(this.recording, selected, info.mode.election, Number(this.delay.value || USUAL_DELAY_MS), showsAll).filter(([, words]) => store.allows(words));
     const all = current();
     const title = selected.length === 0 ? say("The cluster") : selected.join(selected.length === 2 ? " ↔ " : ", ");
 
@@ -202,7 +241,7 @@ export class Controls {
     setText(this.title, title);
     const focused = [...this.parent.children].findIndex((row) => row.contains(document.activeElement));
     const rows = all.map((one, at) => (one[3] ? this.delayRow(() => current()[at], info) : this.row(one, info)));
-    const notes = store.isAttached ? [html("li", { class: "note" }, say("An attached cluster gets no faults, because someone else runs its nodes."))] : [];
+    const notes = store.isAttached ? [html("li", { class: "note" }, say("Faults cannot be injected into an attached cluster, because its nodes are managed externally."))] : [];
     this.parent.replaceChildren(...rows, ...notes);
     if (focused >= 0) rows[Math.min(focused, rows.length - 1)]?.querySelector("button").focus();
   }
@@ -213,8 +252,8 @@ export class Controls {
     const click = () => this.delay.reportValidity() && this.perform(label, choice()[2]);
     const button = html("button", { type: "button", class: "do", click }, label);
 
-    const input = () => row.lastChild.replaceWith(commandButton(info.name, choice()[1]));
-    const row = html("li", { input }, html("span", { class: "delay" }, button, this.delay, "ms"), commandButton(info.name, words));
+    const input = () => row.lastChild.replaceWith(copyableCommand(info.name, choice()[1]));
+    const row = html("li", { input }, html("span", { class: "delay" }, button, this.delay, "ms"), copyableCommand(info.name, words));
     return row;
   }
 
@@ -230,7 +269,7 @@ export class Controls {
       "li",
       {},
       html("button", { type: "button", class: "do", click }, label),
-      commandButton(info.name, words),
+      copyableCommand(info.name, words),
     );
   }
 }

@@ -177,8 +177,8 @@ function usualDelay(messages) {
 function foldText(passed, sent, lost) {
   const values = { time: duration(passed), sent: NUMBERS.format(sent), lost: NUMBERS.format(lost) };
   if (sent === 0) return say("{time} in which nothing happens", values);
-  if (lost === 0) return say("{time}: only heartbeats and their answers ({sent})", values);
-  return say("{time}: only heartbeats and their answers ({sent}, of which {lost} did not arrive)", values);
+  if (lost === 0) return say("{time}: only heartbeats and their responses ({sent})", values);
+  return say("{time}: only heartbeats and their responses ({sent}, of which {lost} did not arrive)", values);
 }
 
 /** Shortens each word of a name to its first letter, and keeps numbers: `c5` for `client 5`. */
@@ -229,7 +229,7 @@ export class Diagram {
     this.now = svg("path", { class: "now" });
     this.drawing = svg("svg", { "aria-hidden": "true" }, this.back, this.front, this.now);
     this.heads = html("div", { class: "heads", "aria-hidden": "true" });
-    this.story = html("ol", { "aria-label": say("The story") });
+    this.story = html("ol", { "aria-label": say("Explanation") });
     this.area = html("div", { class: "area", tabindex: 0, role: "group", "aria-label": say("Messages. Up and down arrows go from message to message") }, this.heads, this.drawing, this.story);
     this.said = html("output", {}, say("Point at a message to read it, or choose one with the arrow keys."));
     this.missing = html("span");
@@ -406,7 +406,7 @@ export class Diagram {
     const part = fate === "lost" ? 0.55 : 1;
     const [x, y] = [left + (end - left) * part, y1 + (y2 - y1) * part];
     const place = label ? this.room.place((left + end) / 2 - (label.length * LETTER) / 2, (y1 + y2) / 2 - 4, label) : null;
-    const why = { lost: say("dropped"), unheard: say("the receiver was dead"), unanswered: say("no answer came in time") }[fate] ?? "";
+    const why = { lost: say("dropped"), unheard: say("the receiver was dead"), unanswered: say("timed out") }[fate] ?? "";
     const says = `${this.recording.clock(sent)} ${text}${why && ` — ${why}`}`;
     message.says = says;
     const angle = (Math.atan2(y2 - y1, end - left) * 180) / Math.PI;
@@ -520,12 +520,12 @@ function legend() {
     [say("paused"), svg("rect", { class: "band paused", x: 5, y: 1, width: 8, height: 12 })],
     [say("down or silent"), svg("rect", { class: "band down", x: 5, y: 1, width: 8, height: 12 })],
     [say("killed"), svg("rect", { class: "band killed", x: 8, width: 2, height: 14 })],
-    [say("hears few others (left), is heard by few (right)"), svg("path", { class: "apart", d: "M9 0V14" })],
+    [say("receives from few nodes (left), reaches few nodes (right)"), svg("path", { class: "apart", d: "M9 0V14" })],
     [say("dropped"), svg("g", { class: "message lost" }, svg("path", { class: "tip", d: "M4 2L14 12M14 2L4 12" }))],
     [say("on disk"), svg("g", { class: "mark stored" }, svg("path", { d: "M6 4H12V10H6Z" }))],
   ];
   const items = signs.map(([text, sign]) => html("li", {}, svg("svg", { width: 18, height: 14, "aria-hidden": "true" }, sign), text));
-  return html("details", {}, html("summary", {}, say("Signs")), html("ul", { class: "signs" }, ...items));
+  return html("details", {}, html("summary", {}, say("Symbols")), html("ul", { class: "signs" }, ...items));
 }
 
 /** Returns the sides of a lane on which a cut is drawn: -1 if the node hears few others, 1 if few others hear it. */

@@ -1,12 +1,16 @@
 // @ts-check
 // The list "What happened": events and operations up to a moment, the latest first. What repeats itself is listed once.
+// The list also has the reports of the steps. While the time is stopped, its clock counts from the stop.
 
-import { byId, html, setText } from "../base/dom.js";
+import { byId, html, set, setText, withWholeNames } from "../base/dom.js";
+import { duration, NUMBERS } from "../base/format.js";
 import { firstWhere } from "../base/lists.js";
 import { say } from "../base/words.js";
-import { foldedText, foldOperations } from "./operations.js";
+import { withReportedSteps } from "../recording/steps.js";
+import { foldedText, foldOperations, listedText } from "./operations.js";
 
 /** @import { Recording } from "../recording/recording.js" */
+/** @import { Happening, ReportedStep } from "../recording/steps.js" */
 
 const MAX_LISTED = 60;
 
@@ -15,10 +19,7 @@ const MAX_SEARCHED = 2000;
 
 const FAULT_BEGINNINGS = ["killed", "crashed", "fault-set"];
 
-/**
- * @typedef {{t: number, event: string, node?: string, text: string}} Happening
- * @typedef {Happening & {count: number, others: string[], isPinned?: boolean}} EventRow
- */
+/** @typedef {Happening & {count: number, others: string[], isPinned?: boolean}} EventRow */
 
 /** Returns the row that tells this already. The timeouts of several nodes take turns. @param {EventRow[]} rows @param {Happening} happening */
 function repeatedRow(rows, { event, node, text }) {
@@ -63,9 +64,13 @@ export class EventList {
     this.choose = choose;
   }
 
-  /** @param {number} t */
-  draw(t) {
-    const { told, verdict, run } = this.recording;
+  /**
+   * @param {number} t
+   * @param {ReportedStep[] | undefined} steps A saved page has none.
+   * @param {boolean} hasButtons Whether each row is a stop for the Tab key. A click works in any case.
+   */
+  draw(t, steps, hasButtons) {
+    const { told, verdict, run, time } = this.recording;
     const end = firstWhere(told, (/** @type {Happening} */ one) => one.t > t);
 
     // The story of a finished run tells its important operations.
@@ -73,28 +78,55 @@ export class EventList {
     const isLoaded = folded.since <= t;
     setText(byId("folded"), foldedText(folded, this.recording));
 
-    const key = `${told[end - 1]?.t} ${isLoaded} ${single.length} ${single.at(-1)?.invoked}`;
+    const stop = steps && time.stop;
+    const stepKey = steps && `${time.position(t)} ${steps.length} ${steps.at(-1)?.since}`;
+    const key = `${told[end - 1]?.t} ${isLoaded} ${single.length} ${single.at(-1)?.invoked} ${stepKey} ${hasButtons}`;
     if (key === this.key) return;
     this.key = key;
 
-    const operations = single.map(({ invoked, node, text, outcome }) => ({
-      t: invoked,
-      event: `operation ${outcome}`,
-      node,
-      text,
+    const operations = single.map((operation) => ({
+      t: operation.invoked,
+      now: time.reached(operation.invoked),
+      event: `operation ${operation.outcome}`,
+      node: operation.node,
+      text: listedText(operation),
     }));
-    const happenings = [...told.slice(Math.max(0, end - MAX_SEARCHED), end), ...operations];
+
+    // A step has no moment once the recording has forgotten its marks.
+    const recordedSteps = steps?.filter(({ since }) => since >= time.marks[0].t) ?? [];
+    const events = withReportedSteps(told.slice(Math.max(0, end - MAX_SEARCHED), end), recordedSteps, time);
+    const happenings = [...events, ...operations].filter((one) => one.t <= t);
     happenings.sort((one, other) => one.t - other.t).reverse();
-    this.list(eventRows(happenings, isLoaded));
+
+    set(byId("events"), { "aria-live": stop && "polite" });
+    this.list(eventRows(happenings, isLoaded), stop?.now, hasButtons);
   }
 
-  /** Changes only the rows that differ: in most cases, the latest event comes on top. @param {EventRow[]} rows */
-  list(rows) {
+  /** @param {Happening} happening @param {number | undefined} stoppedAt */
+  timeText({ t, now }, stoppedAt) {
+    const { recording } = this;
+    if (stoppedAt === undefined) return recording.clock(t, recording.verdict ? 3 : 0);
+
+    const passed = (now ?? recording.time.ofAction(t)) - stoppedAt;
+    return passed < 0 ? `−${duration(-passed)}` : `+${NUMBERS.format(Math.round(passed / 1000))} ms`;
+  }
+
+  /**
+   * Changes only the rows that differ: in most cases, the latest event comes on top.
+   * @param {EventRow[]} rows
+   * @param {number | undefined} stoppedAt
+   * @param {boolean} hasButtons
+   */
+  list(rows, stoppedAt, hasButtons) {
+    const times = rows.map((row) => this.timeText(row, stoppedAt));
     const known = this.elements;
     this.elements = new Map();
-    for (const row of rows) {
-      const key = JSON.stringify(row);
-      this.elements.set(key, known.get(key) ?? this.element(row));
+
+    for (const [at, row] of rows.entries()) {
+      const isSameMoment = stoppedAt !== undefined && times[at] === times[at - 1];
+      const time = isSameMoment ? "" : times[at];
+      const key = JSON.stringify([row, time, hasButtons]);
+      this.elements.set(key, known.get(key) ?? this.element(row, time, hasButtons));
     }
 
     for (const [key, element] of known) if (!this.elements.has(key)) element.remove();
@@ -106,22 +138,22 @@ export class EventList {
     }
   }
 
-  /** @param {EventRow} row */
-  element({ t, event, node = "", text, count, others, isPinned }) {
-    const time = html("time", {}, this.recording.clock(t, this.recording.verdict ? 3 : 0));
+  /** @param {EventRow} row @param {string} time @param {boolean} isButton */
+  element({ t, event, node = "", text, count, others, isPinned }, time, isButton) {
     const repeated = count > 1 ? ` (${say("{count} times", { count })})` : "";
     const subject =
       others.length > 0
         ? html("b", { title: [node, ...others].join(", ") }, `${node} +${others.length}`)
         : html("b", {}, node);
-    const sentence = html("span", {}, ...(node ? [subject, " "] : []), text + repeated);
+    const body = event === "hint" ? withWholeNames(text) : text;
+    const sentence = html("span", {}, ...(node ? [subject, " "] : []), body, repeated);
 
-    const button = html(
-      "button",
-      { type: "button", title: say("Show this moment"), click: () => this.choose(t) },
-      time,
+    const content = html(
+      isButton ? "button" : "div",
+      { class: "row", title: say("Show this moment"), click: () => this.choose(t) },
+      html("time", {}, time),
       sentence,
     );
-    return html("li", { class: isPinned ? `${event} pinned` : event }, button);
+    return html("li", { class: isPinned ? `${event} pinned` : event }, content);
   }
 }

@@ -29,7 +29,7 @@ function siteHeadline(leaders, at) {
 function leaderlessHeadline(state) {
   const candidates = state.cluster.nodes.filter(({ id }) => state.condition(id) === "candidate");
   if (candidates.length === 0) return say("No leader");
-  if (candidates.some(({ id }) => !state.views.get(id)?.isPreVote)) return say("No leader: an election is under way");
+  if (candidates.some(({ id }) => !state.views.get(id)?.isPreVote)) return say("No leader: an election is in progress");
   if (candidates.length === 1) return say("No leader: {node} asks for pre-votes", { node: candidates[0].id });
 
   return say("No leader: {count} nodes ask for pre-votes", { count: candidates.length });
@@ -70,15 +70,15 @@ export class PageHeader {
     this.connection = connection;
   }
 
-  /** @param {State} state @param {number} t */
-  draw(state, t) {
+  /** @param {State} state @param {number} t @param {boolean} isSlowMotion */
+  draw(state, t, isSlowMotion) {
     const { recording, moment } = this.viewpoint;
     const { name, mode } = recording.header.cluster;
     const text = headline(state, !this.connection && recording.latest.views.size === 0);
     const isBad = store.hasRoles && store.sitesOf(state.leaders()).some((site) => site.length !== 1);
 
     setText(byId("leaders"), text);
-    setText(byId("when"), this.paceNote(state) + this.timeNote(t));
+    setText(byId("when"), this.paceNote(state) + this.timeNote(t, isSlowMotion));
     setText(byId("lost"), lossCounts(state.cluster));
     setText(byId("promise"), name === "default" ? store.describe(mode) : labelled(name, store.describe(mode)));
     byId("headline").classList.toggle("bad", isBad);
@@ -91,16 +91,17 @@ export class PageHeader {
   paceNote({ time }) {
     if (!time || this.viewpoint.replay.isOpen) return "";
 
-    return ` — ${time.pace === "slow" ? say("the time is slow") : say("the time is stopped")}`;
+    return ` — ${time.pace === "slow" ? say("time is slowed") : say("time is stopped")}`;
   }
 
-  /** Returns the end of the headline, which warns if it does not tell the present. @param {number} t */
-  timeNote(t) {
+  /** Returns the end of the headline, which warns if it does not tell the present. @param {number} t @param {boolean} isSlowMotion */
+  timeNote(t, isSlowMotion) {
     const { replay, moment, recording } = this.viewpoint;
     if (replay.isOpen) return ` — ${say("a replay of the past")}`;
     if (moment !== null) return ` — ${say("in the past, at {time}", { time: recording.clock(t) })}`;
+    if (isSlowMotion) return ` — ${say("slow motion")}`;
 
-    return this.connection?.isOpen === false ? ` — ${say("the cluster does not answer")}` : "";
+    return this.connection?.isOpen === false ? ` — ${say("the cluster is not responding")}` : "";
   }
 
   /** A screen reader tells the headline while the user moves along the timeline. @param {string} text @param {number} t */

@@ -1,13 +1,16 @@
-// Lost writes: what the recording knows of each, and the answer to "Why?".
+// Writes that are lost, or only on dead nodes: what the recording knows of each, and the answer to "Why?".
 
 import { byId, html, setText } from "../base/dom.js";
 import { plural } from "../base/format.js";
 import { labelled, say } from "../base/words.js";
+import { discardsOf, holdersOf, missingWrites } from "../recording/discards.js";
 import { lostWrites } from "../recording/lost.js";
 import { store } from "../recording/store.js";
 import { heldAt } from "../recording/values.js";
+import { names, writeText } from "../story/texts.js";
 import { commandLine } from "./controls.js";
 
+/** @import { LoggedWrite } from "../recording/discards.js" */
 /** @import { LostWrite } from "../recording/lost.js" */
 /** @import { Cause, Recording, State } from "../recording/recording.js" */
 
@@ -39,6 +42,10 @@ function discardText({ node, leader }) {
   return say("{node} discarded it for the data of {leader}", { node, leader });
 }
 
+function missingAdvice() {
+  return html("li", {}, say("A write that only dead nodes have may be lost if another node is the leader when they restart."));
+}
+
 /** Draws the answer to "Why?". */
 export class Losses {
   key = "";
@@ -51,16 +58,21 @@ export class Losses {
 
   /** @param {State} state @param {number} t */
   draw(state, t) {
-    const { lost, causes = [] } = state.cluster;
+    const { lost, missing, causes = [] } = state.cluster;
+    const endangered = missingWrites(state).slice(-MAX_STORIES).map((write) => ({ ...write, holders: holdersOf(state, write) }));
+
     // The recording explains the first writes of each loss.
     const latest = lostWrites(this.recording, t).sort((one, other) => other.event.t - one.event.t).slice(0, MAX_STORIES);
-    const key = JSON.stringify([lost, causes, latest.map((one) => [one.event.t, one.key])]);
+    const key = JSON.stringify([lost, missing, endangered, causes, latest.map((one) => [one.event.t, one.key])]);
     if (key === this.key) return;
     this.key = key;
-    byId("why").hidden = lost === 0 || causes.length + latest.length === 0;
+
+    byId("why").hidden = !missing && (lost === 0 || causes.length + latest.length === 0);
+    setText(byId("why-title"), lost > 0 ? say("Why the writes were lost") : say("Why the writes may be lost"));
     byId("latest-losses").replaceChildren(...latest.map((write) => this.story(write)));
+    if (missing > 0) byId("latest-losses").append(...endangered.map((write) => this.missingStory(write, t)), missingAdvice());
     byId("causes").replaceChildren(...(lost > latest.length ? this.causes(lost, causes) : []));
-    setText(byId("lost-command"), commandLine(this.recording.header.cluster.name, "lost", [latest[0]?.key ?? "KEY"]));
+    setText(byId("lost-command"), commandLine(this.recording.header.cluster.name, "lost", [latest[0]?.key ?? endangered[0]?.key ?? "KEY"]));
   }
 
   /** @param {string} time In RFC 3339. */
@@ -77,6 +89,24 @@ export class Losses {
     });
     const rest = causes.reduce((left, { count }) => left - count, lost);
     return rest > 0 ? [...rows, html("li", {}, say("{writes} for other or unknown causes", { writes: plural(rest, say("write"), say("writes")) }))] : rows;
+  }
+
+  /** Tells why only dead nodes have a write. @param {LoggedWrite & {holders: string[]}} write @param {number} t */
+  missingStory(write, t) {
+    const { leader: writer, index, term, holders } = write;
+    const discards = discardsOf(this.recording, write, t);
+    const leader = discards.at(-1)?.leader;
+    const reason = leader ? say("{leader} is the leader without it, and followers adopt the leader's log", { leader }) : say("no running replica has it");
+
+    const lines = [
+      [say("before"), say("{writer} stored it as entry {index} of term {term}", { writer, index, term })],
+      ...discards.map((discard) => [this.recording.clock(discard.t), discardText(discard)]),
+      [say("because"), reason],
+    ];
+    const terms = lines.flatMap(([label, text]) => [html("dt", {}, label), html("dd", {}, text)]);
+
+    const title = say("{write} is only on {nodes}", { write: writeText(write), nodes: names(holders) });
+    return html("li", {}, html("h3", {}, title), html("dl", {}, ...terms));
   }
 
   /** Tells what happened to one write, as `cluster lost KEY` does. @param {LostWrite} write */

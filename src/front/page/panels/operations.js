@@ -4,6 +4,8 @@
 import { NUMBERS } from "../base/format.js";
 import { firstWhere } from "../base/lists.js";
 import { say } from "../base/words.js";
+import { store } from "../recording/store.js";
+import { plainValue, requestText } from "../story/texts.js";
 
 /** @import { Recording } from "../recording/recording.js" */
 
@@ -12,6 +14,15 @@ const MAX_OPERATIONS = 15;
 
 /** A pause of this many microseconds ends a series. */
 const SERIES_PAUSE = 2e6;
+
+/** Names a version by its entry, as the picture does. The diagram of messages has the whole version. @param {any} operation */
+export function listedText(operation) {
+  const { call, value, version, outcome, text } = operation;
+  if (!store.isBuiltIn || !version || outcome !== "done") return text;
+
+  const answer = call === "get" && value !== undefined ? `→ ${plainValue(value)}` : "✓";
+  return `${requestText(operation)} ${answer} (${say("entry #{index}", { index: version.index })})`;
+}
 
 /**
  * Parts the operations up to `t` into those that get a row, and those that are only counted.

@@ -4,12 +4,14 @@
 // The request leaves at once, and stays on its way while the client waits. If the recording has the operation when the
 // request arrives, its copies and its answer follow, and each node changes when its message arrives. Otherwise only
 // the answer travels. Any later change of the cluster ends the show, so the picture never hides one.
+// The cluster is much faster than this, so the page labels it as slow motion.
 // While the time is stopped or slow, the picture has the real messages, so only the request and its answer travel.
 
 import { firstWhere } from "../base/lists.js";
+import { say } from "../base/words.js";
 import { store } from "../recording/store.js";
 import { travelSteps } from "../story/stories.js";
-import { CLIENT } from "../story/story.js";
+import { CLIENT, departureOf } from "../story/story.js";
 import { requestText } from "../story/texts.js";
 import { REDUCED_MOTION } from "./replay.js";
 
@@ -61,6 +63,16 @@ export class OwnRequest {
     return this.before.time !== null || this.recording.latest.time !== null;
   }
 
+  /** Stays true after the animation, which is too short to read a hint. */
+  get usesSlowMotion() {
+    return !this.isStepped && !REDUCED_MOTION.matches;
+  }
+
+  /** Whether the picture lags behind the cluster. */
+  get isSlowMotion() {
+    return this.usesSlowMotion && this.legs.length > 0;
+  }
+
   /** @param {string} answer @param {string} tone @param {boolean} isFromNode False if no answer came. */
   end(answer, tone, isFromNode) {
     this.exchange = { ...this.exchange, answer, tone };
@@ -89,7 +101,7 @@ export class OwnRequest {
 
   isOvertaken() {
     const outline = (/** @type {State} */ state) =>
-      JSON.stringify([state.cluster.nodes, state.cluster.faults, state.leaders()]);
+      JSON.stringify([state.cluster.nodes, state.cluster.faults, state.leaders(), state.time === null]);
     return this.laterOperations().length > 1 || outline(this.recording.latest) !== outline(this.before);
   }
 
@@ -102,7 +114,7 @@ export class OwnRequest {
     const steps = isRecorded && this.operation ? travelSteps(this.recording, this.operation) : [];
     const rest = steps.slice(1);
     for (const [at, { flights }] of rest.entries())
-      this.addLeg(flights, TRAVEL_TIME / Math.max(2, rest.length), steps[at]);
+      this.addLeg(flights, TRAVEL_TIME / Math.max(2, rest.length), departureOf(steps, at + 1));
 
     if (rest.length === 0)
       this.addLeg([{ from: node, to: CLIENT, label: answer, tone, fate: "arrived" }], 2 * HOP_TIME);
@@ -136,9 +148,10 @@ export class OwnRequest {
 
     const waits = this.stage !== "answered" || this.legs.some((leg) => leg.flights.some(({ to }) => to === CLIENT));
     const showsRequest = waits && !this.isStepped;
+    const placeholder = this.isSlowMotion && exchange.answer !== null ? say("slow motion …") : null;
     const exchanges = [
       ...scene.exchanges.filter((one) => one !== recorded),
-      showsRequest ? { ...exchange, answer: null } : exchange,
+      showsRequest ? { ...exchange, answer: placeholder, tone: "ask" } : exchange,
     ];
     exchanges.sort((one, other) => (one.invoked ?? 0) - (other.invoked ?? 0));
 

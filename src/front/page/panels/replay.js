@@ -1,10 +1,11 @@
 // Plays the steps of an election, an operation or a lesson's experiment. Each step takes the same time, however short it
 // really was. Playing stops at a step that decides a question.
 
-import { byId, html, set, setText } from "../base/dom.js";
+import { byId, html, set, setText, withWholeNames } from "../base/dom.js";
 import { say } from "../base/words.js";
 import { isMoving } from "../picture/flights.js";
 import { VIEW_DELAY } from "../recording/times.js";
+import { departureOf } from "../story/story.js";
 
 /** @import { Focus, ReplayStep, Scene } from "../story/story.js" */
 
@@ -66,7 +67,7 @@ export class Replay {
   /** @param {number} at */
   go(at) {
     [this.at, this.shown] = [at, 0];
-    setText(byId("sentence"), this.steps[at].text);
+    byId("sentence").replaceChildren(withWholeNames(this.steps[at].text));
     byId("sentence").classList.toggle("long", this.steps[at].text.length > LONG_SENTENCE);
     setText(byId("step-count"), say("step {step} of {steps}", { step: at + 1, steps: this.steps.length }));
     set(byId("step-back"), { "aria-disabled": at === 0 && "true" });
@@ -158,7 +159,7 @@ export class Replay {
     if (progress === 1 && step.decides && this.isPlaying) this.stopAtEnd();
 
     // Nothing that a message brings may appear before it arrives.
-    const { state, struck, exchanges } = progress < 1 ? before : step;
+    const { state, struck, exchanges } = progress < 1 ? departureOf(this.steps, this.at) : step;
     return { t: before.t + progress * (step.t - before.t), state, flights: step.flights, progress, struck, exchanges };
   }
 

@@ -29,7 +29,7 @@ export class Summary {
       const lasted = ended === null ? "" : duration(ended - at);
       return html("tr", {}, ...[this.recording.clock(at), lasted, planned, effect].map((text) => html("td", {}, text)));
     });
-    const heads = ["at", "for", "planned", "what it did"].map((text) => html("th", { scope: "col" }, text));
+    const heads = ["at", "for", "planned", "effect"].map((text) => html("th", { scope: "col" }, text));
     const table = faults && html("details", {}, html("summary", {}, plural(faults.length, "planned fault")), html("table", {}, html("thead", {}, html("tr", {}, ...heads)), html("tbody", {}, ...faults)));
     const why = verdict.why.map((sentence) => html("p", {}, sentence));
     const command = html("button", { type: "button", class: "command", title: "Copy this command", click: () => copy(verdict.command) }, verdict.command);
@@ -40,7 +40,7 @@ export class Summary {
       html("ul", { class: "facts" }, ...facts),
       ...["drawing", "measured"].filter((name) => verdict[name]).map((name) => html("pre", { tabindex: 0, class: name }, verdict[name])),
       ...(table ? [table] : []),
-      html("p", { class: "again" }, "Repeat it:", command, html("small", {}, `cluster ${header.cluster.program}`)),
+      html("p", { class: "again" }, "Reproduce it:", command, html("small", {}, `cluster ${header.cluster.program}`)),
     ];
   }
 

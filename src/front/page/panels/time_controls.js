@@ -1,8 +1,7 @@
 // @ts-check
-// The buttons that stop the time of the cluster and step through it, and the report of each step.
+// The buttons that stop the time of the cluster and step through it. The list of events shows the report of each step.
 
-import { byId, html, set, setText } from "../base/dom.js";
-import { duration } from "../base/format.js";
+import { byId, set, setText } from "../base/dom.js";
 import { say } from "../base/words.js";
 import { store } from "../recording/store.js";
 import { describeTravelling } from "../story/travelling.js";
@@ -10,13 +9,25 @@ import { post } from "./access.js";
 import { commandLine, report, reportFailure } from "./controls.js";
 
 /** @import { Recording } from "../recording/recording.js" */
+/** @import { ReportedStep, StepItem } from "../recording/steps.js" */
 
 const SHORT_STEP_MS = 10;
 const MAX_REPORTED_STEPS = 200;
 
 const PACE_BUTTONS = { stopped: "time-stop", slow: "time-slow", running: "time-run" };
 
+/** A reader of the Raft paper ends two timers, and expects a split vote. @param {StepItem[]} items */
+function splitVoteHint(items) {
+  if (!store.isRaft || !items.some(({ refusal }) => refusal === "hears-leader")) return undefined;
+
+  return say("A node that has just heard from a leader refuses to vote. To see a split vote, start with: {command}", {
+    command: "\ncluster up --raft --nodes 4 --no-pre-vote --no-check-quorum",
+  });
+}
+
 export class TimeControls {
+  /** The user's latest steps, in order. @type {ReportedStep[]} */
+  steps = [];
   /** The words of the command whose button has the pointer or the focus. @type {string[] | null} */
   previewed = null;
 
@@ -40,17 +51,22 @@ export class TimeControls {
     return commandLine(this.recording.header.cluster.name, "time", ...words);
   }
 
-  /** @param {number} message */
-  drop(message) {
-    const dropped = this.recording.latest.time?.messages.find(({ number }) => number === message);
-    if (!dropped) return;
+  /** What a click does to a message. @returns {"drop" | "deliver"} */
+  get messageAction() {
+    return byId("message-action").value;
+  }
 
-    const { from, to } = dropped;
-    const content = describeTravelling(dropped).label;
-    this.send(
-      { do: "drop", message },
-      say("you dropped the message from {from} to {to}: {content}", { from, to, content }),
-    );
+  /** Drops or delivers a message. @param {number} message */
+  actOn(message) {
+    const chosen = this.recording.latest.time?.messages.find(({ number }) => number === message);
+    if (!chosen) return;
+
+    const values = { from: chosen.from, to: chosen.to, content: describeTravelling(chosen).label };
+    const done = {
+      drop: say("you dropped the message from {from} to {to}: {content}", values),
+      deliver: say("you delivered the message from {from} to {to}: {content}", values),
+    };
+    this.send({ do: this.messageAction, message }, done[this.messageAction]);
   }
 
   /** @param {string} node */
@@ -64,38 +80,41 @@ export class TimeControls {
     report("");
 
     try {
-      const { lines = [], passedUs } = await post("/api/time", request);
-      const span = request.do === "step" ? `+${duration(passedUs)}` : "";
-      this.addStep([done, ...(lines.length > 0 ? lines : [span])].filter(Boolean));
+      const since = this.recording.last;
+      const answer = await post("/api/time", request);
+      this.addStep(since, answer, done);
     } catch (error) {
       reportFailure(error);
     }
   }
 
-  /** The newest step stands first, like the newest event. @param {string[]} lines */
-  addStep(lines) {
-    if (lines.length === 0) return;
+  /** @param {number} since @param {any} answer @param {string} [done] */
+  addStep(since, { sentences = [], changes, passedUs, time }, done) {
+    const items = changes.flatMap((/** @type {{items: StepItem[]}} */ change) => change.items);
+    const step = {
+      since,
+      beganUs: time.nowUs - passedUs,
+      endedUs: time.nowUs,
+      sentences: done ? [{ afterUs: 0, text: done }, ...sentences] : sentences,
+      items,
+      hint: splitVoteHint(items),
+    };
+    if (step.sentences.length === 0) return;
 
-    const list = byId("time-report");
-    list.prepend(html("div", {}, ...lines.map((line) => html("p", {}, line))));
-    list.children[MAX_REPORTED_STEPS]?.remove();
-    list.scrollTop = 0;
+    this.steps = [...this.steps, step].slice(-MAX_REPORTED_STEPS);
+    byId("events").scrollTop = 0;
   }
 
-  /** @param {boolean} isStepping */
-  drawSteps(isStepping) {
-    const list = byId("time-report");
-    if (!isStepping && !list.hidden) list.replaceChildren();
-
-    list.hidden = !isStepping || list.childElementCount === 0;
-    byId("more-steps").hidden = list.hidden || list.scrollTop + list.clientHeight >= list.scrollHeight - 2;
+  endStepping() {
+    // The other buttons disappear.
+    if (byId("pace").contains(document.activeElement)) byId("time-stop").focus();
   }
 
   draw() {
     const { time } = this.recording.latest;
     byId("pace").hidden = !store.isBuiltIn;
     byId("time-hint").hidden = !time;
-    this.drawSteps(time !== null);
+    if (!time && document.body.classList.contains("stepping")) this.endStepping();
     document.body.classList.toggle("stepping", time !== null);
 
     for (const [pace, id] of Object.entries(PACE_BUTTONS)) {
