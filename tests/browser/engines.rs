@@ -11,17 +11,17 @@ fn page_of_redis_writes_through_the_gateway_and_invents_nothing() {
     let page = Page::open(&up.says(&["open", "--print"]));
     page.await_one("heading", "node-1 leads");
     page.click("button", "Put");
-    page.await_one("status", "node-1 acknowledged: x = 1");
+    page.await_one("status", "node-1 acknowledged: x = \"apple\"");
     await_answer(&page, "OK");
-    assert_eq!(up.says(&["get", "x"]), "1");
+    assert_eq!(up.says(&["get", "x"]), "apple");
     page.click("button", "Get");
-    page.await_text("read x → 1");
+    page.await_text("read x → \"apple\"");
     page.press("button", "node-1, LEADER, 1 key", ENTER);
     page.press("button", "node-2, FOLLOWER, 1 key", SHIFT_ENTER);
     page.await_one("button", "Cut the link");
     let text = page.script("return document.body.innerText;").to_string();
     for absent in [
-        "Lose half",
+        "50% packet loss",
         "Split brain",
         "lowest-id",
         "term",
@@ -41,7 +41,7 @@ fn sites_are_drawn_as_groups_and_only_two_leaders_of_one_site_are_a_split() {
     let up = Up::start(&["--nodes", "4", "--leaders", "2", "--election-timeout", "2s"]);
     let page = Page::open(&up.says(&["open", "--print"]));
     page.await_one("heading", "node-1 leads site 1, node-3 leads site 2");
-    page.click("button", "Cut the sites apart");
+    page.click("button", "Partition the sites");
     crate::support::await_that("a line parts the sites", || {
         page.script("return document.querySelectorAll('#ring .border').length;") == 1
     });
@@ -87,6 +87,7 @@ fn one_kill_is_shown_once_although_a_probe_forgets_the_term() {
     let t = page.script(forget);
     let is_drawn = "return timeline.end > Number(arguments[0])";
     page.until("the record", is_drawn, &[t.as_str().expect("a time")]);
+    page.click("button", "More controls");
     page.click("button", "Table");
     for id in ["periods", "events"] {
         let text = page.script(&format!("return document.getElementById('{id}').innerText"));

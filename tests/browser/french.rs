@@ -30,7 +30,7 @@ fn labels_numbers_and_the_cause_of_a_loss_are_french() {
     page.script("show(null)");
     page.await_one("heading", "node-2 est leader du terme 2");
     page.await_one("button", "node-3, terme 2, SUIVEUR");
-    page.await_text("les écritures sont confirmées avant d'être copiées");
+    page.await_text("les écritures sont confirmées avant d'être répliquées");
     page.await_text("1 écriture confirmée perdue");
     assert_eq!(page.script("return duration(2100000)"), "2,1 s");
 

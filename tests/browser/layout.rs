@@ -145,16 +145,16 @@ fn page_fits_a_small_laptop_and_the_actions_of_a_node_fit_a_phone() {
         page.reduce_motion();
         page.resize(1280, 720);
         up.says(&["put", "color", "red"]);
-        page.await_text("\"red\"");
+        page.await_text("put color");
 
         // Its result is the longest text of the panel.
         page.click("button", "Isolate the leader");
-        let answered = "return /^(?!Isolate)./.test(all('#result')[0].textContent)";
+        let answered = "return /[^…]$/.test(all('#result')[0].textContent)";
         measure(&page, "the effect of the fault", answered);
         let cut = off_screen(&page, "main > section");
         assert_eq!(cut, json!([]), "{options:?}");
-        page.click("button", "Heal and revive all");
-        page.await_one("status", "Heal and revive all: done");
+        page.click("button", "Heal all faults");
+        page.await_one("status", "Heal all faults: done");
 
         page.resize(390, 844);
         page.click("button", "node-4");

@@ -62,7 +62,7 @@ drawRing(scene.state, scene.t);
 const texts = (parent, selector) => [...parent.querySelectorAll(selector)].map((one) => one.textContent);
 const byNode = (read) => Object.fromEntries([...ring.drawn].map(([id, parts]) => [id, read(parts, id)]));
 const tokens = [...document.querySelectorAll('#ring [data-from]:not(.faint)')].map((one) => ({
-  link: `${one.dataset.from} ${one.dataset.to}`, label: texts(one, '.label').join(), fate: one.firstChild.classList[1],
+  link: `${one.dataset.from} ${one.dataset.to}`, label: texts(one, '.label').join(), fate: one.querySelector('.token').classList[1],
 }));
 const drawn = {
   values: byNode(({ group }) => texts(group, '.value').join()),

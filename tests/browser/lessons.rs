@@ -158,17 +158,17 @@ fn menu_and_lesson_work_by_keyboard_and_outlive_a_reload() {
     page.await_text("step 1 of");
     page.press("button", "Skip to the result", ENTER);
     page.await_text("✗ You predicted: No: it waits for that follower");
-    page.await_text("What happened: Yes, although one follower has no copy");
+    page.await_text("What happened: Yes, although one replica lacks it");
     accessibility::check(&page);
 
     page.press("button", "Next", ENTER);
-    page.await_text("What does the follower answer?");
+    page.await_text("What does the follower return?");
     page.type_keys(&[TAB, " ", TAB, ENTER]);
     page.await_text("step 1 of");
     page.press("button", "Skip to the result", ENTER);
     page.await_text("What happened: apple, the old value");
     page.type_keys(&[TAB, ENTER]);
-    page.await_one("heading", "Repair the link");
+    page.await_one("heading", "Heal the link");
 
     page.click("button", "Menu");
     page.await_one("heading", "Choose a lesson");
@@ -180,7 +180,7 @@ fn own_command_changes_the_right_choice_and_the_part_can_begin_again() {
     let (up, page) = open_lesson(&["stale-read"]);
     predict(&page, "Yes");
     go_on(&page);
-    page.await_text("What does the follower answer?");
+    page.await_text("What does the follower return?");
 
     up.says(&["heal"]);
     up.says(&["wait", "equal"]);
@@ -192,7 +192,7 @@ fn own_command_changes_the_right_choice_and_the_part_can_begin_again() {
     );
     assert!(!card.contains("this is a stale read"), "{card}");
 
-    page.click("button", "Begin this part again");
+    page.click("button", "Restart this part");
     predict(&page, "Yes");
     go_on(&page);
     let card = predict(&page, "apple");
@@ -215,7 +215,7 @@ fn click_on_a_node_does_not_end_the_lesson() {
 
     assert!(card.contains("✓ You were right: It acknowledges"), "{card}");
     assert!(card.contains("cluster kill node-2"), "{card}");
-    page.await_one("button", "Begin this part again");
+    page.await_one("button", "Restart this part");
     close(page);
 }
 
@@ -231,10 +231,10 @@ fn saved_lesson_has_both_runs_and_works_on_a_phone() {
     assert!(!before.contains("\\\"Ann\\\""), "{before}");
     accessibility::check(&page);
 
-    let seen = work_through(&page, "Begin the lesson again", is_not_too_wide);
+    let seen = work_through(&page, "Restart the lesson", is_not_too_wide);
     seen.has_row("Acknowledged, then lost | demo-owner = Ann | none");
-    seen.has_text("✓ You were right: Yes, although it has the only copy");
-    seen.has_text("✗ You predicted: Yes, although it has the only copy");
+    seen.has_text("✓ You were right: Yes, although no follower has it");
+    seen.has_text("✗ You predicted: Yes, although no follower has it");
     accessibility::check(&page);
 
     let requests = page.script("return performance.getEntriesByType('resource').length");

@@ -49,13 +49,15 @@ fn control_url(up: &Up) -> String {
 #[test]
 fn button_starts_and_stops_the_load_and_needs_the_token() {
     let (up, page) = still(&["--nodes", "3"]);
+    page.click("button", "More controls");
     page.click("button", "Start the load");
     page.await_one("button", "Stop the load");
     page.await_text(" operations since ");
 
     let visitor = Page::open(&control_url(&up));
+    visitor.click("button", "More controls");
     visitor.click("button", "Stop the load");
-    visitor.await_text("this page may only look");
+    visitor.await_text("this page is read-only");
 
     page.click("button", "Stop the load");
     page.await_one("status", "the load has stopped");
@@ -76,7 +78,8 @@ fn kill_and_all_logs_stay_in_sight_under_load_on_a_small_laptop() {
         page.resize(1280, 720);
         page.click("button", "Keys and logs");
         page.click("button", "Kill the leader");
-        page.await_one("status", "the others continue");
+        let is_answered = "return /[^…]$/.test(byId('result').textContent)";
+        page.until("the result of the kill", is_answered, &[]);
         page.await_one("heading", "node-2 leads term 2");
 
         put_many(&up.url(2), 60);

@@ -2,6 +2,7 @@
 //! `scripts/test` runs them: `cargo test --test browser`.
 
 mod accessibility;
+mod controls;
 mod engines;
 mod french;
 mod layout;
@@ -102,7 +103,7 @@ fn write_that_may_have_happened_is_not_called_refused() {
         page.click("button", "Put");
         page.await_one("status", expected);
     };
-    put("node-1", "outcome unknown: node-1 answered");
+    put("node-1", "outcome unknown: node-1 responded");
     put("node-2", "node-2 refused: Not the leader");
     put("node-3", "not written: node-3 is dead");
     // This is how a browser reports a reset connection.
@@ -158,6 +159,7 @@ fn past_is_shown_until_the_user_returns_to_the_present() {
 #[test]
 fn timeline_covers_no_button_in_a_low_window() {
     let (_up, page) = live();
+    page.click("button", "More controls");
     page.resize(1280, 500);
     let covered = page.script(
         "const isCovered = (button) => {
@@ -165,8 +167,8 @@ fn timeline_covers_no_button_in_a_low_window() {
            const top = document.elementFromPoint(x + width / 2, y + height / 2);
            return top !== null && !button.contains(top);
          };
-         const buttons = document.querySelectorAll('#panel button:not([hidden]), #data button:not([hidden])');
-         return [...buttons].filter(isCovered).map((one) => one.textContent);",
+         const buttons = document.querySelectorAll('#panel button, #data button');
+         return [...buttons].filter((one) => one.checkVisibility()).filter(isCovered).map((one) => one.textContent);",
     );
     assert_eq!(covered, serde_json::json!([]));
     page.close();
@@ -211,7 +213,7 @@ fn page_connects_again_when_the_cluster_is_back() {
     page.click("button", "Kill the leader");
     page.await_one("heading", "node-2 leads term 2");
     up.says(&["down"]);
-    page.await_text("the cluster does not answer");
+    page.await_text("the cluster is not responding");
     let again = ["up", "--detach", "--port", "0", "--control-port", port];
     up.says(&[&again[..], &STEADY].concat());
     page.await_one("heading", "node-1 leads term 1");

@@ -193,7 +193,7 @@ fn cell(state: &State, id: &NodeId, index: u64, has_commits: bool) -> String {
     } else if index <= view.commit {
         "committed"
     } else {
-        "not known here as committed"
+        "not yet known to be committed on this node"
     };
     format!("entry {index}, term {term}, written by {leader}: {text}; {stage}")
 }

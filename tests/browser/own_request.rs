@@ -17,7 +17,7 @@ document.querySelector('[value=put]').click();
 const IS_RECORDED: &str = "
 const { operation, exchange } = clientForm.requests[0];
 const flights = operation ? travelSteps(recording, operation).flatMap((step) => step.flights) : [];
-return exchange.answer !== null && flights.filter((one) => one.label === 'x = 1').length === 2;
+return exchange.answer !== null && flights.filter((one) => one.label === 'x = apple').length === 2;
 ";
 
 /// Moves the clock on, and returns the links on which messages were drawn until the picture stood still.
@@ -55,6 +55,8 @@ fn write_travels_with_its_answer_and_copies_and_is_not_called_committed() {
 
     page.script(PUT_WITH_STOPPED_CLOCK);
     page.until("the recorded write", IS_RECORDED, &[]);
+    page.await_text("— slow motion");
+    page.await_text("use “Stop time” before Put");
 
     let links = [
         "a client > node-1",
@@ -86,9 +88,9 @@ fn client_is_seen_to_wait_until_its_answer_comes() {
     );
 
     page.click("button", "Put");
-    await_answer(&page, "waits …");
+    await_answer(&page, "waiting …");
     let tokens = measure(&page, "the request", "return all('#ring .token').map(name)");
-    assert_eq!(tokens, json!(["put x = 1"]));
+    assert_eq!(tokens, json!(["put x = apple"]));
     accessibility::check(&page);
 
     page.script("release()");
@@ -130,6 +132,7 @@ fn stale_answer_is_marked_and_long_values_show_where_they_differ() {
 fn entry_without_effect_is_marked_in_the_boxes_and_in_the_table() {
     let (_up, page) = still(&["--raft", "--nodes", "3"]);
 
+    page.click("button", "More controls");
     page.click("button", "Delete");
     measure(&page, "the marks", "return all('#ring .void').length === 3");
     accessibility::check(&page);
@@ -169,11 +172,11 @@ fn retry_after_a_lost_answer_takes_effect_once() {
 
     page.click("button", "Put");
     page.await_one("button", "Retry");
-    assert_eq!(page.script("return clientForm.fields.value.value"), "1");
+    assert_eq!(page.script("return clientForm.fields.value.value"), "apple");
 
     page.click("button", "Retry");
     measure(&page, "the marks", "return all('#ring .void').length === 3");
-    let has_counted = "return clientForm.fields.value.value === '2'";
+    let has_counted = "return clientForm.fields.value.value === 'pear'";
     page.until("the next value", has_counted, &[]);
     page.close();
 }

@@ -128,7 +128,7 @@ fn reduced_motion_only_steps_and_the_first_step_gives_nothing_away() {
     page.await_text(REASON);
 
     page.click("button", "Close the replay");
-    page.await_text("The cluster now.");
+    page.await_text("The live cluster.");
     close(page);
 }
 
@@ -233,10 +233,10 @@ fn student_writes_and_reads_in_a_live_lesson() {
     );
     page.click("button", "Put");
     await_answer(&page, "OK");
-    assert_eq!(up.says(&["get", "seat"]), "1");
+    assert_eq!(up.says(&["get", "seat"]), "apple");
 
     page.click("button", "Get");
-    await_answer(&page, "1");
+    await_answer(&page, "apple");
     accessibility::check(&page);
     close(page);
 }

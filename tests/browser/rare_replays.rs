@@ -45,7 +45,7 @@ fn nodes_show_the_value_of_a_long_key_and_of_a_key_with_an_equals_sign() {
     let page = open_recording();
 
     let read = steps_at(&page, AFTER_THE_READ, "Replay the read");
-    let [answer] = in_order(&read, ["node-1 answers: kkk"]);
+    let [answer] = in_order(&read, ["node-1 returns kkk"]);
     let cut = format!("{}… = {}…", "k".repeat(40), "k".repeat(39));
     assert_eq!(answer.ring.matches(&cut).count(), 4, "{answer:?}");
 

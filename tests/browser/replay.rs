@@ -91,7 +91,7 @@ fn raft_election_shows_the_timeout_each_vote_and_the_reason_of_a_refusal() {
     page.reduce_motion();
     let steps = steps(&page, "Replay the election");
     let parts = [
-        "runs out",
+        "expires",
         "asks the others for their votes",
         ": 2 of 5",
         "3 of 5, a majority",
@@ -121,12 +121,12 @@ fn live_election_is_replayed_by_keyboard_and_the_present_returns() {
         [
             "node-1 is killed",
             "node-2",
-            "Without any vote, it leads term 2",
-            "node-3 learns that node-2 leads, and follows it",
+            "Without a vote, it leads term 2",
+            "node-3 learns that node-2 is the leader and follows it",
         ],
     );
     page.await_one("heading", "node-2 leads term 2 — a replay of the past");
-    page.press("button", "Step on", &[LEFT, LEFT, RIGHT].concat());
+    page.press("button", "Forward", &[LEFT, LEFT, RIGHT].concat());
     page.await_text(&format!("step {} of", steps.len() - 1));
     page.script("document.getElementById('play').focus()");
     page.type_keys(&["+", "+", " "]);
@@ -188,7 +188,7 @@ fn read_and_refusal_are_replayed_too() {
         return refusal && read && [refusal, read].map((one) => operationStory(recording, one).steps.at(-1).text);";
     let expected = [
         "node-3 is not the leader, so it refuses the request.",
-        "node-2 answers: 1.",
+        "node-2 returns 1.",
     ];
     assert_eq!(
         page.until("both", stories, &[]),

@@ -1,5 +1,8 @@
 //! A user stops the time in the picture, and decides what happens next.
 
+use serde_json::json;
+
+use crate::layout::measure;
 use crate::own_request::{await_answer, send};
 use crate::webdriver::{ENTER, SHIFT_ENTER};
 use crate::{accessibility, still};
@@ -9,7 +12,7 @@ fn write_waits_for_steps_and_its_copy_can_be_dropped() {
     let (up, page) = still(&["--raft", "--nodes", "3"]);
     up.says(&["wait", "equal"]);
     page.click("button", "Stop time");
-    page.await_text("the time is stopped");
+    page.await_text("time is stopped");
 
     // Any node may have won the first election.
     let roles = "const { latest } = recording;
@@ -18,16 +21,16 @@ fn write_waits_for_steps_and_its_copy_can_be_dropped() {
         serde_json::from_value(page.script(roles)).expect("three nodes");
 
     page.click("button", "Put");
-    await_answer(&page, "waits for a step …");
+    await_answer(&page, "waiting for a step …");
     page.await_one(
         "button",
-        &format!("Drop the message from {leader} to {reached}: x = 1"),
+        &format!("Drop the message from {leader} to {reached}: x = apple"),
     );
     accessibility::check(&page);
 
     page.click(
         "button",
-        &format!("Drop the message from {leader} to {missed}: x = 1"),
+        &format!("Drop the message from {leader} to {missed}: x = apple"),
     );
     let is_dropped =
         "return recording.latest.time.messages.filter((one) => one.count).length === 1";
@@ -36,14 +39,92 @@ fn write_waits_for_steps_and_its_copy_can_be_dropped() {
     page.click("button", "+10 ms");
     page.await_one(
         "button",
-        &format!("Drop the message from {reached} to {leader}: stored"),
+        &format!("Drop the message from {reached} to {leader}: stored #"),
     );
     page.click("button", "+10 ms");
     await_answer(&page, "OK");
 
-    page.press("button", &format!("End the timer of {missed}"), ENTER);
+    page.press("button", &format!("Fire the timer of {missed}"), ENTER);
     page.await_text("ASKS FOR PRE-VOTES");
     page.close();
+}
+
+#[test]
+fn click_delivers_one_copy_while_the_other_waits() {
+    let (_up, page) = still(&["--nodes", "3"]);
+    page.click("button", "Stop time");
+    page.await_text("time is stopped");
+    page.click("button", "Put");
+
+    // The row of the new key moves the messages.
+    let is_laid_out =
+        "return all('#ring .value').length === 1 && all('#ring .pill.ask').length === 2";
+    measure(&page, "the value and its messages", is_laid_out);
+
+    page.press("combobox", "A click fires a timer", "de");
+    page.click(
+        "button",
+        "Deliver the message from node-1 to node-3: x = apple",
+    );
+
+    page.await_text("you delivered the message from node-1 to node-3");
+    measure(
+        &page,
+        "two values",
+        "return all('#ring .value').length === 2",
+    );
+    page.close();
+}
+
+#[test]
+fn one_list_tells_each_event_once_and_explains_a_refused_pre_vote() {
+    let (up, page) = still(&["--raft", "--nodes", "4"]);
+    up.says(&["wait", "equal"]);
+    up.says(&["time", "stop"]);
+    up.says(&["kill", "leader"]);
+    page.await_one("heading", "No leader");
+    up.says(&["time", "step", "20ms"]);
+    let has_stepped =
+        "const { time, last } = recording; return time.reached(last) > time.stop.now;";
+    page.until("the step", has_stepped, &[]);
+
+    let node = page.script("return recording.latest.time.timers[0].node");
+    let node = node.as_str().expect("a node");
+    page.press("button", &format!("Fire the timer of {node}"), ENTER);
+    page.await_text("ASKS FOR PRE-VOTES");
+    page.click("button", "+10 ms");
+    page.await_text("--no-pre-vote --no-check-quorum");
+
+    let rows = "return all('#events li').slice(0, 4).map((row) => [row.className, name(row.querySelector('time'))])";
+    let expected = json!([
+        ["hint", "+30 ms"],
+        ["step", ""],
+        ["step", "+20 ms"],
+        ["killed", "+0 ms"]
+    ]);
+    assert_eq!(measure(&page, "the rows", rows), expected);
+    page.close();
+}
+
+#[test]
+fn timers_messages_and_notes_cover_nothing() {
+    let covered = "const parts = pairs(all('#ring :is(.pill rect, .term)'));
+        const notes = all('#ring .detail').filter(name).flatMap((note) => all('#ring .plate').map((plate) => [note, plate]));
+        return [...parts, ...notes].filter(([one, other]) => overlap(box(one), box(other))).map((pair) => pair.map(name));";
+
+    for nodes in [4, 9] {
+        let (up, page) = still(&["--raft", "--nodes", &nodes.to_string()]);
+        page.resize(1280, 720);
+        up.says(&["wait", "equal"]);
+        up.says(&["time", "stop"]);
+        page.await_text("time is stopped");
+        page.click("button", "Put");
+
+        let has_copies = format!("return all('#ring .pill.ask').length >= {nodes} - 1");
+        measure(&page, "the copies", &has_copies);
+        assert_eq!(measure(&page, "the parts", covered), json!([]), "{nodes}");
+        page.close();
+    }
 }
 
 #[test]
@@ -51,11 +132,11 @@ fn held_copy_arrives_when_it_is_released() {
     let (up, page) = still(&["--nodes", "3"]);
     page.press("button", "node-1, term 1, LEADER", ENTER);
     page.press("button", "node-3, term 1, FOLLOWER", SHIFT_ENTER);
-    page.click("button", "Hold the copies");
-    page.await_one("button", "Release the copies");
+    page.click("button", "Hold replication");
+    page.await_one("button", "Release replication");
 
     up.says(&["put", "x", "7"]);
-    page.click("button", "Release the copies");
+    page.click("button", "Release replication");
     up.says(&["wait", "equal"]);
 
     send(&page, "Get", "node-3");
@@ -69,16 +150,16 @@ fn retried_put_takes_effect_once() {
     up.says(&["wait", "equal"]);
     up.says(&["time", "stop"]);
     up.says(&["time", "step", "100ms"]);
-    page.await_text("the time is stopped");
+    page.await_text("time is stopped");
 
     page.click("button", "Put");
     crate::support::await_that("the copies", || {
-        up.says(&["time"]).matches("(x = 1)").count() == 2
+        up.says(&["time"]).matches("(x = \"apple\")").count() == 2
     });
     up.says(&["kill", "leader"]);
     page.await_one("heading", "No leader");
     page.click("button", "Retry");
-    page.await_text("no node leads now");
+    page.await_text("there is no leader");
 
     up.says(&["time", "step", "20s"]);
     up.says(&["time", "run"]);
@@ -88,7 +169,7 @@ fn retried_put_takes_effect_once() {
         &[],
     );
     page.click("button", "Retry");
-    page.await_text("acknowledged: x = 1");
+    page.await_text("acknowledged: x = \"apple\"");
 
     let log = up.says(&["logs"]);
     assert!(log.contains("the same idempotency key"), "{log}");

@@ -37,7 +37,7 @@ fn lost_write_is_counted_and_explained() {
     page.click("button", "Why?");
     page.await_text("demo-owner = \"Ann\" is lost");
     page.await_text("node-2 had demo-owner = \"Eve\"");
-    page.await_text("kept the writes of node-1 from the next leader");
+    page.await_text("not replicated from node-1 before the failover");
     page.await_text("cluster lost demo-owner");
     page.close();
 }
@@ -71,7 +71,7 @@ fn tours_under_raft_lose_no_acknowledged_write() {
     let (up, page) = still(&["--raft", "--election-timeout=1s", "--write-timeout=2s"]);
 
     tour(&page, "Split brain").has_text("What happened: It does not acknowledge the write");
-    tour(&page, "Stale read").has_text("a normal read skips Raft's read protocol");
+    tour(&page, "Stale read").has_text("a local read bypasses Raft's read protocol");
     let unknown = "Writes with an unknown outcome | demo-owner = Ann (it did not take effect)";
     tour(&page, "Lost write").has_row(unknown);
 
